@@ -20,7 +20,7 @@ _read: Final = reader(list[tuple[int, tuple[int, int, int] | None, int, list[Ent
 
 def encode_changes(groups: Sequence[GroupRecord]) -> bytes:
     """The bytes of a record."""
-    return encode([(each.group, each.hard, each.first, each.entries, each.base, each.gone) for each in groups])
+    return encode(groups)
 
 
 class Changes:

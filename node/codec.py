@@ -46,6 +46,10 @@ class Message(msgspec.Struct, array_like=True, frozen=True, gc=False, forbid_unk
         return msgspec.structs.asdict(self)
 
 
+class Value(msgspec.Struct, array_like=True):
+    """Like a dataclass with slots, but made in C, in a third of the time: for what each request or step needs."""
+
+
 class _Decoder:
     """Of every class that there is. `decode` is made at the first bytes, and again where more classes have come.
 

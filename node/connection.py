@@ -46,11 +46,10 @@ class Connection:
         self.writing = 0  # the events that are waited for while the kernel has not taken all
         self.moved = 0.0  # when it last took something
 
-    def keep(self, *frames: bytes) -> None:
-        """Put frames into the outbox."""
-        for frame in frames:
-            self.outbox.append(frame)
-            self.outbox_bytes += len(frame)
+    def keep(self, frame: bytes) -> None:
+        """Put a frame into the outbox."""
+        self.outbox.append(frame)
+        self.outbox_bytes += len(frame)
 
     def full(self) -> bool:
         """Whether as much waits as may."""

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from node.config import CONTROL_GROUP, FOLLOWER_LOAD_MAX
 from node.errors import Malformed
 from node.inbox import read_raft, read_replies, read_requests, read_support
-from node.ports import Frame, Kind
+from node.ports import RAFT, REPLIES, REQUESTS, SUPPORT, Frame, Kind
 from node.raft.messages import Append, AppendReply, AskLeader, GoToSleep, Heartbeat, HeartbeatReply, Message, Stopped
 from node.wire import pack_row
 
@@ -23,11 +23,11 @@ _NAME_WHAT_IS_HELD = (Heartbeat, GoToSleep)  # their commit is never beyond what
 
 def deliver(host: "Host", frame: Frame) -> None:
     """Hand out what a frame holds; its link goes if it is malformed or comes from somebody who may not send it."""
-    link, kind, payload = frame
+    link, kind, payload = frame.link, frame.kind, frame.payload
     node = host.outbox.node_of.get(link, 0)  # 0: a client
     found: Any = None
     try:
-        if kind == Kind.REQUESTS:
+        if kind == REQUESTS:
             found = read_requests(link, payload, host.now)
         elif node and kind in _READERS:
             found = _READERS[kind](payload)
@@ -35,14 +35,14 @@ def deliver(host: "Host", frame: Frame) -> None:
         pass
     if found is None:
         host.outbox.hang_up(link)
-    elif kind == Kind.REQUESTS:
+    elif kind == REQUESTS:
         host.take_requests(found)
-    elif kind == Kind.RAFT:
+    elif kind == RAFT:
         _deliver_raft(host, node, found)
-    elif kind == Kind.REPLIES:
+    elif kind == REPLIES:
         for copy, reply in found:
             host.flows.replied(copy, reply)
-    elif kind == Kind.SUPPORT:
+    elif kind == SUPPORT:
         host.liveness.take(node, found)
     else:
         host.snapshots.take_chunk(found)
@@ -86,8 +86,8 @@ def _answer_for_gone(host: "Host", node: int, way: tuple[int, int, int], term: i
 
 
 _READERS: dict[int, Callable[[Any], Any]] = {
-    Kind.RAFT: read_raft,
-    Kind.REPLIES: read_replies,
-    Kind.SUPPORT: read_support,
+    RAFT: read_raft,
+    REPLIES: read_replies,
+    SUPPORT: read_support,
     Kind.SNAPSHOT: tuple,  # as it came: its frame has checked all of it
 }

@@ -19,7 +19,7 @@ from zlib import crc32
 from node.codec import Natural, decode_plain, encode, encode_plain, reader
 from node.config import FRAME_BYTES_MAX, OUTBOX_BYTES_MAX
 from node.errors import Malformed, OtherVersion
-from node.ports import Kind
+from node.ports import RAFT, Kind
 from node.wire import Row
 
 VERSION: Final = 0xA7  # of frames, and of the meaning of all that is in them; the first four bits stay
@@ -46,12 +46,16 @@ def encode_frames(kind: int, payload: Any) -> list[bytes]:
 
     Of Raft's rows those beyond OUTBOX_BYTES_MAX are lost, as on a full link (node/link.py).
     """
-    if kind == Kind.RAFT and len(payload) > RAFT_ROWS_AT_ONCE:
+    if kind == RAFT and len(payload) > RAFT_ROWS_AT_ONCE:
         return _encode_some(payload)
     body = packed(kind, payload)
     if len(body) <= FRAME_BYTES_MAX or kind not in GATHERED or len(payload) < 2:
         return [_framed(kind, body)]
-    rows = max(1, len(payload) * FRAME_BYTES_MAX // (2 * len(body)))  # half a frame, where all are equally large
+    return _encode_parts(kind, payload, len(body))
+
+
+def _encode_parts(kind: int, payload: Any, size: int) -> list[bytes]:
+    rows = max(1, len(payload) * FRAME_BYTES_MAX // (2 * size))  # half a frame, where all are equally large
     parts = [payload[start : start + rows] for start in range(0, len(payload), rows)]
     return [frame for part in parts for frame in encode_frames(kind, part)]
 
@@ -63,7 +67,7 @@ def _encode_some(rows: Any) -> list[bytes]:
     for start in range(0, len(rows), RAFT_ROWS_AT_ONCE):
         if size > OUTBOX_BYTES_MAX:
             break
-        several = encode_frames(Kind.RAFT, rows[start : start + RAFT_ROWS_AT_ONCE])
+        several = encode_frames(RAFT, rows[start : start + RAFT_ROWS_AT_ONCE])
         size += sum(map(len, several))
         frames += several
     return frames

@@ -17,7 +17,10 @@ from node.wire import Row, unpack_row
 
 def read_requests(link: int, payload: Iterable[tuple[int, int, int, bytes]], now: float) -> list[Request]:
     """REQUESTS: ((copy, group, span, body), …)."""
-    return [Request(link, copy, group, span, body, decode(body), now) for copy, group, span, body in payload]
+    requests = []
+    for copy, group, span, body in payload:
+        requests.append(Request(link, copy, group, span, body, decode(body), now))
+    return requests
 
 
 def read_replies(payload: Iterable[tuple[int, bytes]]) -> list[tuple[int, Any]]:

@@ -27,7 +27,6 @@ from node.sockets import READ, WRITE, Listener, Place, Poller, connect_trouble, 
 from node.tls import Tls, TlsPipe
 
 RECEIVED_BYTES_MAX: Final = 256 << 10  # one recv
-_new: Final = tuple.__new__  # three times as fast as Frame(…)
 Resolve = Callable[[str, Callable[[list[Place] | str], None]], None]
 
 
@@ -291,8 +290,8 @@ class Links:
         """Bytes have come."""
         try:
             if link.up:
-                frames = link.decoder.feed(received) if link.tls is None else link.frames(received)
-                self._events += [_new(Frame, (link.number, kind, payload)) for kind, payload in frames]
+                for kind, payload in link.decoder.feed(received) if link.tls is None else link.frames(received):
+                    self._events.append(Frame(link.number, kind, payload))
             else:
                 self._take_first(link, received)
         except Malformed as error:
@@ -322,7 +321,8 @@ class Links:
         if link is None or not link.up or (link.writing and link.full() and self._loses(link, kind)):
             return False
         try:
-            link.keep(*encode_frames(kind, payload))
+            for frame in encode_frames(kind, payload):
+                link.keep(frame)
         except ValueError as error:
             self._drop(link, str(error))
             return False

@@ -9,6 +9,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Seq
 from dataclasses import dataclass
 from typing import Any, Protocol
 
+from node.codec import Value
 from node.flow import Flow
 from node.raft.messages import Configuration
 
@@ -41,8 +42,7 @@ class View(Protocol):
         ...
 
 
-@dataclass(slots=True)
-class Request:
+class Request(Value):
     """One copy of a client's or a node's message, from its arrival to its reply.
 
     `tick` is the timestamp fetched for it after it arrived (0: none yet); `since` is when it arrived, in
@@ -57,25 +57,9 @@ class Request:
     body: bytes
     message: Any
     since: float
-    tick: int
-    shares: "Sequence[Request]"
-    looks: int
-
-    def __init__(
-        self,
-        link: int,
-        copy: int,
-        group: int,
-        span: int,
-        body: bytes,
-        message: Any,
-        since: float,
-        tick: int = 0,
-        shares: "Sequence[Request]" = (),
-    ) -> None:
-        self.link, self.copy, self.group, self.span = link, copy, group, span
-        self.body, self.message, self.since = body, message, since
-        self.tick, self.shares, self.looks = tick, shares, 0
+    tick: int = 0
+    shares: "Sequence[Request]" = ()
+    looks: int = 0
 
 
 class Joint(Protocol):
@@ -86,8 +70,7 @@ class Joint(Protocol):
         ...
 
 
-@dataclass(slots=True)
-class Proposal:
+class Proposal(Value):
     """Admitted: the leader's stamp, which stands before the command's bytes in the log entry.
 
     With `joins`, neighbours that have the same may share an entry (node/joining.py): called with all of them, two at
@@ -95,10 +78,7 @@ class Proposal:
     """
 
     stamp: bytes
-    joins: Callable[[Sequence[Any]], tuple[bytes, Joint]] | None
-
-    def __init__(self, stamp: bytes, joins: Callable[[Sequence[Any]], tuple[bytes, Joint]] | None = None) -> None:
-        self.stamp, self.joins = stamp, joins
+    joins: Callable[[Sequence[Any]], tuple[bytes, Joint]] | None = None
 
 
 @dataclass(slots=True)
@@ -113,14 +93,10 @@ class Wait:
     seconds: float = 10.0
 
 
-@dataclass(slots=True)
-class Answer:
+class Answer(Value):
     """The reply to a request, an expected outcome: a message."""
 
     reply: Any
-
-    def __init__(self, reply: Any) -> None:
-        self.reply = reply
 
 
 @dataclass(frozen=True, slots=True)
@@ -155,8 +131,7 @@ class StopGroup:
     merge: int
 
 
-@dataclass(slots=True)
-class Applied:
+class Applied(Value):
     """What applying one entry gave: the same reply and effects on every replica.
 
     `wakes` are tokens; `wait`, if any, delays the reply on the leader until the token is woken. Of an entry that
@@ -164,20 +139,10 @@ class Applied:
     """
 
     reply: Any
-    wakes: Sequence[Hashable]
-    effects: Sequence[StartGroup | StopGroup]
-    wait: Wait | None
-    waits: Mapping[int, Wait] | None
-
-    def __init__(
-        self,
-        reply: Any,
-        wakes: Sequence[Hashable] = (),
-        effects: Sequence[StartGroup | StopGroup] = (),
-        wait: Wait | None = None,
-        waits: Mapping[int, Wait] | None = None,
-    ) -> None:
-        self.reply, self.wakes, self.effects, self.wait, self.waits = reply, wakes, effects, wait, waits
+    wakes: Sequence[Hashable] = ()
+    effects: Sequence[StartGroup | StopGroup] = ()
+    wait: Wait | None = None
+    waits: Mapping[int, Wait] | None = None
 
 
 class Nearby(Protocol):

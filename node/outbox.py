@@ -12,7 +12,7 @@ from node.codec import encode
 from node.config import FRAME_BYTES_MAX
 from node.messages import Refused
 from node.passing import around
-from node.ports import Effects, Kind
+from node.ports import RAFT, REPLIES, REQUESTS, SUPPORT, Effects, Kind
 from node.wire import Row
 
 DIAL_AGAIN_SECONDS = 0.2
@@ -37,7 +37,7 @@ class Outbox:
         self._requests: dict[int, list[tuple[int, int, int, bytes]]] = {}
         self._support: dict[int, list[bytes]] = {}
         self._frames: tuple[tuple[int, dict[int, list[Any]]], ...] = (
-            (Kind.SUPPORT, self._support), (Kind.RAFT, self._raft), (Kind.REQUESTS, self._requests)
+            (SUPPORT, self._support), (RAFT, self._raft), (REQUESTS, self._requests)
         )  # fmt: skip
         self._snapshots: list[tuple[int, Any]] = []
         self._waiting: dict[int, list[tuple[int, int, int, bytes]]] = {}
@@ -143,7 +143,7 @@ class Outbox:
                 rows.clear()
         if self._replies:
             for link, replies in self._replies.items():
-                sends.append((link, Kind.REPLIES, tuple(replies)))
+                sends.append((link, REPLIES, tuple(replies)))
             self._replies.clear()
         if self._dials:
             effects.dials, self._dials = self._dials, []

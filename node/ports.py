@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import Any, NamedTuple, Protocol
 
+from node.codec import Value
 from node.flow import Done, Flow, Send
 from node.machine import Machine, Request, View
 from node.raft.messages import Entry
@@ -26,6 +27,10 @@ class Kind(IntEnum):
     RAFT = 6  # rows of node/wire.py, a message each
     SUPPORT = 7  # (body, …)
     SNAPSHOT = 8  # (group, source replica, target replica, place, rows or mark, applied index)
+
+
+# For what looks at each frame: a name of a module is found five times as fast as a member of an enumeration.
+REQUESTS, REPLIES, RAFT, SUPPORT = map(int, (Kind.REQUESTS, Kind.REPLIES, Kind.RAFT, Kind.SUPPORT))
 
 
 class Role(IntEnum):
@@ -70,7 +75,7 @@ class LinkDown:
     node: int = 0
 
 
-class Frame(NamedTuple):
+class Frame(Value):
     """A whole, checked frame; `payload` is decoded, its form not yet checked."""
 
     link: int
@@ -78,13 +83,13 @@ class Frame(NamedTuple):
     payload: Any
 
 
-class Synced(NamedTuple):
+class Synced(Value):
     """The journal holds the record of this sequence, and all before it, durably."""
 
     sequence: int
 
 
-class Flushed(NamedTuple):
+class Flushed(Value):
     """The state environment holds these groups durably up to these applied indexes."""
 
     marks: tuple[tuple[int, int], ...]
@@ -116,8 +121,7 @@ class Restored(NamedTuple):
 # -- journal -----------------------------------------------------------------------------------------------------
 
 
-@dataclass(slots=True)
-class GroupRecord:
+class GroupRecord(Value):
     """What one disk commit holds of one group.
 
     `hard` is (term, vote, commit) or None if unchanged. `entries`, if any, begin at index `first` and replace
@@ -132,25 +136,12 @@ class GroupRecord:
     base: tuple[int, int] | None = None
     gone: bool = False
 
-    def __init__(
-        self,
-        group: int,
-        hard: tuple[int, int, int] | None = None,
-        first: int = 0,
-        entries: Sequence[Entry] = (),
-        base: tuple[int, int] | None = None,
-        gone: bool = False,
-    ) -> None:
-        self.group, self.hard, self.first = group, hard, first
-        self.entries, self.base, self.gone = entries, base, gone
 
-
-@dataclass(slots=True)
-class Record:
+class Record(Value):
     """One synced disk commit for all groups of the node. Sequences rise by one."""
 
     sequence: int
-    groups: list[GroupRecord] = field(default_factory=list)
+    groups: list[GroupRecord] = []
 
 
 @dataclass(slots=True)
@@ -231,17 +222,16 @@ class StatePort(View, Protocol):
 # -- effects -----------------------------------------------------------------------------------------------------
 
 
-@dataclass(slots=True)
-class Effects:
+class Effects(Value):
     """Everything that one step of a host asks of its driver: the complete list.
 
     `sends` are (link, Kind, payload) in order; `dials` are (node, address) to connect to; `hangups` are links to
     close; `record` is for the journal; `stop` is why the node must end, if it must.
     """
 
-    sends: list[tuple[int, int, Any]] = field(default_factory=list)
-    dials: list[tuple[int, str]] = field(default_factory=list)
-    hangups: list[int] = field(default_factory=list)
+    sends: list[tuple[int, int, Any]] = []
+    dials: list[tuple[int, str]] = []
+    hangups: list[int] = []
     record: Record | None = None
     stop: str | None = None
 

@@ -15,7 +15,7 @@ from node.flow import HERE, Done, Flow, Flows, Send
 from node.inbox import read_replies
 from node.messages import NotLeader
 from node.passing import Row, around
-from node.ports import Effects, Frame, Hello, Kind, LinkDown, LinkUp, Role
+from node.ports import REPLIES, REQUESTS, Effects, Frame, Hello, LinkDown, LinkUp, Role
 from ranges.directory import Directory
 from ranges.keys import SUBSTEP_BITS
 from ranges.placement.config import TICKS_PER_REQUEST_MAX
@@ -129,22 +129,25 @@ class Client:
                 self._ask_ticks()
         if self._outgoing:
             for link, rows in self._outgoing.items():
-                effects.sends.append((link, Kind.REQUESTS, tuple(rows)))
+                effects.sends.append((link, REQUESTS, tuple(rows)))
             self._outgoing = {}
         if self._waiting:
             self._dial(now, effects)
         return effects
 
     def _on_frame(self, frame: Frame, effects: Effects) -> None:
-        link, kind, payload = frame
+        link, kind, payload = frame.link, frame.kind, frame.payload
         try:
-            if kind != Kind.REPLIES:
+            if kind != REPLIES:
                 raise Malformed(f"a client was sent a frame of kind {kind}")
             replies = read_replies(payload)
         except Malformed:
             effects.hangups.append(link)
             return
-        self.flows.weigh(self._node_of.get(link, HERE), sum([len(body) for _, body in payload]))
+        size = 0
+        for _, body in payload:
+            size += len(body)
+        self.flows.weigh(self._node_of.get(link, HERE), size)
         for copy, reply in replies:
             self._replied(copy, reply)
 

@@ -40,9 +40,7 @@ def apply(
 ) -> Applied:
     """A put that is alone in its entry."""
     found = _apply(machine, name, born, key, value, commit, None)
-    if isinstance(found, Applied):
-        return found
-    return Applied(Committed(found) if found else TooOld(tick))
+    return Applied(Committed(found) if found else TooOld(tick)) if isinstance(found, int) else found
 
 
 def apply_all(
@@ -61,12 +59,12 @@ def apply_all(
         place = len(said)
         name = ids[place * ID_BYTES : (place + 1) * ID_BYTES]
         found = _apply(machine, name, born, key, value, chosen, writers.get(key))
-        if isinstance(found, Applied):
+        if isinstance(found, int):
+            said.append(found)
+        else:
             said.append(found.reply)
             if found.wait is not None:
                 waits[place] = found.wait
-        else:
-            said.append(found)
     return Applied(said, waits=waits)
 
 

@@ -27,6 +27,8 @@ INTERPRETED = {
     "node/drivers/resolver.py": "none of it is hot",
     "node/dump.py": "a process of its own",
     "node/errors.py": "exceptions of several kinds at once",
+    "node/machine.py": "msgspec makes its values",
+    "node/ports.py": "the same",
     "node/writer.py": "a process of its own",
     "ranges/asked.py": "what messages derive from",
     "ranges/placement/forms.py": "what messages derive from",

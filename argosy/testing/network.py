@@ -28,7 +28,6 @@ if TYPE_CHECKING:
 SILENCE_SECONDS = (1.0, 6.0)  # how long a blocked link lives
 LATE_SECONDS = 2.0  # how late a frame out of order comes, at most; most are much earlier
 LOOSE = frozenset((Kind.RAFT, Kind.SUPPORT))
-_new = tuple.__new__  # three times as fast as Frame(…)
 LOST, TWICE, ASTRAY = "lost", "twice", "astray"  # what may become of a loose frame
 
 
@@ -142,7 +141,7 @@ class Network:
         other = end.other
         if self.encode:
             payload = unpacked(kind, packed(kind, payload))
-        frame = _new(Frame, (other.link, kind, payload))
+        frame = Frame(other.link, kind, payload)
         self.frames += 1
         if self.watch is not None:
             self.watch(end.station, other.station, frame)

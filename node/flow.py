@@ -48,7 +48,7 @@ class Send:
         self.node, self.group, self.span, self.message, self.seconds = node, group, span, message, seconds
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Sleep:
     """Resumed after so many seconds."""
 
@@ -124,17 +124,20 @@ class Flows:
         self._busy: dict[int, float] = {}  # until when a node is, with what is heavy
         self.waits = 0  # that have ever begun: the number of the last one
         self.now = 0.0
+        self.wake_at = inf  # when `step` must be called next, by the caller's clock; infinity if nothing waits
 
     def __len__(self) -> int:
         return len(self._waiting)
 
-    @property
-    def wake_at(self) -> float:
-        """When `step` must be called next, in seconds of the caller's clock; infinity if nothing waits."""
+    def _find_first(self) -> None:
+        """The wait whose time was to come first is over."""
         timers = self._timers
-        while timers and timers[0][1] not in self._waiting and timers[0][1] not in self._sleeping:
+        while timers:
+            self.wake_at, number = timers[0]
+            if number in self._sleeping or number in self._waiting:
+                return
             heapq.heappop(timers)
-        return timers[0][0] if timers else inf
+        self.wake_at = inf
 
     def start(self, flow: Flow[Any], done: Done | None = None) -> None:
         """Run a flow; `done(result, error)` is called at its end, maybe before this returns."""
@@ -151,7 +154,7 @@ class Flows:
             _, number = heapq.heappop(timers)
             sleeper = self._sleeping.pop(number, None)
             if sleeper is not None:
-                self._resume(*sleeper, None)
+                self._resume(sleeper[0], sleeper[1], None)
             elif number in self._waiting:
                 _, _, node, seconds, latest = self._waiting[number]
                 due = min(self._busy.get(node, 0.0) + seconds, latest)
@@ -159,6 +162,7 @@ class Flows:
                     heapq.heappush(timers, (due, number))
                 else:
                     self.replied(number, None)
+        self._find_first()
 
     def weigh(self, node: int, size: int) -> None:
         """So many bytes have come from a node, or go there now (4)."""
@@ -171,6 +175,8 @@ class Flows:
         row = self._waiting.pop(copy, None)
         if row is None:
             return
+        if self._timers and self._timers[0][1] == copy:
+            self._find_first()
         who, then, _, _, _ = row
         if type(who) is _Crowd:
             self._ended(who, then, reply, None)
@@ -212,11 +218,11 @@ class Flows:
     def _arrange(self, flow: Flow[Any], done: Done, wish: Any) -> Any:
         """Set a wish up; what the flow goes on with (a crowd that is complete: its results or error), or `_WAITS`."""
         match wish:
-            case Gather():
-                return self._gather(_Crowd(flow, done, len(wish.parts)), wish.parts)
             case Sleep():
                 self._sleeping[self._number(wish.seconds)] = flow, done
                 return _WAITS
+            case Gather():
+                return self._gather(_Crowd(flow, done, len(wish.parts)), wish.parts)
             case Behind():
                 self.start(wish.flow)
                 return None
@@ -232,14 +238,20 @@ class Flows:
 
     def _number(self, seconds: float) -> int:
         """That of a new wait, whose time is over after so many seconds."""
-        timers, waiting, sleeping = self._timers, self._waiting, self._sleeping
-        if len(timers) >= self._timers_max:
-            timers[:] = [row for row in timers if row[1] in waiting or row[1] in sleeping]
-            heapq.heapify(timers)
-            self._timers_max = max(TIMERS_MIN, 2 * len(timers))
+        if len(self._timers) >= self._timers_max:
+            self._sweep()
         self.waits += 1
-        heapq.heappush(timers, (self.now + seconds, self.waits))
+        at = self.now + seconds
+        heapq.heappush(self._timers, (at, self.waits))
+        if at < self.wake_at:
+            self.wake_at = at
         return self.waits
+
+    def _sweep(self) -> None:
+        timers, waiting, sleeping = self._timers, self._waiting, self._sleeping
+        timers[:] = [row for row in timers if row[1] in waiting or row[1] in sleeping]
+        heapq.heapify(timers)
+        self._timers_max = max(TIMERS_MIN, 2 * len(timers))
 
     def _gather(self, crowd: _Crowd, parts: tuple[Flow[Any] | Send, ...]) -> Any:
         for place, part in enumerate(parts):

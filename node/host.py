@@ -101,7 +101,12 @@ class Host:
         """When `step` must be called next even if nothing happens, in seconds of the node's clock."""
         if self._due or self._moves or self._behind or self.intake.postponed:
             return self.now
-        return min(self.timers.wake_at, self.flows.wake_at, self.liveness.wake_at, self.intake.wake_at)
+        first = self.timers.wake_at()
+        if self.flows.wake_at < first:
+            first = self.flows.wake_at
+        if self.liveness.wake_at < first:
+            first = self.liveness.wake_at
+        return min(first, self.intake.wake_at) if self.intake.held else first
 
     def short(self) -> str:
         """Why this node takes no writes, for want of room or of an answer of its disk; empty if it does."""
@@ -133,10 +138,8 @@ class Host:
 
     def step(self, now: float, events: Sequence[Any]) -> Effects:
         """Take what happened; return what to do."""
-        effects = Effects()
-        effects.stop = self.stopped
-        if effects.stop is not None:
-            return effects
+        if self.stopped is not None:
+            return Effects(stop=self.stopped)
         if now - self.now > DISK_SILENT_SECONDS:
             self.records.pardon(now)  # it was this node that stood still
         self.now = self.flows.now = now
@@ -149,8 +152,11 @@ class Host:
             self.intake.go_on()
         for event in events:
             _HANDLERS[type(event)](self, event)
-        self._clock()
-        if self.settings.leases:
+        if now >= self.timers.soonest:
+            self._clock()
+        if now >= self.flows.wake_at:
+            self.flows.step(now)
+        if now >= self.liveness.wake_at:
             self.liveness.tick()
         self._settle_down()
         while self._behind and not self.records.gathered:
@@ -158,10 +164,9 @@ class Host:
             self._settle_down()
         if self.intake.release():
             self._settle_down()
-        effects.record = self.records.take()
+        effects = Effects([], [], [], self.records.take() if self.records.gathered else None, self.stopped)
         self.outbox.empty_into(effects)
         self._due = False
-        effects.stop = self.stopped
         return effects
 
     def _settle_down(self) -> None:
@@ -169,9 +174,10 @@ class Host:
 
         Where only flows go on and on, the next step goes on with them: it comes at once, but takes what else has come.
         """
-        for rounds in range(STEP_ROUNDS_MAX):
-            if rounds >= FLOW_ROUNDS_MAX and not self._inbox and not self._touched:
-                return
+        rounds, intake = 0, self.intake
+        while self._touched or self._inbox or intake.ticking or (self._moves and rounds < FLOW_ROUNDS_MAX):
+            rounds += 1
+            assert rounds <= STEP_ROUNDS_MAX, "a step does not come to rest: a flow or a group wakes itself at once"
             if self._moves:
                 moves, self._moves = self._moves, []
                 for move, what, outcome in moves:
@@ -179,16 +185,14 @@ class Host:
             if self._inbox:
                 inbox, self._inbox = self._inbox, []
                 for request in inbox:
-                    self.intake.take(request)
-            self.intake.ask_ticks()
+                    intake.take(request)
+            if intake.ticking:
+                intake.ask_ticks()
             if self._touched:
                 touched, self._touched = self._touched, {}
                 self.cycled += touched
                 for group in touched:
                     self._cycle(group)
-            elif not self._inbox and not self._moves:
-                return
-        raise AssertionError("a step does not come to rest: a flow or a group wakes itself without waiting")
 
     def _catch_up(self) -> None:
         """Apply what is committed."""
@@ -199,13 +203,12 @@ class Host:
                 group.apply()
 
     def _clock(self) -> None:
-        """Timers of groups, flows and parked requests that are due."""
+        """Timers of groups and of parked requests that are due."""
         for group in self.timers.due(self.now, len(self.cycled) + len(self._touched)):
             self.touch(group)
             if group.raft.deadline <= self.now:
                 group.raft.step(Tick(self.now))
         self.timers.ring(self.now)
-        self.flows.step(self.now)
 
     def _cycle(self, group: Group) -> None:
         """Let a group cycle; then what it waits for, and who waits for it, may be another."""

@@ -5,6 +5,7 @@ with it (node/group.py). Read next: node/group.py.
 """
 
 from collections.abc import Callable, Mapping
+from itertools import filterfalse
 from math import inf
 from typing import TYPE_CHECKING, Any
 
@@ -24,8 +25,8 @@ if TYPE_CHECKING:
 class Intake:
     """The requests of one node that have not reached their group yet.
 
-    1. `_ticking` is emptied once in each round of a step: one question for all that came before it (O3, C2a).
-    2. While the journal is busy, or there is company to wait for (node/joining.py), commands gather in `_held`, by
+    1. `ticking` is emptied once in each round of a step: one question for all that came before it (O3, C2a).
+    2. While the journal is busy, or there is company to wait for (node/joining.py), commands gather in `held`, by
        group: the next record, entry, Append and tick then serve all of them. Who comes while others are held joins
        them. Nothing of them has been looked at before, so nothing can be out of date (L4).
     3. Long queries begin only while a step has looked at less than LOOKS_PER_STEP keys; the others are `postponed`. All
@@ -41,9 +42,9 @@ class Intake:
         self._host = host
         self._services = {PassOn: lambda request: pass_on(request, host.outbox.link_of), **services}
         self._ticks = ticks
-        self._ticking: list[tuple[Group, Request]] = []
+        self.ticking: list[tuple[Group, Request]] = []
         self.postponed: list[Request] = []
-        self._held: dict[int, list[Request]] = {}
+        self.held: dict[int, list[Request]] = {}
         self._held_count = 0
         self._answered = False  # the journal has answered since the last release
         self.following = Following(host)
@@ -51,10 +52,10 @@ class Intake:
     @property
     def wake_at(self) -> float:
         """When `release` is due even if nothing happens."""
-        if not self._held or self._host.records.busy:
+        if not self.held or self._host.records.busy:
             return inf
         groups = self._host.replicas.groups
-        companies = [groups[number].company if number in groups else None for number in self._held]
+        companies = [groups[number].company if number in groups else None for number in self.held]
         return min([self._host.now if each is None else each.until for each in companies])
 
     def postpones(self, request: Request) -> bool:
@@ -80,9 +81,9 @@ class Intake:
     def release(self) -> bool:
         """Begin what has waited for long enough; whether there was any."""
         answered, self._answered = self._answered, False
-        if not self._held or (self._host.records.busy and not answered):
+        if not self.held or (self._host.records.busy and not answered):
             return False
-        ready = [number for number in self._held if not self._gathers(number)]
+        ready = list(filterfalse(self._gathers, self.held))
         oldest = self._host.now - REQUEST_SECONDS
         for number in ready:
             for request in self._let_go(number):
@@ -92,7 +93,7 @@ class Intake:
 
     def refuse_held(self, why: str) -> None:
         """The journal does not answer: who waits for it is told why."""
-        for number in list(self._held):
+        for number in list(self.held):
             for request in self._let_go(number):
                 self._host.reply(request, Busy(why))
 
@@ -102,10 +103,10 @@ class Intake:
         company = None if group is None else group.company
         if group is None or company is None:
             return False
-        return company.is_awaited(len(self._held.get(number, ())), bool(group.desk.waiting), host.now, host.steps)
+        return company.is_awaited(len(self.held.get(number, ())), bool(group.desk.waiting), host.now, host.steps)
 
     def _let_go(self, number: int) -> list[Request]:
-        held = self._held.pop(number)
+        held = self.held.pop(number)
         self._held_count -= len(held)
         return held
 
@@ -115,10 +116,10 @@ class Intake:
         if sort == "service":
             self._serve(request)
         elif sort == "command" and (
-            self._host.records.busy or request.group in self._held or self._gathers(request.group)
+            self._host.records.busy or request.group in self.held or self._gathers(request.group)
         ):
             if self._held_count < INBOX_REQUESTS_MAX:
-                self._held.setdefault(request.group, []).append(request)
+                self.held.setdefault(request.group, []).append(request)
                 self._held_count += 1
             else:
                 self._host.reply(request, Busy())
@@ -134,7 +135,7 @@ class Intake:
             host.reply(request, self._elsewhere(request))
             return
         if sort is not None and message.wants_tick and not request.tick and (sort == "nearby" or not group.follows):
-            self._ticking.append((group, request))
+            self.ticking.append((group, request))
             return
         host.touch(group)
         if sort is None:
@@ -170,10 +171,10 @@ class Intake:
 
     def ask_ticks(self) -> None:
         """Fetch one tick for each that wants one; on silence their senders send again."""
-        if not self._ticking:
+        if not self.ticking:
             return
         host = self._host
-        rows, self._ticking = self._ticking, []
+        rows, self.ticking = self.ticking, []
 
         def got(first: int | None, error: BaseException | None) -> None:
             if error is not None:

@@ -82,8 +82,10 @@ class Links:
         """When `poll` must be called next even if nothing is ready: now (0), at a handshake's deadline, or never."""
         if self._events or self._resolved:
             return 0.0
-        first = min([link.deadline for link in self._half_open.values()], default=float("inf"))
-        return first if self._listener is None else min(first, self._listener.deaf_until)
+        first = float("inf") if self._listener is None else self._listener.deaf_until
+        for link in self._half_open.values():
+            first = min(first, link.deadline)
+        return first
 
     def poll(self, now: float, seconds: float = 0.0) -> list[Any]:
         """What has happened; waits up to `seconds` for something if nothing has. `now` is the node's clock."""

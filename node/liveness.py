@@ -48,30 +48,28 @@ class Liveness:
         self.table.quiet_until = self._support.quiet_until
         self._placed: dict[tuple[int, ...], dict[int, Configuration]] = {}
         self._telling: deque[tuple[SupportInput, list[int]]] = deque()
-
-    @property
-    def wake_at(self) -> float:
-        """When `tick` is due, in seconds of the node's clock."""
-        return self._host.now if self._telling else self._support.wake_at
+        self.wake_at = self._support.wake_at  # when `tick` is due, in seconds of the node's clock
 
     def take(self, source: int, messages: list[SupportMessage]) -> None:
         """What another node's support says."""
-        for message in messages:
-            self._support.take(source, message, self._host.now)
+        if self._host.settings.leases:
+            self.wake_at = now = self._host.now
+            for message in messages:
+                self._support.take(source, message, now)
 
     def tick(self) -> None:
         """After a step's messages: ask, notice lapses, and tell the groups that they concern."""
         host = self._host
         if host.now >= self._support.wake_at:
             self._support.tick(host.now)
-        if self._support.has_more:
-            ready = self._support.ready()
-            for each in ready.inputs:
-                self._tell(each)
-            for node, message in ready.messages:
-                host.outbox.support(node, encode(message), host.now)
+        ready = self._support.ready()
+        for each in ready.inputs:
+            self._tell(each)
+        for node, message in ready.messages:
+            host.outbox.support(node, encode(message), host.now)
         if self._telling:
             self._tell_on()
+        self.wake_at = host.now if self._telling else self._support.wake_at
 
     def _tell(self, event: SupportInput) -> None:
         """Have the groups that an event concerns told of it; group 0 is told now."""
@@ -186,6 +184,7 @@ class Liveness:
             self._placed.setdefault(_nodes(configuration), {})[group.number] = configuration
         if self._placed.keys() != places:
             self._support.share({node for nodes in self._placed for node in nodes})
+            self.wake_at = min(self.wake_at, self._support.wake_at)
 
 
 def _nodes(configuration: Configuration) -> tuple[int, ...]:

@@ -36,9 +36,6 @@ class Outbox:
         self._raft: dict[int, list[Row]] = {}
         self._requests: dict[int, list[tuple[int, int, int, bytes]]] = {}
         self._support: dict[int, list[bytes]] = {}
-        self._frames: tuple[tuple[int, dict[int, list[Any]]], ...] = (
-            (SUPPORT, self._support), (RAFT, self._raft), (REQUESTS, self._requests)
-        )  # fmt: skip
         self._snapshots: list[tuple[int, Any]] = []
         self._waiting: dict[int, list[tuple[int, int, int, bytes]]] = {}
         self._dials: list[tuple[int, str]] = []
@@ -63,7 +60,7 @@ class Outbox:
             self._replies.pop(link, None)
             if self.link_of.get(node) == link:
                 del self.link_of[node]
-                for _, rows in self._frames:
+                for rows in (self._support, self._raft, self._requests):
                     rows.pop(node, None)
         self._lost.add(node)
         waiting = self._waiting.pop(node, None)
@@ -136,11 +133,12 @@ class Outbox:
             for link, payload in self._snapshots:
                 sends.append((link, Kind.SNAPSHOT, payload))
             self._snapshots = []
-        for kind, rows in self._frames:
-            if rows:
-                for node, gathered in rows.items():
-                    sends.append((self.link_of[node], kind, tuple(gathered)))
-                rows.clear()
+        if self._support:
+            self._empty(SUPPORT, self._support, effects)
+        if self._raft:
+            self._empty(RAFT, self._raft, effects)
+        if self._requests:
+            self._empty(REQUESTS, self._requests, effects)
         if self._replies:
             for link, replies in self._replies.items():
                 sends.append((link, REPLIES, tuple(replies)))
@@ -149,3 +147,8 @@ class Outbox:
             effects.dials, self._dials = self._dials, []
         if self._hangups:
             effects.hangups, self._hangups = self._hangups, []
+
+    def _empty(self, kind: int, rows: dict[int, list[Any]], effects: Effects) -> None:
+        for node in rows:
+            effects.sends.append((self.link_of[node], kind, tuple(rows[node])))
+        rows.clear()

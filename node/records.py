@@ -27,16 +27,12 @@ class Records:
 
     def __init__(self, host: "Host") -> None:
         self._host = host
-        self._record = Record(0)
+        self.gathered: list[GroupRecord] = []  # what this step has to persist
+        self.busy = False  # the journal has so many records to answer for that commands had better gather for the next
         self._next = 1  # the number of the record that is gathered: one object for all groups in it
         self._pending: dict[int, Rows] = {}
         self._moved = 0.0  # when the journal last answered, or got something after it had answered for all
         self._gathering: Rows = []
-
-    @property
-    def busy(self) -> bool:
-        """Whether the journal has so many records to answer for that commands had better gather for the next one."""
-        return len(self._pending) >= RECORDS_AHEAD
 
     @property
     def silence(self) -> float:
@@ -47,29 +43,22 @@ class Records:
         """The journal is silent from now on only."""
         self._moved = now
 
-    @property
-    def gathered(self) -> bool:
-        """Whether this step has something to persist."""
-        return bool(self._record.groups)
-
-    def take(self) -> Record | None:
-        """What this step gives the journal."""
-        record = self._record
-        if not record.groups:
-            return None
-        record.sequence = self._next
+    def take(self) -> Record:
+        """What this step has gathered for the journal."""
+        record = Record(self._next, self.gathered)
         if not self._pending:
             self._moved = self._host.now
         self._pending[self._next] = self._gathering
         self._next += 1
-        self._record, self._gathering = Record(0), []
+        self.gathered, self._gathering = [], []
+        self.busy = len(self._pending) >= RECORDS_AHEAD
         return record
 
     def synced(self, upto: int) -> None:
         """All records up to this one are durable."""
         host, groups = self._host, self._host.replicas.groups
         self._moved = now = host.now
-        for sequence in sorted(each for each in self._pending if each <= upto):
+        for sequence in range(self._next - len(self._pending), upto + 1):
             for group, term, index, promises in self._pending.pop(sequence):
                 if groups.get(group.number) is group:
                     raft = group.raft
@@ -78,10 +67,11 @@ class Records:
                     host.answered(group)
                     for target, message in promises:
                         host.send_raft(group, target, message)
+        self.busy = len(self._pending) >= RECORDS_AHEAD
 
     def persist(self, group: Group, change: GroupRecord, promises: Sequence[tuple[int, Message]]) -> None:
         """Put a change into this step's record; the promises leave when it is durable."""
-        self._record.groups.append(change)
+        self.gathered.append(change)
         log = group.raft.log
         self._gathering.append((group, log.last_term, log.last_index, promises))
         group.sequence = self._next
@@ -101,5 +91,5 @@ class Records:
 
     def forget(self, number: int) -> int:
         """The group's log counts for nothing; the number of the record that says so."""
-        self._record.groups.append(GroupRecord(number, gone=True))
+        self.gathered.append(GroupRecord(number, gone=True))
         return self._next

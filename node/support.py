@@ -182,11 +182,6 @@ class Support:
         if self._asked:
             self.wake_at = min(self.wake_at, self._ask_at)
 
-    @property
-    def has_more(self) -> bool:
-        """Whether there is something to be done."""
-        return bool(self._ready.messages or self._ready.inputs)
-
     def told(self, node: int) -> None:
         """All groups have heard of this node's lapse: a new stretch may begin (P2)."""
         self._partner(node).lapsed = False

@@ -23,6 +23,7 @@ class Timers:
     1. A group whose deadline is not infinite has a row at `scheduled`, which is never after the deadline.
     2. A step begins no more than it has time for. If a thousand groups of a node that gets little of its processor
        campaigned in one step, its promises would lapse before the next one, and wake as many again: for ever.
+    3. No row is before `soonest`: until then nobody need call `due` and `ring`.
     """
 
     def __init__(self, find: Callable[[int], Group | None]) -> None:
@@ -30,10 +31,10 @@ class Timers:
         self._deadlines: list[tuple[float, int]] = []
         self._alarms: list[tuple[float, int, Group, Hashable]] = []
         self._alarm_number = 0
+        self.soonest = inf
         self._most = DUE_FIRST
         self._left_at: float | None = None  # when groups that were due had to wait for the next step, if they had to
 
-    @property
     def wake_at(self) -> float:
         """When the first deadline or alarm is due."""
         alarms, first = self._alarms, self._first()
@@ -60,6 +61,8 @@ class Timers:
         if deadline < group.scheduled:
             group.scheduled = deadline
             heapq.heappush(self._deadlines, (deadline, group.number))
+            if deadline < self.soonest:
+                self.soonest = deadline
 
     def due(self, now: float, busy: int) -> list[Group]:
         """The groups whose deadline has come, each handed out once. If they are many, some wait for the next step, but
@@ -93,14 +96,14 @@ class Timers:
         """Wake the token then."""
         self._alarm_number += 1
         heapq.heappush(self._alarms, (at, self._alarm_number, group, token))
+        self.soonest = min(self.soonest, at)
 
     def ring(self, now: float) -> None:
         """Wake what is due. What is set meanwhile, for this very moment too, waits for the next step."""
         alarms = self._alarms
-        if not alarms or alarms[0][0] > now:
-            return
         due = []
         while alarms and alarms[0][0] <= now:
             due.append(heapq.heappop(alarms))
+        self.soonest = self.wake_at()
         for _, _, group, token in due:
             group.ring(token)

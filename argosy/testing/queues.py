@@ -24,8 +24,8 @@ QUIET_MAX = 64  # in a container that may hold something: a cluster of a simulat
 
 NODE_BOUNDS = {
     "WatchedHost._inbox": INBOX_REQUESTS_MAX,
-    "Intake._held": INBOX_REQUESTS_MAX,
-    "Intake._ticking": 0,
+    "Intake.held": INBOX_REQUESTS_MAX,
+    "Intake.ticking": 0,
     "Intake.postponed": POSTPONED_MAX,
     "Outbox._waiting": 10 * WAITING_REQUESTS_MAX,
     **dict.fromkeys(("Outbox._raft", "Outbox._replies", "Outbox._requests", "Outbox._support"), 0),

@@ -39,27 +39,27 @@ class Stage:
 
 def test_groups_are_due_in_the_order_of_their_deadlines_and_once() -> None:
     stage = Stage(g1=3.0, g2=1.0, g3=2.0)
-    assert stage.timers.wake_at == 1.0
+    assert stage.timers.wake_at() == 1.0
     assert stage.due(2.5) == [2, 3]
     assert stage.due(2.5) == []
-    assert stage.timers.wake_at == 3.0
+    assert stage.timers.wake_at() == 3.0
 
 
 def test_a_deadline_that_has_moved_away_wakes_nobody() -> None:
     stage = Stage(g1=1.0)
     stage.set(1, 5.0)
-    assert stage.timers.wake_at == 5.0 and stage.due(4.0) == []
+    assert stage.timers.wake_at() == 5.0 and stage.due(4.0) == []
     stage.set(1, 3.0)
-    assert stage.timers.wake_at == 3.0 and stage.due(3.0) == [1]
+    assert stage.timers.wake_at() == 3.0 and stage.due(3.0) == [1]
     stage.set(1, 9.0)
     stage.set(1, inf)
-    assert stage.timers.wake_at == inf and stage.due(10.0) == []
+    assert stage.timers.wake_at() == inf and stage.due(10.0) == []
 
 
 def test_who_has_gone_or_been_made_anew_is_not_taken_for_the_other() -> None:
     stage = Stage(g1=1.0, g2=2.0)
     del stage.groups[1]
-    assert stage.timers.wake_at == 2.0
+    assert stage.timers.wake_at() == 2.0
     del stage.groups[2]
     stage.set(2, 4.0)
     assert stage.due(3.0) == [] and stage.due(4.0) == [2]
@@ -68,11 +68,11 @@ def test_who_has_gone_or_been_made_anew_is_not_taken_for_the_other() -> None:
 def test_an_alarm_that_is_set_while_others_ring_waits_for_the_next_step() -> None:
     stage = Stage(g1=inf)
     stage.timers.alarm(1.0, stage.groups[1], "first")
-    assert stage.timers.wake_at == 1.0
+    assert stage.timers.wake_at() == 1.0
     stage.timers.ring(0.9)
     assert stage.rung == []
     stage.timers.ring(1.0)
-    assert stage.rung == [(1, "first")] and stage.timers.wake_at == 1.0
+    assert stage.rung == [(1, "first")] and stage.timers.wake_at() == 1.0
 
 
 def test_a_step_holds_no_more_groups_than_it_has_time_for() -> None:
@@ -83,7 +83,7 @@ def test_a_step_holds_no_more_groups_than_it_has_time_for() -> None:
     for seconds in (0.0, fast, fast, fast, slow, slow):
         now += seconds
         held.append(len(stage.due(now)))
-        assert stage.timers.wake_at <= now, "the others are due at once"
+        assert stage.timers.wake_at() <= now, "the others are due at once"
     assert held == [DUE_FIRST, 2 * DUE_FIRST, DUE_MAX, DUE_MAX, DUE_MAX // 2, DUE_MAX // 4]
     assert len(stage.due(now + fast, busy=100)) == DUE_MAX // 2 - 100, "what has begun goes first"
     assert len(stage.due(now + fast, busy=5000)) == DUE_MAX // 8, "but not all the room is theirs"

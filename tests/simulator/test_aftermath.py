@@ -66,7 +66,7 @@ def test_what_was_superseded_after_the_collection_may_be_left(simulation, placed
 
 def test_the_walk_finds_containers_in_every_part(node):
     found = sizes(node)
-    assert {"WatchedHost._inbox", "Intake._held", "Outbox._waiting", "Flows._waiting"} <= found.keys()
+    assert {"WatchedHost._inbox", "Intake.held", "Outbox._waiting", "Flows._waiting"} <= found.keys()
     assert {"Records._pending", "Snapshots._dumps", "Support._partners", "Log.entries"} <= found.keys()
     assert {"LeaderMemory._recent", "Desk.nodes", "Desk.parked"} <= found.keys()
     assert found["Replicas.groups"] == len(node.host.replicas.groups)

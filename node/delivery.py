@@ -66,7 +66,7 @@ def _deliver_raft(host: "Host", node: int, rows: list[tuple[int, int, int, Messa
             if kind in _NAME_WHAT_IS_HELD and message.commit > raft.log.last_index:  # type: ignore[union-attr]
                 _stop_as_outdated(host, group)
                 return
-            group.desk.nodes[source] = node  # for good: no replica ever moves to another one
+            group.desk().nodes[source] = node  # for good: no replica ever moves to another one
             host.touch(group)
             raft.receive(source, message)
 

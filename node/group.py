@@ -7,7 +7,6 @@ links or the disk: they are reached through the host. Read next: node/machine.py
 from collections.abc import Hashable, Sequence
 from itertools import chain
 from math import inf
-from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Final
 
 from node.config import ENTRY_BYTES_MAX, LEADERLESS_SECONDS, LOOKS_PER_STEP, PARKED_REQUESTS_MAX, REQUEST_SECONDS
@@ -19,7 +18,7 @@ from node.messages import Busy, Done, NotLeader, Permitted
 from node.ports import GroupRecord
 from node.raft.core import Raft
 from node.raft.membership import decode_configuration, members, node_of
-from node.raft.messages import Configuration, Entry, Kind, Propose, ReadRound, Ready, Transfer, Wake
+from node.raft.messages import COMMAND, Configuration, Entry, Kind, Propose, ReadRound, Ready, Transfer, Wake
 from node.space import refusal
 
 if TYPE_CHECKING:
@@ -27,7 +26,6 @@ if TYPE_CHECKING:
 
 SERVES: Final = ("serves",)  # the token of requests that came before L1 was fulfilled
 LED: Final = ("led",)  # of queries that came while nobody was known to lead
-_body: Final = itemgetter(2)  # of an entry
 
 
 class Group:
@@ -66,7 +64,6 @@ class Group:
 
     # -- requests --------------------------------------------------------------------------------------------------
 
-    @property
     def desk(self) -> Desk:
         """Its requests and what is to be applied."""
         if self._desk is None:
@@ -75,7 +72,7 @@ class Group:
 
     def node_of(self, replica: int) -> int:
         """The node on which a replica lives; 0 if nobody knows."""
-        nodes = self.desk.nodes
+        nodes = self.desk().nodes
         node = nodes.get(replica)
         if not node:
             follow = self.raft.follow  # a leader that is leaving may be named there only
@@ -111,7 +108,7 @@ class Group:
         elif raft.lease_until > host.now:
             self._read(request)
         else:
-            self.desk.reading.append(request)
+            self.desk().reading.append(request)
 
     def _take_command(self, request: Request) -> None:
         host, machine = self.host, self.machine
@@ -123,7 +120,7 @@ class Group:
             return
         outcome = machine.admit(request, host.now)
         if type(outcome) is Proposal:
-            self.desk.proposals.append((outcome, request))
+            self.desk().proposals.append((outcome, request))
         elif type(outcome) is Answer:
             host.reply(request, outcome.reply)
         else:
@@ -152,7 +149,7 @@ class Group:
             self.host.reply(request, Busy())
             return
         self.crowd += 1
-        desk = self.desk
+        desk = self.desk()
         desk.parked.setdefault(token, []).append((request, reply))
         until = self.host.now + wait.seconds
         if until < desk.alarms.get(token, inf):  # one for all: each wakes all of them
@@ -163,20 +160,20 @@ class Group:
             self.host.start(wait.flow, lambda _, __: self._ended(token))
 
     def _ended(self, token: Hashable) -> None:
-        self.desk.behind.discard(token)
+        self.desk().behind.discard(token)
         self.wake(token)
 
     def ring(self, token: Hashable) -> None:
         """An alarm: who waits for this token has waited for long enough, if none has rung since it was set."""
-        if self.desk.alarms.get(token, inf) <= self.host.now:
+        if self.desk().alarms.get(token, inf) <= self.host.now:
             self.wake(token)
 
     def wake(self, token: Hashable) -> None:
         """Who waits for this token begins again; who is older than its deadline is dropped."""
-        rows = self.desk.parked.pop(token, None)
+        rows = self.desk().parked.pop(token, None)
         if rows is None:
             return
-        del self.desk.alarms[token]
+        del self.desk().alarms[token]
         self.crowd -= len(rows)
         oldest = self.host.now - REQUEST_SECONDS
         for request, reply in rows:
@@ -193,7 +190,7 @@ class Group:
     def hand_on(self, target: int) -> str | None:
         """Have another voter lead; why not, if the core does not take the order."""
         self.host.touch(self)
-        if self.desk.proposals:  # what was admitted is proposed first: else readers would wait for it for ever
+        if self.desk().proposals:  # what was admitted is proposed first: else readers would wait for it for ever
             self._propose()
         return self.raft.step(Transfer(target))
 
@@ -201,54 +198,60 @@ class Group:
 
     def cycle(self) -> None:
         """All that the core wants done, until it wants nothing more."""
+        desk = self.desk()
+        self._roles(desk)
         while True:
-            self._roles()
-            desk = self.desk
             if desk.proposals:
                 self._propose()
             if desk.reading:
                 self._ask_round()
             ready = self.raft.ready()
-            if ready is None or not self._carry_out(ready):
+            if ready is None:
                 break
-        self._roles()
+            more = self._carry_out(ready, desk)
+            if more or ready.committed:
+                self._roles(desk)
+            if not more:
+                break
         if self.leading and self.machine is not None:
             for flow in self.machine.duties(self.host.now):
                 self.host.start(flow)
         if self.raft.asleep and not self.asked:  # who is asked in its sleep, for ticks or to read, is so again soon
             self.company = None
-            self.desk.nodes.clear()
-            if self.desk.is_empty():
+            desk.nodes.clear()
+            if desk.is_empty():
                 self._desk = None
         self.asked = False
 
     def _propose(self) -> None:
-        desk = self.desk
+        desk = self.desk()
         rows, desk.proposals = desk.proposals, []
         self.company = Company(self.host.now)
-        made, first = entries(rows), self.raft.log.last_index + 1
-        self.raft.step(Propose([body for body, _ in made]))
-        for index, (_, request) in enumerate(made, first):
+        bodies, index = [], self.raft.log.last_index
+        for body, request in entries(rows):
+            index += 1
             desk.waiting[index] = request
-        assert first + len(made) == self.raft.log.last_index + 1, "the core appended all or nothing"
+            bodies.append(body)
+        self.raft.step(Propose(bodies))
+        assert index == self.raft.log.last_index, "the core appended all or nothing"
 
     def _ask_round(self) -> None:
         self.round += 1
-        desk = self.desk
+        desk = self.desk()
         desk.rounds[self.round], desk.reading = desk.reading, []
         self.raft.step(ReadRound(self.round))
 
-    def _roles(self) -> None:
+    def _roles(self, desk: Desk) -> None:
         """Tell the machine when its leadership begins and ends (L1: not before an own entry is applied)."""
         raft = self.raft
         leads = raft.term if raft.leadership is not None else 0
-        if leads == self.leading and (leads or not self.desk.parked):
+        if leads == self.leading and (leads or not desk.parked):
             return
         if self.leading and leads != self.leading:
             self._follow()
-        elif not leads and SERVES in self.desk.parked:
+        elif not leads and SERVES in desk.parked:
             self.wake(SERVES)
-        if raft.leader and LED in self.desk.parked:
+        if raft.leader and LED in desk.parked:
             self.wake(LED)
         if leads and not self.leading and raft.serves and self.machine is not None:
             self.leading = raft.term
@@ -261,7 +264,7 @@ class Group:
             assert self.machine is not None, "who led has a machine"
             self.leading = 0
             self.machine.follow()
-        self.company, desk = None, self.desk
+        self.company, desk = None, self.desk()
         desk.waiting.clear()
         desk.ordered.clear()
         rounds, parked, desk.rounds, desk.parked, self.crowd = desk.rounds, desk.parked, {}, {}, 0
@@ -276,7 +279,7 @@ class Group:
         for request in unproposed:
             self.host.reply(request, self.not_leader())
 
-    def _carry_out(self, ready: Ready) -> bool:
+    def _carry_out(self, ready: Ready, desk: Desk) -> bool:
         """Do it; whether it can have given the core more to do. To write and to send cannot: it hears of that later.
         And to a follower's core it does not matter what is applied."""
         host = self.host
@@ -288,43 +291,51 @@ class Group:
         for target, message in ready.messages:
             host.send_raft(self, target, message)
         if ready.committed:
-            self.desk.backlog.append((ready.commit_first, ready.committed))
-            if sum(map(len, map(_body, ready.committed))) < host.settings.apply_later_bytes:
+            desk.backlog.append((ready.commit_first, ready.committed))
+            size = 0
+            for entry in ready.committed:
+                size += len(entry.body)
+            if size < host.settings.apply_later_bytes:
                 self.apply()
             else:
                 host.apply_soon(self)
         if not ready.rare:
-            if self.desk.proposals or self.desk.reading:
+            if desk.proposals or desk.reading:
                 return True
-            return self.raft.leadership is not None and self.raft.has_more
+            return self.raft.leadership is not None and self.raft.has_more()
+        self._carry_out_rare(ready)
+        return True
+
+    def _carry_out_rare(self, ready: Ready) -> None:
+        host = self.host
         self.apply()  # each of these looks at the rows
         for token, index in ready.rounds:
             assert index <= self.raft.applied, "a round is handed out when its index is applied"
-            for request in self.desk.rounds.pop(token, ()):
+            for request in self.desk().rounds.pop(token, ()):
                 self._read(request)
-        for request in chain(*(self.desk.rounds.pop(token, ()) for token in ready.dropped)):
+        for request in chain(*(self.desk().rounds.pop(token, ()) for token in ready.dropped)):
             host.reply(request, self.not_leader())
         for follower in ready.snapshots:
             host.snapshots.begin(self, follower)
         if ready.restore is not None:
             host.snapshots.take_offer(self, ready.restore)
-        return True
 
     # -- applying ----------------------------------------------------------------------------------------------------
 
     def apply(self) -> None:
         """Apply what is committed and was handed out."""
-        desk = self.desk
+        desk = self.desk()
         backlog, desk.backlog = desk.backlog, []
         for first, committed in backlog:
             self._apply(first, committed)
 
     def _apply(self, first: int, entries: Sequence[Entry]) -> None:
-        machine, waiting = self.machine, self.desk.waiting
+        machine, waiting = self.machine, self.desk().waiting
         assert machine is not None, "a replica applies only after its first snapshot"
         index, configured = first, False
-        for _, kind, body in entries:
-            if kind == Kind.COMMAND:
+        for entry in entries:
+            kind, body = entry.kind, entry.body
+            if kind == COMMAND:
                 request = waiting.pop(index, None) if waiting else None
                 applied = machine.apply(body, request)
                 if applied.effects:
@@ -350,16 +361,17 @@ class Group:
         self.raft.applied_to(index - 1)
         if configured:
             self._configured()
-            if all(each.replica != self.replica for each in members(self.configuration)):
-                self.host.replicas.drop(self.number, self.replica)
 
     def _configured(self) -> None:
-        """A configuration is applied: done is what ordered it or an earlier one, but not by its joint half."""
+        """A configuration is applied: done is what ordered it or an earlier one, but not by its joint half. A replica
+        that it leaves out goes."""
         if not self.configuration.outgoing:
-            ordered = self.desk.ordered
+            ordered = self.desk().ordered
             for version in [each for each in ordered if each <= self.configuration.version]:
                 for request in ordered.pop(version):
                     self.host.reply(request, Done())
+        if all(each.replica != self.replica for each in members(self.configuration)):
+            self.host.replicas.drop(self.number, self.replica)
 
     def _answer(self, request: Request, applied: Applied) -> None:
         if applied.wait is not None:

@@ -241,7 +241,7 @@ class Host:
     def answered(self, group: Group) -> None:
         """A core has taken the answer of its disk or of another replica: the group cycles only if that gives it more to
         do, and most answers of a quorum do not."""
-        if group.raft.has_more:
+        if group.raft.has_more():
             self.touch(group)
         else:
             self.cycled.append(group)

@@ -103,7 +103,7 @@ class Intake:
         company = None if group is None else group.company
         if group is None or company is None:
             return False
-        return company.is_awaited(len(self.held.get(number, ())), bool(group.desk.waiting), host.now, host.steps)
+        return company.is_awaited(len(self.held.get(number, ())), bool(group.desk().waiting), host.now, host.steps)
 
     def _let_go(self, number: int) -> list[Request]:
         held = self.held.pop(number)

@@ -22,6 +22,8 @@ def entries(rows: Sequence[Admitted]) -> list[tuple[bytes, Request]]:
 
     Neighbours with the same `joins` and the same span version share an entry, whose request has them as `shares`.
     """
+    if len(rows) == 1:
+        return [_joined(rows)]
     found: list[tuple[bytes, Request]] = []
     run: list[Admitted] = []
     size = 0
@@ -45,7 +47,7 @@ def entries(rows: Sequence[Admitted]) -> list[tuple[bytes, Request]]:
     return found
 
 
-def _joined(run: list[Admitted]) -> tuple[bytes, Request]:
+def _joined(run: Sequence[Admitted]) -> tuple[bytes, Request]:
     proposal, first = run[0]
     if len(run) == 1:
         return proposal.stamp + first.body, first

@@ -122,7 +122,7 @@ class Liveness:
         else:
             assert isinstance(event, Supported | Lapsed), "the list of inputs is closed"
             raft.step(event)
-        if raft.has_more or (raft.asleep, raft.role, raft.follow) != known:
+        if raft.has_more() or (raft.asleep, raft.role, raft.follow) != known:
             host.touch(group)
         elif raft.deadline < group.scheduled:
             host.timers.cycled(group)

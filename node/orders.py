@@ -37,7 +37,7 @@ def _change(group: "Group", request: "Request") -> Any:
     why = _why_not(group, order) or raft.step(Change(order.voters, order.learners))
     if why:
         return Refused(f"group {group.number}: {why}")
-    group.desk.ordered.setdefault(raft.configuration.version, []).append(request)
+    group.desk().ordered.setdefault(raft.configuration.version, []).append(request)
     return None
 
 

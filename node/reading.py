@@ -115,10 +115,10 @@ class Reading(Overlay):
             cursor = self._cursor or self._begin()
             if not cursor.set_range(head + start):
                 return None
-            key, stored = cursor.item()
+            key = cursor.key()
+            return (key[len(head) :], unpack(key, cursor.value(), self._path)) if key.startswith(head) else None
         except UNREADABLE as error:
             raise torn(self._path, error) from error
-        return (key[len(head) :], unpack(key, stored, self._path)) if key.startswith(head) else None
 
     def _disk_rest(self, head: bytes, tail: bytes) -> Iterator[tuple[bytes, bytes]]:
         """The rows that follow the one with this tail, by a cursor of their own."""

@@ -294,9 +294,9 @@ class Replicas:
                 kept = max(kept, index - min(int(times * host.settings.log_kept_entries), within))
                 if index - kept > raft.log.within(index, LOG_LIGHT_BYTES):
                     lagging[number] = None
-        if kept > raft.log.base.index:
+        if kept > raft.log.offset:
             raft.step(Compact(kept))
-            self._journal.cut(number, raft.log.base.index)
+            self._journal.cut(number, raft.log.offset)
 
     def _caught_up(self, number: int) -> None:
         for groups in self._lagging.values():

@@ -5,7 +5,6 @@ replicas; four numbers; entries, which also carry what has no place in these. Do
 (node/raft/messages.py), which know nothing of bytes. Read next: node/frame.py.
 """
 
-from operator import itemgetter
 from typing import Annotated, Any, Final
 
 from node.codec import Natural, at_most
@@ -31,8 +30,7 @@ from node.raft.messages import (
     VoteRequest,
 )
 
-_KINDS: Final = frozenset(Kind)
-_kind: Final = itemgetter(1)
+_KINDS: Final = frozenset(map(int, Kind))
 _new: Final[Any] = tuple.__new__  # three times as fast as Position(…)
 
 Entries = Annotated[tuple[Entry, ...], at_most(ENTRIES_PER_APPEND_MAX)]
@@ -42,10 +40,14 @@ Row = tuple[Natural, Natural, Natural, Natural, Natural, Natural, Natural, Natur
 def pack_row(group: int, source: int, target: int, sent: Message) -> Row:
     """A message from one replica of a group to another, as a row of a frame."""
     if type(sent) is Append:
-        index, before = sent.base
-        return 3, group, source, target, sent.term, index, before, sent.commit, tuple(sent.entries)
+        base = sent.base
+        return 3, group, source, target, sent.term, base.index, base.term, sent.commit, tuple(sent.entries)
     if type(sent) is AppendReply:
         return 4, group, source, target, sent.term, sent.matched, sent.stretch, 0, ()
+    if type(sent) is Heartbeat:
+        return 6, group, source, target, sent.term, sent.commit, sent.round, 0, ()
+    if type(sent) is HeartbeatReply:
+        return 7, group, source, target, sent.term, sent.round, sent.stretch, 0, ()
     tag, numbers, entries = _rare(sent)
     one, two, three, four = (*numbers, 0, 0, 0, 0)[:4]
     return tag, group, source, target, one, two, three, four, entries
@@ -59,10 +61,6 @@ def _rare(sent: Message) -> tuple[int, tuple[int, ...], tuple[Entry, ...]]:
             return 2, (term, int(granted), int(pre)), ()
         case AppendReject(term, refused, hint, stretch):
             return 5, (term, refused, *hint), (Entry(stretch, 0, b""),)
-        case Heartbeat(term, commit, number):
-            return 6, (term, commit, number), ()
-        case HeartbeatReply(term, number, stretch):
-            return 7, (term, number, stretch), ()
         case SnapshotOffer(term, base, configuration):
             return 8, (term, *base), (Entry(0, 0, encode_configuration(configuration)),)
         case GoToSleep(term, commit):
@@ -74,8 +72,9 @@ def unpack_row(row: Row) -> tuple[int, int, int, Any]:
     """(group, source, target, message). Raises `Malformed` for what `pack_row` cannot have made."""
     tag, group, source, target, one, two, three, four, entries = row
     if tag == 3:
-        if not _KINDS.issuperset(map(_kind, entries)):
-            raise Malformed("an Append with entries of unknown kinds")
+        for entry in entries:
+            if entry.kind not in _KINDS:
+                raise Malformed("an Append with entries of unknown kinds")
         return group, source, target, Append(one, _new(Position, (two, three)), entries, four)
     if tag == 4:
         return group, source, target, AppendReply(one, two, three)
@@ -84,16 +83,16 @@ def unpack_row(row: Row) -> tuple[int, int, int, Any]:
 
 def _read_rare(tag: int, one: int, two: int, three: int, four: int, entries: tuple[Entry, ...]) -> Message:
     match tag, len(entries):
+        case 6, 0:
+            return Heartbeat(one, two, three)
+        case 7, 0:
+            return HeartbeatReply(one, two, three)
         case 1, 0 if four < 4:  # two flags
             return VoteRequest(one, Position(two, three), bool(four & 1), bool(four & 2))
         case 2, 0 if two < 2 and three < 2:
             return VoteReply(one, bool(two), bool(three))
         case 5, 1:
             return AppendReject(one, two, Position(three, four), entries[0].term)
-        case 6, 0:
-            return Heartbeat(one, two, three)
-        case 7, 0:
-            return HeartbeatReply(one, two, three)
         case 8, 1:
             try:
                 return SnapshotOffer(one, Position(two, three), decode_configuration(entries[0].body))

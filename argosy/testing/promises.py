@@ -212,7 +212,7 @@ class Promises:
 def _check_unproposed(station: NodeStation, host: Any, request: Request) -> None:
     """Who is sent elsewhere was not proposed here: it might happen all the same, and then again (F3)."""
     group = host.replicas.groups.get(request.group)
-    if group is not None and any(each is request for each in group.desk.waiting.values()):
+    if group is not None and any(each is request for each in group.desk().waiting.values()):
         what = type(request.message).__name__
         raise Violation(f"{station} sends a {what} away from group {request.group}, although it has proposed it")
 

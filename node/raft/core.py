@@ -152,17 +152,16 @@ class Raft:
             out.hard = _new(HardState, (self.term, self.vote, self.commit))
             self.changed = False
         if committed:
-            self.handed = min(self.commit, log.stable)
+            self.handed = self.commit if self.commit < log.stable else log.stable
             out.commit_first, out.committed = handed + 1, log.slice(handed + 1, self.handed)
         return out
 
-    @property
     def has_more(self) -> bool:
         """Whether `ready` may have something."""
         if self.out is not None or self.changed or (self.commit > self.handed and self.log.stable > self.handed):
             return True
         lead = self.leadership
-        return lead is not None and (lead.pump or bool(lead.reads.done or lead.reads.waiting))
+        return lead is not None and (lead.pump or len(lead.reads.done or lead.reads.waiting) > 0)
 
     def _work(self, lead: Leadership) -> None:
         """What a leader gathers until it is asked: Appends and leadership rounds go out once for many inputs."""

@@ -6,12 +6,12 @@ Does not own votes (node/raft/candidate.py) or promises (node/raft/leases.py). R
 
 from collections.abc import Sequence
 from math import inf
-from operator import itemgetter
 from typing import TYPE_CHECKING
 
 from node.raft.leases import Follow, stretch
 from node.raft.membership import decode_configuration, node_of
 from node.raft.messages import (
+    COMMAND,
     Append,
     AppendReject,
     AppendReply,
@@ -26,8 +26,6 @@ from node.raft.messages import (
 
 if TYPE_CHECKING:
     from node.raft.core import Raft
-
-_kind = itemgetter(1)  # 0 of most entries: commands
 
 
 def hear(raft: "Raft", source: int) -> None:
@@ -59,9 +57,12 @@ def on_append(raft: "Raft", source: int, message: Append) -> None:
         return
     if fresh:
         assert fresh > raft.commit, "a committed entry is never overwritten"
-        raft.forget_configurations(fresh)
-        if any(map(_kind, entries)):
-            learn(raft, fresh, entries[fresh - base.index - 1 :])
+        if raft.since >= fresh:
+            raft.forget_configurations(fresh)
+        for entry in entries:
+            if entry.kind != COMMAND:
+                learn(raft, fresh, entries[fresh - base.index - 1 :])
+                break
     matched = base.index + len(entries)
     raise_commit(raft, min(message.commit, matched))
     # What is neither new nor durable is acknowledged by the promise that was made when it was new.

@@ -22,7 +22,7 @@ from node.raft.messages import (
     Stopped,
     TimeoutNow,
 )
-from node.raft.progress import Leadership, Sending, Standing
+from node.raft.progress import STREAM, Leadership, Sending, Standing
 from node.raft.quorum import reached_by_majority
 from node.raft.sending import greet_all, resume
 
@@ -68,7 +68,14 @@ def persisted(raft: "Raft", lead: Leadership) -> None:
 
 def advance(raft: "Raft", lead: Leadership) -> None:
     """Commit what a majority of each half holds durably, if it is of the own term (paper 5.4.2, figure 8)."""
-    index = min([reached_by_majority([each.match for each in half]) for half in lead.halves])
+    index = raft.log.last_index
+    for half in lead.halves:
+        matches = []
+        for each in half:
+            matches.append(each.match)
+        reached = reached_by_majority(matches)
+        if reached < index:
+            index = reached
     if index <= raft.commit or index < lead.first:
         return
     raft.commit = index
@@ -110,7 +117,7 @@ def on_append_reply(raft: "Raft", source: int, message: AppendReply) -> None:
     if lead is None or standing is None:
         return
     assert message.matched <= raft.log.last_index, "nobody holds more of the leader's log than the leader"
-    if standing.sending is Sending.SNAPSHOT and message.matched < raft.log.offset:
+    if message.matched < raft.log.offset and standing.sending is Sending.SNAPSHOT:
         return  # an older answer: the snapshot is still needed
     rising = message.matched > standing.match
     standing.matched(message.matched)
@@ -127,7 +134,7 @@ def on_append_reject(raft: "Raft", source: int, message: AppendReject) -> None:
     lead, standing = raft.leadership, _heard(raft, source, message.stretch)
     if lead is None or standing is None:
         return
-    streaming = standing.sending is Sending.STREAM
+    streaming = standing.sending is STREAM
     stale = message.refused <= standing.match or (not streaming and message.refused != standing.next - 1)
     if stale or standing.sending is Sending.SNAPSHOT:
         return

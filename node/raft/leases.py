@@ -6,8 +6,9 @@ Read next: node/raft/sleep.py.
 """
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from math import inf
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from node.raft.membership import node_of
 from node.raft.messages import Configuration, Lapsed, Member
@@ -20,7 +21,8 @@ if TYPE_CHECKING:
 NEVER = -inf  # one object: each core keeps it
 
 
-class Follow(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class Follow:
     """The leader from whom a replica last took an Append, heartbeat or snapshot, and in which term (P3)."""
 
     replica: int

@@ -46,6 +46,8 @@ class Log:
 
     def term(self, index: int) -> int | None:
         """The term of the entry at an index; None if neither held nor the base."""
+        if index == self.last_index:
+            return self.last_term
         place = index - self.offset
         if 0 < place <= len(self.entries):
             return self.entries[place - 1][0]
@@ -57,6 +59,8 @@ class Log:
 
     def cut(self, first: int, entries_max: int, bytes_max: int) -> list[Entry]:
         """The entries from `first` on that one Append may carry; at least one, if there is one."""
+        if first == self.last_index:
+            return [self.entries[-1]]
         entries = self.entries[first - self.offset - 1 : first - self.offset - 1 + entries_max]
         total = 0
         for count, entry in enumerate(entries):
@@ -83,7 +87,7 @@ class Log:
         """
         index, here = base[0], self.entries
         place = index - self.offset
-        if (self.last_term if index == self.last_index else self.term(index)) != base[1]:
+        if self.term(index) != base[1]:
             return None
         if place == len(here):
             self.extend(entries)

@@ -7,7 +7,7 @@ prints itself in one line. Every message carries its sender's term. Read next: n
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import IntEnum
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from node.raft.line import Line
 
@@ -18,6 +18,9 @@ class Kind(IntEnum):
     COMMAND = 0
     NOOP = 1
     CONFIGURATION = 2
+
+
+COMMAND: Final = int(Kind.COMMAND)  # for what looks at each entry: a member of an enumeration is slow to find
 
 
 class Entry(NamedTuple):
@@ -104,7 +107,8 @@ class Append(Line):
     commit: int
 
     def __init__(self, term: int, base: Position, entries: Sequence[Entry], commit: int) -> None:
-        self.term, self.base, self.entries, self.commit = term, base, entries, commit
+        self.term, self.base = term, base
+        self.entries, self.commit = entries, commit
 
     def _field(self, name: str, value: Any) -> str:
         if name != "entries":
@@ -315,27 +319,26 @@ class Ready:
        `dropped` are tokens that never will be.
     6. `snapshots` are followers that need one. `restore` is an offer of a snapshot taken by this follower.
     7. Where `rare` is not set there is nothing of 5 and 6.
-
-    What a field does not say here it has of the class: one is made for each write on each replica.
     """
 
-    messages: list[tuple[int, Message]]
-    promises: list[tuple[int, Message]]
-    hard: HardState | None = None
-    base: Position | None = None
-    first: int = 0
-    entries: Sequence[Entry] = ()
-    commit_first: int = 0
-    committed: Sequence[Entry] = ()
-    rounds: Sequence[tuple[int, int]] = ()
-    dropped: Sequence[int] = ()
-    snapshots: Sequence[int] = ()
-    restore: SnapshotOffer | None = None
-    rare: bool = False
+    __slots__ = (
+        "base", "commit_first", "committed", "dropped", "entries", "first", "hard", "messages", "promises", "rare",
+        "restore", "rounds", "snapshots",
+    )  # fmt: skip
 
     def __init__(self) -> None:
-        self.messages = []
-        self.promises = []
+        self.messages: list[tuple[int, Message]] = []
+        self.promises: list[tuple[int, Message]] = []
+        self.hard: HardState | None = None
+        self.base: Position | None = None
+        self.first = self.commit_first = 0
+        self.entries: Sequence[Entry] = ()
+        self.committed: Sequence[Entry] = ()
+        self.rounds: Sequence[tuple[int, int]] = ()
+        self.dropped: Sequence[int] = ()
+        self.snapshots: Sequence[int] = ()
+        self.restore: SnapshotOffer | None = None
+        self.rare = False
 
 
 class Role(IntEnum):

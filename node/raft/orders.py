@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from node.raft.leader import configure, confirm, hand_over
 from node.raft.membership import changed
-from node.raft.messages import Change, Entry, Kind, Member, Propose, ReadRound, Transfer
+from node.raft.messages import COMMAND, Change, Entry, Member, Propose, ReadRound, Transfer
 from node.raft.progress import Leadership
 from node.raft.quorum import agreed
 from node.raft.sending import greet_all
@@ -17,15 +17,16 @@ if TYPE_CHECKING:
     from node.raft.core import Raft
 
 _new: Final[Any] = tuple.__new__  # makes an Entry in half the time that its own constructor takes
-_COMMAND: Final = int(Kind.COMMAND)
 
 
 def on_propose(raft: "Raft", event: Propose) -> None:
     """Append commands to the leader's log; they leave, all together, with the next `ready()`."""
     lead = raft.leadership
     assert lead is not None and not lead.target, "only a leader that accepts proposals is proposed to"
-    term = raft.term
-    raft.log.extend([_new(Entry, (term, _COMMAND, body)) for body in event.bodies])
+    entries = []
+    for body in event.bodies:
+        entries.append(_new(Entry, (raft.term, COMMAND, body)))
+    raft.log.extend(entries)
     lead.pump = True
     rouse(raft, lead)
 

@@ -6,6 +6,7 @@ Does not own what is sent when (node/raft/sending.py). Read next: node/raft/read
 
 from bisect import bisect_right
 from enum import Enum
+from typing import Final
 
 from node.raft.membership import members
 from node.raft.messages import Append, Configuration, Member, Progress
@@ -19,6 +20,9 @@ class Sending(Enum):
     PROBE = "probe"  # one Append at a time, until the logs are known to agree
     STREAM = "stream"  # pipelined, up to the limits of what is in flight
     SNAPSHOT = "snapshot"  # its rows are on their way beside the core
+
+
+STREAM: Final = Sending.STREAM  # each Append asks for it, and a member of an enumeration is slow to find
 
 
 class Standing:
@@ -58,12 +62,13 @@ class Standing:
 
     def matched(self, index: int) -> None:
         """It durably holds the leader's log up to `index`: from now on it is streamed to."""
-        self.match = max(self.match, index)
+        if index > self.match:
+            self.match = index
         flying = self.in_flight
         if flying and flying[0] <= index:
-            self.in_flight = flying[bisect_right(flying, index) :]
-        if self.sending is not Sending.STREAM:
-            self.sending = Sending.STREAM
+            self.in_flight = () if flying[-1] <= index else flying[bisect_right(flying, index) :]
+        if self.sending is not STREAM:
+            self.sending = STREAM
             self.paused = False
             self.next = self.match + 1
         elif self.next <= self.match:

@@ -5,13 +5,15 @@ Read next: node/raft/watch.py.
 """
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, Final
 
 from node.raft.messages import Append, Heartbeat, Message, Position
-from node.raft.progress import Leadership, Sending, Standing
+from node.raft.progress import STREAM, Leadership, Sending, Standing
 
 if TYPE_CHECKING:
     from node.raft.core import Raft
+
+_new: Final[Any] = tuple.__new__  # three times as fast as Position(…)
 
 
 def pump(raft: "Raft", lead: Leadership) -> None:
@@ -35,7 +37,7 @@ def resume(raft: "Raft", lead: Leadership, standing: Standing, empty: bool = Fal
 def feed(raft: "Raft", lead: Leadership, standing: Standing) -> None:
     """Send one follower its next entries: a pipeline, or one probe, or the wish for a snapshot."""
     last, offset = raft.log.last_index, raft.log.offset
-    if standing.sending is Sending.STREAM:
+    if standing.sending is STREAM:
         flying_max = raft.settings.in_flight_appends_max
         while offset < standing.next <= last and len(standing.in_flight) < flying_max:
             standing.next += append(raft, lead, standing)
@@ -83,7 +85,7 @@ def _append_from(raft: "Raft", first: int, empty: bool) -> Append:
     term = log.term(first - 1)
     assert term is not None, "what is before the first entry sent is held"
     entries = [] if empty else log.cut(first, settings.entries_per_append_max, settings.append_bytes_max)
-    return Append(raft.term, Position(first - 1, term), entries, raft.applied)
+    return Append(raft.term, _new(Position, (first - 1, term)), entries, raft.applied)
 
 
 def beat(raft: "Raft", lead: Leadership) -> None:
@@ -91,7 +93,7 @@ def beat(raft: "Raft", lead: Leadership) -> None:
     since the last one does not: the next Append tells the rest, and if none follows, the next heartbeat does."""
     behind = []
     for standing in lead.others:
-        if lead.reads.begun or standing.silent or not standing.fed or standing.sending is not Sending.STREAM:
+        if lead.reads.begun or standing.silent or not standing.fed or standing.sending is not STREAM:
             behind.append(standing)
         standing.silent += 1
         standing.fed = False

@@ -238,12 +238,12 @@ class Stage:
     def places(self) -> dict[int, str]:
         """Where each request is, by copy; never in two places, and nowhere once it is answered."""
         group = self.group
-        rows = [(request.copy, "proposals") for _, request in group.desk.proposals]
-        rows += [(request.copy, "waiting") for request in group.desk.waiting.values()]
-        rows += [(request.copy, "reading") for request in group.desk.reading]
-        rows += [(request.copy, "rounds") for requests in group.desk.rounds.values() for request in requests]
-        rows += [(request.copy, "parked") for waiters in group.desk.parked.values() for request, _ in waiters]
-        rows += [(request.copy, "ordered") for requests in group.desk.ordered.values() for request in requests]
+        rows = [(request.copy, "proposals") for _, request in group.desk().proposals]
+        rows += [(request.copy, "waiting") for request in group.desk().waiting.values()]
+        rows += [(request.copy, "reading") for request in group.desk().reading]
+        rows += [(request.copy, "rounds") for requests in group.desk().rounds.values() for request in requests]
+        rows += [(request.copy, "parked") for waiters in group.desk().parked.values() for request, _ in waiters]
+        rows += [(request.copy, "ordered") for requests in group.desk().ordered.values() for request in requests]
         assert len(dict(rows)) == len(rows), rows
         assert not dict(rows).keys() & self.replies.keys()
         return dict(rows)

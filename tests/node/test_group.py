@@ -40,7 +40,7 @@ def test_l1_requests_that_come_before_a_leader_serves_are_parked_and_begin_when_
     stage = Stage().elect()
     stage.ask(put(1), get(2))
     assert stage.places == {1: "parked", 2: "parked"}
-    assert list(stage.group.desk.parked) == [SERVES]
+    assert list(stage.group.desk().parked) == [SERVES]
     assert not stage.seen("admit", "read", "lead")
     stage.sync()
     assert stage.seen("lead", "admit", "read") == [("lead", 2), ("admit", 1), ("read", 2)]
@@ -139,11 +139,11 @@ def test_in_its_sleep_a_replica_keeps_only_what_holds_something(held):
     stage = Stage(3, support=True)
     stage.raft.support.promised[13] = STRETCH
     stage.lose()
-    stage.group.desk.behind |= held
+    stage.group.desk().behind |= held
     stage.hear(3, GoToSleep(3, 1))
     assert stage.raft.asleep
     assert (stage.group._desk is None) == (not held)
-    assert stage.group.desk.behind == held
+    assert stage.group.desk().behind == held
 
 
 @pytest.mark.parametrize("name", Desk.__slots__)
@@ -156,7 +156,7 @@ def test_a_desk_is_empty_when_all_of_it_is(name):
 
 def test_a_leader_that_no_configuration_names_is_found_by_the_node_that_it_spoke_from():
     stage = Stage(3)
-    stage.group.desk.nodes[5] = 25
+    stage.group.desk().nodes[5] = 25
     stage.hear(5, Append(3, FIRST, (), 1))
     stage.ask(put(1))
     assert stage.replies == {1: NotLeader(GROUP, 25, "n25")}
@@ -179,7 +179,7 @@ def test_a_command_is_proposed_behind_its_stamp_and_answered_when_its_entry_is_a
     stage.take(put(1, b"a"), put(2, b"b"))
     assert stage.places == {1: "proposals", 2: "proposals"}
     stage.settle()
-    assert {index: each.copy for index, each in stage.group.desk.waiting.items()} == {3: 1, 4: 2}
+    assert {index: each.copy for index, each in stage.group.desk().waiting.items()} == {3: 1, 4: 2}
     stage.sync()
     assert stage.seen("apply") == [("apply", b"+a", 1), ("apply", b"+b", 2)], "the machine is handed its own requests"
     assert (stage.places, stage.replies) == ({}, {1: b"+a", 2: b"+b"})

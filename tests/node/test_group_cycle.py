@@ -218,11 +218,11 @@ def test_few_entries_are_applied_at_once_and_many_when_the_holder_says():
     stage.hear(3, Append(3, Position(2, 3), (entry(b"b"), entry(b"c")), 4))
     stage.sync()
     assert len(stage.seen("apply soon")) == 1
-    assert [first for first, _ in stage.group.desk.backlog] == [3]
+    assert [first for first, _ in stage.group.desk().backlog] == [3]
     assert (stage.raft.commit, stage.raft.applied) == (4, 2)
     stage.group.apply()
     assert [body for _, body, _ in stage.seen("apply")] == [b"a", b"b", b"c"]
-    assert (stage.group.desk.backlog, stage.raft.applied) == ([], 4)
+    assert (stage.group.desk().backlog, stage.raft.applied) == ([], 4)
     stage.group.apply()
     assert len(stage.seen("apply")) == 3, "what was applied is not applied again"
 

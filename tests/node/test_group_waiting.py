@@ -68,10 +68,10 @@ def test_l4_a_read_that_must_wait_begins_again_with_a_lease_or_a_round_of_its_ow
 def test_reads_of_a_round_that_will_never_be_are_told_so():
     stage = Stage(3).serve()
     stage.ask(get(1))
-    (token,) = stage.group.desk.rounds
+    (token,) = stage.group.desk().rounds
     ready = Ready()
     ready.dropped, ready.rare = [token], True
-    stage.group._carry_out(ready)
+    stage.group._carry_out(ready, stage.group.desk())
     assert (stage.places, stage.replies) == ({}, {1: NOBODY_KNOWN})
 
 
@@ -193,7 +193,7 @@ def test_a_group_knows_since_when_its_commands_are_under_way_and_when_they_were_
     def is_awaited(held: int = 0) -> bool:
         company = stage.group.company
         return company is not None and company.is_awaited(
-            held, bool(stage.group.desk.waiting), stage.keeper.now, stage.keeper.steps
+            held, bool(stage.group.desk().waiting), stage.keeper.now, stage.keeper.steps
         )
 
     assert not is_awaited()

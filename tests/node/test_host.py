@@ -297,7 +297,7 @@ def led(node: Node) -> Any:
     if first is not None:
         node.step(Synced(first.sequence))
     assert group.leading
-    group.desk.nodes[1] = 1
+    group.desk().nodes[1] = 1
     return group
 
 

@@ -1,7 +1,6 @@
 """The way of a request to its group: services, orders, commands behind a record, ticks, groups that are elsewhere."""
 
 from dataclasses import dataclass
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -50,7 +49,7 @@ class Door:
     def __init__(self, number: int, seen: list[tuple[Any, ...]]) -> None:
         self.number = number
         self.seen = seen
-        self.desk = SimpleNamespace(waiting=False)
+        self.waiting, self.desk = False, lambda: self
 
     def take(self, request: Request) -> None:
         self.seen.append(("take", self.number, request.copy, request.tick))
@@ -362,11 +361,11 @@ def test_group_0_takes_its_requests_where_it_is():
 
 def test_commands_wait_for_those_before_them_in_their_group_but_not_for_long():
     desk = Desk()
-    desk.groups[5].company, desk.groups[5].desk.waiting = Company(0.0), True
+    desk.groups[5].company, desk.groups[5].waiting = Company(0.0), True
     desk.take(command(1), command(2, group=6), request(3))
     assert desk.seen == [("take", 6, 2, 0), ("take", 5, 3, 0)], "another group, and a query"
     assert (desk.intake.wake_at, desk.intake.release()) == (GATHER_SECONDS, False)
-    desk.groups[5].desk.waiting = False
+    desk.groups[5].waiting = False
     desk.take(command(4))  # who comes while others are held joins them
     assert desk.intake.release()
     assert desk.seen[2:] == [("take", 5, 1, 0), ("take", 5, 4, 0)]

@@ -177,5 +177,5 @@ def test_a_group_expects_those_again_whom_it_has_answered():
     assert set(stage.replies) == {1, 2}
     company = stage.group.company
     assert company is not None
-    assert company.is_awaited(1, bool(stage.group.desk.waiting), stage.keeper.now, stage.keeper.steps + 1)
+    assert company.is_awaited(1, bool(stage.group.desk().waiting), stage.keeper.now, stage.keeper.steps + 1)
     assert not company.is_awaited(3, False, stage.keeper.now, stage.keeper.steps + 1)

@@ -32,7 +32,7 @@ class FakeRaft:
     host: Any = None
     now: float = 0.0
     deadline: float = inf
-    has_more: bool = False
+    has_more: Callable[[], bool] = lambda: False
     answer: Callable[[], None] = lambda: None
 
     def step(self, event: Any) -> None:
@@ -158,7 +158,7 @@ def test_a_grant_is_told_in_steps_too(node: Node) -> None:
 def test_only_groups_that_have_something_to_do_for_it_cycle(node: Node) -> None:
     """On a node so busy that grants come late, each is news to all groups: their cycles would keep it so busy."""
     rafts = {number: node.replicas.groups[number].raft for number in range(5)}
-    rafts[1].answer = lambda: setattr(rafts[1], "has_more", True)
+    rafts[1].answer = lambda: setattr(rafts[1], "has_more", lambda: True)
     rafts[2].answer = lambda: setattr(rafts[2], "asleep", True)
     rafts[3].answer = lambda: setattr(rafts[3], "follow", None)
     rafts[4].answer = lambda: setattr(rafts[4], "deadline", 0.8)

@@ -44,7 +44,7 @@ class Leading(Node):
             if record is not None:
                 self.step(Synced(record.sequence))
         assert self.group.leading
-        self.group.desk.nodes[1] = 1
+        self.group.desk().nodes[1] = 1
         self.heard: list[Any] = []
         self.group.raft = Overheard(self.group.raft, self.heard)
 

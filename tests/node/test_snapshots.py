@@ -99,7 +99,7 @@ def test_few_snapshots_are_under_way_at_once() -> None:
     for _ in range(SNAPSHOTS_AT_ONCE + 2):
         node.host.snapshots.begin(group, 1)
     assert asked == [1, 2]
-    group.desk.nodes[7] = 3
+    group.desk().nodes[7] = 3
     node.host.snapshots.begin(group, 7)
     assert asked.pop() == 3, "another node does not wait for one that may have no room"
     standing.sending = Sending.SNAPSHOT

@@ -387,7 +387,8 @@ def test_who_knows_nothing_yet_hears_no_leader_at_first() -> None:
     """Its split is about to make it whole; an answer would only bring a snapshot."""
     raft = lone(configuration=m.Configuration(0, 1, ()), support=True)
     append = m.Append(1, Position(1, 1), [], 0)
-    assert vars(hear(raft, 2, append)) == vars(m.Ready()) and raft.term == 0
+    raft.receive(2, append)
+    assert raft.ready() is None and raft.term == 0
     raft.step(m.Tick(raft.deadline))
     assert [type(each) for _, each in hear(raft, 2, append).promises] == [m.AppendReject]
     assert hear(raft, 2, m.Heartbeat(1, 0, 0)).messages, "and goes on hearing it"

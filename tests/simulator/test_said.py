@@ -26,10 +26,11 @@ class Station:
             term=term, commit=4, applied=4, leadership=lead, lease_until=lease_until, since=2, earlier=((0, None),),
             support=Support(),
         )  # fmt: skip
+        desk = SimpleNamespace(waiting={})
         memory = SimpleNamespace(open=True, low=100)
         self.group = SimpleNamespace(
             number=7, replica=self.node, raft=self.raft, node_of=int, machine=SimpleNamespace(memory=memory),
-            desk=SimpleNamespace(waiting={}),
+            desk=lambda: desk,
         )  # fmt: skip
         self.disk = disk_with(1, 1, 1, 2)
         self.disk.logs[7].hard = (2, 3, 4)
@@ -122,7 +123,7 @@ def test_who_is_deposed_answers_only_of_times_before_its_successor():
 def test_whom_a_leader_has_proposed_it_does_not_send_away():
     station = Station("n1", 2)
     heard(station)
-    station.group.desk.waiting[5] = proposed = SimpleNamespace(group=7, message=Values(1, ()))
+    station.group.desk().waiting[5] = proposed = SimpleNamespace(group=7, message=Values(1, ()))
     station.host.reply(SimpleNamespace(group=7), NotLeader(7, 2, "n2"))
     with pytest.raises(Violation, match="n1 sends a Values away from group 7, although it has proposed it"):
         station.host.reply(proposed, NotLeader(7, 2, "n2"))

@@ -80,7 +80,7 @@ class NodeStation(Station):
         self.cluster.note(f"{self.name} starts life {self.life}")
         try:
             self.journal, self.state = self._open()
-            self.state.space = Space(Path(self.address), _StationClock(self), lambda: (self.disk.room, ROOM_BYTES))
+            self.state.space = Space(Path(self.address), self.turns, lambda: (self.disk.room, ROOM_BYTES))
             host = self.cluster.build(self)
         except DiskError as error:
             self.cluster.note(f"{self.name} does not start: {error}")
@@ -155,10 +155,14 @@ class NodeStation(Station):
         if not changed:
             return
         self._granted = granted
-        here = [each for each in changed if groups.get(each.number) is each]
+        here, led = [], []
+        for each in changed:
+            if groups.get(each.number) is each:
+                here.append(each)
+                if each.raft.leadership is not None:
+                    led.append(each)
         for watch in self.cluster.watchers:
             watch(self, here)
-        led = [each for each in here if each.raft.leadership is not None]
         if led:
             for check in self.cluster.checks:
                 check(self, led)
@@ -169,7 +173,7 @@ class NodeStation(Station):
         if self.cut_short is not None and effects.sends:
             self._end_within(effects, self.cut_short)
             return
-        super().carry_out(effects)
+        Station.carry_out(self, effects)
         if effects.record is not None:
             self.journal.submit(effects.record)
         if effects.stop is not None:
@@ -209,17 +213,6 @@ class NodeStation(Station):
 
     def _delay(self, span: tuple[float, float]) -> Callable[[], float]:
         return lambda: self.world.chance.uniform(*span) * self.disk_factor
-
-
-class _StationClock:
-    """A station's own clock, as a port."""
-
-    def __init__(self, station: Station) -> None:
-        self._station = station
-
-    def now(self) -> float:
-        """What it shows."""
-        return self._station.clock
 
 
 class Cluster:

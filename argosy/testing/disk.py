@@ -7,7 +7,6 @@ Read next: argosy/testing/rows.py.
 """
 
 from bisect import bisect_left
-from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -153,7 +152,7 @@ class MemoryJournal:
         self._disk = disk
         self._later = later
         self._delay = delay
-        self._waiting: deque[Record] = deque()
+        self._waiting: list[Record] = []
         self._syncing: list[Record] = []
         self._cuts: dict[int, int] = {}
         self._next = 0
@@ -187,8 +186,7 @@ class MemoryJournal:
         self._waiting.clear()
 
     def _begin(self) -> None:
-        self._syncing = list(self._waiting)
-        self._waiting.clear()
+        self._syncing, self._waiting = self._waiting, []
         self._later(self._delay(), self._finish)
 
     def _finish(self) -> Any:

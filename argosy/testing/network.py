@@ -12,6 +12,7 @@ no rule allows for is a frame of a link that has gone, or of a node's former lif
 newer link takes the older one's place, with all that was under way there. Read next: argosy/testing/world.py.
 """
 
+from collections import deque
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from functools import partial
@@ -43,6 +44,13 @@ class End:
     due: float = 0.0
     held: list[Frame] = field(default_factory=list)
     dying: bool = False
+    coming: deque[Frame] = field(default_factory=deque)
+
+    def arrive(self) -> None:
+        """The time of the first frame that is coming in its turn."""
+        frame = self.coming.popleft()
+        if self.up:
+            self.station.turns.post(frame)
 
 
 class Network:
@@ -245,7 +253,7 @@ class Network:
         for name in (TWICE, ASTRAY):
             if draw() < shares.get(name, 0.0):
                 self.strays[name] = self.strays.get(name, 0) + 1
-                self._after(self._latency(end) + LATE_SECONDS * draw() ** 3, partial(_arrive, end, frame))
+                self._after(self._latency(end) + LATE_SECONDS * draw() ** 3, partial(_arrive_astray, end, frame))
                 return name == ASTRAY
         return False
 
@@ -258,7 +266,8 @@ class Network:
         due = now + seconds
         if due > end.due:
             end.due = due
-        self._world.at(end.due, partial(_arrive, end, frame))
+        end.coming.append(frame)
+        self._world.at(end.due, end.arrive)
 
     def _at_end(self, end: End, act: Callable[[], None]) -> None:
         """After everything that was sent to this end before."""
@@ -269,6 +278,6 @@ class Network:
         return self.ways.seconds(end.least, self._chance)
 
 
-def _arrive(end: End, frame: Frame) -> None:
+def _arrive_astray(end: End, frame: Frame) -> None:
     if end.up:
         end.station.post(frame)

@@ -18,7 +18,7 @@ from node.host import Host
 from node.machine import Request
 from node.messages import NotLeader
 from node.raft.leases import counted_until
-from node.raft.messages import Append, AppendReply, Heartbeat, Message, TimeoutNow, VoteReply, VoteRequest
+from node.raft.messages import Append, AppendReply, Heartbeat, Member, Message, TimeoutNow, VoteReply, VoteRequest
 from node.raft.quorum import agreed
 from txn.replies import Rows, Values
 
@@ -145,7 +145,7 @@ class Promises:
         What was looked at when it last changed need not be looked at again: a lease that is in nobody's way when it
         begins ends by itself, and whoever would begin one beside it is looked at then.
         """
-        host, commits, holders = station.host, self._commits, self._holders
+        commits, holders = self._commits, self._holders
         for group in groups:
             raft, number = group.raft, group.number
             known = commits.get(number)  # in the open: every step of every node passes here
@@ -155,7 +155,7 @@ class Promises:
                 self._check_change(station, number, raft)
             holder = holders.get(number)
             if (holder is None or holder[2] is not group) and self.leases and raft.lease_until > station.clock:
-                self._check_lease(station, host, group)
+                self._check_lease(station, station.host, group)
 
     def _check_commit(self, station: NodeStation, number: int, raft: Any) -> None:
         """A leader commits by counting what is of its own term, and durable on a majority of each half (5.4.2, 6)."""
@@ -167,8 +167,11 @@ class Promises:
             return
         if raft.log.term(raft.commit) != raft.term:
             raise Violation(f"{station} commits group {number} up to {raft.commit}, an entry of an older term")
-        used = (raft.configuration, raft.configuration_at(raft.commit))
-        if not any(agreed(each, lambda member: self._is_held(member.node, number, raft)) for each in used):
+
+        def holds(member: Member) -> bool:
+            return self._is_held(member.node, number, raft)
+
+        if not agreed(raft.configuration, holds) and not agreed(raft.configuration_at(raft.commit), holds):
             raise Violation(f"{station} commits group {number} up to {raft.commit}: no majority of disks holds that")
 
     def _check_change(self, station: NodeStation, number: int, raft: Any) -> None:
@@ -212,7 +215,7 @@ class Promises:
 def _check_unproposed(station: NodeStation, host: Any, request: Request) -> None:
     """Who is sent elsewhere was not proposed here: it might happen all the same, and then again (F3)."""
     group = host.replicas.groups.get(request.group)
-    if group is not None and any(each is request for each in group.desk().waiting.values()):
+    if group is not None and id(request) in map(id, group.desk().waiting.values()):
         what = type(request.message).__name__
         raise Violation(f"{station} sends a {what} away from group {request.group}, although it has proposed it")
 

@@ -125,10 +125,7 @@ def _attributes(part: Any) -> Iterator[tuple[str, Any]]:
     node that is looked at while it runs would need a tenth more time for all that it does.
     """
     for name in _names(type(part)):  # type: ignore[arg-type]  # classes are hashable
-        try:
-            yield name, object.__getattribute__(part, name)
-        except AttributeError:  # a container that is made when it is first looked at
-            continue
+        yield name, getattr(part, name, None)
 
 
 @cache

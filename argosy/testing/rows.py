@@ -8,13 +8,12 @@ passes `later`. Read next: argosy/testing/world.py.
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field
 from typing import Any
 
 from sortedcontainers import SortedDict
 
 from argosy.testing.disk import Delay, Disk, Later, delete_row, put_row
-from node.codec import decode_plain, encode_plain
+from node.codec import Value, decode_plain, encode_plain
 from node.config import OVERLAY_ROWS_MAX, SPACE_RETRY_SECONDS
 from node.errors import DiskError
 from node.ports import Dumped, Failed, Flushed, Restored
@@ -27,14 +26,13 @@ HEADS_END = b"\xff" * 8  # after every head
 Row = tuple[bytes, bytes, bytes | None]  # head, tail, value; None deletes
 
 
-@dataclass(slots=True)
-class Batch:
+class Batch(Value):
     """One atomic change of the durable part: `clear` first, then rows, then marks."""
 
     group: int
     index: int | None = None
     mark: bytes | None = None
-    rows: list[Row] = field(default_factory=list)
+    rows: Sequence[Row] = ()
     clear: tuple[bytes, bytes] | None = None
     gone: Sequence[tuple[int, bytes]] = ()
     event: Any = None

@@ -119,7 +119,7 @@ class Safety:
         for index in range(max(after, log.base[0]) + 1, to + 1):
             entry = log.entries[index - log.base[0] - 1]
             known = self.entries.get((group, index))
-            if known == entry or disk.is_torn(group, index):
+            if known is entry or disk.is_torn(group, index):
                 continue  # what changed on the disk is not what was applied: that was still in memory
             if self.entries.setdefault((group, index), entry) != entry:
                 raise Violation(
@@ -262,8 +262,10 @@ class WatchedJournal(MemoryJournal):
 
     def voted(self, group: int) -> tuple[int, int]:
         """(term, vote) as of all that was submitted."""
+        if group in self._hard:
+            return self._hard[group]
         log = self._disk.logs.get(group)
-        return self._hard.get(group) or (log.hard[:2] if log is not None else (0, 0))
+        return log.hard[:2] if log is not None else (0, 0)
 
     def last(self, group: int) -> int:
         """The index of the last entry, as of all that was submitted."""

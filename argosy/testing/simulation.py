@@ -220,7 +220,7 @@ class Simulation:
             "nodes": len(self.cluster.nodes),
             "milliseconds": int(self.world.now * 1000),
             "recovery": int(self.recovery_seconds * 1000),
-            "steps": sum(node.steps for node in self.cluster.nodes),
+            "steps": sum(node.turns.steps for node in self.cluster.nodes),
             "frames": self.world.network.frames,
             "faults": sum(self.nemesis.counts.values()),
             "elections": len(safety.leaders),

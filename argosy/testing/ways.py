@@ -6,13 +6,14 @@ Read next: argosy/testing/network.py.
 
 from dataclasses import dataclass
 from random import Random
-from typing import Any, NamedTuple
+from typing import Any
 
 ROW_BYTES = 40  # of a frame's row, beside its byte strings: about
 SLOWEST_SECONDS = 5.0  # a link on which a frame took longer than that would be given up, as TCP does
 
 
-class Ways(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class Ways:
     """How long a frame takes from one station to another, in seconds.
 
     `least` is drawn once for each pair of stations; each frame takes up to `spread` times that more. Some share has
@@ -29,9 +30,10 @@ class Ways(NamedTuple):
 
     def seconds(self, least: float, chance: Random) -> float:
         """For one frame."""
-        draw = chance.random
-        seconds = least * (1 + self.spread * draw())
-        return seconds + self.hiccup_seconds * draw() ** self.power if draw() < self.hiccup_share else seconds
+        seconds = least * (1.0 + self.spread * chance.random())
+        if chance.random() < self.hiccup_share:
+            seconds += self.hiccup_seconds * chance.random() ** self.power
+        return seconds
 
 
 NEAR = Ways("near", (0.0003, 0.0003), 4.0, 0.002, 0.08, 1.0)

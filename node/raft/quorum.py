@@ -25,7 +25,13 @@ def halves(configuration: Configuration) -> tuple[tuple[Member, ...], ...]:
 
 def agreed(configuration: Configuration, holds: Callable[[Member], bool]) -> bool:
     """Whether a majority of each half holds; never true without voters."""
-    return all(2 * sum(1 for each in half if holds(each)) > len(half) for half in halves(configuration))
+    for half in halves(configuration):
+        margin = 0
+        for each in half:
+            margin += 1 if holds(each) else -1
+        if margin <= 0:
+            return False
+    return True
 
 
 def outcome(configuration: Configuration, votes: Mapping[int, bool]) -> bool | None:

@@ -58,7 +58,7 @@ def test_raft_is_safe_whatever_clocks_say(seed: int) -> None:
     apart = []
 
     def look() -> None:
-        rates = [node._rate for node in simulation.cluster.nodes]
+        rates = [node.turns.rate for node in simulation.cluster.nodes]
         apart.append(max(rates) - min(rates))
         simulation.world.after(1.0, look)
 

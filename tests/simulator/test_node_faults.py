@@ -89,9 +89,9 @@ def test_a_frozen_leader_loses_its_lease_and_its_groups(formed: Formed) -> None:
     leader = formed.leader()
     leader.pause(5.0)
     formed.world.run(0.1)
-    steps = leader.steps
+    steps = leader.turns.steps
     formed.put(b"second", b"row")
-    assert leader.steps == steps
+    assert leader.turns.steps == steps
     assert formed.leader() is leader, "it does not know yet"
     formed.world.run(8.0)
     assert formed.leader() is not leader
@@ -103,9 +103,9 @@ def test_a_pause_ends(formed: Formed, fault: Any) -> None:
     said = formed.strike(fault)
     node, seconds = named(formed, said), float(said.split(" for ")[1].split()[0])
     formed.world.run(seconds - 0.02)
-    steps = node.steps
+    steps = node.turns.steps
     formed.world.run(2.0)
-    assert node.steps > steps
+    assert node.turns.steps > steps
     goes_on(formed)
 
 

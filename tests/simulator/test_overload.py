@@ -29,7 +29,7 @@ def test_elections_of_many_groups_on_busy_nodes_come_to_an_end() -> None:
     formed.do(_split(formed), 600.0)
     assert formed.world.run(60.0, lambda: _at_rest(formed))
     for node in formed.cluster.nodes:
-        node.message_seconds = MESSAGE_SECONDS
+        node.turns.message_seconds = MESSAGE_SECONDS
     formed.cluster.nodes[1].pause(1.5)
     formed.world.run(2.0)
     assert not _at_rest(formed), "what it led has been given up"

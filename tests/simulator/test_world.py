@@ -5,7 +5,8 @@ from typing import Any
 import pytest
 
 from argosy.testing.network import LOST, SILENCE_SECONDS
-from argosy.testing.world import STEP_SECONDS, Station, World
+from argosy.testing.turns import STEP_SECONDS
+from argosy.testing.world import Station, World
 from node.ports import Effects, Frame, Hello, Kind, LinkDown, LinkUp, Role
 
 

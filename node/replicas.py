@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from node.host import Host
 
 IDLE_SECONDS = 0.2  # until a group with nothing to do sleeps: to wake it costs nothing
+GATHERED_ENTRIES_MAX = 10  # that a follower applies together
 FIRST = Position(1, 1)  # where the log of a new group begins: what it holds at first is not in its log
 CAMPAIGN_HEARTBEATS = 1.5
 FIRST_SPREAD_SECONDS = 0.1  # of group 0's elections: all others wait for it
@@ -339,6 +340,7 @@ def raft_settings(settings: Settings) -> RaftSettings:
         heartbeat_seconds=settings.heartbeat_seconds,
         election_seconds_min=settings.election_seconds_min,
         entries_per_append_max=settings.entries_per_append_max,
+        gathered_entries_max=GATHERED_ENTRIES_MAX,
         support=settings.leases,
         support_seconds=settings.support_seconds,
         idle_seconds=IDLE_SECONDS,

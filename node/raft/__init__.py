@@ -26,7 +26,8 @@ How it works
     A write:   leader  Propose -> log -> Append (at once, the same message for all who are equally far)
                follower Append -> log -> journal -> AppendReply (a promise: behind the disk write)
                leader  majority of `match`, its own only after `persisted` -> commit -> committed -> machine
-               the commit index travels on with the next Append, or the heartbeat at the latest.
+               the commit index travels on with the next Append, or the heartbeat at the latest; where small commands
+               come one by one, a follower takes it only now and then, and applies several together.
     A read:    under `lease_until`, else a ReadRound: heartbeats with a round number, a quorum of answers, `rounds`.
     An idle group: with node support, GoToSleep after `idle_seconds`; then no message and no timer at all, the lease
                goes on. Without it a leader sends heartbeats, and followers have timers.

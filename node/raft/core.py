@@ -33,8 +33,8 @@ class Raft:
 
     __slots__ = (
         "applied", "asleep", "chance", "changed", "commit", "configuration", "deadline", "earlier", "follow", "handed",
-        "leader", "leadership", "log", "now", "out", "patience", "pre", "queued", "quiet_until", "replica", "restoring",
-        "settings", "since", "stopped", "support", "term", "vote", "votes",
+        "leader", "leadership", "log", "now", "out", "patience", "pre", "queued", "quiet_until", "raised_at", "replica",
+        "restoring", "settings", "since", "stopped", "support", "term", "vote", "votes",
     )  # fmt: skip
 
     def __init__(
@@ -62,6 +62,7 @@ class Raft:
         self.term, self.vote, _ = hard
         self.log = Log(base, entries)
         self.commit = min(max(hard.commit, applied), self.log.last_index)
+        self.raised_at = leases.NEVER  # when it last took a commit index from a leader
         self.applied = self.handed = applied
         self.configuration = configuration
         self.since = 0

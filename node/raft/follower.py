@@ -23,6 +23,7 @@ from node.raft.messages import (
     Restored,
     SnapshotOffer,
 )
+from node.raft.settings import SMALL_BYTES
 
 if TYPE_CHECKING:
     from node.raft.core import Raft
@@ -64,9 +65,24 @@ def on_append(raft: "Raft", source: int, message: Append) -> None:
                 learn(raft, fresh, entries[fresh - base.index - 1 :])
                 break
     matched = base.index + len(entries)
-    raise_commit(raft, min(message.commit, matched))
+    if message.commit > raft.commit and not _gathers(raft, message):
+        raise_commit(raft, min(message.commit, matched))
     # What is neither new nor durable is acknowledged by the promise that was made when it was new.
     raft.promise(source, AppendReply(raft.term, matched if fresh else min(matched, log.stable), stretch(raft)))
+
+
+def _gathers(raft: "Raft", message: Append) -> bool:
+    """Whether to pass over an Append's commit index: small commands that come one by one are applied several at once.
+
+    That is as safe as a leader who names an older one. The next Append or heartbeat names it again, and a reader who
+    waits for it asks (node/following.py). Never with a configuration: merges count on that (ranges/merging.py, 4).
+    """
+    settings, entries = raft.settings, message.entries
+    if message.commit - raft.commit >= settings.gathered_entries_max or len(entries) != 1:
+        return False
+    if message.commit > message.base.index or raft.now - raft.raised_at >= settings.heartbeat_seconds:
+        return False  # it is catching up, or has waited for long enough
+    return entries[0].kind == COMMAND and len(entries[0].body) <= SMALL_BYTES
 
 
 def learn(raft: "Raft", first: int, entries: Sequence[Entry]) -> None:
@@ -79,7 +95,7 @@ def learn(raft: "Raft", first: int, entries: Sequence[Entry]) -> None:
 def raise_commit(raft: "Raft", commit: int) -> None:
     """The commit index never goes backwards (traps 2)."""
     if commit > raft.commit:
-        raft.commit = commit
+        raft.commit, raft.raised_at = commit, raft.now
 
 
 def on_heartbeat(raft: "Raft", source: int, message: Heartbeat) -> None:

@@ -6,6 +6,7 @@ Owns numbers only; of some a node may be told others (node/config.py). Read next
 from dataclasses import dataclass
 
 ROUNDING = 1e-6  # of a heartbeat
+SMALL_BYTES = 512  # of a command that costs a follower less to apply than all that is done around it
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,6 +20,7 @@ class RaftSettings:
     append_bytes_max: int = 1 << 20  # a single larger entry travels alone
     in_flight_appends_max: int = 64  # per follower
     in_flight_bytes_max: int = 2 << 20  # per follower, as many groups share a link; the first of them goes beyond it
+    gathered_entries_max: int = 1  # small ones, that a follower applies together
     pre_vote: bool = True
     check_quorum: bool = True
     support: bool = False

@@ -97,13 +97,14 @@ class Intake:
             for request in self._let_go(number):
                 self._host.reply(request, Busy(why))
 
-    def _gathers(self, number: int) -> bool:
+    def _gathers(self, number: int, coming: int = 0) -> bool:
         host = self._host
         group = host.replicas.groups.get(number)
         company = None if group is None else group.company
         if group is None or company is None:
             return False
-        return company.is_awaited(len(self.held.get(number, ())), bool(group.desk().waiting), host.now, host.steps)
+        held, under_way = len(self.held.get(number, ())), bool(group.desk().waiting)
+        return company.is_awaited(held, under_way, host.now, host.steps, coming)
 
     def _let_go(self, number: int) -> list[Request]:
         held = self.held.pop(number)
@@ -116,7 +117,7 @@ class Intake:
         if sort == "service":
             self._serve(request)
         elif sort == "command" and (
-            self._host.records.busy or request.group in self.held or self._gathers(request.group)
+            self._host.records.busy or request.group in self.held or self._gathers(request.group, 1)
         ):
             if self._held_count < INBOX_REQUESTS_MAX:
                 self.held.setdefault(request.group, []).append(request)

@@ -94,8 +94,8 @@ class Company:
         self._answered_at = now
         self._step = step
 
-    def is_awaited(self, held: int, under_way: bool, now: float, step: int) -> bool:
-        """Whether so many held commands are to wait on."""
+    def is_awaited(self, held: int, under_way: bool, now: float, step: int, coming: int = 0) -> bool:
+        """Whether so many held commands are to wait on, with those that are `coming` just now."""
         if not under_way and self._answered:
             if step == self._step:
                 self.until = now
@@ -103,4 +103,4 @@ class Company:
             if now < self._answered_at + GATHER_SECONDS:
                 self.until = now + min(GATHER_SECONDS, COMPANY_SHARE * (self._answered_at - self._since))
             self._expected, self._answered = self._answered + held, 0
-        return now < self.until and (under_way or held < self._expected)
+        return now < self.until and (under_way or held + coming < self._expected)

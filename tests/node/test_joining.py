@@ -166,6 +166,7 @@ def test_who_is_alone_waits_for_nobody():
     company.answered(shared(1), 1.004, 2)
     assert company.is_awaited(0, False, 1.005, 3), "it is the one that is waited for"
     assert not company.is_awaited(1, False, 1.005, 3)
+    assert not company.is_awaited(0, False, 1.005, 3, coming=1), "it is not even held"
 
 
 def test_a_group_expects_those_again_whom_it_has_answered():

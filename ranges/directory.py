@@ -66,7 +66,8 @@ class Directory:
     def learn(self, descriptors: Iterable[Descriptor]) -> None:
         """Take in what somebody said: where two overlap the newer one stands."""
         for descriptor in descriptors:
-            self._learn(descriptor)
+            if self.find(descriptor.start) != descriptor:  # most of what a look-up brings is known
+                self._learn(descriptor)
 
     def _learn(self, new: Descriptor) -> None:
         first = bisect_right(self.starts, new.start) - 1

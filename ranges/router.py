@@ -12,25 +12,22 @@ from math import inf
 from typing import Any, TypeVar
 
 from node.config import CONTROL_GROUP
-from node.flow import BUSY_SECONDS_MAX, HERE, Flow, Send, Sleep
+from node.flow import BUSY_SECONDS_MAX, HERE, Flow, Send
 from node.messages import Busy, NoGroup, NotLeader
 from ranges.descriptor import Descriptor
 from ranges.directory import Directory
 from ranges.keys import FIRST_KEY
 from ranges.messages import NotYet, StaleSpan
+from ranges.pace import TRY_SECONDS_MAX, Pace, Pauses
 from ranges.placement.messages import Lookup, RoutesAre, Ticks, TicksAre
 
 TRY_SECONDS = 0.8  # for one copy, more behind many bytes; a dead leader costs no more before others are asked
-TRY_SECONDS_MAX = 4.0
 LATE_SECONDS = BUSY_SECONDS_MAX + 1.0  # a wait that ends later than this has seen the whole process stand still
 WRITES_PER_SECOND = 10_000  # of one message, at least
-PAUSE_SECONDS_MIN = 0.005
-PAUSE_SECONDS_MAX = 0.1
 LOOKUP_RANGES = 64  # descriptors asked for at once
 SILENT_SECONDS = 10.0  # for which somebody who was silent is asked last, unless it answers
 RESTED_SECONDS = 5.0  # without a timestamp that was told
 RENEW_SECONDS_MAX = 3_600.0  # a plain client hears an answer with its next operation, whenever that is
-REFUSALS_MAX = 4  # answers that nobody leads here, before group 0 is asked whether the replicas are others by now
 
 T = TypeVar("T")
 
@@ -51,66 +48,6 @@ class Call:
     open: int = 0
     span: int = 0
     why: str = ""  # why a leader took nothing, for people: a full disk, or too much to do
-
-
-class _Pace:
-    """How one message goes on trying: who was silent, whom to ask next, how long to wait and to pause."""
-
-    __slots__ = ("_jumped", "_pause", "_spared", "chance", "place", "refusals", "seconds", "silences", "silent")
-
-    def __init__(self, chance: Callable[[], float], seconds: float, silent: set[int]) -> None:
-        self.chance, self.seconds = chance, seconds
-        self.place = -1
-        self.silences = self.refusals = 0
-        self.silent = silent
-        self._jumped = self._spared = False
-        self._pause = PAUSE_SECONDS_MIN
-
-    def next_node(self, hint: int, nodes: tuple[int, ...], spares: Callable[[], tuple[int, ...]] | None = None) -> int:
-        """The leader, if there is a hint; else the nodes in turn. One who was silent is passed over once; where all
-        were, and there are `spares`, it is the turn of whoever is at hand, then of one of those, whichever."""
-        if hint and hint not in self.silent:
-            return hint
-        self.silent.discard(hint)
-        for _ in nodes:
-            self.place += 1
-            node = nodes[self.place % len(nodes)]
-            if node != hint and node not in self.silent:
-                return node
-        self._spared = spares is not None and not self._spared
-        if self._spared:
-            return HERE
-        self.silent.clear()
-        if spares is not None and (known := spares()):
-            return known[int(self.chance() * len(known))]
-        return hint or (nodes[self.place % len(nodes)] if nodes else HERE)
-
-    def was_silent(self, node: int) -> bool:
-        """Nothing came from there in time; the next wait is longer, so that a slow leader is not taken for a dead one.
-
-        True every second time: routes may be out of date.
-        """
-        self.silent.add(node)
-        self.silences += 1
-        self.seconds = min(self.seconds * 2, max(self.seconds, TRY_SECONDS_MAX))
-        return self.silences % 2 == 0
-
-    def was_refused(self) -> bool:
-        """A replica there does not lead, or its range has moved on. True every few times: who leads may live where our
-        descriptor knows nothing of."""
-        self.refusals += 1
-        return self.refusals % REFUSALS_MAX == 0
-
-    def may_jump(self) -> bool:
-        """Go on at once after a refusal that names another place? Not twice in a row: two may name each other."""
-        self._jumped = not self._jumped
-        return self._jumped
-
-    def pause(self) -> float:
-        """Seconds before the next try: longer each time, and never the same for two."""
-        self._jumped = False
-        self._pause = min(self._pause * 2, PAUSE_SECONDS_MAX)
-        return self._pause * (0.5 + self.chance())
 
 
 def _none_of(nodes: Sequence[int]) -> int:
@@ -137,12 +74,13 @@ class Router:
        SILENT_SECONDS: it would cost as much for each range.
     """
 
-    __slots__ = ("_heard", "_silent", "chance", "directory", "near", "now", "told")
+    __slots__ = ("_heard", "_pauses", "_silent", "chance", "directory", "near", "now", "told")
 
     def __init__(self, directory: Directory, chance: Callable[[], float], now: Callable[[], float]) -> None:
         self.directory = directory
         self.chance = chance
         self.now = now
+        self._pauses = Pauses(chance, now)
         self.told = 0
         self._heard = -inf  # when it last rose
         self._silent: dict[int, float] = {}  # nodes, and until when they are asked last
@@ -159,8 +97,8 @@ class Router:
         """Is `told` old? Whoever looks for a version of that time or later may find very many of a key."""
         return self.now() - self._heard > RESTED_SECONDS
 
-    def _pace(self, seconds: float = TRY_SECONDS) -> _Pace:
-        return _Pace(self.chance, seconds, {node for node, until in self._silent.items() if until > self.now()})
+    def _pace(self, seconds: float = TRY_SECONDS) -> Pace:
+        return Pace(self.chance, seconds, {node for node, until in self._silent.items() if until > self.now()})
 
     def _was_silent(self, group: int, node: int) -> None:
         self._silent[node] = self.now() + SILENT_SECONDS
@@ -209,7 +147,7 @@ class Router:
             if left <= 0:
                 return call
             if descriptor is None or descriptor.span_version <= above_span:
-                yield Sleep(pace.pause())
+                yield self._pauses.sleep(pace)
                 continue
             if not follow and call.span and descriptor.span_version != call.span:
                 call.reply = MOVED
@@ -239,7 +177,7 @@ class Router:
         late = self.now() - due
         return late if late > LATE_SECONDS else 0.0
 
-    def _mend(self, call: Call, pace: _Pace, key: bytes, descriptor: Descriptor, node: int, reply: Any) -> Flow[None]:
+    def _mend(self, call: Call, pace: Pace, key: bytes, descriptor: Descriptor, node: int, reply: Any) -> Flow[None]:
         """Learn from a copy that was not answered, or sent on its way; pause where the same may come again."""
         group, directory = descriptor.group, self.directory
         match reply:
@@ -272,7 +210,7 @@ class Router:
             case _:  # Busy: the same one a little later
                 call.why = reply.why or "the leader of the range has too much to do"
                 directory.lead(group, node)
-        yield Sleep(pace.pause())
+        yield self._pauses.sleep(pace)
 
     def locate(self, key: bytes, seconds: float) -> Flow[Descriptor | None]:
         """Ask group 0 where the key is; None if it does not say in time."""
@@ -385,7 +323,7 @@ class Router:
             self._learn_leader(group, node, reply)
             if kind is NotLeader and reply.node and reply.node not in (hint, node) and pace.may_jump():
                 continue
-            yield Sleep(pace.pause())
+            yield self._pauses.sleep(pace)
 
     def _learn_leader(self, group: int, node: int, reply: Any) -> None:
         """What a copy that was not answered, or sent on its way, says of who leads."""

@@ -15,7 +15,8 @@ from typing import Any
 from node.flow import Flow, Send, Sleep
 from node.messages import Busy, Done, NoGroup, NotLeader, Refused
 from ranges.descriptor import Descriptor
-from ranges.router import MOVED, TRY_SECONDS, TRY_SECONDS_MAX, Call, Router, seconds_for
+from ranges.pace import TRY_SECONDS_MAX
+from ranges.router import MOVED, TRY_SECONDS, Call, Router, seconds_for
 from txn.commands import Write
 from txn.config import DEADLINE_SECONDS, PATIENCE_SECONDS, SPAN_KEYS_MAX, SPANS_MAX
 from txn.endings import Bar

@@ -19,8 +19,9 @@ from node.machine import Request
 from node.messages import Done
 from ranges.directory import Route
 from ranges.messages import Intent
+from ranges.pace import PAUSE_SECONDS_MIN
 from ranges.pieces import in_pieces, patience_for, to_each
-from ranges.router import MOVED, PAUSE_SECONDS_MIN, ROUTING, TRY_SECONDS, Router, one
+from ranges.router import MOVED, ROUTING, TRY_SECONDS, Router, one
 from txn.coordinated import Coordinated, Writes, coordinated, key_of, size_of
 from txn.endings import Verdict
 from txn.messages import Commit, OutcomeIsUnknown, Part

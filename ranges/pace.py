@@ -1,0 +1,97 @@
+"""How a message goes on trying: whom it asks next, how long it waits, how long it pauses.
+
+Owns these choices, for one message and among those of one router. Does not own the sending, nor what a refusal teaches.
+Read next: ranges/router.py.
+"""
+
+from collections.abc import Callable
+
+from node.flow import HERE, Sleep
+
+TRY_SECONDS_MAX = 4.0
+PAUSE_SECONDS_MIN = 0.005
+PAUSE_SECONDS_MAX = 0.1
+REFUSALS_MAX = 4  # answers that nobody leads here, before group 0 is asked whether the replicas are others by now
+
+
+class Pace:
+    """How one message goes on trying: who was silent, whom to ask next, how long to wait and to pause."""
+
+    __slots__ = ("_jumped", "_pause", "_spared", "chance", "place", "refusals", "seconds", "silences", "silent")
+
+    def __init__(self, chance: Callable[[], float], seconds: float, silent: set[int]) -> None:
+        self.chance, self.seconds = chance, seconds
+        self.place = -1
+        self.silences = self.refusals = 0
+        self.silent = silent
+        self._jumped = self._spared = False
+        self._pause = PAUSE_SECONDS_MIN
+
+    def next_node(self, hint: int, nodes: tuple[int, ...], spares: Callable[[], tuple[int, ...]] | None = None) -> int:
+        """The leader, if there is a hint; else the nodes in turn. One who was silent is passed over once; where all
+        were, and there are `spares`, it is the turn of whoever is at hand, then of one of those, whichever."""
+        if hint and hint not in self.silent:
+            return hint
+        self.silent.discard(hint)
+        for _ in nodes:
+            self.place += 1
+            node = nodes[self.place % len(nodes)]
+            if node != hint and node not in self.silent:
+                return node
+        self._spared = spares is not None and not self._spared
+        if self._spared:
+            return HERE
+        self.silent.clear()
+        if spares is not None and (known := spares()):
+            return known[int(self.chance() * len(known))]
+        return hint or (nodes[self.place % len(nodes)] if nodes else HERE)
+
+    def was_silent(self, node: int) -> bool:
+        """Nothing came from there in time; the next wait is longer, so that a slow leader is not taken for a dead one.
+
+        True every second time: routes may be out of date.
+        """
+        self.silent.add(node)
+        self.silences += 1
+        self.seconds = min(self.seconds * 2, max(self.seconds, TRY_SECONDS_MAX))
+        return self.silences % 2 == 0
+
+    def was_refused(self) -> bool:
+        """A replica there does not lead, or its range has moved on. True every few times: who leads may live where our
+        descriptor knows nothing of."""
+        self.refusals += 1
+        return self.refusals % REFUSALS_MAX == 0
+
+    def may_jump(self) -> bool:
+        """Go on at once after a refusal that names another place? Not twice in a row: two may name each other."""
+        self._jumped = not self._jumped
+        return self._jumped
+
+    def pause(self) -> float:
+        """About how many seconds pass before the next try: more each time."""
+        self._jumped = False
+        self._pause = min(self._pause * 2, PAUSE_SECONDS_MAX)
+        return self._pause
+
+
+class Pauses:
+    """The pauses of one router, each between half and one and a half times as long as is wanted.
+
+    Where they can they end together: a hundred callers who wait for a leader then try again in one frame, and cost the
+    nodes that are electing it one step. Those of different routers end apart, by chance.
+    """
+
+    __slots__ = ("_chance", "_now", "_until")
+
+    def __init__(self, chance: Callable[[], float], now: Callable[[], float]) -> None:
+        self._chance, self._now = chance, now
+        self._until = 0.0  # the latest end of all so far
+
+    def sleep(self, pace: Pace) -> Sleep:
+        """The next pause of a message."""
+        now, wanted = self._now(), pace.pause()
+        seconds = self._until - now
+        if not 0.5 * wanted <= seconds <= 1.5 * wanted:
+            seconds = wanted * (0.5 + self._chance())
+            self._until = max(self._until, now + seconds)
+        return Sleep(seconds)

@@ -1,0 +1,26 @@
+"""Pauses between tries: together within a router, apart between routers, and never much longer than is wanted."""
+
+from random import Random
+
+from ranges.pace import PAUSE_SECONDS_MAX, PAUSE_SECONDS_MIN, Pace, Pauses
+
+
+def pace(tries: int) -> Pace:
+    made = Pace(Random(0).random, 1.0, set())
+    for _ in range(tries):
+        made.pause()
+    return made
+
+
+def test_pauses_of_one_router_end_together_and_those_of_two_apart():
+    one, other = (Pauses(Random(seed).random, lambda: 0.0) for seed in (1, 2))
+    assert one.sleep(pace(9)) == one.sleep(pace(9)) != other.sleep(pace(9))
+
+
+def test_no_pause_is_much_longer_or_shorter_for_the_sake_of_company():
+    now = 0.0
+    pauses = Pauses(Random(1).random, lambda: now)
+    long = pauses.sleep(pace(9)).seconds
+    assert pauses.sleep(pace(0)).seconds <= 3 * PAUSE_SECONDS_MIN
+    now = 0.9 * long
+    assert pauses.sleep(pace(9)).seconds >= PAUSE_SECONDS_MAX / 2

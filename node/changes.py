@@ -39,10 +39,7 @@ class Changes:
         """The next record. Raises `DiskError` if it is none."""
         try:
             for fields in _read(value):
-                row = GroupRecord(*fields)
-                self._take(row)
-                if row.entries and row.group in self.cuts:
-                    _cut(self._rows[row.group], self.cuts[row.group])
+                self._take(GroupRecord(*fields))
         except Malformed as error:
             raise DiskError(f"journal record {number} is foreign: {error!r}; {RECOVER}") from error
 
@@ -63,12 +60,15 @@ class Changes:
 
     def rows(self) -> list[GroupRecord]:
         """All of it."""
+        for group, index in self.cuts.items():
+            if group in self._rows:
+                _cut(self._rows[group], index)
         return list(self._rows.values())
 
     def upon(self, logs: Mapping[int, Recovered]) -> dict[int, Recovered]:
         """Logs as they were before, and then as they are with it. Raises `DiskError` if entries are missing."""
         found = dict(logs)
-        for row in self._rows.values():
+        for row in self.rows():
             log = found.pop(row.group, None) or Recovered()
             if row.gone:
                 continue

@@ -127,6 +127,7 @@ class GroupRecord(Value):
     `hard` is (term, vote, commit) or None if unchanged. `entries`, if any, begin at index `first` and replace
     everything from there on. `base`, if not None, is (index, term): the log begins anew after it.
     `gone` says that this group left the node: its older records count for nothing.
+    The fields, in this order, are what the journal's front holds (node/changes.py).
     """
 
     group: int

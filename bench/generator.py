@@ -8,7 +8,7 @@ one number of seconds per line; answers each with one JSON line. Owns no cluster
 import json
 import os
 import random
-import selectors
+import select
 import signal
 import sys
 import time
@@ -56,11 +56,12 @@ class Generator:
         self._told = encode(load.born)  # the last timestamp that came back: a put's born
         self.latencies: list[float] = []
         self.refused = 0
-        self._selector = selectors.DefaultSelector()
+        self._poller = select.epoll()
         self._connections = [Connection(load.routes[at % len(load.routes)]) for at in range(load.connections)]
         for each in self._connections:
             each.socket.setblocking(False)
-            self._selector.register(each.socket, selectors.EVENT_READ, each)
+            self._poller.register(each.socket, select.EPOLLIN)
+        self._by_descriptor = {each.socket.fileno(): each for each in self._connections}
 
     def run(self, seconds: float) -> dict[str, Any]:
         """Keep the load up for so long, then let it drain; the figures of the run."""
@@ -103,13 +104,13 @@ class Generator:
         return filled
 
     def _turn(self) -> None:
-        for key, mask in self._selector.select(1.0):
-            connection: Connection = key.data
-            if mask & selectors.EVENT_WRITE:
+        for descriptor, mask in self._poller.poll(1.0):
+            connection = self._by_descriptor[descriptor]
+            if mask & select.EPOLLOUT:
                 connection.flush()
                 if not connection.waiting:
-                    self._selector.modify(connection.socket, selectors.EVENT_READ, connection)
-            if mask & selectors.EVENT_READ:
+                    self._poller.modify(connection.socket, select.EPOLLIN)
+            if mask & ~select.EPOLLOUT:  # an error, too
                 self._receive(connection)
 
     def _receive(self, connection: Connection) -> None:
@@ -142,10 +143,10 @@ class Generator:
             number = route.first + int(chance() * keys) * step
             self._copy += 1
             connection.sent[self._copy] = (now, number)
-            rows.append((self._copy, self._body(self._cut, number, self._put)))
+            rows.append((self._copy, route.group, route.span, self._body(self._cut, number, self._put)))
         connection.send(rows)
         if connection.waiting:
-            self._selector.modify(connection.socket, selectors.EVENT_READ | selectors.EVENT_WRITE, connection)
+            self._poller.modify(connection.socket, select.EPOLLIN | select.EPOLLOUT)
 
     def _body(self, cut: Cut, number: int, write: bool) -> bytes:
         key = key_of(number)
@@ -157,7 +158,7 @@ class Generator:
 
 def _step(route: Route, keys: int) -> int:
     """The distance of one key's number from the next."""
-    return max(1, (route.last - route.first) // keys)
+    return (route.last - route.first) // keys or 1
 
 
 def _numbers(route: Route, keys: int) -> list[int]:

@@ -13,7 +13,7 @@ from node.codec import decode, encode
 from node.frame import FrameDecoder, encode_frame
 from node.handshake import hello_row
 from node.messages import Busy, NoGroup, NotLeader
-from node.ports import Hello, Kind, Role
+from node.ports import REQUESTS, Hello, Kind, Role
 from node.sockets import hurry
 from ranges.keys import USER
 from ranges.messages import NotYet, StaleSpan
@@ -130,10 +130,9 @@ class Connection:
             raise SystemExit(f"the node at {self.route.address} closed the connection")
         return _view[:count]
 
-    def send(self, rows: Sequence[tuple[int, bytes]]) -> None:
-        """Send requests (copy, body) in one frame, as far as the kernel takes it; `flush` sends the rest."""
-        group, span = self.route.group, self.route.span
-        self.waiting += encode_frame(Kind.REQUESTS, [(copy, group, span, body) for copy, body in rows])
+    def send(self, rows: Sequence[tuple[int, int, int, bytes]]) -> None:
+        """Send requests (copy, group, span, body) in one frame, as far as the kernel takes it; `flush` goes on."""
+        self.waiting += encode_frame(REQUESTS, rows)
         self.flush()
 
     def flush(self) -> None:
@@ -149,11 +148,14 @@ class Connection:
             frames = self._decoder.feed(self._receive())
         except BlockingIOError:
             return []
-        return [row for _, rows in frames for row in rows]
+        found: list[tuple[int, bytes]] = []
+        for _, rows in frames:
+            found += rows
+        return found
 
     def exchange(self, rows: Sequence[tuple[int, bytes]]) -> list[tuple[int, bytes]]:
         """Send requests and wait for as many replies."""
-        self.send(rows)
+        self.send([(copy, self.route.group, self.route.span, body) for copy, body in rows])
         found: list[tuple[int, bytes]] = []
         while len(found) < len(rows):
             found += self.replies()

@@ -34,7 +34,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "pytest": ("argosy/plugin.py",),
     # sockets
     "socket": ("node/link.py", "node/sockets.py", "bench/*"),
-    "select": (),
+    "select": ("bench/generator.py",),
     "selectors": ("node/link.py", "node/sockets.py", "bench/*"),
     "ssl": ("node/tls.py",),
     # threads and processes

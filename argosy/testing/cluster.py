@@ -47,6 +47,7 @@ class NodeStation(Station):
         self.dead = False
         self.doomed = False
         self.disk_factor = 1.0
+        self.unflushed_until = 0.0  # no commit of its state that begins ends before then
         self.stall_seconds = 0.0  # of the next sync of its journal, beside what it takes anyway
         self.cut_short: Callable[[int], int] | None = None  # how many frames of the next step with any still leave
         self.kept: tuple[tuple[int, str], ...] = ()  # group 0's members, as the node's directory on disk keeps them
@@ -108,11 +109,10 @@ class NodeStation(Station):
         self.cluster.note(f"{self.name} is at {self.address} now")
 
     def _open(self) -> tuple[WatchedJournal, WatchedState]:
-        flush = self._delay(FLUSH_SECONDS)
         if self.cluster.files is not None:
-            return self.cluster.files.open(self, self._sync_delay, flush)
+            return self.cluster.files.open(self, self._sync_delay, self._flush_delay)
         watched = self.node, self.cluster.safety, self.disk, self.later
-        return WatchedJournal(*watched, self._sync_delay), WatchedState(*watched, flush)
+        return WatchedJournal(*watched, self._sync_delay), WatchedState(*watched, self._flush_delay)
 
     def _require_rot(self, found: bool) -> None:
         """A disk that is torn has a changed bit; of real files, one that has is found torn."""
@@ -211,8 +211,8 @@ class NodeStation(Station):
         stall, self.stall_seconds = self.stall_seconds, 0.0
         return stall + self.world.chance.uniform(*SYNC_SECONDS) * self.disk_factor
 
-    def _delay(self, span: tuple[float, float]) -> Callable[[], float]:
-        return lambda: self.world.chance.uniform(*span) * self.disk_factor
+    def _flush_delay(self) -> float:
+        return max(self.unflushed_until - self.world.now, self.world.chance.uniform(*FLUSH_SECONDS) * self.disk_factor)
 
 
 class Cluster:

@@ -73,9 +73,9 @@ def rotten_disk(strike: Strike) -> str:
 
 
 FAULTS = {
-    "slow disk": (2, slow_disk),
-    "stall disk": (2, stall_disk),
+    "slow disk": (3, slow_disk),
+    "stall disk": (3, stall_disk),
     "full disk": (2, full_disk),
-    "broken disk": (2, broken_disk),
+    "broken disk": (3, broken_disk),
     "rotten disk": (1, rotten_disk),
 }

@@ -4,7 +4,8 @@ Owns link numbers, what is under way, and which ways are blocked. A blocked way 
 time they arrive late, else the link dies on both sides, as TCP would have it. Does not own how long a frame takes
 (ways.py), time (the world's) nor who speaks.
 
-Requests, replies and snapshots arrive at most once and in order, as long as their link stands. Raft and support
+Requests, replies and snapshots arrive at most once, as long as their link stands, and in order; but requests and
+replies may straggle, as those do that another node passes on (node/passing.py). Raft and support
 frames may be lost, and while `shares` says so they also arrive twice, or late and out of order, also after frames
 that were sent later. The real link (TCP) does that only where one link takes another's place, but no rule of
 node/support.py or node/raft/ stands on the order: stamps, stretches, lives, terms and rounds tell what is old. What
@@ -14,7 +15,7 @@ newer link takes the older one's place, with all that was under way there. Read 
 
 from collections import deque
 from collections.abc import Callable, Collection
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, Any
@@ -22,6 +23,8 @@ from typing import TYPE_CHECKING, Any
 from argosy.testing.ways import NEAR, Slow
 from node.frame import packed, unpacked
 from node.ports import Frame, Kind, LinkDown, LinkUp
+from node.raft.messages import Append
+from node.wire import Row, pack_row, unpack_row
 
 if TYPE_CHECKING:
     from argosy.testing.world import Station, World
@@ -30,6 +33,9 @@ SILENCE_SECONDS = (1.0, 6.0)  # how long a blocked link lives
 LATE_SECONDS = 2.0  # how late a frame out of order comes, at most; most are much earlier
 LOOSE = frozenset((Kind.RAFT, Kind.SUPPORT))
 LOST, TWICE, ASTRAY = "lost", "twice", "astray"  # what may become of a loose frame
+STRAGGLING, UNHEARD = "straggling", "unheard"  # of requests and replies; of support alone, which is lost
+EMPTIED = "emptied"  # of Raft's: a leader may send an Append without entries at any time, and the entries may be lost
+STRAGGLING_SECONDS = (0.5, 3.0)  # mostly so late that another copy has been sent
 
 
 @dataclass(eq=False, slots=True)
@@ -57,7 +63,7 @@ class Network:
     """All links of one world.
 
     1. A link number is never used twice; each end of a link has its own.
-    2. What one end sends arrives at the other in order, but for loose frames while `shares` is not empty.
+    2. What one end sends arrives at the other in order while `shares` is empty; snapshots always do.
     3. Between two nodes stands one link: a newer one takes its place.
     """
 
@@ -75,7 +81,7 @@ class Network:
         self._cut_number = 0
         self.blocked: frozenset[tuple[str, str]] = frozenset()  # (source, target) names
         self.ways = NEAR
-        self.shares: dict[str, float] = {}  # of loose frames that are lost, come twice, go astray
+        self.shares: dict[str, float] = {}  # of the frames, by what becomes of them
         self.strays: dict[str, int] = {}  # how many of them were
         self.slow: dict[tuple[str, str], Slow] = {}  # (source, target) names
         self.encode = False  # push every payload through its encoding
@@ -156,7 +162,7 @@ class Network:
         if other.held or (self.blocked and self._cut(end.station, other.station)):
             other.held.append(frame)
             self._die_slowly(end)
-        elif not (self.shares and kind in LOOSE and self._strays(other, frame)):
+        elif not (self.shares and self._strays(other, frame)):
             self._deliver(other, frame)
 
     def links(self) -> list[int]:
@@ -245,17 +251,28 @@ class Network:
         return (source.name, target.name) in self.blocked
 
     def _strays(self, end: End, frame: Frame) -> bool:
-        """What becomes of a loose frame: whether it does not come in its turn."""
-        shares, draw = self.shares, self._chance.random
-        if draw() < shares.get(LOST, 0.0):
-            self.strays[LOST] = self.strays.get(LOST, 0) + 1
+        """What becomes of a frame: whether it does not come in its turn."""
+        if frame.kind not in LOOSE:
+            straggles = frame.kind != Kind.SNAPSHOT and self._befalls(STRAGGLING)
+            if straggles:
+                self._after(self._chance.uniform(*STRAGGLING_SECONDS), partial(_arrive_astray, end, frame))
+            return straggles
+        if self._befalls(LOST) or (frame.kind == Kind.SUPPORT and self._befalls(UNHEARD)):
             return True
+        if frame.kind == Kind.RAFT and self._befalls(EMPTIED):
+            frame.payload = tuple(map(_emptied, frame.payload))
         for name in (TWICE, ASTRAY):
-            if draw() < shares.get(name, 0.0):
-                self.strays[name] = self.strays.get(name, 0) + 1
-                self._after(self._latency(end) + LATE_SECONDS * draw() ** 3, partial(_arrive_astray, end, frame))
+            if self._befalls(name):
+                late = LATE_SECONDS * self._chance.random() ** 3
+                self._after(self._latency(end) + late, partial(_arrive_astray, end, frame))
                 return name == ASTRAY
         return False
+
+    def _befalls(self, what: str) -> bool:
+        if what not in self.shares or self._chance.random() >= self.shares[what]:
+            return False
+        self.strays[what] = self.strays.get(what, 0) + 1
+        return True
 
     def _deliver(self, end: End, frame: Frame) -> None:
         now, seconds = self._world.now, self.ways.seconds(end.least, self._chance)
@@ -276,6 +293,11 @@ class Network:
 
     def _latency(self, end: End) -> float:
         return self.ways.seconds(end.least, self._chance)
+
+
+def _emptied(row: Row) -> Row:
+    group, source, target, message = unpack_row(row)
+    return pack_row(group, source, target, replace(message, entries=())) if type(message) is Append else row
 
 
 def _arrive_astray(end: End, frame: Frame) -> None:

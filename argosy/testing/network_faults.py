@@ -4,12 +4,14 @@ Owns what each of these faults does, and for how long. Does not own when they co
 (network.py). Read next: argosy/testing/network.py.
 """
 
-from argosy.testing.network import ASTRAY, LOST, TWICE
+from argosy.testing.disk_faults import slow_disk
+from argosy.testing.network import ASTRAY, EMPTIED, LOST, STRAGGLING, STRAGGLING_SECONDS, TWICE, UNHEARD
 from argosy.testing.strike import Strike
 from argosy.testing.ways import Slow
 
 BLOCKED_SECONDS = (0.3, 5.0)
 FORGETS_SECONDS = (0.7, 1.5)  # from a partition to a restart: when one of the two has lost the other's support
+DEPOSED_SECONDS = (1.2, 2.5)  # until others lead in a node's place
 LOOSE_SECONDS = (0.5, 5.0)
 LOSS_MAX = 0.2
 STRAY_MAX = 0.3
@@ -126,6 +128,29 @@ def disorder_frames(strike: Strike) -> str:
     return _loosen(strike, ASTRAY, STRAY_MAX)
 
 
+def stragglers(strike: Strike) -> str:
+    """Requests and replies come when their senders have sent others, and a range splits meanwhile (F3, M4, C4)."""
+    strike.after(STRAGGLING_SECONDS, lambda: strike.cluster.orders["split"](strike.chance))
+    return _loosen(strike, STRAGGLING, STRAY_MAX, "frames of requests and replies")
+
+
+def lose_support(strike: Strike) -> str:
+    """Leases end while Raft goes on, so reads take rounds; at a leader with a slow disk these wait for their index."""
+    return f"{_loosen(strike, UNHEARD, 1.0, 'support frames')}; {slow_disk(strike)}"
+
+
+def lose_entries(strike: Strike) -> str:
+    """Who was cut off, with entries that nobody else has, hears of commits before he gets the right ones (Raft 5.3)."""
+    name, *others = strike.chance.sample(strike.node_names(), len(strike.node_names()))
+    cut = strike.network.block(_both_ways([(name, other) for other in others]))
+
+    def back() -> None:
+        strike.cluster.note(f"lose entries: {_loosen(strike, EMPTIED, 1.0, 'Appends')}")
+        strike.network.open(cut)
+
+    return f"{name} is cut off for {strike.after(DEPOSED_SECONDS, back):.2f} s, and then Appends lose their entries"
+
+
 def slow_way(strike: Strike) -> str:
     """The ways between two stations, or one of them, take many times as long."""
     factor = strike.chance.uniform(*SLOW_FACTOR)
@@ -162,7 +187,7 @@ def _block(strike: Strike, ways: Pairs) -> float:
     return strike.after(BLOCKED_SECONDS, lambda: strike.network.open(cut))
 
 
-def _loosen(strike: Strike, what: str, most: float) -> str:
+def _loosen(strike: Strike, what: str, most: float, frames: str = "Raft and support frames") -> str:
     shares = strike.network.shares
     shares[what] = share = strike.chance.uniform(0.01, most)
 
@@ -170,7 +195,7 @@ def _loosen(strike: Strike, what: str, most: float) -> str:
         if shares.get(what) == share:
             del shares[what]
 
-    return f"{share:.0%} of Raft and support frames {what} for {strike.after(LOOSE_SECONDS, stop):.2f} s"
+    return f"{share:.0%} of {frames} {what} for {strike.after(LOOSE_SECONDS, stop):.2f} s"
 
 
 def _slow(strike: Strike, slow: Slow, how: str) -> str:
@@ -198,6 +223,9 @@ FAULTS = {
     "lose frames": (2, lose_frames),
     "double frames": (2, double_frames),
     "disorder frames": (2, disorder_frames),
+    "stragglers": (3, stragglers),
+    "lose support": (2, lose_support),
+    "lose entries": (2, lose_entries),
     "slow way": (1, slow_way),
     "narrow way": (2, narrow_way),
     "fade": (1, fade),

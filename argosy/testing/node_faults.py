@@ -4,9 +4,14 @@ Owns what each of these faults does, and for how long. Does not own when they co
 back (cluster.py, members.py). Read next: argosy/testing/cluster.py.
 """
 
+from argosy.testing.cluster import NodeStation
 from argosy.testing.disk_faults import SLOW_FACTOR
+from argosy.testing.linear import Violation
 from argosy.testing.network_faults import part
 from argosy.testing.strike import Strike
+from node.flow import HERE, Flow, Gather, Send
+from node.messages import ChangeMembers, Done
+from node.raft.membership import members
 
 DOWN_SECONDS = (0.05, 4.0)
 PAUSED_SECONDS = (0.05, 2.0)
@@ -14,6 +19,9 @@ FROZEN_SECONDS = (0.5, 10.0)  # longer than any lease
 POWER_SECONDS = (0.1, 0.8)  # of slow disks, before it goes out
 AMBUSH_SECONDS = (0.0, 0.008)  # from an intent to the crash: in the middle of a commit over several ranges
 MERGE_SECONDS = (0.0, 0.8)  # from the order of a merge to the crash: at any of its steps
+UNFLUSHED_SECONDS = 3.0  # for which a real node's rows wait for their commit
+SPLIT_SECONDS = (0.2, UNFLUSHED_SECONDS)  # from a split to a crash, or to a move, when its right side has a leader
+ORDER_SECONDS = 2.0
 NODES_MAX = 8  # that live at once
 
 
@@ -56,6 +64,56 @@ def cut_merge(strike: Strike) -> str:
         return f"ordered, and a node will crash in {seconds:.2f} s"
     cluster.safety.on_merge = lambda *nodes: cluster.note(f"cut merge: {part(strike, *nodes)}")
     return "ordered, and who led the range will not hear from the first that it is done"
+
+
+def cut_split(strike: Strike) -> str:
+    """A split is in the journals and in no state yet, while a replica moves and a node crashes (traps 1, 4, 13)."""
+    cluster = strike.cluster
+    for node in cluster.nodes:
+        node.unflushed_until = cluster.world.now + UNFLUSHED_SECONDS
+
+    def kill(node: NodeStation) -> None:
+        if node.up:
+            node.crash()
+            strike.after(DOWN_SECONDS, node.restart)
+
+    def spring(node: int) -> None:
+        strike.after(strike.chance.choice((AMBUSH_SECONDS, SPLIT_SECONDS)), lambda: kill(cluster.nodes[node - 1]))
+
+    cluster.safety.on_split = spring
+    cluster.orders["split"](strike.chance)
+    strike.after(SPLIT_SECONDS, lambda: cluster.orders["move replica"](strike.chance))
+    return f"ordered, no rows are flushed for {UNFLUSHED_SECONDS:g} s, and who applies it first will crash"
+
+
+def late_orders(strike: Strike) -> str:
+    """What former leaders of group 0 had ordered reaches a range's leader all at once (thesis 4.1, traps 12)."""
+    up = [each for each in strike.cluster.nodes if each.up]
+    chances = [
+        (node, group, other.node)
+        for node in up
+        for group in node.host.replicas.groups.values()
+        if group.number and group.leading
+        for other in up
+        if all(member.node != other.node for member in members(group.raft.configuration))
+    ]
+    if not chances:
+        return ""
+    node, group, stranger = strike.chance.choice(chances)
+    node.host.start(_order_late(group.number, tuple(each.node for each in group.raft.configuration.voters), stranger))
+    node.ask()
+    return f"{node} is told to take node {stranger} into group {group.number}, and to let it go"
+
+
+def _order_late(group: int, voters: tuple[int, ...], stranger: int) -> Flow[None]:
+    """The first two must be refused: who has not learned may not vote, and the voters are not as was thought."""
+    more = (*voters, stranger)
+    wrong = ChangeMembers(more, (), voters), ChangeMembers(voters, (stranger,), more)
+    orders = *wrong, ChangeMembers(voters, (stranger,), voters), ChangeMembers(voters, (), voters)
+    replies = yield from Gather(tuple(Send(HERE, group, 0, order, ORDER_SECONDS) for order in orders))
+    for order, reply in zip(wrong, replies, strict=False):
+        if type(reply) is Done:
+            raise Violation(f"group {group} on nodes {voters} carries out {order}")
 
 
 def crash_everybody(strike: Strike) -> str:
@@ -142,6 +200,8 @@ FAULTS = {
     "crash within": (4, crash_within),
     "ambush": (4, ambush),
     "cut merge": (2, cut_merge),
+    "cut split": (2, cut_split),
+    "late orders": (2, late_orders),
     "crash everybody": (1, crash_everybody),
     "power cut": (2, power_cut),
     "pause": (3, pause),

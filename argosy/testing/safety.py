@@ -29,6 +29,7 @@ from argosy.testing.timeline import Timeline
 from node.mark import decode_mark, read_tombstone
 from node.ports import GroupRecord, Record
 from node.raft.messages import Entry
+from node.replicas import FIRST
 from ranges.keys import BAR_TAIL, INTENT_TAIL
 from ranges.machine import RangeMachine
 from ranges.marks import unpack_mark
@@ -50,6 +51,7 @@ class Safety:
         self.on_intent: Callable[[], None] | None = None  # called once, when an intent has been put
         self.on_merge: Callable[[int, int], None] | None = None  # called once, with the first node on which a group
         self._merged: set[int] = set()  # has ended by a merge, and with the other node that leads it
+        self.on_split: Callable[[int], None] | None = None  # called once, when a node begins the log of a right side
         self.on_transfer: Callable[[int, int], None] | None = None  # called once, when one node makes another one lead
         self._counted: dict[int, int] = {}  # group -> index up to which its rows have been counted
         self._latest: dict[int, int] = {}  # group -> the highest term that had a leader
@@ -57,7 +59,7 @@ class Safety:
 
     def rest(self) -> None:
         """Nobody waits for anything to happen any more."""
-        self.on_intent = self.on_merge = self.on_transfer = None
+        self.on_intent = self.on_merge = self.on_split = self.on_transfer = None
 
     def note_leaders(self, node: int, groups: Iterable[Any]) -> None:
         """At most one replica leads a group in a term, and it holds what was applied under earlier ones."""
@@ -96,6 +98,9 @@ class Safety:
                     f"node {node}, group {group}, voted for {vote} in term {term}, and writes {chosen} in term {new}"
                 )
             term = new
+        if self.on_split is not None and record.base == FIRST:
+            act, self.on_split = self.on_split, None
+            act(node)
         last = journal.last(group)
         if record.entries and record.first <= last and self.leaders.get((group, term), (0, 0))[0] == node:
             raise Violation(f"node {node} leads group {group} in term {term}, and replaces entries from {record.first}")

@@ -7,7 +7,7 @@ import pytest
 
 from argosy.testing import network_faults
 from argosy.testing.formed import split_at
-from argosy.testing.network import ASTRAY, TWICE
+from argosy.testing.network import ASTRAY, EMPTIED, STRAGGLING, TWICE, UNHEARD
 from argosy.testing.strike import Strike
 from argosy.testing.ways import FAR, NEAR, UNEVEN, Slow, draw_ways, frame_bytes
 from argosy.testing.world import Station
@@ -15,6 +15,8 @@ from node.config import CONTROL_GROUP
 from node.flow import Flow
 from node.messages import TransferLeader
 from node.ports import Kind
+from node.raft.messages import Append, Entry, Position
+from node.wire import pack_row
 from ranges.keys import USER
 from ranges.router import Router
 from tests.simulator.formed import RANGE, Formed
@@ -53,6 +55,25 @@ def test_raft_frames_come_out_of_order_and_requests_do_not() -> None:
     assert sorted(loose) == list(range(40))
     assert [frame for frame in second.frames() if isinstance(frame, str)] == [f"request {each}" for each in range(40)]
     assert world.network.strays[ASTRAY] > 5
+
+
+def test_requests_straggle_and_come_once_and_snapshots_stay_in_order() -> None:
+    world, first, second = pair()
+    world.network.shares[STRAGGLING] = 0.5
+    say_both(first, Kind.SNAPSHOT, 10)
+    world.run(5)
+    requests = [frame for frame in second.frames() if isinstance(frame, str)]
+    assert requests != sorted(requests) == [f"request {each}" for each in range(10)]
+    assert [frame for frame in second.frames() if isinstance(frame, int)] == list(range(10))
+
+
+def test_support_is_lost_alone_and_an_append_loses_nothing_but_its_entries() -> None:
+    world, first, second = pair()
+    world.network.shares.update({UNHEARD: 1.0, EMPTIED: 1.0})
+    whole, empty = (pack_row(7, 1, 2, Append(3, Position(4, 2), each, 9)) for each in ([Entry(3, 0, b"x")], []))
+    first.do(sends=[(first.link(), Kind.SUPPORT, "ask"), (first.link(), Kind.RAFT, (whole,))])
+    world.run(5)
+    assert second.frames() == [(empty,)]
 
 
 def test_what_was_under_way_on_a_link_ends_with_it() -> None:

@@ -18,7 +18,8 @@ and for Argosy itself, faults and load that are drawn from the seed:
 The hosts, machines and clients are the real ones: all that decides is sans-IO and runs here unchanged. Only what
 lies outside is simulated, each by one file:
 
-    clock and steps   world.py       a heap of plans; each node's clock has its own start and rate
+    clock and steps   world.py       a heap of plans
+                      turns.py       when a node is stepped; its clock has its own start and rate
     links             network.py     order; cuts, silence, partitions; Raft frames that are lost, doubled, out of order
                       ways.py        latency and bandwidth
     disks             disk.py        a journal whose syncs take time; a crash loses what was not synced, or does not
@@ -32,7 +33,8 @@ lies outside is simulated, each by one file:
     a user's program  commands.py    what may be done to a cluster; plain.py and virtual.py are its two forms
 
 What must hold is checked while it runs (safety.py: Raft's safety, equal replicas; promises.py: what is said, and
-leases; queues.py: bounds) and afterwards, from what clients saw (linear.py: single keys are linearizable; serial.py:
+leases; grounds.py: rules whose breach histories hardly ever show; queues.py: bounds) and afterwards,
+from what clients saw (linear.py: single keys are linearizable; serial.py:
 transactions are strictly serializable, and what is not is called by its name; snapshots.py, growing.py: what a bank, a
 ring, a set and a counter may never show; books.py, entries.py: what tables and their indexes must hold), from all that
 nodes answered (timeline.py: whatever was said of a time is so for ever) and from what is left (aftermath.py: writes

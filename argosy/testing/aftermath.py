@@ -7,7 +7,9 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from argosy.testing.cluster import NodeStation
 from argosy.testing.linear import Violation
+from argosy.testing.network import LOST
 from argosy.testing.queues import waiting
+from argosy.testing.world import World
 from node.flow import Flow, Gather, Sleep
 from node.group import Group
 from node.raft.membership import members
@@ -25,6 +27,8 @@ from txn.transaction import Transaction
 RECOVERY_SECONDS = 30.0  # from the last fault to a write in every range
 COLLECTION_SECONDS = 60.0
 QUIET_SECONDS = 12.0  # after which no request, alarm or try of anybody's is left
+DOZING_SECONDS = 0.5  # in which groups go to sleep
+DOZING_LOSS = 0.1
 REST_SECONDS = 30.0
 LOOK_SECONDS = 0.05
 PAUSE_SECONDS = 0.2
@@ -67,6 +71,14 @@ def collect_everything(router: Router) -> Flow[int]:
         yield Sleep(PAUSE_SECONDS)
 
 
+def fall_asleep(world: World) -> None:
+    """Let all come to rest; some do not hear that they may sleep, and have to ask (Z4)."""
+    world.network.shares[LOST] = DOZING_LOSS
+    world.run(DOZING_SECONDS)
+    world.network.heal()
+    world.run(QUIET_SECONDS - DOZING_SECONDS)
+
+
 def check_quiet(nodes: Sequence[NodeStation], run: Callable[[float], object]) -> None:
     """Every queue of who runs must be seen empty, else there is a leak. `run` lets time pass."""
 
@@ -82,7 +94,7 @@ def check_quiet(nodes: Sequence[NodeStation], run: Callable[[float], object]) ->
 
 def check_members(nodes: Sequence[NodeStation], run: Callable[[float], object]) -> None:
     """Every member of a group must be seen as far as its leader if its node runs, else fewer failures can be taken than
-    it seems."""
+    it seems; and asleep if its leader is, else an idle group costs something."""
 
     def behind() -> dict[str, int]:
         """How far the leader is, by replica."""
@@ -96,13 +108,15 @@ def check_members(nodes: Sequence[NodeStation], run: Callable[[float], object]) 
 
     left = _lasting(behind, run)
     if left:
-        what = ", ".join(f"{name} has not applied {index}" for name, index in left.items())
+        what = ", ".join(f"{name} has not applied {index}, or stays awake" for name, index in left.items())
         raise Violation(f"although nothing goes wrong any more, {what}")
 
 
 def _keeps_up(node: NodeStation, replica: int, lead: Group) -> bool:
     group = node.host.replicas.groups.get(lead.number)
-    return group is not None and group.replica == replica and bool(group.raft.applied == lead.raft.applied)
+    if group is None or group.replica != replica:
+        return False
+    return bool(group.raft.applied == lead.raft.applied and group.raft.asleep >= lead.raft.asleep)
 
 
 def _leaders(nodes: Iterable[NodeStation]) -> Iterator[tuple[NodeStation, Group]]:

@@ -49,6 +49,7 @@ class End:
     up: bool = True
     due: float = 0.0
     held: list[Frame] = field(default_factory=list)
+    held_since: float = 0.0
     dying: bool = False
     coming: deque[Frame] = field(default_factory=deque)
 
@@ -87,6 +88,7 @@ class Network:
         self.encode = False  # push every payload through its encoding
         self.frames = 0
         self.watch: Callable[[Station, Station, Frame], None] | None = None
+        self.watch_held: Callable[[Station, Frame, float], None] = lambda source, frame, seconds: None
 
     def settle_at(self, address: str, station: "Station") -> None:
         """This station listens at this address, and no longer at the one before."""
@@ -160,6 +162,9 @@ class Network:
         if self.watch is not None:
             self.watch(end.station, other.station, frame)
         if other.held or (self.blocked and self._cut(end.station, other.station)):
+            if not other.held:
+                other.held_since = self._world.now
+            self.watch_held(end.station, frame, self._world.now - other.held_since)
             other.held.append(frame)
             self._die_slowly(end)
         elif not (self.shares and self._strays(other, frame)):

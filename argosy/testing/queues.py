@@ -54,6 +54,7 @@ KEPT = {
     **dict.fromkeys(("LeaderMemory._drops", "LeaderMemory._heard", "LeaderMemory._holders"), "what nodes reported"),
     **dict.fromkeys(("LeaderMemory._silent", "Catalog.silent"), "nodes that do not report"),
     **dict.fromkeys(("LeaderMemory._recent", "LeaderMemory._older", "Log.entries"), "bounded, above"),
+    "Replicas._unmarked": "term and vote of who may still be a member, and no entries (grounds.py)",
     "Replicas._lagging": "groups, until they cycle",
     "Flows._sleeping": "what runs behind on every node",
     "Flows._timers": "of the same",

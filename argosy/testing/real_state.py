@@ -234,6 +234,7 @@ class RealState(WatchedState):
             raise Violation(
                 f"the dump {ticket} of group {group} at node {self._node} holds other rows than are durable"
             )
+        self._safety.dumps.add((group, index, first, last))
         self._counts.dumps += 1
         self._later(self._delay(), lambda: event)
 

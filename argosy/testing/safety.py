@@ -42,6 +42,7 @@ class Safety:
         self.leaders: dict[tuple[int, int], tuple[int, int]] = {}  # (group, term) -> (node, replica)
         self.entries: dict[tuple[int, int], Any] = {}  # (group, index) -> the entry that was applied there
         self.batches: dict[tuple[int, int, int], tuple[int, list[Row]]] = {}  # (group, after, to) -> (node, rows)
+        self.dumps: set[tuple[int, int, bytes, bytes]] = set()  # (group, index, first head, last one)
         self.timeline = Timeline()
         self.compared = 0
         self.intents = 0  # put, as far as counted
@@ -231,6 +232,11 @@ class WatchedState(MemoryState):
             self._frozen[group] = frozen
         if before and frozen == before and self._open:
             raise Violation(f"node {self._node} changes rows of group {group}, which is frozen: {self._open}")
+
+    def dump(self, ticket: int, group: int, first: bytes, last: bytes) -> None:
+        """Note of which span it is."""
+        self._safety.dumps.add((group, self._disk.marks.get(group, (0, b""))[0], first, last))
+        super().dump(ticket, group, first, last)
 
     def restore(
         self, group: int, index: int, mark: bytes, first: bytes, last: bytes, chunks: Sequence[bytes],

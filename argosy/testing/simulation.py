@@ -13,16 +13,17 @@ from typing import Any
 from argosy.assembly import assemble, beginning
 from argosy.testing.aftermath import (
     COLLECTION_SECONDS,
-    QUIET_SECONDS,
     RECOVERY_SECONDS,
     check_collected,
     check_members,
     check_quiet,
     collect_everything,
+    fall_asleep,
     write_everywhere,
 )
 from argosy.testing.cluster import Cluster, NodeStation
 from argosy.testing.faults import Fault, schedule
+from argosy.testing.grounds import Grounds
 from argosy.testing.linear import Violation
 from argosy.testing.members import Members, draw_rules
 from argosy.testing.nemesis import Nemesis
@@ -150,7 +151,7 @@ class Simulation:
         self.recovery_seconds = 0.0  # from the last fault until every range had taken a write
         self._ranges, self._think_seconds = ranges, Random(f"think of {seed}").choice(THINK_SECONDS)
         self._working = 0
-        self._remembers = False  # all that nodes answer, to check it at the end of the run
+        self._grounds: Grounds | None = None  # in a run with tame clocks; then all answers are remembered, too
 
     # -- the run ---------------------------------------------------------------------------------------------------
 
@@ -167,7 +168,7 @@ class Simulation:
         return self
 
     def _run(self) -> None:
-        self._remembers = not self._wild_clocks
+        self._grounds = None if self._wild_clocks else Grounds(self.cluster)
         self.form()
         self._look()
         self._split()
@@ -198,12 +199,12 @@ class Simulation:
         if not self._wild_clocks:
             self.workload.check()
         until = self._wait("a collection of everything", COLLECTION_SECONDS, collect_everything(router))
-        self.world.run(QUIET_SECONDS)
+        fall_asleep(self.world)
         check_members(self.cluster.nodes, self.world.run)
         check_quiet(self.cluster.nodes, self.world.run)
         check_collected(self.cluster.nodes, until)
         self.cluster.compare()
-        if self._remembers:
+        if self._grounds is not None:
             self.cluster.safety.timeline.check()
 
     def _look(self) -> None:
@@ -295,8 +296,9 @@ class Simulation:
             make=WatchedHost,
         )
         self.promises.watch(node, host)
-        if self._remembers:
+        if self._grounds is not None:
             self.cluster.safety.timeline.watch(host)
+            self._grounds.watch(node, host)
         return host
 
     def _with_files(self, faults: list[Fault]) -> list[Fault]:

@@ -6,6 +6,7 @@ broken rule only where clients see something odd; here it is found as soon as it
     a read at T       tells the newest version below T of each key, whatever is written later            (R1 to R4, L2)
     a commit at C     has a version of each written key, all at C, and of each key at most one           (C2 to C5, X5)
                       what it read has not changed between its S and C                                         (C2, C5)
+                      is not sent anew to a changed range; at its S it takes a verdict if an answer was lost   (M4, C4)
     an abort          is for ever: no version comes of it                                                          (F3)
     what is closed    gets no intent any more, and what is safe holds none                                     (F4, F5)
 
@@ -29,7 +30,7 @@ from txn.messages import Commit
 from txn.nearby import Nearby
 from txn.puts import Put
 from txn.queries import Read, Scan
-from txn.replies import Barred, BarRefused, Committed, Conflict, FateIs, IsAborted, Rows, Values, VerdictIs
+from txn.replies import Barred, BarRefused, Committed, Conflict, FateIs, IsAborted, Prewritten, Rows, Values, VerdictIs
 
 Told = tuple[Any, Any]  # what was asked, what was answered
 
@@ -53,6 +54,10 @@ class Timeline:
         self._barred: set[tuple[bytes, bytes]] = set()  # (key, attempt)
         self._barring: dict[int, list[tuple[bytes, bytes]]] = {}  # group -> the same, of the entries not told of yet
         self._fates: dict[bytes, int] = {}  # attempt -> its C, 0: aborted
+        self._prewritten: set[tuple[bytes, bytes]] = set()  # (key, attempt)
+        self._repeated: set[bytes] = set()  # attempts that were told so twice of a key
+        self._at_start: set[bytes] = set()  # attempts that took no verdict, though they read more than they wrote
+        self._spans: dict[bytes, int] = {}  # attempt -> the span version of its Write; 0 over several ranges
         self._reads: list[Told] = []
         self._commits: list[Told] = []
 
@@ -114,9 +119,22 @@ class Timeline:
         asked = request.message
         self._reads.append((asked.query if type(asked) is Nearby else asked, answer))
 
+    def _on_prewritten(self, request: Request, _: Any) -> None:
+        asked = request.message
+        for key, *_ in asked.writes:
+            if (key, asked.id) in self._prewritten:
+                self._repeated.add(asked.id)
+            self._prewritten.add((key, asked.id))
+
     def _on_committed(self, request: Request, answer: Any) -> None:
-        self._commits.append((request.message, answer))
-        self._decide(request.message.id, answer.commit)
+        asked = request.message
+        if type(asked) is not Put and self._spans.setdefault(asked.id, request.span) != request.span:
+            raise Violation(f"the attempt {asked.id.hex()} is committed, and sent again after its range has changed")
+        implicit = type(asked) is Commit and asked.id not in self._fates
+        if implicit and not asked.parts and not dict(asked.writes).keys() >= set(asked.reads):
+            self._at_start.add(asked.id)
+        self._commits.append((asked, answer))
+        self._decide(asked.id, answer.commit)
 
     def _on_fate(self, request: Request, answer: Any) -> None:
         if answer.commit is not None:
@@ -154,6 +172,8 @@ class Timeline:
                 found = dict(answer.rows)
                 past.check_values(((key, found.get(key)) for key in past.within(first, last)), answer.at)
         self._check_attempts()
+        if unsure := self._repeated & self._at_start:
+            raise Violation(f"the attempt {min(unsure).hex()} has missed an answer, and is committed without a verdict")
         for asked, answer in self._commits:
             if type(asked) in (Write, Commit) and answer.commit > asked.S:
                 past.check_unchanged(asked, answer.commit)
@@ -227,6 +247,7 @@ _HEARD: dict[type, Callable[[Timeline, Request, Any], None]] = {
     Done: Timeline._on_done,
     Values: Timeline._on_found,
     Rows: Timeline._on_found,
+    Prewritten: Timeline._on_prewritten,
     Committed: Timeline._on_committed,
     VerdictIs: Timeline._on_fate,
     FateIs: Timeline._on_fate,

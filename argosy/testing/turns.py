@@ -32,6 +32,7 @@ class Turns:
         self._world = world = station.world
         self.steps = 0
         self._inbox: list[Any] = []
+        self.taken: list[Any] = []  # by the last step
         self._asked = False
         self._offset = world.chance.uniform(0, CLOCK_OFFSET_SECONDS)
         self.rate = 1 + world.chance.uniform(-world.rate_error, world.rate_error)
@@ -131,7 +132,8 @@ class Turns:
         near = wake_at - clock < ROUNDING_SECONDS
         if near or self._inbox or self._asked:
             self._asked = False
-            events, self._inbox = self._inbox, []
+            events = self.taken = self._inbox
+            self._inbox = []
             self.steps += 1
             self._free_at = now + STEP_SECONDS
             effects = port.step(wake_at if near and wake_at > clock else clock, events)

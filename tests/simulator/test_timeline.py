@@ -1,5 +1,6 @@
 """What nodes said of a time, and what then stood there: answers that are known to be right or wrong."""
 
+from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
@@ -26,6 +27,7 @@ from txn.replies import (
     FateIs,
     IsAborted,
     NoIntent,
+    Prewritten,
     Rows,
     Values,
     VerdictIs,
@@ -58,13 +60,13 @@ def timeline(*versions, wholes=()):
     return found
 
 
-def told(found, *answers):
+def told(found, *answers, span=1):
     """Everything was said by a host that it listens to; what the host itself was given to send."""
     sent = []
     host = SimpleNamespace(reply=lambda request, answer: sent.append(answer))
     found.watch(host)
     for asked, answer in answers:
-        host.reply(Request(1, 1, 7, 1, b"", asked, 0.0), answer)
+        host.reply(Request(1, 1, 7, span, b"", asked, 0.0), answer)
     return sent
 
 
@@ -195,3 +197,22 @@ def test_who_is_barred_from_a_key_puts_no_intent_there():
     intent(found, 7, 6, 9, key=L)
     with pytest.raises(Violation, match="is barred from"):
         intent(found, 7, 7, 9)
+
+
+def test_m4_a_write_that_stands_is_not_sent_anew_to_a_changed_range():
+    found, write = timeline(), Write(A, 5, 5, 5, (), (), ((K, b"v"),))
+    told(found, (write, Committed(5)), (write, Committed(5)))
+    with pytest.raises(Violation, match="sent again after its range has changed"):
+        told(found, (write, Committed(5)), span=2)
+
+
+@pytest.mark.parametrize(
+    ("copies", "read", "verdicts", "right"), [(2, L, 0, 0), (1, L, 0, 1), (2, K, 0, 1), (2, L, 1, 1)]
+)
+def test_c4_who_has_missed_an_answer_and_read_more_than_he_wrote_takes_a_verdict(copies, read, verdicts, right):
+    found = timeline((K, 5, A, b"v"))
+    told(found, *copies * [(SimpleNamespace(id=A, writes=((K, b"v", False),)), Prewritten((5,)))])
+    told(found, *verdicts * [(Verdict(K, A, 5, 5, True), VerdictIs(5))])
+    told(found, (Commit(A, 5, 5, 1.0, 0, (read,), (), ((K, b"v"),)), Committed(5)))
+    with nullcontext() if right else pytest.raises(Violation, match="without a verdict"):
+        found.check()

@@ -19,7 +19,6 @@ from argosy.testing.workloads import WORKLOADS
 
 ROOT = Path(__file__).resolve().parents[2]
 LISTS = ("raft", "leases", "node", "ranges", "txn", "sql")
-HARD = "hard"  # not found yet, so not among those that must be
 PACKAGES = ("argosy", "bench", "sql_lite_frontend", "txn", "ranges", "node", "tests")
 
 

@@ -2,8 +2,8 @@
 
     python -m tests.mutants.sweep SECONDS WORKLOAD …        in a tree that has a bug
 
-Owns the order of the seeds, and what counts as a failure: any exception, and a seed that does not come to its end.
-Does not own the bugs. Read next: argosy/testing/simulation.py.
+Owns the order of the seeds, and what counts as a failure: an exception that is no slip of a name, and a seed that
+does not come to its end. Does not own the bugs. Read next: argosy/testing/simulation.py.
 """
 
 import json
@@ -39,6 +39,8 @@ def _failure(seed: int, workload: str) -> str:
     signal.setitimer(signal.ITIMER_PROF, SEED_SECONDS_MAX)
     try:
         Simulation(seed, workload).run()
+    except (AttributeError, NameError):
+        raise  # the planted lines name what is no more: that is no find
     except Exception as error:
         name = type(error).__name__
         return f"{name}: {error}".split("\n", 1)[0][:200]

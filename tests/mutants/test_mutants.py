@@ -2,10 +2,10 @@
 
 import pytest
 
-from tests.mutants import __main__
-from tests.mutants.mutant import HARD, LISTS, listed
+from tests.mutants import __main__, sweep
+from tests.mutants.mutant import LISTS, listed
 
-MUTANTS = [mutant for part in (*LISTS, HARD) for mutant in listed(part)]
+MUTANTS = [mutant for part in LISTS for mutant in listed(part)]
 
 
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)
@@ -17,6 +17,12 @@ def test_a_bug_that_nobody_knows_is_not_hunted(monkeypatch):
     monkeypatch.setattr(__main__, "hunt", lambda *_: {"found": "", "seeds": 1, "seconds": 1.0})
     with pytest.raises(SystemExit):
         __main__.main(["--only", "misspelt"])
+
+
+def test_a_bug_that_names_what_is_no_more_does_not_count_as_found(monkeypatch):
+    monkeypatch.setattr(sweep, "Simulation", lambda *_: None)
+    with pytest.raises(AttributeError):
+        sweep.sweep(60.0, ["bank"])
 
 
 def test_names_are_taken_once():

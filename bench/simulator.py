@@ -27,6 +27,7 @@ CALLERS = 10  # of each client
 CALLER_SECONDS = 1.0  # between two puts of one caller: a hundred in a second, however long each of them takes
 KEYS = 1_000
 VALUE = bytes(100)
+LAP_PUTS = 10
 LINES = 40  # of a profile
 
 
@@ -41,10 +42,15 @@ class Puts(Workload):
         super().__init__(chance, clock)
         self.keys = [b"key-%03d" % number for number in range(KEYS)]
         self._due: dict[int, float] = {}
+        self._puts = 0
+        self.times: list[tuple[float, float]] = []  # at every LAP_PUTS: simulated seconds, and those of the processor
 
     def step(self, client: int, database: Database) -> Flow[None]:
         """One put, when it is due."""
         now = self.clock()
+        if self._puts % LAP_PUTS == 0:
+            self.times.append((now, time.process_time()))
+        self._puts += 1
         due = self._due.get(client, now)
         self._due[client] = due + self.chance.expovariate(1 / CALLER_SECONDS)
         if due > now:
@@ -62,7 +68,7 @@ class Puts(Workload):
 
 
 def run(seconds: float, runs: int, profile: bool, tell: Tell) -> list[Row]:
-    """The JSON line: medians over the seeds 1 to `runs`."""
+    """The JSON line: medians over the seeds 1 to `runs`; of whole runs, and of their time under load and faults."""
     rows = []
     for seed in range(1, runs + 1):
         tell(f"simulator: seed {seed} of {runs}")
@@ -77,6 +83,8 @@ def run(seconds: float, runs: int, profile: bool, tell: Tell) -> list[Row]:
             "cpu_seconds": round(sum(row["cpu"] for row in rows), 1),
             "simulated_per_cpu_second": round(median(ratios), 1),
             "simulated_per_cpu_second_min": round(min(ratios), 1),
+            "simulated_per_cpu_second_under_load": round(median(row["under_load"] for row in rows), 1),
+            "puts_per_second_under_load": round(median(row["puts"] for row in rows)),
             "shape": {"nodes": NODES, "ranges": RANGES, "seconds": seconds},
             "writes_per_simulated_second": round(median(row["writes"] / row["simulated"] for row in rows)),
             "steps_per_simulated_second": round(median(row["steps"] / row["simulated"] for row in rows)),
@@ -97,7 +105,14 @@ def _measure(seed: int, seconds: float, profile: bool) -> dict[str, float]:
     if profile:
         pstats.Stats(profiler, stream=sys.stderr).sort_stats("tottime").print_stats(LINES)
     totals = simulation.totals()
+    assert isinstance(simulation.workload, Puts)
+    times = simulation.workload.times
+    loaded = times[-1][0] - times[0][0]
+    if not loaded:
+        raise BenchFailed("the load had hardly begun: give it more --seconds")
     return {
+        "under_load": loaded / (times[-1][1] - times[0][1]),
+        "puts": LAP_PUTS * (len(times) - 1) / loaded,
         "simulated": simulation.world.now,
         "real": real,
         "cpu": cpu,

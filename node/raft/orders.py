@@ -28,7 +28,7 @@ def on_propose(raft: "Raft", event: Propose) -> None:
         entries.append(_new(Entry, (raft.term, COMMAND, body)))
     raft.log.extend(entries)
     lead.pump = True
-    rouse(raft, lead)
+    rouse(raft, lead, appends=True)
 
 
 def on_change(raft: "Raft", event: Change) -> str | None:

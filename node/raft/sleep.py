@@ -64,12 +64,12 @@ def greet(raft: "Raft", lead: "Leadership", standing: "Standing") -> None:
         raft.send(target, Heartbeat(raft.term, min(raft.applied, standing.match), lead.reads.number))
 
 
-def rouse(raft: "Raft", lead: "Leadership") -> None:
-    """A leader has something to do: heartbeats go again, from now on."""
+def rouse(raft: "Raft", lead: "Leadership", appends: bool = False) -> None:
+    """A leader has something to do: heartbeats go again; the first at once, unless Appends wake the followers."""
     lead.active_at = raft.now
     if raft.asleep:
         raft.asleep = False
-        raft.deadline = raft.now
+        raft.deadline = raft.settings.next_beat(raft.now) if appends else raft.now
 
 
 def on_wake(raft: "Raft", _: Wake) -> None:

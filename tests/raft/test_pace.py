@@ -7,7 +7,7 @@ import pytest
 from node.raft import messages as m
 from node.raft.messages import Role
 from tests.raft.lone import hear, kinds, lapse, lone, ready, support
-from tests.raft.test_promises import bound
+from tests.raft.test_promises import asleep, bound
 
 
 def test_a_candidate_that_nobody_answers_asks_less_and_less_often() -> None:
@@ -46,3 +46,10 @@ def test_who_waits_for_a_quorum_in_reach_waits_longer_each_time_and_no_longer_th
         assert raft.ready() is None and raft.role is Role.FOLLOWER
     raft.step(support(raft, 3, 1, 1000.0))
     assert raft.deadline <= raft.now + 0.3
+
+
+def test_appends_wake_the_followers_of_a_sleeping_leader_and_its_heartbeats_keep_their_time() -> None:
+    raft = asleep()
+    raft.step(m.Propose([b"x"]))
+    assert not raft.asleep and len(kinds(ready(raft), m.Append)) == 2
+    assert raft.now < raft.deadline <= raft.now + raft.settings.heartbeat_seconds

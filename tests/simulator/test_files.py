@@ -10,7 +10,7 @@ from node.state import State
 
 SECONDS = 8.0
 SEED, WORKLOAD = 2, "bank"
-SILENT_SEED = 13  # a journal that lacks something opens here, and only what it gives back tells
+SILENT_SEED = 3  # a journal that lacks something opens here, and only what it gives back tells
 
 
 @pytest.mark.parametrize(("seed", "workload"), [(1, "lists"), (2, "registers"), (SEED, WORKLOAD)])

@@ -333,9 +333,13 @@ class Group:
         machine, waiting = self.machine, self.desk().waiting
         assert machine is not None, "a replica applies only after its first snapshot"
         index, configured = first, False
+        moves = machine.moves if len(entries) > 1 else 0
         for entry in entries:
             kind, body = entry.kind, entry.body
             if kind == COMMAND:
+                if index > first and (configured or machine.moves != moves):
+                    self._seal(index - 1)  # if this one has effects, the mark of before it cannot be had any more
+                    moves = self.moves
                 request = waiting.pop(index, None) if waiting else None
                 applied = machine.apply(body, request)
                 if applied.effects:

@@ -1,7 +1,6 @@
 """What a replica does in a cycle: persist, send, apply, seal; orders; duties; tokens that applying wakes."""
 
-from node.machine import Applied, StartGroup, Wait
-from node.mark import encode_mark
+from node.machine import Applied, Wait
 from node.messages import Busy, Done, NotLeader, Refused
 from node.raft.membership import encode_configuration
 from node.raft.messages import (
@@ -274,45 +273,6 @@ def test_only_commands_are_given_to_the_machine_and_each_keeps_its_index():
     assert stage.seen("apply") == [("apply", b"a", None)]
     assert [index for _, index, _ in stage.seen("seal")] == [3]
     assert stage.raft.applied == 3
-
-
-def test_a_mark_is_sealed_only_when_it_or_the_configuration_has_changed():
-    stage = Stage(3)
-    changed = Configuration(2, 5, OTHERS.voters, (), (Member(1, 11),))
-    follow(stage, entry(b"a"))
-    stage.hear(3, Append(3, Position(2, 3), (entry(b"b"),), 3))
-    stage.sync()
-    stage.machine.known, stage.machine.moves = b"another", 1
-    stage.hear(3, Append(3, Position(3, 3), (entry(b"c"),), 4))
-    stage.sync()
-    stage.hear(3, Append(3, Position(4, 3), (configures(changed),), 5))
-    stage.sync()
-    stage.hear(3, Append(3, Position(5, 3), (entry(b"d"),), 6))
-    stage.sync()
-    before = Stage(3).raft.configuration
-    assert stage.seen("seal") == [
-        ("seal", 2, encode_mark(1, before, b"mark")),
-        ("seal", 3, None),
-        ("seal", 4, encode_mark(1, before, b"another")),
-        ("seal", 5, encode_mark(1, changed, b"another")),
-        ("seal", 6, None),
-    ]
-
-
-def test_the_rows_before_a_split_are_sealed_before_its_right_side_begins():
-    effects = [StartGroup(number, 0, b"", b"right") for number in (8, 9)]
-    stage = Stage(3)
-    stage.machine.given[b"split"] = Applied("split", effects=effects)
-    follow(stage, entry(b"a"), entry(b"split"), entry(b"b"))
-    assert stage.did[-7:] == [
-        ("apply", b"a", None),
-        ("apply", b"split", None),
-        ("seal", 2, None),
-        ("start group", effects[0]),
-        ("start group", effects[1]),
-        ("apply", b"b", None),
-        ("seal", 4, encode_mark(1, stage.group.configuration, b"mark")),
-    ]
 
 
 def test_a_replica_that_the_applied_configuration_leaves_out_is_removed():

@@ -37,4 +37,8 @@ KEPT: tuple[tuple[Run, str], ...] = (
         "a change of a range's mark was not stored, as it came as many changes after a snapshot as others before",
     ),
     (Run(16, "counters"), "a learner lost its mark and was removed: its term stays, and must be all that does"),
+    (
+        Run(168043419, "lists", wild_clocks=True),
+        "a safe point that was applied together with a split behind it was lost in a power cut",
+    ),
 )

@@ -138,8 +138,9 @@ class Host:
 
     def step(self, now: float, events: Sequence[Any]) -> Effects:
         """Take what happened; return what to do."""
-        if self.stopped is not None:
-            return Effects(stop=self.stopped)
+        stopped = self.stopped  # not asked directly: compiled, it would have to stay None to the step's end
+        if stopped is not None:
+            return Effects(stop=stopped)
         if now - self.now > DISK_SILENT_SECONDS:
             self.records.pardon(now)  # it was this node that stood still
         self.now = self.flows.now = now

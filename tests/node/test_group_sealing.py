@@ -59,3 +59,6 @@ def test_what_has_changed_the_mark_before_a_split_is_sealed_with_the_rows_before
     follow(stage, configures(changed), entry(b"split"), entry(b"safe"), entry(b"split again"))
     marks = {index: mark for _, index, mark in stage.seen("seal") if mark is not None}
     assert (marks.get(2), marks.get(4)) == (encode_mark(1, changed, b"mark"), encode_mark(1, changed, b"safe"))
+    stage.hear(3, Append(3, Position(5, 3), (entry(b"safer"), entry(b"third split")), 7))
+    stage.sync()
+    assert ("seal", 6, encode_mark(1, changed, b"safer")) in stage.did, "also where no configuration comes with it"

@@ -106,3 +106,12 @@ def test_group_0_never_waits_for_the_others() -> None:
     assert stage.due(1.05)[0] == 0, "though hundreds were due before it"
     stage.set(0, 2.0)
     assert 0 not in stage.due(1.06)
+
+
+def test_no_deadline_and_no_alarm_is_before_the_soonest() -> None:
+    stage = Stage(g1=3.0)
+    assert stage.timers.soonest == 3.0
+    stage.timers.alarm(2.0, stage.groups[1], "first")
+    assert stage.timers.soonest == 2.0
+    stage.timers.ring(2.0)
+    assert stage.timers.soonest == 1.0, "what is set while others ring counts, too"

@@ -144,6 +144,10 @@ def test_a_replica_that_is_missing_or_behind_is_found(simulation):
     with pytest.raises(Violation, match="has not applied"):
         check_members(nodes, still)
     group.raft.applied += 1
+    group.raft.asleep = False
+    with pytest.raises(Violation, match="stays awake"):
+        check_members(nodes, still)
+    group.raft.asleep = True
 
 
 def test_what_may_hold_something_may_not_grow(node):

@@ -17,6 +17,7 @@ from typing import Any
 from argosy.testing.linear import Violation
 from node.config import INBOX_REQUESTS_MAX, LOG_KEPT_ENTRIES, OVERLAY_ROWS_MAX, PARKED_REQUESTS_MAX, POSTPONED_MAX
 from node.outbox import WAITING_REQUESTS_MAX
+from node.ports import Recovered
 from ranges.config import FLOOR_KEYS_MAX
 
 CONTAINERS = (list, dict, deque, set)
@@ -54,7 +55,7 @@ KEPT = {
     **dict.fromkeys(("LeaderMemory._drops", "LeaderMemory._heard", "LeaderMemory._holders"), "what nodes reported"),
     **dict.fromkeys(("LeaderMemory._silent", "Catalog.silent"), "nodes that do not report"),
     **dict.fromkeys(("LeaderMemory._recent", "LeaderMemory._older", "Log.entries"), "bounded, above"),
-    "Replicas._unmarked": "term and vote of who may still be a member, and no entries (grounds.py)",
+    "Replicas._unmarked": "term and vote of who may still be a member, and no log (`waiting`)",
     "Replicas._lagging": "groups, until they cycle",
     "Flows._sleeping": "what runs behind on every node",
     "Flows._timers": "of the same",
@@ -106,7 +107,9 @@ def check_bounds(node: Any) -> None:
 def waiting(node: Any) -> dict[str, int]:
     """What holds more than it should if nothing is going on."""
     bounds = dict.fromkeys(KEPT, QUIET_MAX) | dict.fromkeys(GROWS, sys.maxsize)
-    return {name: count for name, count in sizes(node).items() if count > bounds.get(name, 0)}
+    logs = sum(log != Recovered(log.hard) for log in node.host.replicas._unmarked.values())
+    held = sizes(node) | {"logs without a replica": logs}
+    return {name: count for name, count in held.items() if count > bounds.get(name, 0)}
 
 
 def _parts(node: Any) -> Iterator[Any]:

@@ -9,6 +9,7 @@ from argosy.testing.linear import Violation
 from argosy.testing.queues import CONTAINERS, KEPT, QUIET_MAX, _attributes, _parts, check_bounds, sizes, waiting
 from argosy.testing.simulation import Simulation
 from node.config import INBOX_REQUESTS_MAX
+from node.ports import Recovered
 from ranges.keys import BAR_TAIL, INTENT_TAIL, TIMESTAMP_MAX, version_tail
 from ranges.machine import RangeMachine
 
@@ -148,6 +149,15 @@ def test_a_replica_that_is_missing_or_behind_is_found(simulation):
     with pytest.raises(Violation, match="stays awake"):
         check_members(nodes, still)
     group.raft.asleep = True
+
+
+def test_of_a_replica_without_a_mark_a_vote_may_stay_and_no_log(simulation, node):
+    node.host.replicas._unmarked[9] = log = Recovered((5, 1, 0))
+    check_quiet(simulation.cluster.nodes, still)
+    log.base = (1, 1)
+    with pytest.raises(Violation, match="logs without a replica"):
+        check_quiet(simulation.cluster.nodes, still)
+    del node.host.replicas._unmarked[9]
 
 
 def test_what_may_hold_something_may_not_grow(node):

@@ -55,7 +55,7 @@ def main(arguments: list[str]) -> int:
     options = parser.parse_args(arguments)
     chosen = [each for part in options.part or LISTS for each in listed(part)]
     if options.only:
-        chosen = [each for each in chosen if each.name in options.only]
+        chosen = [each for part in LISTS for each in listed(part) if each.name in options.only]
     control = hunt(None, CONTROL_SECONDS)
     if control["found"]:
         print(f"without any bug: {control['found']} ({control['at']}): nothing can be told of others")

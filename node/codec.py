@@ -47,7 +47,7 @@ class Message(msgspec.Struct, array_like=True, frozen=True, gc=False, forbid_unk
 
 
 class Value(msgspec.Struct, array_like=True):
-    """Like a dataclass with slots, but made in C, in a third of the time: for what each request or step needs."""
+    """Like a dataclass with slots, but made in C: for what each request or step needs."""
 
 
 class _Decoder:

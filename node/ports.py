@@ -29,7 +29,7 @@ class Kind(IntEnum):
     SNAPSHOT = 8  # (group, source replica, target replica, place, rows or mark, applied index)
 
 
-# For what looks at each frame: a name of a module is found five times as fast as a member of an enumeration.
+# For what looks at each frame: a member of an enumeration is slow to find.
 REQUESTS, REPLIES, RAFT, SUPPORT = map(int, (Kind.REQUESTS, Kind.REPLIES, Kind.RAFT, Kind.SUPPORT))
 
 

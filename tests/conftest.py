@@ -19,6 +19,10 @@ if sys.dont_write_bytecode:  # as images of containers have it: each of the hund
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 
 
+def pytest_configure(config: pytest.Config) -> None:
+    config.pluginmanager.import_plugin("tests.simulator.totals")  # who leads the workers reads no conftest below
+
+
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--rewrite", action="store_true", help="write into golden scripts what they print now")
     parser.addoption("--examples", type=int, help="so many random examples, other ones each time")

@@ -79,17 +79,29 @@ class Pauses:
 
     Where they can they end together: a hundred callers who wait for a leader then try again in one frame, and cost the
     nodes that are electing it one step. Those of different routers end apart, by chance.
+
+    Who begins to wait for a group's leader pauses like the first who did: short pauses are for what is over at once, and
+    where thousands of callers come during one election, each would else try four times in its first 70 ms.
     """
 
-    __slots__ = ("_chance", "_now", "_until")
+    __slots__ = ("_chance", "_missed", "_now", "_until")
 
     def __init__(self, chance: Callable[[], float], now: Callable[[], float]) -> None:
         self._chance, self._now = chance, now
         self._until = 0.0  # the latest end of all so far
+        self._missed: dict[int, float] = {}  # group -> since when its leader is looked for, while anybody pauses
 
-    def sleep(self, pace: Pace) -> Sleep:
-        """The next pause of a message."""
+    def found(self, group: int) -> None:
+        """A group's leader has answered."""
+        self._missed.pop(group, None)
+
+    def sleep(self, pace: Pace, missed: int | None = None) -> Sleep:
+        """The next pause of a message; `missed` is the group whose leader it has not found."""
         now, wanted = self._now(), pace.pause()
+        if now > self._until + PAUSE_SECONDS_MAX:
+            self._missed.clear()
+        if missed is not None:
+            wanted = max(wanted, min(now - self._missed.setdefault(missed, now), PAUSE_SECONDS_MAX))
         seconds = self._until - now
         if not 0.5 * wanted <= seconds <= 1.5 * wanted:
             seconds = wanted * (0.5 + self._chance())

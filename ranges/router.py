@@ -54,6 +54,11 @@ def _none_of(nodes: Sequence[int]) -> int:
     return 0
 
 
+def _missed(group: int, reply: Any) -> int | None:
+    """The group, if a copy has not met its leader."""
+    return group if reply is None or type(reply) is NotLeader else None
+
+
 def seconds_for(writes: int) -> float:
     """For one copy with so many writes: another one, sent before they are done, is as much work again."""
     return TRY_SECONDS + writes / WRITES_PER_SECOND
@@ -99,6 +104,10 @@ class Router:
 
     def _pace(self, seconds: float = TRY_SECONDS) -> Pace:
         return Pace(self.chance, seconds, {node for node, until in self._silent.items() if until > self.now()})
+
+    def _has_answered(self, group: int, node: int) -> None:
+        self._silent.pop(node, None)
+        self._pauses.found(group)
 
     def _was_silent(self, group: int, node: int) -> None:
         self._silent[node] = self.now() + SILENT_SECONDS
@@ -162,7 +171,7 @@ class Router:
             if reply is not None:
                 call.open -= 1
                 if type(reply) not in ROUTING:
-                    self._silent.pop(node, None)
+                    self._has_answered(descriptor.group, node)
                     self.directory.lead(descriptor.group, node)
                     call.reply = reply
                     return call
@@ -210,7 +219,7 @@ class Router:
             case _:  # Busy: the same one a little later
                 call.why = reply.why or "the leader of the range has too much to do"
                 directory.lead(group, node)
-        yield self._pauses.sleep(pace)
+        yield self._pauses.sleep(pace, _missed(group, reply))
 
     def locate(self, key: bytes, seconds: float) -> Flow[Descriptor | None]:
         """Ask group 0 where the key is; None if it does not say in time."""
@@ -312,7 +321,7 @@ class Router:
             until += self._slept(until - left + min(patience, left))
             kind = type(reply)
             if reply is not None and (kind not in ROUTING or kind is StaleSpan):
-                self._silent.pop(node, None)
+                self._has_answered(group, node)
                 if node != hint and node != HERE:
                     directory.lead(group, node)
                 return reply
@@ -323,7 +332,7 @@ class Router:
             self._learn_leader(group, node, reply)
             if kind is NotLeader and reply.node and reply.node not in (hint, node) and pace.may_jump():
                 continue
-            yield self._pauses.sleep(pace)
+            yield self._pauses.sleep(pace, _missed(group, reply))
 
     def _learn_leader(self, group: int, node: int, reply: Any) -> None:
         """What a copy that was not answered, or sent on its way, says of who leads."""

@@ -24,3 +24,14 @@ def test_no_pause_is_much_longer_or_shorter_for_the_sake_of_company():
     assert pauses.sleep(pace(0)).seconds <= 3 * PAUSE_SECONDS_MIN
     now = 0.9 * long
     assert pauses.sleep(pace(9)).seconds >= PAUSE_SECONDS_MAX / 2
+
+
+def test_who_comes_late_to_a_missing_leader_pauses_like_the_first():
+    now = 0.0
+    pauses = Pauses(lambda: 0.5, lambda: now)
+    short = pauses.sleep(pace(0), 7).seconds
+    now = PAUSE_SECONDS_MAX
+    assert pauses.sleep(pace(0), 7).seconds == PAUSE_SECONDS_MAX
+    assert pauses.sleep(pace(0), 8).seconds == pauses.sleep(pace(0)).seconds == short < PAUSE_SECONDS_MAX
+    now = 10 * PAUSE_SECONDS_MAX
+    assert pauses.sleep(pace(0), 7).seconds == short, "nobody has waited for a while: that was another election"

@@ -4,6 +4,7 @@ from node.flow import HERE
 from node.messages import Busy, Done, NoGroup, NotLeader
 from ranges.descriptor import Descriptor
 from ranges.messages import NotYet, StaleSpan
+from ranges.pace import PAUSE_SECONDS_MAX
 from ranges.placement.messages import ListNodes, Lookup, Ticks
 from ranges.router import MOVED, TRY_SECONDS, Call
 from tests.ranges.played import ALL, Played, scripted, whole
@@ -336,3 +337,20 @@ def test_who_is_told_not_yet_learns_from_group_0_of_a_merge():
     call = played.run(played.router.call(KEY, READ, 9.0))
     assert call.reply == Done()
     assert [each.group for each in played.sent if type(each.message) is Read] == [1, 7]
+
+
+@pytest.mark.parametrize("of_control", [False, True])
+def test_pauses_stay_long_until_the_missing_leader_has_answered(of_control):
+    replies = []
+    played = Played(lambda send: replies.pop() if replies else NotLeader(1, 0))
+    if of_control:
+        played._control = lambda message: None
+    call = played.router.control if of_control else lambda *order: played.router.call(KEY, *order)
+
+    def refused_once() -> float:
+        before, replies[:] = played.flows.now, (Done(), NotLeader(1, 0))
+        played.run(call(READ, 5.0))
+        return played.flows.now - before
+
+    played.run(call(READ, 1.0))
+    assert refused_once() >= PAUSE_SECONDS_MAX / 2 > refused_once() > 0

@@ -143,37 +143,39 @@ class NodeStation(Station):
         self.dead = True
         self.cluster.give_up(self)
 
-    def _look(self) -> None:
+    def _look(self, host: Any) -> None:
         """Look at each group that the step may have changed, before anything of it is seen elsewhere.
 
-        Nothing of a replica changes unless it cycles in that step, but for its lease: that also hangs on what other
-        nodes have granted to this one, so all are looked at when a grant has come.
+        Nothing of a replica changes unless it cycles in that step, but for a leader's lease: that also hangs on what
+        other nodes have granted to this one, so all leaders are looked at when a grant has come.
         """
-        host: Any = self.port
-        granted, groups = host.liveness.table.version, host.replicas.groups
-        changed = groups.values() if granted != self._granted else host.cycled
-        if not changed:
-            return
-        self._granted = granted
+        cluster, groups, granted = self.cluster, host.replicas.groups, host.liveness.table.version
         here, led = [], []
-        for each in changed:
+        for each in host.cycled:
             if groups.get(each.number) is each:
                 here.append(each)
                 if each.raft.leadership is not None:
                     led.append(each)
-        for watch in self.cluster.watchers:
+        if granted != self._granted:
+            self._granted = granted
+            led = [each for each in groups.values() if each.raft.leadership is not None]
+        for watch in cluster.watchers:
             watch(self, here)
         if led:
-            for check in self.cluster.checks:
+            cluster.safety.note_leaders(self.node, led)
+            for check in cluster.checks:
                 check(self, led)
 
     def carry_out(self, effects: Effects) -> None:
         """Frames leave, then the record goes to the disk: the order of node/drivers/engine.py."""
-        self._look()
+        host: Any = self.port
+        if host.cycled or host.liveness.table.version != self._granted:
+            self._look(host)
         if self.cut_short is not None and effects.sends:
             self._end_within(effects, self.cut_short)
             return
-        Station.carry_out(self, effects)
+        if effects.sends or effects.dials or effects.hangups:
+            self._network.carry_out(self, effects)
         if effects.record is not None:
             self.journal.submit(effects.record)
         if effects.stop is not None:
@@ -231,7 +233,7 @@ class Cluster:
         self.give_up: Callable[[NodeStation], None] = lambda node: None  # by an operator, if there is one
         self.enlarge: Callable[[], None] = lambda: None
         self.watchers: list[Watch] = []  # of all these groups
-        self.checks: list[Watch] = [self._note_leaders]  # of those that the node leads
+        self.checks: list[Watch] = []  # of those that the node leads
         world.after(COMPARE_SECONDS, self._compare_again)
 
     def add(self) -> NodeStation:
@@ -290,9 +292,6 @@ class Cluster:
     def _compare_again(self) -> None:
         self.compare()
         self.world.after(COMPARE_SECONDS, self._compare_again)
-
-    def _note_leaders(self, node: NodeStation, groups: Sequence[Any]) -> None:
-        self.safety.note_leaders(node.node, groups)
 
 
 def _learns(group: Any, node: int) -> bool:

@@ -13,25 +13,26 @@ no rule allows for is a frame of a link that has gone, or of a node's former lif
 newer link takes the older one's place, with all that was under way there. Read next: argosy/testing/world.py.
 """
 
-from collections import deque
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field, replace
 from functools import partial
+from heapq import heappush
 from random import Random
 from typing import TYPE_CHECKING, Any
 
 from argosy.testing.ways import NEAR, Slow
 from node.frame import packed, unpacked
-from node.ports import Frame, Kind, LinkDown, LinkUp
+from node.ports import RAFT, SUPPORT, Effects, Frame, Kind, LinkDown, LinkUp
 from node.raft.messages import Append
 from node.wire import Row, pack_row, unpack_row
 
 if TYPE_CHECKING:
+    from argosy.testing.turns import Turns
     from argosy.testing.world import Station, World
 
 SILENCE_SECONDS = (1.0, 6.0)  # how long a blocked link lives
 LATE_SECONDS = 2.0  # how late a frame out of order comes, at most; most are much earlier
-LOOSE = frozenset((Kind.RAFT, Kind.SUPPORT))
+LOOSE = frozenset((RAFT, SUPPORT))
 LOST, TWICE, ASTRAY = "lost", "twice", "astray"  # what may become of a loose frame
 STRAGGLING, UNHEARD = "straggling", "unheard"  # of requests and replies; of support alone, which is lost
 EMPTIED = "emptied"  # of Raft's: a leader may send an Append without entries at any time, and the entries may be lost
@@ -44,6 +45,8 @@ class End:
 
     link: int
     station: "Station"
+    turns: "Turns"
+    way: tuple[str, str]  # to this end: (source, target) names
     least: float
     other: "End" = field(repr=False, default=None)  # type: ignore[assignment]
     up: bool = True
@@ -51,13 +54,11 @@ class End:
     held: list[Frame] = field(default_factory=list)
     held_since: float = 0.0
     dying: bool = False
-    coming: deque[Frame] = field(default_factory=deque)
 
-    def arrive(self) -> None:
-        """The time of the first frame that is coming in its turn."""
-        frame = self.coming.popleft()
+    def arrive(self, frame: Frame) -> None:
+        """A frame's time has come."""
         if self.up:
-            self.station.turns.post(frame)
+            self.turns.arrive(frame)
 
 
 class Network:
@@ -121,16 +122,16 @@ class Network:
             station.post(LinkDown(-1, node))
             return
         way = self._way(station.name, target.name)
-        near, far = self._end(station, way), self._end(target, way)
+        near, far = self._end(station, target, way), self._end(target, station, way)
         near.other, far.other = far, near
         if station.node and target.node:
             self._take_place(near)
         far.station.post(LinkUp(far.link, ours))
         near.station.post(LinkUp(near.link, theirs))
 
-    def _end(self, station: "Station", least: float) -> End:
+    def _end(self, station: "Station", other: "Station", least: float) -> End:
         self._links += 1
-        end = End(self._links, station, least)
+        end = End(self._links, station, station.turns, (other.name, station.name), least)
         self._ends[end.link] = end
         return end
 
@@ -149,26 +150,34 @@ class Network:
             self._least[pair] = self._chance.uniform(*self.ways.least)
         return self._least[pair]
 
-    def send(self, link: int, kind: int, payload: Any) -> None:
-        """Send a frame from the end with this number; nothing happens if it is down."""
-        end = self._ends.get(link)
-        if end is None or not end.up:
-            return
-        other = end.other
-        if self.encode:
-            payload = unpacked(kind, packed(kind, payload))
-        frame = Frame(other.link, kind, payload)
-        self.frames += 1
-        if self.watch is not None:
-            self.watch(end.station, other.station, frame)
-        if other.held or (self.blocked and self._cut(end.station, other.station)):
-            if not other.held:
-                other.held_since = self._world.now
-            self.watch_held(end.station, frame, self._world.now - other.held_since)
-            other.held.append(frame)
-            self._die_slowly(end)
-        elif not (self.shares and self._strays(other, frame)):
-            self._deliver(other, frame)
+    def carry_out(self, station: "Station", effects: Effects) -> None:
+        """Send a step's frames, each from the end with its number, unless that is down; then dial, and hang up."""
+        for link, kind, payload in effects.sends:
+            end = self._ends.get(link)
+            if end is None or not end.up:
+                continue
+            other = end.other
+            frame = Frame(other.link, kind, unpacked(kind, packed(kind, payload)) if self.encode else payload)
+            self.frames += 1
+            if self.watch is not None:
+                self.watch(station, other.station, frame)
+            if other.held or (self.blocked and other.way in self.blocked):
+                self._hold(other, frame)
+            elif not (self.shares and self._strays(other, frame)):
+                self._deliver(other, frame)
+        if effects.dials or effects.hangups:
+            for node, address in effects.dials:
+                self.dial(station, node, address)
+            for link in effects.hangups:
+                self.hang_up(link)
+
+    def _hold(self, end: End, frame: Frame) -> None:
+        """The way to this end is blocked."""
+        if not end.held:
+            end.held_since = self._world.now
+        self.watch_held(end.other.station, frame, self._world.now - end.held_since)
+        end.held.append(frame)
+        self._die_slowly(end.other)
 
     def links(self) -> list[int]:
         """The numbers of all ends that are up."""
@@ -200,7 +209,7 @@ class Network:
         """This end is gone at once; the other hears of it after all that was sent before."""
         end.up = False
         other = end.other
-        if other.held or self._cut(end.station, other.station):
+        if other.held or other.way in self.blocked:
             self._die_slowly(end)
         else:
             self._at_end(other, lambda: self._kill(end))
@@ -240,7 +249,7 @@ class Network:
         self._cuts.pop(cut, None)
         self.blocked = frozenset(way for ways in self._cuts.values() for way in ways)
         for end in list(self._ends.values()):
-            if end.held and not self._cut(end.other.station, end.station):
+            if end.held and end.way not in self.blocked:
                 held, end.held = end.held, []
                 for frame in held:
                     self._deliver(end, frame)
@@ -260,16 +269,16 @@ class Network:
         if frame.kind not in LOOSE:
             straggles = frame.kind != Kind.SNAPSHOT and self._befalls(STRAGGLING)
             if straggles:
-                self._after(self._chance.uniform(*STRAGGLING_SECONDS), partial(_arrive_astray, end, frame))
+                self._after(self._chance.uniform(*STRAGGLING_SECONDS), partial(end.arrive, frame))
             return straggles
-        if self._befalls(LOST) or (frame.kind == Kind.SUPPORT and self._befalls(UNHEARD)):
+        if self._befalls(LOST) or (frame.kind == SUPPORT and self._befalls(UNHEARD)):
             return True
-        if frame.kind == Kind.RAFT and self._befalls(EMPTIED):
+        if frame.kind == RAFT and self._befalls(EMPTIED):
             frame.payload = tuple(map(_emptied, frame.payload))
         for name in (TWICE, ASTRAY):
             if self._befalls(name):
                 late = LATE_SECONDS * self._chance.random() ** 3
-                self._after(self._latency(end) + late, partial(_arrive_astray, end, frame))
+                self._after(self._latency(end) + late, partial(end.arrive, frame))
                 return name == ASTRAY
         return False
 
@@ -280,16 +289,13 @@ class Network:
         return True
 
     def _deliver(self, end: End, frame: Frame) -> None:
-        now, seconds = self._world.now, self.ways.seconds(end.least, self._chance)
-        if self.slow:
-            slow = self.slow.get((end.other.station.name, end.station.name))
-            if slow is not None:
-                seconds = slow.seconds(now, seconds, frame.payload)
-        due = now + seconds
+        world, seconds = self._world, self.ways.seconds(end.least, self._chance)
+        if self.slow and end.way in self.slow:
+            seconds = self.slow[end.way].seconds(world.now, seconds, frame.payload)
+        due = world.now + seconds
         if due > end.due:
             end.due = due
-        end.coming.append(frame)
-        self._world.at(end.due, end.arrive)
+        heappush(world.plans, (end.due, next(world.numbers), end.arrive, frame))
 
     def _at_end(self, end: End, act: Callable[[], None]) -> None:
         """After everything that was sent to this end before."""
@@ -303,8 +309,3 @@ class Network:
 def _emptied(row: Row) -> Row:
     group, source, target, message = unpack_row(row)
     return pack_row(group, source, target, replace(message, entries=())) if type(message) is Append else row
-
-
-def _arrive_astray(end: End, frame: Frame) -> None:
-    if end.up:
-        end.station.post(frame)

@@ -5,6 +5,7 @@ one class for all kinds of stations, since Python is quick only where a line mee
 passes here. Does not own what comes of a step. Read next: argosy/testing/world.py.
 """
 
+from heapq import heappush
 from math import inf
 from typing import TYPE_CHECKING, Any
 
@@ -42,7 +43,6 @@ class Turns:
         self._alarms = [inf]
         self._wake_at = inf  # what the port said after its last step, by its own clock
         self._wake = inf  # the same as a moment of the world
-        self._on_turn, self._on_alarm = self._turn, self._ring  # bound once: each turn and plan has one
 
     def now(self) -> float:
         """What the station's clock shows."""
@@ -72,6 +72,16 @@ class Turns:
         if self._turn_at == inf:
             self._plan_turn()
 
+    def arrive(self, event: Any) -> None:
+        """`post`, as the last thing that a plan of the world does: the turn needs no plan if it would be the next."""
+        self._inbox.append(event)
+        if self._turn_at == inf:
+            world = self._world
+            if self._free_at <= world.now < world.plans[0][0]:
+                self._step(world.now)
+            else:
+                self._plan_turn()
+
     def ask(self) -> None:
         """Step it as soon as it is free, even if nothing has come."""
         self._asked = True
@@ -83,10 +93,10 @@ class Turns:
         world = self._world
         if self._free_at <= world.now:
             self._turn_at = world.now
-            world.turns.append(self._on_turn)
+            world.soon(self._turn)
         else:
-            self._turn_at = self._free_at
-            world.at(self._free_at, self._on_turn)
+            self._turn_at = moment = self._free_at
+            heappush(world.plans, (moment, next(world.numbers), self._turn, moment))
 
     def _plan_wake(self) -> None:
         """Step it when its clock shows what the port waits for; what rounding leaves over counts as nothing."""
@@ -101,18 +111,16 @@ class Turns:
 
     def _set_alarm(self, moment: float) -> None:
         self._alarms.append(moment)
-        self._world.at(moment, self._on_alarm)
+        heappush(self._world.plans, (moment, next(self._world.numbers), self._ring, moment))
 
-    def _turn(self) -> None:
+    def _turn(self, now: float) -> None:
         """A plan has come; one of a start that has ended is due no more."""
-        now = self._world.now
         if now == self._turn_at:
             self._turn_at = inf
             self._step(now)
 
-    def _ring(self) -> None:
+    def _ring(self, now: float) -> None:
         """The earliest alarm has come."""
-        now = self._world.now
         self._alarms.pop()
         if self._wake <= now:
             self._step(now)
@@ -128,19 +136,20 @@ class Turns:
             if self._turn_at == inf:
                 self._plan_turn()
             return
-        clock, wake_at = self._offset + self.rate * now, self._wake_at
-        near = wake_at - clock < ROUNDING_SECONDS
-        if near or self._inbox or self._asked:
-            self._asked = False
-            events = self.taken = self._inbox
-            self._inbox = []
-            self.steps += 1
-            self._free_at = now + STEP_SECONDS
-            effects = port.step(wake_at if near and wake_at > clock else clock, events)
-            if self.message_seconds:
-                self._free_at += self.message_seconds * _messages(events, effects)
-            station.carry_out(effects)
-            self._wake_at = port.wake_at
+        clock, wake_at, events = self._offset + self.rate * now, self._wake_at, self._inbox
+        if wake_at - clock < ROUNDING_SECONDS:
+            clock = wake_at if wake_at > clock else clock
+        elif not (events or self._asked):
+            self._plan_wake()
+            return
+        self._asked, self._inbox, self.taken = False, [], events
+        self.steps += 1
+        self._free_at = now + STEP_SECONDS
+        effects = port.step(clock, events)
+        if self.message_seconds:
+            self._free_at += self.message_seconds * _messages(events, effects)
+        station.carry_out(effects)
+        self._wake_at = port.wake_at
         if (self._wake_at != wake_at or self._wake <= self._free_at) and station.port is port:
             self._plan_wake()
 

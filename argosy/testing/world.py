@@ -5,9 +5,11 @@ Does not own when a station is stepped (turns.py), links (network.py), disks (di
 (nemesis.py). Read next: argosy/testing/cluster.py.
 """
 
-from collections import deque
 from collections.abc import Callable
 from heapq import heappop, heappush
+from itertools import count
+from math import inf
+from operator import call
 from random import Random
 from typing import Any
 
@@ -18,6 +20,9 @@ from node.ports import Effects, Hello, HostPort
 CLOCK_RATE_ERROR = 0.0005  # clocks run this much too fast or too slow, at most; in some worlds
 CLOCK_RATE_ERROR_LARGE = 0.03  # by this much, which nodes are told
 CLOCK_RATE_ERROR_WILD = 0.4  # more than nodes are told: leases promise nothing then
+LAST = 1 << 60  # added to a plan's number, it comes after all others of its moment
+
+Plan = tuple[float, int, Callable[[Any], None], Any]  # when, its number, what is called, and with what
 
 
 class Station:
@@ -30,6 +35,7 @@ class Station:
 
     def __init__(self, world: "World", name: str, node: int = 0) -> None:
         self.world = world
+        self._network = world.network
         self.name = name
         self.node = node
         self.port: HostPort | None = None
@@ -56,14 +62,7 @@ class Station:
 
     def carry_out(self, effects: Effects) -> None:
         """Do what a step asked for."""
-        network = self.world.network
-        for link, kind, payload in effects.sends:
-            network.send(link, kind, payload)
-        if effects.dials or effects.hangups:
-            for node, address in effects.dials:
-                network.dial(self, node, address)
-            for link in effects.hangups:
-                network.hang_up(link)
+        self._network.carry_out(self, effects)
 
     def start(self, port: HostPort) -> None:
         """It runs from now on."""
@@ -77,27 +76,28 @@ class Station:
         assert self.port is not None, f"{self.name} does not run"
         self.port = None
         self._stops += 1
-        self.world.network.crash(self, silent)
+        self._network.crash(self, silent)
 
     def later(self, seconds: float, act: Callable[[], Any]) -> None:
         """After so many seconds of the world: what `act` returns, if anything, is an event here, unless this start
         has ended."""
-        stops = self._stops
+        world = self.world
+        heappush(world.plans, (world.now + seconds, next(world.numbers), self._due, (self._stops, act)))
 
-        def due() -> None:
-            if self.port is not None and self._stops == stops:
-                event = act()
-                if event is not None:
-                    self.post(event)
-
-        self.world.after(seconds, due)
+    def _due(self, planned: tuple[int, Callable[[], Any]]) -> None:
+        stops, act = planned
+        if self._stops == stops and self.port is not None:
+            event = act()
+            if event is not None:
+                self.turns.arrive(event)
 
 
 class World:
     """Time, chance, the network and everyone in it.
 
     1. Everything that happens is on one heap, in order of time, then of planning: the same seed, the same history.
-    2. `turns` are due at this very moment, when all else that is planned for it has happened.
+    2. `plans` is never empty: its last one never comes. Who plans for every step pushes there by himself, with the next
+       of `numbers`.
     """
 
     def __init__(self, seed: int) -> None:
@@ -105,10 +105,9 @@ class World:
         self.chance = Random(seed)
         self.rate_error = Random(f"clocks of {seed}").choice((CLOCK_RATE_ERROR,) * 3 + (CLOCK_RATE_ERROR_LARGE,))
         self.now = 0.0
+        self.plans: list[Plan] = [(inf, 2 * LAST, call, None)]
+        self.numbers = count()
         self.network = Network(Random(self.chance.random()), self)
-        self.turns: deque[Callable[[], None]] = deque()
-        self._plans: list[tuple[float, int, Callable[[], None]]] = []
-        self._planned = 0
 
     def after(self, seconds: float, act: Callable[[], None]) -> None:
         """Run something after so many seconds."""
@@ -116,21 +115,19 @@ class World:
 
     def at(self, moment: float, act: Callable[[], None]) -> None:
         """Run something when so many seconds have passed since the beginning."""
-        self._planned += 1
-        heappush(self._plans, (moment, self._planned, act))
+        heappush(self.plans, (moment, next(self.numbers), call, act))
+
+    def soon(self, act: Callable[[float], None]) -> None:
+        """Call something with this very moment, when all else that is planned for it has happened."""
+        heappush(self.plans, (self.now, LAST + next(self.numbers), act, self.now))
 
     def run(self, seconds: float, until: Callable[[], bool] | None = None) -> bool:
         """Let so much time pass, or less if `until` comes true; False if it was wanted and did not."""
-        end = self.now + seconds
-        plans, turns = self._plans, self.turns
-        while True:
-            if turns and (not plans or plans[0][0] > self.now):
-                act = turns.popleft()
-            elif plans and plans[0][0] <= end:
-                self.now, _, act = heappop(plans)
-            else:
-                break
-            act()
+        end, plans = self.now + seconds, self.plans
+        assert end < inf, "time passes for a while, not for ever"
+        while plans[0][0] <= end:
+            self.now, _, act, what = heappop(plans)
+            act(what)
             if until is not None and until():
                 return True
         self.now = end

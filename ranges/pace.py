@@ -11,6 +11,9 @@ from node.flow import HERE, Sleep
 TRY_SECONDS_MAX = 4.0
 PAUSE_SECONDS_MIN = 0.005
 PAUSE_SECONDS_MAX = 0.1
+OUTAGE_SHARE = 0.2  # of the time for which a leader is missed already: a pause in a long outage
+OUTAGE_PAUSE_SECONDS_MAX = 0.5
+FORGET_SECONDS = 2.0  # in which nobody has missed a leader: who misses it then has met another outage
 REFUSALS_MAX = 4  # answers that nobody leads here, before group 0 is asked whether the replicas are others by now
 
 
@@ -80,8 +83,9 @@ class Pauses:
     Where they can they end together: a hundred callers who wait for a leader then try again in one frame, and cost the
     nodes that are electing it one step. Those of different routers end apart, by chance.
 
-    Who begins to wait for a group's leader pauses like the first who did: short pauses are for what is over at once, and
-    where thousands of callers come during one election, each would else try four times in its first 70 ms.
+    Who misses a group's leader pauses by how long it has been missed, by whomever: short pauses are for what is over at
+    once. Else each of a thousand callers who come during an election would try four times in its first 70 ms, and all
+    of them ten times a second for as long as an outage lasts.
     """
 
     __slots__ = ("_chance", "_missed", "_now", "_until")
@@ -89,21 +93,29 @@ class Pauses:
     def __init__(self, chance: Callable[[], float], now: Callable[[], float]) -> None:
         self._chance, self._now = chance, now
         self._until = 0.0  # the latest end of all so far
-        self._missed: dict[int, float] = {}  # group -> since when its leader is looked for, while anybody pauses
+        self._missed: dict[int, tuple[float, float]] = {}  # group -> when its leader was missed first, and last
 
     def found(self, group: int) -> None:
         """A group's leader has answered."""
         self._missed.pop(group, None)
 
-    def sleep(self, pace: Pace, missed: int | None = None) -> Sleep:
-        """The next pause of a message; `missed` is the group whose leader it has not found."""
+    def sleep(self, pace: Pace, until: float, missed: int | None = None) -> Sleep:
+        """The next pause of a message whose time ends at `until`; `missed` is the group whose leader it has not met."""
         now, wanted = self._now(), pace.pause()
-        if now > self._until + PAUSE_SECONDS_MAX:
-            self._missed.clear()
         if missed is not None:
-            wanted = max(wanted, min(now - self._missed.setdefault(missed, now), PAUSE_SECONDS_MAX))
+            wanted = max(wanted, self._in_outage(missed, now))
         seconds = self._until - now
         if not 0.5 * wanted <= seconds <= 1.5 * wanted:
             seconds = wanted * (0.5 + self._chance())
             self._until = max(self._until, now + seconds)
-        return Sleep(seconds)
+        # Surely beyond the end, if it goes that far: a copy that is sent without time for its answer stays open.
+        return Sleep(min(seconds, max(0.0, until - now) + PAUSE_SECONDS_MIN))
+
+    def _in_outage(self, group: int, now: float) -> float:
+        """About how long who misses this group's leader pauses, by how long it is missed."""
+        first, last = self._missed.get(group, (now, now))
+        if now - last > FORGET_SECONDS:
+            first = now
+        self._missed[group] = first, now
+        passed = now - first
+        return min(passed, max(PAUSE_SECONDS_MAX, OUTAGE_SHARE * passed), OUTAGE_PAUSE_SECONDS_MAX)

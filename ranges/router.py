@@ -108,6 +108,8 @@ class Router:
     def _has_answered(self, group: int, node: int) -> None:
         self._silent.pop(node, None)
         self._pauses.found(group)
+        if node != HERE:
+            self.directory.lead(group, node)
 
     def _was_silent(self, group: int, node: int) -> None:
         self._silent[node] = self.now() + SILENT_SECONDS
@@ -156,7 +158,7 @@ class Router:
             if left <= 0:
                 return call
             if descriptor is None or descriptor.span_version <= above_span:
-                yield self._pauses.sleep(pace)
+                yield self._pauses.sleep(pace, until)
                 continue
             if not follow and call.span and descriptor.span_version != call.span:
                 call.reply = MOVED
@@ -172,10 +174,10 @@ class Router:
                 call.open -= 1
                 if type(reply) not in ROUTING:
                     self._has_answered(descriptor.group, node)
-                    self.directory.lead(descriptor.group, node)
                     call.reply = reply
                     return call
-            yield from self._mend(call, pace, key, descriptor, node, reply)
+            if (yield from self._mend(call, pace, key, descriptor, node, reply)):
+                yield self._pauses.sleep(pace, until, _missed(descriptor.group, reply))
             if not follow and type(reply) is StaleSpan:
                 call.reply = MOVED
                 return call
@@ -186,8 +188,8 @@ class Router:
         late = self.now() - due
         return late if late > LATE_SECONDS else 0.0
 
-    def _mend(self, call: Call, pace: Pace, key: bytes, descriptor: Descriptor, node: int, reply: Any) -> Flow[None]:
-        """Learn from a copy that was not answered, or sent on its way; pause where the same may come again."""
+    def _mend(self, call: Call, pace: Pace, key: bytes, descriptor: Descriptor, node: int, reply: Any) -> Flow[bool]:
+        """Learn from a copy that was not answered, or sent on its way; whether to pause: the same may come again."""
         group, directory = descriptor.group, self.directory
         match reply:
             case None:
@@ -201,7 +203,7 @@ class Router:
                     directory.lead(group, 0)  # former replicas may name each other for ever
                     yield from self.locate(key, TRY_SECONDS)
                 elif other and other not in (known, node) and pace.may_jump():
-                    return
+                    return False
             case NoGroup():
                 directory.lead(group, 0)
                 directory.forget(descriptor)
@@ -211,7 +213,7 @@ class Router:
                 if pace.was_refused():
                     yield from self.locate(key, TRY_SECONDS)  # it was split often: not one step for each
                 elif found is not descriptor and pace.may_jump():
-                    return
+                    return False
                 directory.forget(descriptor)
             case NotYet():  # it is behind, or its range ends in a merge: group 0 hears of that
                 directory.lead(group, node)
@@ -219,7 +221,7 @@ class Router:
             case _:  # Busy: the same one a little later
                 call.why = reply.why or "the leader of the range has too much to do"
                 directory.lead(group, node)
-        yield self._pauses.sleep(pace, _missed(group, reply))
+        return True
 
     def locate(self, key: bytes, seconds: float) -> Flow[Descriptor | None]:
         """Ask group 0 where the key is; None if it does not say in time."""
@@ -322,8 +324,6 @@ class Router:
             kind = type(reply)
             if reply is not None and (kind not in ROUTING or kind is StaleSpan):
                 self._has_answered(group, node)
-                if node != hint and node != HERE:
-                    directory.lead(group, node)
                 return reply
             if reply is None:
                 pace.was_silent(node)
@@ -332,7 +332,7 @@ class Router:
             self._learn_leader(group, node, reply)
             if kind is NotLeader and reply.node and reply.node not in (hint, node) and pace.may_jump():
                 continue
-            yield self._pauses.sleep(pace, _missed(group, reply))
+            yield self._pauses.sleep(pace, until, _missed(group, reply))
 
     def _learn_leader(self, group: int, node: int, reply: Any) -> None:
         """What a copy that was not answered, or sent on its way, says of who leads."""

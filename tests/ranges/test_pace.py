@@ -1,8 +1,9 @@
 """Pauses between tries: together within a router, apart between routers, and never much longer than is wanted."""
 
+from math import inf
 from random import Random
 
-from ranges.pace import PAUSE_SECONDS_MAX, PAUSE_SECONDS_MIN, Pace, Pauses
+from ranges.pace import FORGET_SECONDS, OUTAGE_PAUSE_SECONDS_MAX, PAUSE_SECONDS_MAX, PAUSE_SECONDS_MIN, Pace, Pauses
 
 
 def pace(tries: int) -> Pace:
@@ -14,24 +15,40 @@ def pace(tries: int) -> Pace:
 
 def test_pauses_of_one_router_end_together_and_those_of_two_apart():
     one, other = (Pauses(Random(seed).random, lambda: 0.0) for seed in (1, 2))
-    assert one.sleep(pace(9)) == one.sleep(pace(9)) != other.sleep(pace(9))
+    assert one.sleep(pace(9), inf) == one.sleep(pace(9), inf) != other.sleep(pace(9), inf)
 
 
 def test_no_pause_is_much_longer_or_shorter_for_the_sake_of_company():
     now = 0.0
     pauses = Pauses(Random(1).random, lambda: now)
-    long = pauses.sleep(pace(9)).seconds
-    assert pauses.sleep(pace(0)).seconds <= 3 * PAUSE_SECONDS_MIN
+    long = pauses.sleep(pace(9), inf).seconds
+    assert pauses.sleep(pace(0), inf).seconds <= 3 * PAUSE_SECONDS_MIN
     now = 0.9 * long
-    assert pauses.sleep(pace(9)).seconds >= PAUSE_SECONDS_MAX / 2
+    assert pauses.sleep(pace(9), inf).seconds >= PAUSE_SECONDS_MAX / 2
 
 
 def test_who_comes_late_to_a_missing_leader_pauses_like_the_first():
     now = 0.0
     pauses = Pauses(lambda: 0.5, lambda: now)
-    short = pauses.sleep(pace(0), 7).seconds
+    short = pauses.sleep(pace(0), inf, 7).seconds
     now = PAUSE_SECONDS_MAX
-    assert pauses.sleep(pace(0), 7).seconds == PAUSE_SECONDS_MAX
-    assert pauses.sleep(pace(0), 8).seconds == pauses.sleep(pace(0)).seconds == short < PAUSE_SECONDS_MAX
-    now = 10 * PAUSE_SECONDS_MAX
-    assert pauses.sleep(pace(0), 7).seconds == short, "nobody has waited for a while: that was another election"
+    assert pauses.sleep(pace(0), inf, 7).seconds == PAUSE_SECONDS_MAX
+    assert pauses.sleep(pace(0), inf, 8).seconds == pauses.sleep(pace(0), inf).seconds == short < PAUSE_SECONDS_MAX
+    now += 2 * FORGET_SECONDS
+    assert pauses.sleep(pace(0), inf, 7).seconds == short, "nobody has waited for a while: that was another election"
+
+
+def test_pauses_grow_with_an_outage_up_to_a_limit():
+    now, taken = 0.0, []
+    pauses = Pauses(lambda: 0.5, lambda: now)
+    while now < 60.0:
+        taken.append(pauses.sleep(pace(0), inf, 7).seconds)
+        assert taken[-1] <= max(PAUSE_SECONDS_MAX, now / 4), "who waits loses little beside the outage itself"
+        now += taken[-1]
+    assert max(taken) == taken[-1] == OUTAGE_PAUSE_SECONDS_MAX
+
+
+def test_a_pause_ends_just_after_the_time_of_its_message():
+    pauses = Pauses(lambda: 0.5, lambda: 1.0)
+    assert pauses.sleep(pace(9), 1.03125).seconds == 0.03125 + PAUSE_SECONDS_MIN
+    assert pauses.sleep(pace(9), 0.5).seconds == PAUSE_SECONDS_MIN

@@ -18,6 +18,10 @@ from node.raft.messages import Entry
 
 ROOM_BYTES = 1 << 40
 
+Kept = tuple[bytes, bytes, bytes]  # a row: head, tail, value
+Chain = tuple[Kept, ...]  # all rows of a head, in order; never changed, so that a copy of all rows is one of a dict
+Rows = dict[bytes, Chain]
+
 Later = Callable[[float, Callable[[], Any]], None]
 """`later(seconds, act)`: after so many seconds run `act` and hand the event that it returns to the host.
 
@@ -39,18 +43,19 @@ class Disk:
     """What of one node outlives a crash.
 
     1. `logs` is what `recover` gives: each group's log and hard state as of the last durable record.
-    2. `rows` is head -> (tails ascending, their values), no head without a row; `marks` is group -> (applied
-       index, mark). Both change only by whole sealed batches, in order (traps 4).
+    2. `rows` has no head without a row; `marks` is group -> (applied index, mark). Both change only by whole sealed
+       batches, in order (traps 4).
     3. `room` is how many bytes are left: with none, nothing is written until there is some. `broken` is where the
        next write of the journal fails: "write" (nothing of it arrives) or "sync" (some of it may).
-    4. What `flip` has changed is `Torn` until something else is written there.
+    4. What `flip` has changed is `Torn` until something else is written there; only `_flipped` heads may have such.
     """
 
     room: int = ROOM_BYTES
     broken: str = ""
     logs: dict[int, Recovered] = field(default_factory=dict)
-    rows: dict[bytes, tuple[list[bytes], list[bytes]]] = field(default_factory=dict)
+    rows: Rows = field(default_factory=dict)
     marks: dict[int, tuple[int, bytes]] = field(default_factory=dict)
+    _flipped: list[bytes] = field(default_factory=list)
 
     def take_record(self, record: Record) -> None:
         """A record has become durable."""
@@ -84,11 +89,7 @@ class Disk:
 
     def put(self, head: bytes, tail: bytes, value: bytes) -> None:
         """Write one row durably."""
-        put_row(self.rows, head, tail, value)
-
-    def delete(self, head: bytes, tail: bytes) -> None:
-        """Remove one row durably."""
-        delete_row(self.rows, head, tail)
+        put_row(self.rows, (head, tail, value))
 
     def clear(self, first: bytes, last: bytes) -> None:
         """Remove the rows of the heads first <= head < last durably."""
@@ -101,7 +102,7 @@ class Disk:
         `pick(count)` chooses one of so many.
         """
         bodies = [(group, place) for group, log in self.logs.items() for place, e in enumerate(log.entries) if e.body]
-        values = [(head, place) for head, row in self.rows.items() for place, value in enumerate(row[1]) if value]
+        values = [row for chain in self.rows.values() for row in chain if row[2]]
         if not bodies and not values:
             return ""
         chosen = pick(len(bodies) + len(values))
@@ -110,8 +111,13 @@ class Disk:
             entries = self.logs[group].entries
             entries[place] = entries[place]._replace(body=_flipped(entries[place].body, pick))
             return f"an entry of group {group}"
-        head, place = values[chosen - len(bodies)]
-        self.rows[head][1][place] = _flipped(self.rows[head][1][place], pick)
+        return self.flip_row(values[chosen - len(bodies)], pick)
+
+    def flip_row(self, row: Kept, pick: Callable[[int], int]) -> str:
+        """`flip` of this one."""
+        head, tail, value = row
+        self.put(head, tail, _flipped(value, pick))
+        self._flipped.append(head)
         return f"a row of {head!r}"
 
     def is_torn(self, group: int, index: int) -> bool:
@@ -126,14 +132,11 @@ class Disk:
                 raise DiskError(f"the log of group {group} is torn: a checksum is wrong")
         return {group: replace(log, entries=list(log.entries)) for group, log in sorted(self.logs.items())}
 
-    def read_rows(self, first: bytes, last: bytes) -> "Rows":
-        """The rows of the heads first <= head < last, in order. Raises `DiskError` for a torn one."""
-        found = {head: self.rows[head] for head in sorted(head for head in self.rows if first <= head < last)}
-        for head, (tails, values) in found.items():
-            if Torn in map(type, values):
-                tail = next(tail for tail, value in zip(tails, values, strict=True) if type(value) is Torn)
+    def check_rows(self, first: bytes, last: bytes) -> None:
+        """For who reads the rows of the heads first <= head < last. Raises `DiskError` for a torn one."""
+        for head, tail, value in sorted(row for head in self._flipped for row in self.rows.get(head, ())):
+            if first <= head < last and type(value) is Torn:
                 raise DiskError(f"the row {head!r}, {tail!r} is torn: its checksum is wrong")
-        return found
 
 
 def _is_torn(entry: Entry) -> bool:
@@ -198,9 +201,8 @@ class MemoryJournal:
         if not self._disk.room:
             self._later(SPACE_RETRY_SECONDS, self._finish)
             return None
-        for group, index in self._cuts.items():
-            self._disk.take_cut(group, index)
-        self._cuts.clear()
+        while self._cuts:
+            self._disk.take_cut(*self._cuts.popitem())
         for record in self._syncing:
             self._disk.take_record(record)
         last = self._syncing[-1].sequence
@@ -210,23 +212,18 @@ class MemoryJournal:
         return Synced(last)
 
 
-Rows = dict[bytes, tuple[list[bytes], list[bytes]]]
-
-
-def put_row(rows: Rows, head: bytes, tail: bytes, value: bytes) -> bool:
+def put_row(rows: Rows, row: Kept) -> bool:
     """Write one row into a dict of chains; True if its head is new."""
+    head, tail, _ = row
     chain = rows.get(head)
     if chain is None:
-        rows[head] = ([tail], [value])
-        return True
-    tails, values = chain
-    place = bisect_left(tails, tail)
-    if place < len(tails) and tails[place] == tail:
-        values[place] = value
+        rows[head] = (row,)
+    elif tail < chain[0][1]:  # as a newer version's is
+        rows[head] = (row,) + chain  # noqa: RUF005 - twice as fast
     else:
-        tails.insert(place, tail)
-        values.insert(place, value)
-    return False
+        first, behind = place_of(chain, head, tail)
+        rows[head] = (*chain[:first], row, *chain[behind:])
+    return chain is None
 
 
 def delete_row(rows: Rows, head: bytes, tail: bytes) -> bool:
@@ -234,12 +231,14 @@ def delete_row(rows: Rows, head: bytes, tail: bytes) -> bool:
     chain = rows.get(head)
     if chain is None:
         return False
-    tails, values = chain
-    place = bisect_left(tails, tail)
-    if place == len(tails) or tails[place] != tail:
-        return False
-    del tails[place], values[place]
-    if tails:
-        return False
-    del rows[head]
-    return True
+    first, behind = place_of(chain, head, tail)
+    rows[head] = left = chain[:first] + chain[behind:]
+    if not left:
+        del rows[head]
+    return not left
+
+
+def place_of(chain: Chain, head: bytes, tail: bytes) -> tuple[int, int]:
+    """The bounds of the slice of a chain that is this row: empty where it is not there, and would belong."""
+    place = bisect_left(chain, (head, tail))
+    return place, place + (place < len(chain) and chain[place][1] == tail)

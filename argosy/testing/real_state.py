@@ -10,16 +10,17 @@ import os
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from itertools import chain
 from pathlib import Path
 from random import Random
 from signal import SIGKILL
 from typing import Any
 
-from argosy.testing.disk import Delay, Disk, Later
+from argosy.testing.disk import Delay, Disk, Kept, Later
 from argosy.testing.linear import Violation
 from argosy.testing.rows import HEADS_END, Batch
 from argosy.testing.safety import Safety, WatchedState
-from node.codec import encode_plain
+from node.codec import encode
 from node.feed import Feed
 from node.ports import Dumped, Failed, Flushed, Restored
 from node.state import State
@@ -28,7 +29,6 @@ from node.writer import FRAME_HEADER_BYTES, Answer, Order, decode_chunk
 GATHER_FACTOR = 10.0  # how much longer rows gather than a commit of them takes
 GATHER_SECONDS_MAX = 3.0  # a real writer does not wait for longer because its disk is slow
 WRITER_DIES = 0.05  # of the commits: the writer is killed within, and another one goes on
-Kept = tuple[bytes, bytes, bytes]
 
 
 class Gate(Feed):
@@ -244,7 +244,7 @@ class RealState(WatchedState):
     ) -> None:  # fmt: skip
         """A commit of its own."""
         self.flush()
-        known = [encode_plain(tuple(_rows_in(chunks, first, last)))]
+        known = [encode(tuple(_rows_in(chunks, first, last)))]
         super().restore(group, index, mark, first, last, known, gone)
         self._real.restore(group, index, mark, first, last, chunks, gone)
         self._close()
@@ -321,9 +321,7 @@ class RealState(WatchedState):
 
 
 def _rows_of(disk: Disk) -> Iterator[Kept]:
-    for head, columns in disk.rows.items():
-        for tail, value in zip(*columns, strict=True):
-            yield head, tail, value
+    return chain.from_iterable(disk.rows.values())
 
 
 def _rows_in(chunks: Sequence[bytes], first: bytes, last: bytes) -> Iterator[Kept]:

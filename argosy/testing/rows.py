@@ -8,12 +8,14 @@ passes `later`. Read next: argosy/testing/world.py.
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
+from itertools import chain, groupby
+from operator import itemgetter
 from typing import Any
 
-from sortedcontainers import SortedDict
+from sortedcontainers import SortedList
 
-from argosy.testing.disk import Delay, Disk, Later, delete_row, put_row
-from node.codec import Value, decode_plain, encode_plain
+from argosy.testing.disk import Delay, Disk, Kept, Later, delete_row, place_of, put_row
+from node.codec import Value, encode, reader
 from node.config import OVERLAY_ROWS_MAX, SPACE_RETRY_SECONDS
 from node.errors import DiskError
 from node.ports import Dumped, Failed, Flushed, Restored
@@ -24,6 +26,8 @@ ROWS_PER_CHUNK = 16  # few, so that snapshots have several
 HEADS_END = b"\xff" * 8  # after every head
 
 Row = tuple[bytes, bytes, bytes | None]  # head, tail, value; None deletes
+_head, _behind_head = itemgetter(0), itemgetter(1, 2)
+_read_chunk = reader(tuple[Kept, ...])
 
 
 class Batch(Value):
@@ -52,8 +56,9 @@ class MemoryState:
         self._later = later
         self._delay = delay
         self._rows_max = rows_max
-        rows = disk.read_rows(b"", HEADS_END)
-        self._rows: Any = SortedDict({head: (list(tails), list(values)) for head, (tails, values) in rows.items()})
+        disk.check_rows(b"", HEADS_END)
+        self._rows = dict(disk.rows)
+        self._heads: Any = SortedList(self._rows)
         self._open: list[Row] = []
         self._waiting: deque[Batch] = deque()
         self._flushing: list[Batch] = []
@@ -65,54 +70,45 @@ class MemoryState:
 
     def get(self, head: bytes, tail: bytes) -> bytes | None:
         """The value of one row, or None."""
-        chain = self._rows.get(head)
-        if chain is None:
-            return None
-        tails, values = chain
-        place = bisect_left(tails, tail)
-        return values[place] if place < len(tails) and tails[place] == tail else None
+        rows = self._rows.get(head, ())
+        first, behind = place_of(rows, head, tail)
+        return rows[first][2] if first < behind else None
 
     def rows(self, head: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
         """The rows of one head from a tail on, as they are now."""
-        chain = self._rows.get(head)
-        if chain is None:
-            return iter(())
-        tails, values = chain
-        place = bisect_left(tails, start) if start else 0
-        return zip(tails[place:], values[place:], strict=True)  # of copies
+        rows = self._rows.get(head, ())
+        return map(_behind_head, rows[bisect_left(rows, (head, start)) :] if start else rows)
 
     def first(self, head: bytes) -> tuple[bytes, bytes] | None:
         """The first row of one head, or None."""
-        chain = self._rows.get(head)
-        return None if chain is None else (chain[0][0], chain[1][0])
+        rows = self._rows.get(head)
+        return None if rows is None else rows[0][1:]
 
-    def scan(self, first: bytes, last: bytes, reverse: bool = False) -> Iterator[tuple[bytes, bytes, bytes]]:
+    def scan(self, first: bytes, last: bytes, reverse: bool = False) -> Iterator[Kept]:
         """The rows of the heads first <= head < last; heads descend if `reverse`, tails always ascend."""
         changes = self._changes
-        for head in self._rows.irange(first, last, (True, False), reverse):
-            tails, values = self._rows[head]
-            for tail, value in zip(tails, values, strict=True):
-                yield head, tail, value
+        for head in self._heads.irange(first, last, (True, False), reverse):
+            for row in self._rows[head]:
+                yield row
                 assert changes == self._changes, "rows changed while a scan of them was under way"
 
     def held(self, first: bytes, last: bytes) -> Any:
-        """The rows that `scan` gives, in one value: equal to another state's if that has the same ones.
-
-        To be looked at before anything changes, not to be kept.
-        """
-        heads = list(self._rows.irange(first, last, (True, False)))
-        return heads, list(map(self._rows.__getitem__, heads))
+        """The rows that `scan` gives, in one value: equal to another state's if that has the same ones."""
+        return list(map(self._rows.__getitem__, self._heads.irange(first, last, (True, False))))
 
     def put(self, head: bytes, tail: bytes, value: bytes) -> None:
         """Write one row; it belongs to the batch that the next `seal` closes."""
         self._changes += 1
-        put_row(self._rows, head, tail, value)
-        self._open.append((head, tail, value))
+        row = head, tail, value
+        if put_row(self._rows, row):
+            self._heads.add(head)
+        self._open.append(row)
 
     def delete(self, head: bytes, tail: bytes) -> None:
         """Remove one row, in the batch that the next `seal` closes."""
         self._changes += 1
-        delete_row(self._rows, head, tail)
+        if delete_row(self._rows, head, tail):
+            self._heads.remove(head)
         self._open.append((head, tail, None))
 
     # -- StatePort -------------------------------------------------------------------------------------------------
@@ -141,12 +137,13 @@ class MemoryState:
             return
         index, mark = self._disk.marks.get(group, (0, b""))
         try:
-            found = self._disk.read_rows(first, last)
+            self._disk.check_rows(first, last)
         except DiskError as error:
             self._fail(error)
             return
-        rows = [(head, tail, value) for head, columns in found.items() for tail, value in zip(*columns, strict=True)]
-        chunks = [encode_plain(tuple(rows[at : at + ROWS_PER_CHUNK])) for at in range(0, len(rows), ROWS_PER_CHUNK)]
+        found = self._disk.rows
+        rows = tuple(chain(*[found[head] for head in sorted(head for head in found if first <= head < last)]))
+        chunks = [encode(rows[at : at + ROWS_PER_CHUNK]) for at in range(0, len(rows), ROWS_PER_CHUNK)]
         self._later(self._delay(), lambda: Dumped(ticket, index, mark, chunks))
 
     def restore(
@@ -161,7 +158,7 @@ class MemoryState:
     ) -> None:
         """In one commit: clear the span, take the rows, set the mark and tombstones of `gone`; `Restored` follows."""
         assert not self._open, "rows were put and not sealed before a restore"
-        rows: list[Row] = [row for chunk in chunks for row in decode_plain(chunk)]
+        rows = [row for chunk in chunks for row in _read_chunk(chunk)]
         self._replace((first, last), rows)
         self._enqueue(Batch(group, index, mark, rows, (first, last), gone, Restored(group)))
 
@@ -186,13 +183,12 @@ class MemoryState:
 
     # -- inside ----------------------------------------------------------------------------------------------------
 
-    def _replace(self, span: tuple[bytes, bytes], rows: list[Row]) -> None:
+    def _replace(self, span: tuple[bytes, bytes], rows: list[Kept]) -> None:
         self._changes += 1
-        for head in list(self._rows.irange(*span, (True, False))):
+        for head in self._heads.irange(*span, (True, False)):
             del self._rows[head]
-        for head, tail, value in rows:
-            assert value is not None, "a dump holds a row without a value"
-            put_row(self._rows, head, tail, value)
+        self._rows.update((head, tuple(same)) for head, same in groupby(sorted(rows), _head))
+        self._heads = SortedList(self._rows)
 
     def _enqueue(self, batch: Batch) -> None:
         self._waiting.append(batch)
@@ -230,11 +226,11 @@ class MemoryState:
         disk = self._disk
         if batch.clear is not None:
             disk.clear(*batch.clear)
-        for head, tail, value in batch.rows:
-            if value is None:
-                disk.delete(head, tail)
+        for row in batch.rows:
+            if row[2] is None:
+                delete_row(disk.rows, row[0], row[1])
             else:
-                disk.put(head, tail, value)
+                put_row(disk.rows, row)  # type: ignore[arg-type]  # it has a value
         if batch.event is None:
             self._not_durable -= len(batch.rows)
         for group, tombstone in batch.gone:

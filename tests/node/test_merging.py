@@ -158,7 +158,7 @@ def test_a_snapshot_that_lacks_rows_is_not_restored():
             node.step(Frame(LINK, Kind.SNAPSHOT, (LEFT, 1, 2, place, body, index)))
         node.step(Frame(LINK, Kind.RAFT, (pack_row(LEFT, 1, 2, offer),)))
         node.settle()
-        assert node.disk.rows[b"a"] == ([b""], [b"new"]), "the next one is whole"
+        assert node.disk.rows[b"a"] == ((b"a", b"", b"new"),), "the next one is whole"
 
 
 def test_rows_that_are_never_offered_are_forgotten():

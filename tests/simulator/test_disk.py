@@ -114,7 +114,7 @@ def test_a_sealed_batch_becomes_durable_whole_and_with_its_index() -> None:
     assert state.load() > 0
     assert (disk.rows, disk.marks) == ({}, {})
     assert queue.run() == Flushed(((7, 4),))
-    assert (disk.rows, disk.marks) == ({b"k": ([b"1", b"2"], [b"x", b"y"])}, {7: (4, b"mark")})
+    assert (disk.rows, disk.marks) == ({b"k": ((b"k", b"1", b"x"), (b"k", b"2", b"y"))}, {7: (4, b"mark")})
     assert queue.run() == Flushed(((7, 5),))
     assert MemoryState(disk, queue.later, lambda: 0.5).marks() == {7: (5, b"mark")}
     assert state.load() == 0

@@ -250,8 +250,8 @@ def test_a_stalled_sync_takes_seconds_and_the_leader_steps_aside(formed: Formed)
 def test_rot_that_a_dump_finds_ends_the_node(formed: Formed) -> None:
     formed.world.run(2.0)
     node = formed.leader()
-    _, values = next(row for head, row in node.disk.rows.items() if head.startswith(b"\x10"))
-    values[0] = Torn(values[0])
+    row = next(rows[0] for head, rows in node.disk.rows.items() if head.startswith(b"\x10"))
+    node.disk.flip_row(row, lambda count: 0)
     node.doomed = True
     first, last = node.host.replicas.groups[RANGE].machine.span()
     node.state.dump(99, RANGE, first, last)

@@ -120,11 +120,6 @@ class Disk:
         self._flipped.append(head)
         return f"a row of {head!r}"
 
-    def is_torn(self, group: int, index: int) -> bool:
-        """Whether the entry at this index is not as it was written."""
-        log = self.logs[group]
-        return _is_torn(log.entries[index - log.base[0] - 1])
-
     def read_logs(self) -> dict[int, Recovered]:
         """Each group's log. Raises `DiskError` for a torn one."""
         for group, log in self.logs.items():

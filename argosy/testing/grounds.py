@@ -127,7 +127,7 @@ def _check_write(group: Any, request: Request, answer: Any) -> str:
 def _check_term(station: NodeStation, group: Any) -> None:
     """If its term rose in this step, then not only by requests that its promise forbids it to hear."""
     raft, frames = group.raft, [each for each in station.turns.taken if type(each) is Frame]
-    if station.journal.voted(group.number)[0] == raft.term or any(each.kind == SUPPORT for each in frames):
+    if station.journal.written(group.number).term == raft.term or any(each.kind == SUPPORT for each in frames):
         return  # the promise may have begun after the request
     forbidden = [
         type(message) is VoteRequest and not message.forced and bound(raft, source)

@@ -18,7 +18,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from heapq import heappush
 from random import Random
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from argosy.testing.ways import NEAR, Slow
 from node.frame import packed, unpacked

@@ -45,6 +45,8 @@ GROUP_BOUNDS = {
 }
 """The same for each group of a node."""
 
+_BOUNDED = frozenset((*NODE_BOUNDS, *GROUP_BOUNDS, "Flows._timers"))
+
 KEPT = {
     **dict.fromkeys(("Catalog.nodes", "Desk.nodes", "Replicas.groups", "Replicas.gone"), "what there is"),
     **dict.fromkeys(
@@ -62,33 +64,29 @@ KEPT = {
     "Flows._busy": "a time for each node",
     "Timers._alarms": "those of tokens that were woken meanwhile, for some seconds: placement never quite rests",
     "Intake._services": "a table",
-    "WatchedState._rows": "the rows",
     **dict.fromkeys(("WatchedState._at", "WatchedState._gone", "WatchedJournal._cuts"), "a number for each group"),
     **dict.fromkeys(("RealState._at", "RealState._gone"), "a number for each group"),
     **dict.fromkeys(("RealJournal._cuts", "RealJournal._cut_to"), "a number for each group"),
-    **dict.fromkeys(("RealJournal._hard", "RealJournal._lasts", "RealJournal._terms"), "what was written"),
-    "RealState._rows": "the rows",
+    **dict.fromkeys(("WatchedState._rows", "RealState._rows"), "the rows"),
     "RealJournal._asked": "cuts since the last record, until the next one",
-    **dict.fromkeys(("WatchedJournal._hard", "WatchedJournal._lasts", "WatchedJournal._terms"), "what was written"),
+    **dict.fromkeys(("WatchedJournal._written", "RealJournal._written"), "what was written"),
 }
 """What may hold something in quiet, and why."""
 
 GROWS = (
     "WatchedState._rows",
-    "WatchedJournal._terms",
     "RealState._rows",
-    "RealJournal._terms",
     "Log.entries",
     "LeaderMemory._recent",
     "LeaderMemory._older",
 )  # with what is read and written, up to their bounds above
 
 
-def sizes(node: Any) -> dict[str, int]:
+def sizes(node: Any, among: frozenset[str] | None = None) -> dict[str, int]:
     """Class.attribute -> how much it holds, in all parts together; a dict of lists counts what is in them."""
     found: dict[str, int] = {}
     for part in _parts(node):
-        for name, value in _attributes(part):
+        for name, value in _attributes(part, among):
             if isinstance(value, CONTAINERS):
                 key = f"{type(part).__name__}.{name}"
                 found[key] = found.get(key, 0) + _count(value)
@@ -97,7 +95,7 @@ def sizes(node: Any) -> dict[str, int]:
 
 def check_bounds(node: Any) -> None:
     """Raise `Violation` if more waits somewhere than what the configuration states."""
-    held, groups = sizes(node), len(node.host.replicas.groups)
+    held, groups = sizes(node, _BOUNDED), len(node.host.replicas.groups)
     bounds = [*NODE_BOUNDS.items(), *((name, each * groups) for name, each in GROUP_BOUNDS.items())]
     for name, bound in [*bounds, ("Flows._timers", node.host.flows._timers_max)]:
         if held.get(name, 0) > bound:
@@ -122,23 +120,24 @@ def _parts(node: Any) -> Iterator[Any]:
         yield from (machine, getattr(machine, "memory", None))
 
 
-def _attributes(part: Any) -> Iterator[tuple[str, Any]]:
+def _attributes(part: Any, among: frozenset[str] | None = None) -> Iterator[tuple[str, Any]]:
     """Those that have a slot, or that a method sets; a compiled class lists its own.
 
     Never by `__dict__`: once somebody has asked for it, Python finds each attribute of that object the slow way, and a
     node that is looked at while it runs would need a tenth more time for all that it does.
     """
-    for name in _names(type(part)):  # type: ignore[arg-type]  # classes are hashable
+    for name in _names(type(part), among):  # type: ignore[arg-type]  # classes are hashable
         yield name, getattr(part, name, None)
 
 
 @cache
-def _names(kind: type) -> list[str]:
+def _names(kind: type, among: frozenset[str] | None) -> list[str]:
     slots = {name for each in kind.__mro__ for name in getattr(each, "__slots__", ())}
     slots.update(getattr(kind, "__mypyc_attrs__", ()))
     methods = [method for each in kind.__mro__ for method in vars(each).values() if isinstance(method, FunctionType)]
     steps = chain.from_iterable(map(get_instructions, methods))
-    return sorted(slots | {step.argval for step in steps if step.opname == "STORE_ATTR"})
+    names = slots | {step.argval for step in steps if step.opname == "STORE_ATTR"}
+    return sorted(name for name in names if among is None or f"{kind.__name__}.{name}" in among)
 
 
 def _count(value: Any) -> int:

@@ -18,16 +18,16 @@ Each is looked at where it could change: records on their way to a journal, batc
 Read next: argosy/testing/cluster.py.
 """
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
-from functools import partial
 from typing import Any
 
-from argosy.testing.disk import Delay, Disk, Later, MemoryJournal
+from argosy.testing.disk import Delay, Disk, Later, MemoryJournal, Torn
 from argosy.testing.linear import Violation
 from argosy.testing.rows import MemoryState, Row
 from argosy.testing.timeline import Timeline
 from node.mark import decode_mark, read_tombstone
-from node.ports import GroupRecord, Record
+from node.ports import GroupRecord, Record, Recovered
 from node.raft.messages import Entry
 from node.replicas import FIRST
 from ranges.keys import BAR_TAIL, INTENT_TAIL
@@ -35,28 +35,47 @@ from ranges.machine import RangeMachine
 from ranges.marks import unpack_mark
 
 
+class Written:
+    """The log of one group on one node, as of all that was submitted: `terms` are those from the index `base` on."""
+
+    __slots__ = ("base", "term", "terms", "vote")
+
+    def __init__(self, log: Recovered) -> None:
+        self.term, self.vote, _ = log.hard
+        self.base = log.base[0]
+        self.terms = [log.base[1], *[entry.term for entry in log.entries]]
+
+
+class Seen:
+    """What replicas of one group have written and applied, by index."""
+
+    __slots__ = ("applied", "batches", "entries", "logged")
+
+    def __init__(self) -> None:
+        self.logged: dict[int, dict[int, tuple[int, Entry]]] = defaultdict(dict)  # term -> index -> term before, entry
+        self.entries: dict[int, Entry] = {}  # that were applied
+        self.batches: dict[int, dict[int, tuple[int, list[Row]]]] = defaultdict(dict)  # entries -> to -> node, rows
+        self.applied = 0, 0, 0  # the last index and term, under which leader
+
+
 class Safety:
     """Remembers what was seen, by group; every `note` compares with it."""
 
     def __init__(self) -> None:
         self.leaders: dict[tuple[int, int], tuple[int, int]] = {}  # (group, term) -> (node, replica)
-        self.entries: dict[tuple[int, int], Any] = {}  # (group, index) -> the entry that was applied there
-        self.batches: dict[tuple[int, int, int], tuple[int, list[Row]]] = {}  # (group, after, to) -> (node, rows)
+        self._seen: dict[int, Seen] = defaultdict(Seen)
         self.dumps: set[tuple[int, int, bytes, bytes]] = set()  # (group, index, first head, last one)
         self.timeline = Timeline()
         self.compared = 0
         self.intents = 0  # put, as far as counted
         self.settled = 0  # intents that became versions or went
         self.barred = 0
-        self.logged: dict[tuple[int, int, int], tuple[int, Entry]] = {}  # (group, index, term) -> (term before, entry)
         self.on_intent: Callable[[], None] | None = None  # called once, when an intent has been put
         self.on_merge: Callable[[int, int], None] | None = None  # called once, with the first node on which a group
         self._merged: set[int] = set()  # has ended by a merge, and with the other node that leads it
         self.on_split: Callable[[int], None] | None = None  # called once, when a node begins the log of a right side
         self.on_transfer: Callable[[int, int], None] | None = None  # called once, when one node makes another one lead
-        self._counted: dict[int, int] = {}  # group -> index up to which its rows have been counted
         self._latest: dict[int, int] = {}  # group -> the highest term that had a leader
-        self._applied: dict[int, tuple[int, int, int]] = {}  # group -> last applied (index, term), under which leader
 
     def rest(self) -> None:
         """Nobody waits for anything to happen any more."""
@@ -77,7 +96,7 @@ class Safety:
         number, raft = group.number, group.raft
         self.leaders[number, raft.term] = (node, group.replica)
         self._latest[number] = max(raft.term, self._latest.get(number, 0))
-        index, term, under = self._applied.get(number, (0, 0, 0))
+        index, term, under = self._seen[number].applied
         log = raft.log
         if raft.term > under and index > log.offset and log.term(index) != term:
             raise Violation(
@@ -89,53 +108,60 @@ class Safety:
         """The node that leads a group, as far as was seen; 0 before there is one."""
         return self.leaders.get((group, self._latest.get(group, 0)), (0, 0))[0]
 
-    def note_record(self, node: int, journal: "WatchedJournal", record: GroupRecord) -> None:
-        """What a node is about to write of one group, beside what it has written so far."""
-        group, (term, vote) = record.group, journal.voted(record.group)
+    def note_record(self, node: int, written: Written, record: GroupRecord) -> None:
+        """What a node is about to write of one group, beside what it has written so far; that then includes it."""
+        group = record.group
         if record.hard is not None:
-            new, chosen, _ = record.hard
-            if new < term or (new == term and vote and chosen != vote):
+            term, vote, _ = record.hard
+            if term < written.term or (term == written.term and written.vote and vote != written.vote):
                 raise Violation(
-                    f"node {node}, group {group}, voted for {vote} in term {term}, and writes {chosen} in term {new}"
+                    f"node {node}, group {group}, voted for {written.vote} in term {written.term}, "
+                    f"and writes {vote} in term {term}"
                 )
-            term = new
-        if self.on_split is not None and record.base == FIRST:
-            act, self.on_split = self.on_split, None
-            act(node)
-        last = journal.last(group)
-        if record.entries and record.first <= last and self.leaders.get((group, term), (0, 0))[0] == node:
-            raise Violation(f"node {node} leads group {group} in term {term}, and replaces entries from {record.first}")
-        before = record.base[1] if record.base is not None else journal.term(group, record.first - 1)
-        for index, entry in enumerate(record.entries, record.first):
-            held = before, entry
-            known = self.logged.setdefault((group, index, entry.term), held)
-            if known is not held and known != held:
+            written.term, written.vote = term, vote
+        if record.entries and record.first < written.base + len(written.terms):
+            if self.leaders.get((group, written.term), (0, 0))[0] == node:
                 raise Violation(
-                    f"node {node} holds another entry {index}@{entry.term} of group {group}, or another one before it, "
-                    f"of term {before}, than was held before, of term {known[0]}"
+                    f"node {node} leads group {group} in term {written.term}, and replaces entries from {record.first}"
                 )
-            before = entry.term
+            del written.terms[record.first - written.base :]
+        if record.base is not None:
+            written.base, written.terms = record.base[0], [record.base[1]]
+            if self.on_split is not None and record.base == FIRST:
+                act, self.on_split = self.on_split, None
+                act(node)
+        index, terms, logged = record.first, written.terms, self._seen[group].logged
+        for entry in record.entries:
+            term, held = entry[0], (terms[-1], entry)
+            known = logged[term].setdefault(index, held)
+            if known != held:
+                raise Violation(
+                    f"node {node} holds another entry {index}@{term} of group {group}, or another one before it, "
+                    f"of term {terms[-1]}, than was held before, of term {known[0]}"
+                )
+            terms.append(term)
+            index += 1
 
     def note_applied(self, node: int, disk: Disk, group: int, after: int, to: int, rows: list[Row]) -> None:
         """State machine safety: a node has applied the entries after `after`, up to `to`, and made these rows."""
-        log = disk.logs.get(group)
-        last = log.base[0] + len(log.entries) if log is not None else 0
-        if log is None or to > last:
+        log, seen = disk.logs.get(group) or Recovered(), self._seen[group]
+        base = log.base[0]
+        if to > base + len(log.entries):
+            last = base + len(log.entries)
             raise Violation(f"node {node} applied group {group} to {to}, but its journal durably ends at {last}")
-        for index in range(max(after, log.base[0]) + 1, to + 1):
-            entry = log.entries[index - log.base[0] - 1]
-            known = self.entries.get((group, index))
-            if known is entry or disk.is_torn(group, index):
+        index = after if after > base else base
+        for entry in log.entries[index - base : to - base]:
+            index += 1
+            if type(entry[2]) is Torn:
                 continue  # what changed on the disk is not what was applied: that was still in memory
-            if self.entries.setdefault((group, index), entry) != entry:
+            if seen.entries.setdefault(index, entry) != entry:
                 raise Violation(
                     f"node {node} applied another entry of group {group} at {index} than was applied before"
                 )
-        if after >= self._counted.get(group, 0):
-            self._counted[group] = to
-            self._applied[group] = (to, log.entries[to - log.base[0] - 1].term, self._latest.get(group, 0))
+        if after >= seen.applied[0]:
+            seen.applied = to, log.entries[to - base - 1][0], self._latest.get(group, 0)
             self._count(rows)
-        first, expected = self.batches.setdefault((group, after, to), (node, rows))
+        first, expected = seen.batches[to - after].setdefault(to, (node, rows))
         if expected != rows:
             raise Violation(
                 f"group {group}, entries {after + 1} to {to}, made other rows at node {node} than at {first}:\n"
@@ -165,23 +191,23 @@ class Safety:
 
     def compare(self, replicas: Iterable[tuple[int, Any, MemoryState]]) -> None:
         """(node, group, its rows) of all replicas: those that have applied as far hold the same rows and bounds."""
-        known: dict[tuple[int, int], tuple[int, Any, tuple[Any, ...], Any]] = {}
+        known: dict[tuple[int, int], list[tuple[int, Any, MemoryState]]] = defaultdict(list)
         for node, group, state in replicas:
             if group.machine is None or group.restoring:
                 continue
             self._check_closed(node, group)
             if group.raft.configuration_at(group.raft.applied) != group.configuration:
                 raise Violation(f"node {node} has other members of group {group.number} in use than it has applied")
-            span = group.machine.span()
-            held = node, partial(state.scan, *span), _said(group), state.held(*span)
-            first = known.setdefault((group.number, group.raft.applied), held)
-            if first is not held:
+            known[group.number, group.raft.applied].append((node, group, state))
+        for (number, applied), ((first, group, state), *others) in known.items():
+            held = others and _held(group, state)
+            for node, other, others_state in others:
                 self.compared += 1
-            if first[2:] != held[2:]:
-                raise Violation(
-                    f"group {group.number} at {group.raft.applied} differs between node {first[0]} and node {node}:\n"
-                    + _difference(list(first[1]()), list(held[1]()))
-                )
+                if _held(other, others_state) != held:
+                    raise Violation(
+                        f"group {number} at {applied} differs between node {first} and node {node}:\n"
+                        + _difference([*state.scan(*group.machine.span())], [*others_state.scan(*other.machine.span())])
+                    )
 
     def _check_closed(self, node: int, group: Any) -> None:
         """`closed` goes with the keys: once all ranges are closed, so is whatever becomes of them (F5)."""
@@ -267,65 +293,30 @@ class WatchedJournal(MemoryJournal):
         super().__init__(disk, later, delay)
         self._node = node
         self._safety = safety
-        self._hard: dict[int, tuple[int, int]] = {}  # group -> (term, vote), of this life's records
-        self._terms: dict[int, dict[int, int]] = {}  # group -> index -> term, likewise
-        self._lasts: dict[int, int] = {}
+        self._written: dict[int, Written] = {}
 
-    def voted(self, group: int) -> tuple[int, int]:
-        """(term, vote) as of all that was submitted."""
-        if group in self._hard:
-            return self._hard[group]
-        log = self._disk.logs.get(group)
-        return log.hard[:2] if log is not None else (0, 0)
-
-    def last(self, group: int) -> int:
-        """The index of the last entry, as of all that was submitted."""
-        last = self._lasts.get(group)
-        if last is not None:
-            return last
-        log = self._disk.logs.get(group)
-        return log.base[0] + len(log.entries) if log is not None else 0
-
-    def term(self, group: int, index: int) -> int:
-        """The term of an entry, as of all that was submitted."""
-        found = self._terms.get(group, {}).get(index)
-        if found is not None:
-            return found
-        log = self._disk.logs.get(group)
-        if log is None:
-            return 0
-        place = index - log.base[0]
-        return log.entries[place - 1].term if place > 0 else log.base[1]
+    def written(self, group: int) -> Written:
+        """A group's log as of all that was submitted."""
+        return self._written.get(group) or Written(self._disk.logs.get(group) or Recovered())
 
     def submit(self, record: Record) -> None:
         """Compare, then write."""
+        known = self._written
         for each in record.groups:
             if each.gone:
-                for known in (self._hard, self._terms, self._lasts):
-                    known.pop(each.group, None)
+                known.pop(each.group, None)
                 continue
-            self._safety.note_record(self._node, self, each)
-            self._take(each)
+            if each.group not in known:
+                known[each.group] = self.written(each.group)
+            self._safety.note_record(self._node, known[each.group], each)
         super().submit(record)
 
-    def _take(self, record: GroupRecord) -> None:
-        group = record.group
-        if record.hard is not None:
-            self._hard[group] = record.hard[:2]
-        if record.base is not None:
-            self._terms[group] = {record.base[0]: record.base[1]}
-            self._lasts[group] = record.base[0]
-        if record.entries:
-            terms = self._terms.setdefault(group, {})
-            for index, each in enumerate(record.entries, record.first):
-                terms[index] = each.term
-            self._lasts[group] = record.first + len(record.entries) - 1
 
-
-def _said(group: Any) -> tuple[Any, ...]:
-    """The members, and what the machine's mark says, but for the size, which is only about right."""
+def _held(group: Any, state: MemoryState) -> tuple[Any, ...]:
+    """The rows, the members, and what the machine's mark says, but for the size, which is only about right."""
     machine = group.machine
+    rows = state.held(*machine.span())
     if isinstance(machine, RangeMachine):
         bounds = machine.start, machine.end, machine.span_version, machine.closed, machine.safe
-        return group.configuration, *bounds, machine.frozen, machine.ended, machine.absorbed
-    return group.configuration, machine.mark()
+        return rows, group.configuration, *bounds, machine.frozen, machine.ended, machine.absorbed
+    return rows, group.configuration, machine.mark()

@@ -14,6 +14,7 @@ Does not own what clients see (workloads/). Read next: txn/replies.py.
 """
 
 from bisect import bisect_left
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
@@ -33,6 +34,7 @@ from txn.queries import Read, Scan
 from txn.replies import Barred, BarRefused, Committed, Conflict, FateIs, IsAborted, Prewritten, Rows, Values, VerdictIs
 
 Told = tuple[Any, Any]  # what was asked, what was answered
+Versions = dict[bytes, dict[int, bytes]]  # key -> timestamp -> row
 
 
 class Timeline:
@@ -44,8 +46,8 @@ class Timeline:
 
     def __init__(self) -> None:
         self._applied: dict[int, int] = {}  # group -> index up to which its rows are known
-        self._made: dict[tuple[int, int], int] = {}  # (group, index) -> rows
-        self._versions: dict[bytes, dict[int, bytes]] = {}  # key -> timestamp -> row
+        self._made: dict[int, dict[int, int]] = defaultdict(dict)  # group -> index -> rows
+        self._rows: list[Row] = []  # all that were made
         self._written: dict[bytes, tuple[bytes, ...]] = {}  # attempt -> W, of those over several ranges
         self.closed = 0  # of every range: up to there one has been told that it is safe
         self._closed: dict[int, int] = {}  # group -> up to when it is closed
@@ -75,20 +77,22 @@ class Timeline:
 
     def note_rows(self, group: int, index: int, rows: Sequence[Row], after: int = 0) -> None:
         """A range has applied its entries behind `after`, up to `index`, and made these rows: known ones come first."""
-        known, before = self._applied.get(group, 0), self._made[group, after] if after > 1 else 0
-        self._made[group, index] = before + len(rows)
-        fresh = self._made[group, known] - before if 0 < after < known else 0
+        made, known = self._made[group], self._applied.get(group, 0)
+        before = made[after] if after > 1 else 0
+        made[index] = before + len(rows)
         if not group or index <= known:
             return
         self._applied[group] = index
-        for head, tail, value in rows[fresh:]:
+        if 0 < after < known:
+            rows = rows[made[known] - before :]
+        self._rows += rows
+        for head, tail, value in rows:
             if tail == INTENT_TAIL:
                 self._note_intent(group, unhead(head), value)
-            elif tail[:1] == VERSION_TAIL and value is not None:
-                self._versions.setdefault(unhead(head), {})[version_commit(tail)] = value
         if group in self._closing:
             self._closed[group] = self._closing.pop(group)
-        self._barred.update(self._barring.pop(group, ()))
+        if group in self._barring:
+            self._barred.update(self._barring.pop(group))
 
     def _note_intent(self, group: int, key: bytes, row: bytes | None) -> None:
         if row is None:
@@ -161,7 +165,11 @@ class Timeline:
 
     def check(self) -> None:
         """Once every intent is settled: all that was said is so."""
-        past = _Past(self._versions)
+        versions: Versions = {}
+        for head, tail, value in self._rows:
+            if tail[:1] == VERSION_TAIL and value is not None:
+                versions.setdefault(unhead(head), {})[version_commit(tail)] = value
+        past = _Past(versions)
         for asked, answer in self._reads:
             if type(asked) is Read:
                 past.check_values(zip(asked.keys, answer.values, strict=True), answer.at)
@@ -171,18 +179,18 @@ class Timeline:
                     first, last = (answer.more, last) if asked.reverse else (first, answer.more)
                 found = dict(answer.rows)
                 past.check_values(((key, found.get(key)) for key in past.within(first, last)), answer.at)
-        self._check_attempts()
+        self._check_attempts(versions)
         if unsure := self._repeated & self._at_start:
             raise Violation(f"the attempt {min(unsure).hex()} has missed an answer, and is committed without a verdict")
         for asked, answer in self._commits:
             if type(asked) in (Write, Commit) and answer.commit > asked.S:
                 past.check_unchanged(asked, answer.commit)
 
-    def _check_attempts(self) -> None:
+    def _check_attempts(self, versions: Versions) -> None:
         """All of an attempt's writes stand at one time, or none."""
         made: dict[bytes, dict[bytes, int]] = {}  # attempt -> key -> when
-        for key, versions in self._versions.items():
-            for commit, row in versions.items():
+        for key, rows in versions.items():
+            for commit, row in rows.items():
                 name = row[WRITER]
                 fate = self._fates.setdefault(name, commit)
                 if fate != commit:
@@ -201,7 +209,7 @@ class Timeline:
 class _Past:
     """All versions, in order."""
 
-    def __init__(self, versions: dict[bytes, dict[int, bytes]]) -> None:
+    def __init__(self, versions: Versions) -> None:
         self._keys = sorted(versions)
         self._versions = versions
         self._times = {key: sorted(found) for key, found in versions.items()}

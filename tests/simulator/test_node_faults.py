@@ -7,7 +7,6 @@ import pytest
 
 from argosy.testing import disk_faults, node_faults
 from argosy.testing.cluster import NodeStation
-from argosy.testing.disk import Torn
 from argosy.testing.linear import Violation
 from argosy.testing.simulation import Simulation
 from argosy.testing.world import CLOCK_RATE_ERROR_LARGE

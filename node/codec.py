@@ -82,7 +82,10 @@ def tags() -> dict[int, str]:
 
 def decode(body: bytes | memoryview) -> Any:
     """The message of these bytes. Raises `Malformed` for anything that `encode` cannot have made, or should not."""
-    found = decode_own(body)
+    try:
+        found = _decoder.decode(body)
+    except msgspec.DecodeError:
+        found = _decode_anew(body)
     try:
         found.check()
     except ValueError as error:
@@ -98,7 +101,10 @@ def decode_own(body: bytes | memoryview) -> Any:
     try:
         return _decoder.decode(body)
     except msgspec.DecodeError:
-        pass
+        return _decode_anew(body)
+
+
+def _decode_anew(body: bytes | memoryview) -> Any:
     try:
         return _decoder.learn(body)
     except msgspec.DecodeError as error:

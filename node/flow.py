@@ -20,6 +20,8 @@ from functools import partial
 from math import inf
 from typing import Any, TypeVar
 
+from node.codec import Value
+
 T = TypeVar("T")
 Flow = Generator[Any, Any, T]
 Done = Callable[[Any, BaseException | None], None]
@@ -31,12 +33,8 @@ BYTES_PER_SECOND = 8 << 20  # that a node takes or answers, at least
 BUSY_SECONDS_MAX = 4.0  # that a wait becomes longer by: for so long a dead node may be taken for a busy one
 
 
-@dataclass(slots=True)
-class Send:
-    """Send one copy of a message to a group at a node; resumed with the reply, or None after `seconds`.
-
-    Not frozen, and with an `__init__` in the open, either of which halves its price: there is one for each operation.
-    """
+class Send(Value):
+    """Send one copy of a message to a group at a node; resumed with the reply, or None after `seconds`."""
 
     node: int
     group: int
@@ -44,12 +42,8 @@ class Send:
     message: Any
     seconds: float
 
-    def __init__(self, node: int, group: int, span: int, message: Any, seconds: float) -> None:
-        self.node, self.group, self.span, self.message, self.seconds = node, group, span, message, seconds
 
-
-@dataclass(slots=True)
-class Sleep:
+class Sleep(Value):
     """Resumed after so many seconds."""
 
     seconds: float
@@ -208,6 +202,9 @@ class Flows:
                     self._ask(flow, done, wish)
                     return
                 continue
+            if type(wish) is Sleep:
+                self._sleeping[self._number(wish.seconds)] = flow, done
+                return
             value = self._arrange(flow, done, wish)
             if value is _WAITS:
                 return
@@ -216,11 +213,8 @@ class Flows:
         done(value, error)
 
     def _arrange(self, flow: Flow[Any], done: Done, wish: Any) -> Any:
-        """Set a wish up; what the flow goes on with (a crowd that is complete: its results or error), or `_WAITS`."""
+        """Set any other wish up; what the flow goes on with (a complete crowd: its results or error), or `_WAITS`."""
         match wish:
-            case Sleep():
-                self._sleeping[self._number(wish.seconds)] = flow, done
-                return _WAITS
             case Gather():
                 return self._gather(_Crowd(flow, done, len(wish.parts)), wish.parts)
             case Behind():

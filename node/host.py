@@ -101,11 +101,11 @@ class Host:
         """When `step` must be called next even if nothing happens, in seconds of the node's clock."""
         if self._due or self._moves or self._behind or self.intake.postponed:
             return self.now
-        first = self.timers.wake_at()
-        if self.flows.wake_at < first:
-            first = self.flows.wake_at
+        first = self.flows.wake_at
         if self.liveness.wake_at < first:
             first = self.liveness.wake_at
+        if self.timers.soonest < first and (timed := self.timers.wake_at()) < first:
+            first = timed
         return min(first, self.intake.wake_at) if self.intake.held else first
 
     def short(self) -> str:
@@ -163,7 +163,7 @@ class Host:
         while self._behind and not self.records.gathered:
             self._catch_up()
             self._settle_down()
-        if self.intake.release():
+        if self.intake.held and self.intake.release():
             self._settle_down()
         effects = Effects([], [], [], self.records.take() if self.records.gathered else None, self.stopped)
         self.outbox.empty_into(effects)

@@ -25,17 +25,21 @@ def read_requests(link: int, payload: Iterable[tuple[int, int, int, bytes]], now
 
 def read_replies(payload: Iterable[tuple[int, bytes]]) -> list[tuple[int, Any]]:
     """REPLIES: ((copy, body), …)."""
-    return [(copy, decode(body)) for copy, body in payload]
+    replies = []
+    for copy, body in payload:
+        replies.append((copy, decode(body)))
+    return replies
 
 
 def read_raft(payload: Iterable[Row]) -> list[tuple[int, int, int, Message]]:
     """RAFT: rows of node/wire.py."""
-    return [unpack_row(row) for row in payload]
+    return list(map(unpack_row, payload))
 
 
 def read_support(payload: Iterable[bytes]) -> list[SupportMessage]:
     """SUPPORT: (body, …)."""
-    messages = [decode(body) for body in payload]
-    if not all(isinstance(each, SupportMessage) for each in messages):
-        raise Malformed("expected what nodes say of their support")
+    messages = list(map(decode, payload))
+    for each in messages:
+        if not isinstance(each, SupportMessage):
+            raise Malformed("expected what nodes say of their support")
     return messages

@@ -46,7 +46,7 @@ class Intake:
         self.postponed: list[Request] = []
         self.held: dict[int, list[Request]] = {}
         self._held_count = 0
-        self._answered = False  # the journal has answered since the last release
+        self._answered = -1  # the step in which the journal answered last
         self.following = Following(host)
 
     @property
@@ -76,12 +76,11 @@ class Intake:
 
     def answered(self) -> None:
         """The journal has answered: the next record is for what is held, even if another one is under way."""
-        self._answered = True
+        self._answered = self._host.steps
 
     def release(self) -> bool:
         """Begin what has waited for long enough; whether there was any."""
-        answered, self._answered = self._answered, False
-        if not self.held or (self._host.records.busy and not answered):
+        if self._host.records.busy and self._answered != self._host.steps:
             return False
         ready = list(filterfalse(self._gathers, self.held))
         oldest = self._host.now - REQUEST_SECONDS

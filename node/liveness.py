@@ -153,6 +153,8 @@ class Liveness:
             return
         if group.placed is not raft.configuration:
             self._configured(group, raft.configuration)
+        elif raft.asleep and raft.role is Role.LEADER and sleepers.is_led(number, raft.term):
+            return  # it was only asked, as group 0 is for each tick
         if not raft.asleep:
             sleepers.wakes(number)
         elif raft.role == Role.LEADER:

@@ -48,6 +48,11 @@ class Sleepers:
         """A group that is led here in this term sleeps, with followers on these nodes."""
         self._sleeps(group, _Where(True, term, tuple(sorted(nodes))))
 
+    def is_led(self, group: int, term: int) -> bool:
+        """Whether that is what was said last of the group."""
+        where = self.where.get(group)
+        return where is not None and where.led and where.term == term
+
     def follows(self, group: int, term: int, node: int) -> None:
         """A group sleeps here that follows the leader of this term on `node`."""
         self._sleeps(group, _Where(False, term, (node,)))

@@ -78,15 +78,15 @@ def unpack_row(row: Row) -> tuple[int, int, int, Any]:
         return group, source, target, Append(one, _new(Position, (two, three)), entries, four)
     if tag == 4:
         return group, source, target, AppendReply(one, two, three)
+    if tag == 6 and not entries:
+        return group, source, target, Heartbeat(one, two, three)
+    if tag == 7 and not entries:
+        return group, source, target, HeartbeatReply(one, two, three)
     return group, source, target, _read_rare(tag, one, two, three, four, entries)
 
 
 def _read_rare(tag: int, one: int, two: int, three: int, four: int, entries: tuple[Entry, ...]) -> Message:
     match tag, len(entries):
-        case 6, 0:
-            return Heartbeat(one, two, three)
-        case 7, 0:
-            return HeartbeatReply(one, two, three)
         case 1, 0 if four < 4:  # two flags
             return VoteRequest(one, Position(two, three), bool(four & 1), bool(four & 2))
         case 2, 0 if two < 2 and three < 2:

@@ -175,15 +175,14 @@ class Database:
         message = Put(name, born, key, value)
         found = router.directory.find(key)
         node = None if found is None else router.directory.leaders.get(found.group)
-        call = Call()
-        if found is not None and node is not None:
-            reply = yield Send(node, found.group, found.span_version, message, TRY_SECONDS)
-            if type(reply) is Committed:
-                router.hear(reply.commit)
-                return reply.commit
-            router.note(found, node, reply)
-            call.open, call.span = int(reply is None), found.span_version
-        return (yield from self._put_again(message, call))
+        if found is None or node is None:
+            return (yield from self._put_again(message, Call()))
+        reply = yield Send(node, found.group, found.span_version, message, TRY_SECONDS)
+        if type(reply) is Committed:
+            router.hear(reply.commit)
+            return reply.commit
+        router.note(found, node, reply)
+        return (yield from self._put_again(message, Call(open=int(reply is None), span=found.span_version)))
 
     def _put_again(self, message: Put, call: Call) -> Flow[int]:
         """C2a after a first copy that was not carried out, as far as is known, or none."""

@@ -52,6 +52,7 @@ class NodeStation(Station):
         self.cut_short: Callable[[int], int] | None = None  # how many frames of the next step with any still leave
         self.kept: tuple[tuple[int, str], ...] = ()  # group 0's members, as the node's directory on disk keeps them
         self._granted = -1  # the version of what others have granted, when it was last looked at
+        self._offices: dict[int, Any] = {}  # group -> the leadership here that was noted last
         self.journal: WatchedJournal
         self.state: WatchedState
         cluster.world.network.settle_at(self.address, self)
@@ -156,13 +157,15 @@ class NodeStation(Station):
                 here.append(each)
                 if each.raft.leadership is not None:
                     led.append(each)
+                    if self._offices.get(each.number) is not each.raft.leadership:
+                        self._offices[each.number] = each.raft.leadership
+                        cluster.safety.note_leaders(self.node, (each,))
         if granted != self._granted:
             self._granted = granted
             led = [each for each in groups.values() if each.raft.leadership is not None]
         for watch in cluster.watchers:
             watch(self, here)
         if led:
-            cluster.safety.note_leaders(self.node, led)
             for check in cluster.checks:
                 check(self, led)
 

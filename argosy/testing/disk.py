@@ -129,7 +129,7 @@ class Disk:
 
     def check_rows(self, first: bytes, last: bytes) -> None:
         """For who reads the rows of the heads first <= head < last. Raises `DiskError` for a torn one."""
-        for head, tail, value in sorted(row for head in self._flipped for row in self.rows.get(head, ())):
+        for head, tail, value in sorted(row for each in self._flipped for row in self.rows.get(each, ())):
             if first <= head < last and type(value) is Torn:
                 raise DiskError(f"the row {head!r}, {tail!r} is torn: its checksum is wrong")
 

@@ -152,8 +152,9 @@ def lease_until(raft: "Raft") -> float:
     if lead.lease_version != raft.support.version:
         lead.lease_version = raft.support.version
         if raft.settings.support or lead.alone():
-            ends = [[counted_until(raft, each) for each in half] for half in lead.halves]
-            lead.lease = min(reached_by_majority(half) for half in ends)
+            lead.lease = inf
+            for half in lead.halves:
+                lead.lease = min(lead.lease, reached_by_majority([counted_until(raft, each) for each in half]))
         else:
             lead.lease = -inf
     return lead.lease

@@ -51,7 +51,8 @@ def require(fact: bool, text: str) -> None:
 
 def require_count(count: int, most: int) -> None:
     """How many of something are asked for."""
-    require(1 <= count <= most, f"a count from 1 to {most} is needed, not {count}")
+    if not 1 <= count <= most:  # no text is made before: each tick passes here
+        raise ValueError(f"a count from 1 to {most} is needed, not {count}")
 
 
 def require_address(address: str) -> None:

@@ -77,8 +77,9 @@ class LeaderMemory:
             self._silent = {node: now - seconds for node, seconds in self._told.items()}
             self._told = {}
         self._stepped = now
-        for node in [each for each in self.short if self.silent(each, now) > TARGET_SILENT_SECONDS]:
-            del self.short[node]
+        for node in list(self.short):
+            if self.silent(node, now) > TARGET_SILENT_SECONDS:
+                del self.short[node]
 
     def take_ticks(self, count: int, now: float) -> int | None:
         """The first of so many ticks, or None if the window is too short."""

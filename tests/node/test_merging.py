@@ -6,7 +6,7 @@ import pytest
 
 from argosy.testing.disk import Disk, MemoryJournal
 from argosy.testing.rows import MemoryState
-from node.codec import encode, encode_plain
+from node.codec import encode
 from node.config import INCOMING_SECONDS, Settings
 from node.host import Host
 from node.machine import Applied, StopGroup
@@ -142,8 +142,8 @@ def test_an_offer_whose_rows_were_lost_does_not_stop_the_next_one():
 
 def test_a_snapshot_that_lacks_rows_is_not_restored():
     mark = encode_mark(1, TWO, SHORT, FIRST)
-    rows = encode_plain(((b"a", b"", b"new"),))
-    first, second, end = (0, rows, 9), (1, encode_plain(()), 9), (-3, mark, 9)
+    rows = encode(((b"a", b"", b"new"),))
+    first, second, end = (0, rows, 9), (1, encode(()), 9), (-3, mark, 9)
     old = (0, rows, 8)
     offer = SnapshotOffer(1, Position(9, 1), TWO)
     for some in ((end,), (first, end), (second, end), (old, second, end), (first, None, second, end)):

@@ -86,7 +86,7 @@ def assemble(
     def machine(number: int, mark: bytes, view: StatePort) -> Machine:
         if number == CONTROL_GROUP:
             catalog = Catalog(view, mark, drive, identity.node)
-            catalog.stale, catalog.silent = retention.stale_seconds, silent
+            catalog.stale, catalog.kept, catalog.silent = retention.stale_seconds, retention.seconds, silent
             catalog.linked = lambda node: node == identity.node or node in host.outbox.link_of
             _learn_members(directory, catalog)
             return catalog

@@ -4,7 +4,7 @@ Owns the forms of the answers. Does not own the messages (ranges/placement/messa
 cluster (argosy/remote.py). Read next: argosy/cli/shown.py.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from typing import Any
@@ -34,6 +34,7 @@ from ranges.placement.messages import (
     StatusIs,
 )
 from ranges.placement.status import condition
+from txn.config import RETENTION_SECONDS
 
 RANGES_PER_PAGE = 256
 PATIENCE_SECONDS = 60.0  # for an order to come after another change of the same range
@@ -99,6 +100,8 @@ def status(session: Session) -> bool:
         shown.print_json(
             found.as_dict()
             | {"leaving": [{"node": node, "replicas": left} for node, left in found.leaving]}
+            | {"splitting": [{"range": group, "by_load": busy} for group, busy in found.splitting]}
+            | {"merging": [{"range": right, "into": left} for left, right in found.merging]}
             | {"rules": found.rules.as_dict()}
         )
         return found.healthy
@@ -120,15 +123,34 @@ def status(session: Session) -> bool:
         ),
         (found.short, f"{found.short} {groups} have fewer live voters than wanted"),
         (found.leaderless, f"{count(found.leaderless, 'range')} without a known leader"),
-        (found.moving, f"{count(found.moving, 'move')} under way"),
+        *((1, text) for text in _changes(found)),
+        (
+            found.kept_seconds != RETENTION_SECONDS,
+            f"snapshots, at any replica, surely reach {shown.duration_text(int(found.kept_seconds * 1000))} back",
+        ),
     ):
         if number:
             click.echo(text)
     return found.healthy
 
 
-def _list(nodes: Sequence[int]) -> str:
-    return ", ".join(map(str, nodes))
+def _changes(found: StatusIs) -> Iterator[str]:
+    """What is under way."""
+    if found.moving:
+        yield f"{shown.count_text(found.moving, 'group')} being changed"
+    for by_load, what in ((False, "being split"), (True, "being split by load, if a key divides the requests")):
+        if groups := [group for group, busy in found.splitting if busy == by_load]:
+            yield f"{what}: {_named('range', groups)}"
+    for left, right in found.merging:
+        yield f"range {right} is joining range {left}, and is frozen until that is done or given up"
+
+
+def _list(numbers: Sequence[int]) -> str:
+    return ", ".join(map(str, numbers))
+
+
+def _named(thing: str, numbers: Sequence[int]) -> str:
+    return f"{thing}{'' if len(numbers) == 1 else 's'} {_list(numbers)}"
 
 
 def rules(session: Session, changes: dict[str, int]) -> None:

@@ -69,7 +69,7 @@ class Catalog:
         self._node = node
         self._configuration: Configuration = NOBODY
         self.frozen, self.fixed, self.moves = 0, False, 0  # nothing of it ever moves
-        self.stale = AGO_SECONDS_MAX  # that a snapshot may be
+        self.stale = self.kept = AGO_SECONDS_MAX  # that a snapshot may be; that old versions are kept
         self.linked: Callable[[int], bool] = lambda node: True  # whether the own node has a link to another
         self.memory: LeaderMemory | None = None
         self.silent: dict[int, float] = {}  # nodes, and for how many seconds, as the last leader said
@@ -329,7 +329,7 @@ class Catalog:
         return Answer(ranges_are(self.picture, self.routes, message))
 
     def _cluster_status(self, _: ClusterStatus) -> Answer:
-        return Answer(cluster_status(self.look()))
+        return Answer(cluster_status(self.look(), self.merges.under_way.values(), self.kept))
 
     def _ask_left(self, message: AskLeft) -> Answer:
         row = self.nodes.get(message.node)

@@ -103,35 +103,26 @@ class Driver:
         return Refused(f"group {move.group}: not known to be done; list the ranges to see what is")
 
     def carry_out(self, leadership: Leadership, move: Move) -> Flow[bool]:
-        """Carry one move out; whether it is known to be done. The range is left alone for a while after it.
-
-        After a split at a given key it is not: thousands of splits may be ordered, each of what the last one left.
-        """
-        goals = _goals(leadership, move)
-        rests = not (isinstance(move, SplitLarge) and move.at is not None)
-        passing = isinstance(move, MoveLeader)
-        return (yield from self._hold(leadership, goals, self._act(leadership, move), rests, passing))
+        """Carry one move out; whether it is known to be done."""
+        return (yield from self._hold(leadership, move, _goals(leadership, move), self._act(leadership, move)))
 
     def _settle(self, leadership: Leadership, merge: Merge) -> Flow[bool]:
         """End a merge that an older leadership began: nothing else is done with either side meanwhile."""
-        sides: dict[int, Cell | None] = dict.fromkeys((merge.left, merge.right))
-        return (yield from self._hold(leadership, sides, merger.settle(leadership, merge)))
+        move = MergeRanges(merge.right, merge.left)
+        sides: dict[int, Cell | None] = dict.fromkeys(groups_of(move))
+        return (yield from self._hold(leadership, move, sides, merger.settle(leadership, merge)))
 
-    def _hold(
-        self,
-        leadership: Leadership,
-        goals: dict[int, Cell | None],
-        act: Flow[bool],
-        rests: bool = True,
-        passing: bool = False,
-    ) -> Flow[bool]:
-        """Act on these groups while nobody else does.
+    def _hold(self, leadership: Leadership, move: Move, goals: dict[int, Cell | None], act: Flow[bool]) -> Flow[bool]:
+        """Act on these groups while nobody else does. They are left alone for a while after it.
 
+        After a split at a given key they are not: thousands of splits may be ordered, each of what the last one left.
         `passing`: what fails has changed nothing, and so does not keep a range waiting that has lost a replica since.
         """
         picture = leadership.catalog.picture
+        rests = not (isinstance(move, SplitLarge) and move.at is not None)
+        passing = isinstance(move, MoveLeader)
         for group, goal in goals.items():
-            picture.begin(group, goal)
+            picture.begin(group, goal, move)
         done = yield from act
         for group in goals if leadership.lasts else ():
             picture.rest(group, done)

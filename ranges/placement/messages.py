@@ -341,7 +341,9 @@ class StatusIs(Message, frozen=True, tag=127):
     `failures` is how many more nodes may die, whichever they are, before some range stops; `silent` are nodes not heard
     for some seconds, dead or not. `short` counts groups with fewer live voters than wanted, `stopped` those without a
     live majority, `leaderless` the ranges that nobody has said to lead. `leaving` are (node, replicas left there);
-    `full` says of each node without room for writes why.
+    `full` says of each node without room for writes why. `moving` counts the groups that are being changed;
+    `splitting` are (group, whether by load) of those that are being split; `merging` are (left, right) of the merges
+    that have begun and not ended. `kept_seconds` is how far back a snapshot can surely be read.
     """
 
     healthy: bool
@@ -356,4 +358,7 @@ class StatusIs(Message, frozen=True, tag=127):
     stopped: int
     leaderless: int
     moving: int
+    splitting: tuple[tuple[int, bool], ...]
+    merging: tuple[tuple[int, int], ...]
+    kept_seconds: float
     rules: Rules

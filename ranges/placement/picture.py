@@ -32,6 +32,7 @@ from ranges.placement.config import (
 )
 from ranges.placement.known import UNKNOWN, Facts, Known
 from ranges.placement.messages import Rules
+from ranges.placement.moves import Move
 from ranges.placement.neighbours import Neighbours
 
 
@@ -70,6 +71,7 @@ class Picture:
         self.busy: dict[int, None] = {}  # in the order in which they came to be free: each has its turn
         self.goals: dict[int, Cell] = {}
         self.under_way: dict[int, int] = {}  # the groups that are being changed, and their weights
+        self.moves: dict[int, Move] = {}  # what is being done to them, for people
         self._shared = Shared[Any]()  # places, cells and facts
         self._whole: dict[int, int] = {}  # the groups that no key divides, and their sizes when that was found
         self._quick: dict[int, float] = {}  # nodes that took a replica at once, and when
@@ -224,7 +226,7 @@ class Picture:
 
     def forget_leader_memory(self) -> None:
         """Leadership of group 0 is over: reports and orders were this leader's own."""
-        for told in (self._whole, self.goals, self.large, self.busy, self.under_way):
+        for told in (self._whole, self.goals, self.large, self.busy, self.under_way, self.moves):
             told.clear()
         self.neighbours.stop_waiting()
         for group, known in self._known.items():
@@ -248,17 +250,20 @@ class Picture:
 
     # -- what is under way -----------------------------------------------------------------------------------------
 
-    def begin(self, group: int, goal: Cell | None) -> None:
+    def begin(self, group: int, goal: Cell | None, move: Move | None = None) -> None:
         """An order is under way: count the group as if it were done, and let nobody else touch it."""
         assert group not in self.goals, f"two orders for group {group} at once (traps 15)"
         self.goals[group] = goal or self.cell(group) or Cell(())
         self.under_way[group] = self.weight(group)
+        if move is not None:
+            self.moves[group] = move
         self._refresh(group)
 
     def rest(self, group: int, done: bool) -> None:
         """The order has ended; the group is left alone until `release`, so that reports of it have come."""
         assert group in self.goals, f"no order is under way for group {group}"
         del self.under_way[group]
+        self.moves.pop(group, None)
         if not done:
             self.goals[group] = self.cell(group) or Cell(())
             self._refresh(group)

@@ -22,9 +22,10 @@ from ranges.placement.messages import (
     RoutesAre,
     StatusIs,
 )
+from ranges.placement.moves import SplitBusy, SplitLarge
 from ranges.placement.picture import NodeView, Picture
 from ranges.placement.routes import Routes
-from ranges.placement.rows import NodeRow
+from ranges.placement.rows import Merge, NodeRow
 
 
 def placements(picture: Picture) -> list[tuple[Cell, set[int]]]:
@@ -109,7 +110,7 @@ def failures(picture: Picture) -> int:
     return max(0, tolerance((cell for cell, _ in placements(picture)), alive_nodes(picture)))
 
 
-def cluster_status(picture: Picture) -> StatusIs:
+def cluster_status(picture: Picture, merges: Iterable[Merge], kept_seconds: float) -> StatusIs:
     """Counts over all placements; `failures` is that of the weakest range.
 
     Who has been silent for some seconds cannot be counted on: people hear of it long before the policy replaces it.
@@ -127,6 +128,7 @@ def cluster_status(picture: Picture) -> StatusIs:
         sorted(node for node, view in picture.nodes.items() if view.state != "removed" and node not in alive)
     )
     full = tuple(view.short for _, view in sorted(picture.nodes.items()) if view.short and view.node in alive)
+    splits = [move for move in picture.moves.values() if isinstance(move, SplitLarge | SplitBusy)]
     return StatusIs(
         healthy=not (silent or full or short or stopped or leaderless),
         failures=failures(picture),
@@ -140,6 +142,9 @@ def cluster_status(picture: Picture) -> StatusIs:
         stopped=stopped,
         leaderless=leaderless,
         moving=len(picture.under_way),
+        splitting=tuple(sorted((move.group, isinstance(move, SplitBusy)) for move in splits)),
+        merging=tuple(sorted((merge.left, merge.right) for merge in merges)),
+        kept_seconds=kept_seconds,
         rules=picture.rules,
     )
 

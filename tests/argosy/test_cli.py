@@ -175,12 +175,33 @@ def asked(address, *command):
 def test_status(address):
     result = run("status", "--at", address)
     assert result.exit_code == 0
-    assert result.output.splitlines()[0].startswith("healthy: 1 node, 1 range")
+    assert result.output.splitlines() == ["healthy: 1 node, 1 range", "0 more nodes may die before some range stops"]
     assert asked(address, "status")["healthy"] is True
 
 
+def test_the_status_says_how_far_back_snapshots_reach_where_that_is_not_as_usual(address, tmp_path):
+    assert asked(address, "status")["kept_seconds"] == 3_600
+    with argosy.open(tmp_path / "data", listen="127.0.0.1:0", retention_seconds=90) as db:
+        told = run("status", "--at", db._runner.engine.links._listener.address).output
+    assert told.splitlines()[-1] == "snapshots, at any replica, surely reach 90 s back"
+
+
+def test_the_status_names_splits_and_merges(monkeypatch):
+    splitting = ((2, False), (3, True), (4, False))
+    found = StatusIs(True, 1, 3, 9, (), (), (), (), 0, 0, 0, 5, splitting, ((7, 5),), 3_600.0, Rules())
+    monkeypatch.setattr(Session, "ask", lambda session, message: found)
+    assert run("status").output.splitlines()[2:] == [
+        "5 groups being changed",
+        "being split: ranges 2, 4",
+        "being split by load, if a key divides the requests: range 3",
+        "range 5 is joining range 7, and is frozen until that is done or given up",
+    ]
+    told = asked("nowhere:1", "status")
+    assert (told["splitting"][1], told["merging"]) == ({"range": 3, "by_load": True}, [{"range": 5, "into": 7}])
+
+
 def test_the_status_says_what_is_wrong_and_what_helps(monkeypatch):
-    found = StatusIs(False, 0, 3, 1, (2, 3), (1,), ((3, 1),), (), 0, 2, 1, 0, Rules())
+    found = StatusIs(False, 0, 3, 1, (2, 3), (1,), ((3, 1),), (), 0, 2, 1, 0, (), (), 3_600.0, Rules())
     monkeypatch.setattr(Session, "ask", lambda session, message: found)
     result = run("status")
     assert (result.exit_code, result.output.splitlines()) == (

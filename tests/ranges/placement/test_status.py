@@ -1,7 +1,10 @@
 """What people are told of nodes and of the cluster."""
 
+import pytest
+
 from node.raft.messages import Configuration, Member
 from ranges.descriptor import Descriptor, Replica
+from ranges.merging import Absorb
 from ranges.placement.cells import Cell
 from ranges.placement.messages import (
     ClusterStatus,
@@ -10,6 +13,8 @@ from ranges.placement.messages import (
     Rules,
 )
 from ranges.placement.status import condition
+from tests.ranges.placement.test_driver import Cluster
+from tests.ranges.placement.test_merging import Pair
 from tests.ranges.placement.world import EVERYTHING, World, joined
 
 
@@ -104,6 +109,32 @@ def test_what_is_being_moved_counts_where_it_still_is() -> None:
     status = world.ask(ClusterStatus())
     assert (status.healthy, status.failures, status.short, status.leaderless) == (False, 0, 1, 0)
     assert [each.replicas for each in world.ask(ListNodes()).nodes] == [2, 1, 1]
+
+
+@pytest.mark.parametrize(("size", "load"), [(200, 0), (0, 200)])
+def test_a_split_shows_with_its_reason_until_it_is_over(size: int, load: int) -> None:
+    cluster = Cluster(1, rules=Rules(replicas=1, split_bytes=150, split_load=150))
+    cluster.sizes[1], cluster.groups[1].load = size, load
+    cluster.groups[1].steps, cluster.groups[1].middle = 4, b"\x10k"
+    seen = []
+    for _ in range(5):
+        cluster.live(0.5)
+        seen.append(cluster.ask(ClusterStatus()).splitting)
+    assert set(seen) == {(), ((1, bool(load)),)}
+    assert (seen[-1], cluster.ask(ClusterStatus()).ranges) == ((), 2)
+
+
+def test_a_merge_shows_until_it_is_over_and_under_the_next_leader_too() -> None:
+    pair = Pair()
+    pair.lost = {Absorb}
+    pair.merge()
+    status = pair.ask(ClusterStatus())
+    assert (status.merging, status.splitting, status.moving) == (((1, 2),), (), 2)
+    pair.catalog.follow()
+    pair.lead(2)
+    assert pair.ask(ClusterStatus()).merging == ((1, 2),)
+    pair.start(pair.driver.run(pair.catalog, 2))
+    assert pair.ask(ClusterStatus()).merging == ()
 
 
 def test_nodes_are_listed_with_what_they_hold_and_lead() -> None:

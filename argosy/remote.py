@@ -7,7 +7,7 @@ decides (txn/client.py). Read next: txn/client.py.
 
 import os
 import random
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from os import PathLike
 from typing import Any
@@ -175,17 +175,28 @@ def runner(
 
 def who_answers(address: str, tls_dir: Address | None, seconds: float) -> Hello | None:
     """What the node at an address says of itself; None if nobody answers in time."""
+    met = meet({SEED: address}, tls_dir, "node", seconds)
+    return met[0][0] if met else None
+
+
+def meet(
+    addresses: Mapping[int, str], tls_dir: Address | None, name: str, seconds: float
+) -> list[tuple[Hello, bytes | None]]:
+    """Dial these nodes at once: what those that answer in time say of themselves, and their certificates."""
     clock, resolver = Clock(), Resolver()
-    contexts = None if tls_dir is None else tls.Tls(tls_dir)
+    contexts = None if tls_dir is None else tls.Tls(tls_dir, name)
     links = Links(lambda: Hello(Role.CLIENT, b"", 0, 0, "", ()), contexts, resolver)
-    until = clock.now() + seconds
+    until, failed = clock.now() + seconds, 0
+    met: list[tuple[Hello, bytes | None]] = []
     try:
-        links.dial(SEED, address, clock.now())
-        while (left := until - clock.now()) > 0:
-            for event in links.poll(clock.now(), left):
-                return event.hello if type(event) is LinkUp else None
+        for node, address in addresses.items():
+            links.dial(node, address, clock.now())
+        while len(met) + failed < len(addresses) and (left := until - clock.now()) > 0:
+            events = links.poll(clock.now(), left)
+            met += [(event.hello, links.shown(event.link)) for event in events if type(event) is LinkUp]
+            failed += sum(type(event) is LinkDown and event.link == -1 for event in events)
             links.flush(clock.now())  # our own Hello
-        return None
+        return met
     finally:
         links.close()
         resolver.close()

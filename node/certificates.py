@@ -35,12 +35,17 @@ def read_certificates(folder: str | Path, names: str = "*.crt") -> list[Certific
     files = sorted(Path(folder).glob(names))
     if not files:
         raise NodeError(f"{folder} holds no certificates ({names})")
-    found = []
-    for file in files:
-        for read in _read(file):
-            ends, fingerprint = read.not_valid_after_utc, read.fingerprint(hashes.SHA256()).hex()[:16]
-            found.append(Certificate(file.name, _good_for(read), f"{ends:%Y-%m-%d}", days_until(ends), fingerprint))
-    return found
+    return [_said(file.name, read) for file in files for read in _read(file)]
+
+
+def read_shown(shown: bytes) -> Certificate:
+    """The certificate that a node has shown on a link."""
+    return _said("node.crt", x509.load_der_x509_certificate(shown))
+
+
+def _said(file: str, read: x509.Certificate) -> Certificate:
+    ends, fingerprint = read.not_valid_after_utc, read.fingerprint(hashes.SHA256()).hex()[:16]
+    return Certificate(file, _good_for(read), f"{ends:%Y-%m-%d}", days_until(ends), fingerprint)
 
 
 def _read(file: Path) -> list[x509.Certificate]:

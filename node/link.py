@@ -112,6 +112,11 @@ class Links:
         events, self._events = self._events, []
         return events
 
+    def shown(self, number: int) -> bytes | None:
+        """The certificate of a link's other side; None without TLS, or if the link is gone."""
+        link = self._links.get(number)
+        return None if link is None or link.tls is None else link.tls.shown()
+
     def watched_ready(self) -> bool:
         """Whether a descriptor of `watch` was ready in a poll since the last call."""
         ready, self._poller.watched_ready = self._poller.watched_ready, False

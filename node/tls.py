@@ -139,11 +139,15 @@ class TlsPipe:
         """What is to be sent now."""
         return self._outgoing.read() if self._outgoing.pending else b""
 
+    def shown(self) -> bytes | None:
+        """The other side's certificate, in DER."""
+        return self._object.getpeercert(binary_form=True)
+
     def proves_node(self) -> bool:
         """Whether the other side's certificate may serve: that of a node."""
         from cryptography import x509  # takes a tenth of a second to import, and most processes never need it
 
-        shown = self._object.getpeercert(binary_form=True)
+        shown = self.shown()
         if shown is None:
             return False
         try:

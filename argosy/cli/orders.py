@@ -7,7 +7,7 @@ cluster (argosy/remote.py). Read next: argosy/cli/shown.py.
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -35,6 +35,9 @@ from ranges.placement.messages import (
 )
 from ranges.placement.status import condition
 from txn.config import RETENTION_SECONDS
+
+if TYPE_CHECKING:
+    from argosy.cli.ending import Seen
 
 RANGES_PER_PAGE = 256
 PATIENCE_SECONDS = 60.0  # for an order to come after another change of the same range
@@ -96,6 +99,7 @@ def _is_early(reply: Any) -> bool:
 def status(session: Session) -> bool:
     """Print how the cluster is; True if all is well."""
     found: StatusIs = session.ask(ClusterStatus())
+    seen = _certificates(session, found)
     if session.as_json:
         shown.print_json(
             found.as_dict()
@@ -103,6 +107,7 @@ def status(session: Session) -> bool:
             | {"splitting": [{"range": group, "by_load": busy} for group, busy in found.splitting]}
             | {"merging": [{"range": right, "into": left} for left, right in found.merging]}
             | {"rules": found.rules.as_dict()}
+            | {"certificates": [] if seen is None else seen.rows()}
         )
         return found.healthy
     count, groups = shown.count_text, f"of {found.ranges + 1} groups (group 0, and one for each range)"
@@ -123,6 +128,7 @@ def status(session: Session) -> bool:
         ),
         (found.short, f"{found.short} {groups} have fewer live voters than wanted"),
         (found.leaderless, f"{count(found.leaderless, 'range')} without a known leader"),
+        *((1, text) for text in ([] if seen is None else seen.lines())),
         *((1, text) for text in _changes(found)),
         (
             found.kept_seconds != RETENTION_SECONDS,
@@ -140,17 +146,23 @@ def _changes(found: StatusIs) -> Iterator[str]:
         yield f"{shown.count_text(found.moving, 'group')} being changed"
     for by_load, what in ((False, "being split"), (True, "being split by load, if a key divides the requests")):
         if groups := [group for group, busy in found.splitting if busy == by_load]:
-            yield f"{what}: {_named('range', groups)}"
+            yield f"{what}: {shown.named_text('range', groups)}"
     for left, right in found.merging:
         yield f"range {right} is joining range {left}, and is frozen until that is done or given up"
 
 
-def _list(numbers: Sequence[int]) -> str:
-    return ", ".join(map(str, numbers))
+def _certificates(session: Session, found: StatusIs) -> "Seen | None":
+    """Where there is TLS; silent nodes are not waited for."""
+    if session.tls_dir is None:
+        return None
+    from argosy.cli.ending import see  # cryptography takes a tenth of a second to import
+
+    there = [each for each in session.ask(ListNodes()).nodes if each.state != "removed"]
+    return see(session.tls_dir, {each.node: each.address for each in there if each.node not in found.silent})
 
 
-def _named(thing: str, numbers: Sequence[int]) -> str:
-    return f"{thing}{'' if len(numbers) == 1 else 's'} {_list(numbers)}"
+def _list(nodes: Sequence[int]) -> str:
+    return ", ".join(map(str, nodes))
 
 
 def rules(session: Session, changes: dict[str, int]) -> None:

@@ -42,6 +42,11 @@ def count_text(count: int, thing: str) -> str:
     return f"{count} {thing}{'' if count == 1 else 's'}"
 
 
+def named_text(thing: str, numbers: Sequence[int]) -> str:
+    """Some of a thing, by their numbers."""
+    return f"{thing}{'' if len(numbers) == 1 else 's'} {', '.join(map(str, numbers))}"
+
+
 def duration_text(milliseconds: int) -> str:
     """A length of time, roughly."""
     if milliseconds < 10_000:

@@ -204,7 +204,7 @@ def rules(session: "Session", dead_seconds: float | None, **given: int | None) -
 def split(session: "Session", key: str) -> None:
     """Split the range that holds KEY, at KEY (UTF-8 text, or 0x… for bytes).
 
-    Small neighbours merge again by themselves when nothing has happened to either for ten minutes.
+    Small neighbours merge again after ten idle minutes. The first range is seldom so idle: the cluster writes to it.
     """
     from argosy.cli import orders
 

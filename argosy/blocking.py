@@ -196,6 +196,9 @@ class Database(Keys):
         more than `staleness` seconds before the call. It reads from the nearest replica, and only where that cannot
         answer from the leader; the staler it may be, the less anybody waits for it. Raises BadInput for a time to come,
         and `Aborted`, when it reads, for one that is kept no longer.
+
+        `at` is rounded up to the end of its tick, so a commit just after it may show: the snapshot's own `timestamp`
+        says where it stands.
         """
         attempt = self._runner.run(self._core.snapshot(at, staleness))
         try:

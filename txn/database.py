@@ -220,7 +220,7 @@ class Database:
     def snapshot(self, at: object = None, staleness: object = 0.0) -> Flow[Transaction]:
         """What only reads, as of a time, wherever a replica is near (txn/nearest.py).
 
-        `at` is where something stood; or the time is such that all is seen that was acknowledged more than `staleness`
+        The time is the end of the tick in `at`, or such that all is seen that was acknowledged more than `staleness`
         seconds ago (ranges/placement/moments.py). Raises BadInput, also for a time to come, or Unavailable.
         """
         if at is None:

@@ -315,6 +315,18 @@ def test_a_past_time_is_read_as_it_was_and_a_future_one_refused():
         world.wait_for(database.snapshot(1 << 60))
 
 
+def test_a_snapshot_shows_a_later_commit_of_the_same_tick_and_says_where_it_stands():
+    world, database = cluster()
+    writer, reader = database.begin(), database.begin()
+    world.wait_for(writer.get(b"b"))
+    world.wait_for(reader.get(b"a"))
+    writer.put(b"a", b"1")
+    world.wait_for(writer.commit())
+    past = world.wait_for(database.snapshot(reader.timestamp))
+    assert reader.timestamp < writer.timestamp <= past.timestamp == reader.timestamp | SUBSTEP_LAST
+    assert (world.wait_for(reader.get(b"a")), world.wait_for(past.get(b"a"))) == (None, b"1")
+
+
 def test_only_what_was_aborted_is_tried_again_and_keeps_its_age():
     world, database = filled()
     tried: list[Transaction] = []

@@ -12,6 +12,7 @@ from node.codec import encode
 from node.flow import Flow
 from node.joining import entries, outcomes
 from node.machine import Answer, Proposal, Request, StopGroup, Wait
+from node.messages import Refused
 from ranges.admin import Split, SplitDone
 from ranges.config import ID_BYTES
 from ranges.descriptor import Descriptor
@@ -204,6 +205,8 @@ def reply_of(reply: Any) -> str:
             return f"SplitDone {span_of(left)}, {span_of(right)}"
         case replies.Collected(_, removed):
             return f"Collected {removed}"
+        case Refused(why):
+            return f"Refused, {why}"
     return type(reply).__name__
 
 

@@ -1,21 +1,36 @@
-"""M3 and M4 with real transactions: what crosses a merge, and what does not slip through it."""
+"""M3 and M4 with real transactions: the scripts of tests/txn/merges/, what crosses a merge, and what does not slip."""
 
+from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
-from ranges.merging import Absorb, Freeze, Frozen
+import pytest
+
+from ranges.merging import Absorb, Forgo, Freeze, Frozen, Thaw
+from tests.golden import Verb, run_script, scripts
 from tests.txn.stage import Stage, key_of
+
+VERBS = ("split", "begin", "read", "write", "again", "apply", "elect", "rows", "freeze", "absorb", "forgo", "thaw")
 
 
 class Joining(Stage):
-    """Two ranges that meet at m, and a merge of them."""
+    """Two ranges that meet at m, and merges of them, each by its id."""
 
     def __init__(self) -> None:
         super().__init__()
         self.last: Any = None
+        self.frozen: Any = None
         self.do("split m")
+        self.left, self.right = self.ranges
+
+    @property
+    def verbs(self) -> dict[str, Verb]:
+        return {name: verb for name, verb in super().verbs.items() if name in VERBS}
 
     def learn(self, message: Any, reply: Any) -> None:
         self.last = reply
+        if type(reply) is Frozen:
+            self.frozen = reply
         super().learn(message, reply)
 
     def do(self, *lines: str) -> list[str]:
@@ -25,20 +40,31 @@ class Joining(Stage):
             said += getattr(self, f"on_{verb}")(*words)
         return said
 
-    def freeze(self) -> Frozen:
-        right = self.at(key_of("z"))
-        right.send(Freeze(1, 1))
-        list(self.do("apply"))
-        assert type(self.last) is Frozen
-        return self.last
-
-    def absorb(self, frozen: Frozen) -> None:
-        self.ranges[0].send(Absorb(1, frozen.right, frozen.closed, frozen.safe, frozen.size, 0))
-        self.do("apply")
+    def merge(self) -> None:
+        self.do("freeze 1", "apply", "absorb 1", "apply")
         assert len(self.ranges) == 1, self.last
 
-    def merge(self) -> None:
-        self.absorb(self.freeze())
+    def on_freeze(self, merge: str) -> Iterator[str]:
+        """To the right side."""
+        yield self.right.send(Freeze(int(merge), self.left.group))
+
+    def on_absorb(self, merge: str) -> Iterator[str]:
+        """To the left side, with what the last `Frozen` said."""
+        frozen = self.frozen
+        yield self.left.send(Absorb(int(merge), frozen.right, frozen.closed, frozen.safe, frozen.size, 0))
+
+    def on_forgo(self, merge: str) -> Iterator[str]:
+        """To the left side."""
+        yield self.left.send(Forgo(int(merge)))
+
+    def on_thaw(self, merge: str) -> Iterator[str]:
+        """To the right side."""
+        yield self.right.send(Thaw(int(merge)))
+
+
+@pytest.mark.parametrize("path", scripts(Path(__file__).parent / "merges"), ids=lambda path: path.stem)
+def test_script(path: Path, rewrite: bool) -> None:
+    run_script(path, Joining().verbs, rewrite)
 
 
 def test_no_write_slips_below_a_read_that_the_right_served():
@@ -74,11 +100,11 @@ def test_a_write_that_was_sent_before_the_freeze_is_never_applied():
     stage.do("begin T1", "write T1 z=1")
     right = stage.at(key_of("z"))
     late, right.log = right.log, []
-    frozen = stage.freeze()
+    stage.do("freeze 1", "apply")
     right.log = late
     assert "StaleSpan" in stage.do("apply")[0]
     assert "StaleSpan" in stage.do("again T1 routed")[0]
-    stage.absorb(frozen)
+    stage.do("absorb 1", "apply")
     assert stage.do("ask T1 z") == ["r1 → Attempt T1: missing"]
     assert "StaleSpan" in stage.do("again T1 routed")[0]
 
@@ -92,8 +118,7 @@ def test_a_write_that_was_applied_before_the_freeze_is_found_after_the_merge():
 
 def test_a_frozen_range_answers_nobody():
     stage = Joining()
-    stage.do("begin T1 T2")
-    stage.freeze()
+    stage.do("begin T1 T2", "freeze 1", "apply")
     assert stage.do("read T1 z", "write T2 z=1") == ["r2 → Read: NotYet", "r2 → Write T2: NotYet"]
 
 

@@ -36,16 +36,19 @@ class Cut(Exception):
     """Somebody pulled the plug."""
 
 
-@pytest.fixture(scope="module")
-def stranded(tmp_path_factory: pytest.TempPathFactory) -> Path:
+def strand(data: Path) -> Path:
     """A node of three whose others are lost; the last of its rows are in its log only."""
-    folder = tmp_path_factory.mktemp("stranded")
-    with argosy.open(folder / "open") as db:
+    with argosy.open(data.parent / "open") as db:
         for key, value in ROWS.items():
             db[key] = value
-        shutil.copytree(folder / "open", folder / "data")  # as a power cut leaves it: the rows' commit is to come
-    append(folder / "data", {0: [configuration()], 1: [configuration()]})
-    return folder / "data"
+        shutil.copytree(data.parent / "open", data)  # as a power cut leaves it: the rows' commit is to come
+    append(data, {0: [configuration()], 1: [configuration()]})
+    return data
+
+
+@pytest.fixture(scope="module")
+def stranded(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return strand(tmp_path_factory.mktemp("stranded") / "data")
 
 
 @pytest.fixture

@@ -106,7 +106,7 @@ def _nodes(lost: str) -> list[int]:
 
 def _says(made: Any) -> list[str]:
     kept = sum(each.outcome == "kept" for each in made.choices)
-    says = [f"lost for ever: nodes {_list(made.lost)}", f"{kept} ranges have their majority and stay as they are"]
+    says = [f"lost for ever: nodes {_list(made.lost)}", f"ranges that have their majority and stay as they are: {kept}"]
     for each in made.choices:
         if each.outcome == "kept":
             continue

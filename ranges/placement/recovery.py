@@ -45,7 +45,7 @@ from node.raft.membership import encode_configuration, members
 from node.raft.messages import Configuration, Kind, Member
 from node.recovery import Amendment, DirectoryChange
 from ranges.descriptor import Descriptor, Replica
-from ranges.keys import SUBSTEP_BITS
+from ranges.keys import SUBSTEP_BITS, range_key_text
 from ranges.machine import stamp
 from ranges.placement.config import RANGES_PER_REPORT_MAX
 from ranges.placement.held import CatalogHeld, NodeHeld, ReplicaHeld
@@ -194,8 +194,8 @@ class _Planner:
             holders = [each for each in self._catalog.descriptors if each.start < end and start < each.end]
             said = "; ".join(str(each) for each in holders)
             raise NoPlan(
-                f"no survivor holds the keys from {start!r} to {end!r} (group 0 knows: {said or 'nothing'}): "
-                "bring the directory of a node that does"
+                f"no survivor holds the keys [{range_key_text(start)}, {range_key_text(end)}) "
+                f"(group 0 knows: {said or 'nothing'}): bring the directory of a node that does"
             )
 
     def _is_outdated(self, best: _Best) -> bool:

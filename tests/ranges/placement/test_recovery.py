@@ -258,9 +258,9 @@ def refused(*nodes: NodeHeld, lost: tuple[int, ...] = (2, 3)) -> str:
 
 
 def test_a_gap_is_refused_and_says_who_had_the_keys() -> None:
-    gone = Descriptor(7, b"m", LAST_KEY, 3, 2, (Replica(2, 1, True), Replica(3, 2, True)))
-    text = refused(lone(held(1, end=b"m"), known=catalog(gone)))
-    assert "no survivor holds the keys from b'm'" in text and "n2 n3" in text and "bring the directory" in text
+    gone = Descriptor(7, b"\x10m", LAST_KEY, 3, 2, (Replica(2, 1, True), Replica(3, 2, True)))
+    text = refused(lone(held(1, end=b"\x10m"), known=catalog(gone)))
+    assert "no survivor holds the keys [m, 0xff:)" in text and "n2 n3" in text and "bring the directory" in text
 
 
 def test_two_owners_at_the_same_span_version_are_refused() -> None:

@@ -238,3 +238,14 @@ def test_groups_without_a_majority_are_named_with_the_nodes_that_they_miss() -> 
     assert node.liveness.stranded() == ((), ())
     node.now = 1.0
     assert node.liveness.stranded() == ((0, 1), (2, 3))
+
+
+def test_z3_a_sleeping_leader_is_booked_again_only_if_it_is_another_by_now() -> None:
+    node = Node(2)
+    group, sleepers = node.replicas.groups[1], node.liveness._support.sleepers
+    group.raft.asleep, group.raft.follow = True, Follow(2, 2, 1)
+    for role, term, led in ((Role.FOLLOWER, 1, ()), (Role.LEADER, 1, ((1, 1),)), (Role.LEADER, 2, ((1, 2),))):
+        group.raft.role, group.raft.term = role, term
+        for _ in range(2):
+            node.liveness.cycled(group)  # type: ignore[arg-type]
+            assert sleepers.led(2) == led

@@ -18,8 +18,16 @@ from node.host import Host
 from node.machine import Request
 from node.messages import NotLeader
 from node.raft.leases import counted_until
-from node.raft.messages import Append, AppendReply, Heartbeat, Member, Message, TimeoutNow, VoteReply, VoteRequest
-from node.raft.quorum import agreed
+from node.raft.messages import (
+    Append,
+    AppendReply,
+    Configuration,
+    Heartbeat,
+    Message,
+    TimeoutNow,
+    VoteReply,
+    VoteRequest,
+)
 from txn.replies import Rows, Values
 
 
@@ -167,11 +175,8 @@ class Promises:
             return
         if raft.log.term(raft.commit) != raft.term:
             raise Violation(f"{station} commits group {number} up to {raft.commit}, an entry of an older term")
-
-        def holds(member: Member) -> bool:
-            return self._is_held(member.node, number, raft)
-
-        if not agreed(raft.configuration, holds) and not agreed(raft.configuration_at(raft.commit), holds):
+        held = self._is_held(number, raft, raft.configuration)
+        if not held and not self._is_held(number, raft, raft.configuration_at(raft.commit)):
             raise Violation(f"{station} commits group {number} up to {raft.commit}: no majority of disks holds that")
 
     def _check_change(self, station: NodeStation, number: int, raft: Any) -> None:
@@ -182,14 +187,24 @@ class Promises:
                 f"{station} changes the members of group {number} at {raft.since}, but has committed only {raft.commit}"
             )
 
-    def _is_held(self, node: int, number: int, raft: Any) -> bool:
-        """Whether a node's disk holds what is committed; one that was lost since held it."""
-        station = self._cluster.nodes[node - 1]
-        log = station.disk.logs.get(number)
-        if log is None:
-            return station.dead
-        place = raft.commit - log.base[0]
-        return place <= 0 or (place <= len(log.entries) and bool(log.entries[place - 1].term == raft.term))
+    def _is_held(self, number: int, raft: Any, configuration: Configuration) -> bool:
+        """Whether a majority of each half has on its disks what is committed; a node that was lost since had it.
+
+        Counted here, and not by node/raft/quorum.py: that is what is being checked.
+        """
+        nodes, commit = self._cluster.nodes, raft.commit
+        for half in (configuration.voters, configuration.outgoing):
+            holders = 0
+            for _, node in half:
+                log = nodes[node - 1].disk.logs.get(number)
+                if log is None:
+                    holders += nodes[node - 1].dead
+                else:
+                    place = commit - log.base[0]
+                    holders += place <= 0 or (place <= len(log.entries) and log.entries[place - 1].term == raft.term)
+            if half and 2 * holders <= len(half):
+                return False
+        return True
 
     def _check_office(self, station: NodeStation, number: int, raft: Any) -> None:
         """Whoever counts towards a lease votes for nobody else, so nobody is elected while it runs (P1)."""

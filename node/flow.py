@@ -20,8 +20,6 @@ from functools import partial
 from math import inf
 from typing import Any, TypeVar
 
-from node.codec import Value
-
 T = TypeVar("T")
 Flow = Generator[Any, Any, T]
 Done = Callable[[Any, BaseException | None], None]
@@ -33,8 +31,12 @@ BYTES_PER_SECOND = 8 << 20  # that a node takes or answers, at least
 BUSY_SECONDS_MAX = 4.0  # that a wait becomes longer by: for so long a dead node may be taken for a busy one
 
 
-class Send(Value):
-    """Send one copy of a message to a group at a node; resumed with the reply, or None after `seconds`."""
+@dataclass(slots=True)
+class Send:
+    """Send one copy of a message to a group at a node; resumed with the reply, or None after `seconds`.
+
+    Not frozen, and with an `__init__` in the open, either of which halves its price: there is one for each operation.
+    """
 
     node: int
     group: int
@@ -42,8 +44,12 @@ class Send(Value):
     message: Any
     seconds: float
 
+    def __init__(self, node: int, group: int, span: int, message: Any, seconds: float) -> None:
+        self.node, self.group, self.span, self.message, self.seconds = node, group, span, message, seconds
 
-class Sleep(Value):
+
+@dataclass(slots=True)
+class Sleep:
     """Resumed after so many seconds."""
 
     seconds: float

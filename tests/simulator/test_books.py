@@ -9,7 +9,7 @@ from argosy.testing.history import Outcome
 from argosy.testing.linear import Violation
 from argosy.testing.simulation import Simulation
 from argosy.testing.workloads.questions import QUESTIONS, Found
-from sql_lite_frontend import indexes
+from sql_lite_frontend import ddl, indexes
 from sql_lite_frontend.keys import DROPPED_PREFIX, ROWS, TABLES_PREFIX, dropped_key, encode_tuple, index_prefix, past
 from sql_lite_frontend.schema import decode_table
 from tests.sql.engines import opened
@@ -192,3 +192,8 @@ def test_a_run_builds_its_indexes_in_small_portions_and_leaves_the_size_as_it_wa
     assert simulation.totals()["committed"] > 50
     assert min(sizes) < usual // 10
     assert usual == indexes.FILLED_AT_ONCE
+
+
+def test_a_transfer_is_not_cut_off_while_it_removes_what_it_dropped(monkeypatch):
+    monkeypatch.setattr(ddl, "REMOVED_AT_ONCE", 1)
+    assert Simulation(2, "sql", 15.0, nodes=3, faults=(), ranges=1).run().totals()["committed"] > 50

@@ -281,7 +281,7 @@ class Sql(Workload):
             flow: Flow[Any] = _in_portions(session.execute(text), self.chance.choice(PORTIONS))
         else:
             flow = session.execute(f"DROP INDEX {'IF EXISTS ' if exists else ''}{name}")
-        session.progress = self._progress
+        untold, session.progress = session.progress, self._progress
         try:
             yield from flow
         except CutOff:
@@ -289,6 +289,8 @@ class Sql(Workload):
         except SqlError as error:
             if error.state not in REFUSED:
                 raise
+        finally:
+            session.progress = untold
 
     def _progress(self, _: int, total: int | None) -> None:
         """Some who build an index leave it to those who come later."""

@@ -20,6 +20,7 @@ from ranges.keys import FIRST_KEY, LAST_KEY
 from ranges.machine import RangeMachine
 from ranges.marks import Mark
 from ranges.placement.catalog import Catalog, Drive
+from ranges.placement.config import COLD_SECONDS
 from ranges.placement.driver import Driver
 from ranges.placement.holdings import Holdings
 from ranges.placement.messages import Rules
@@ -68,18 +69,17 @@ def assemble(
     learned: Callable[[tuple[tuple[int, str], ...]], None] = lambda _: None,
     retention: Retention = USUALLY_KEPT,
     patience: float = PATIENCE_SECONDS,
+    cold_seconds: float = COLD_SECONDS,
     make: type[Host] = Host,
 ) -> Host:
     """A host over these ports, with everything that runs on a node.
 
     `control` are the last known (node, address) of group 0's members; `learned` is told when they change, so that the
     disk may keep them. `calendar` is the time of day in seconds, for `retention`; `patience` is X3's (txn/settling.py).
-    `make` is `Host`, or a kind of it.
-    """
-    directory = _known(identity, control)
-    router = Router(directory, chance, lambda: host.now)
+    Small neighbours merge that were left alone for `cold_seconds`. `make` is `Host`, or a kind of it."""
+    router = Router(_known(identity, control), chance, lambda: host.now)
     silent: dict[int, float] = {}  # nodes, and for how many seconds
-    settling, driver = Settling(router, patience), Driver(router)
+    directory, settling, driver = router.directory, Settling(router, patience), Driver(router)
     drive = _drive(driver, Aging(router, Collection(router, settling), retention, calendar, identity.cluster))
     settle, ticks = settling.settle, router.ticks  # bound once: each range keeps them
 
@@ -87,6 +87,7 @@ def assemble(
         if number == CONTROL_GROUP:
             catalog = Catalog(view, mark, drive, identity.node)
             catalog.stale, catalog.kept, catalog.silent = retention.stale_seconds, retention.seconds, silent
+            catalog.picture.cold_seconds = cold_seconds
             catalog.linked = lambda node: node == identity.node or node in host.outbox.link_of
             _learn_members(directory, catalog)
             return catalog

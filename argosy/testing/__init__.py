@@ -28,7 +28,7 @@ lies outside is simulated, each by one file:
     faults            faults.py      a schedule drawn from the seed up front; also an operator's splits and moves
                       nemesis.py     carries them out; all is undone at the end, but the dead stay dead
                       *_faults.py    what each one does
-                      members.py     nodes that join, and those that are given up
+                      members.py     nodes that join, and those that are given up; a policy that splits and merges
     load              workloads/     bank, counters, crowd, cycle, followers, lists, registers, sets, sql
     a user's program  commands.py    what may be done to a cluster; plain.py and virtual.py are its two forms
 

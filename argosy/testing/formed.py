@@ -42,7 +42,7 @@ class Formed:
         if not isinstance(nodes, int) or not 1 <= nodes <= NODES_MAX:
             raise ValueError(f"a simulated cluster has 1 to {NODES_MAX} nodes, not {nodes!r}")
         self.seed = seed
-        simulation = Simulation(seed, nodes=nodes, clients=1)
+        simulation = Simulation(seed, nodes=nodes, clients=1, ranges=1)
         self.world = simulation.world
         self.cluster = simulation.cluster
         (self.client,) = simulation.clients

@@ -1,8 +1,8 @@
 """Who belongs to a simulated cluster: how an operator takes nodes in, sends them away, and gives up dead ones.
 
-Owns the joining of nodes, one at a time, whom an operator drains or decommissions and takes back, and what is ordered
-about a node whose disk is gone. Does not own when that happens (node_faults.py, faults.py) nor what the cluster makes
-of it (ranges/placement/). Read next: argosy/testing/simulation.py.
+Owns the joining of nodes, one at a time, whom an operator drains or decommissions and takes back, what is ordered about
+a node whose disk is gone, and the rules of the policy. Does not own when that happens (node_faults.py, faults.py) nor
+what the cluster makes of it (ranges/placement/). Read next: argosy/testing/simulation.py.
 """
 
 from collections.abc import Callable
@@ -12,9 +12,9 @@ from typing import Any
 from argosy.testing.cluster import Cluster, NodeStation
 from node.flow import Flow, Sleep
 from node.messages import Done, Refused
-from ranges.placement.config import TOKEN_BYTES
+from ranges.placement.config import COLD_SECONDS, TOKEN_BYTES
 from ranges.placement.leaving import AskLeft, LeftIs, OrderNode
-from ranges.placement.messages import Join, Joined, Rules
+from ranges.placement.messages import Join, Joined, Rules, SetRules
 from ranges.router import Router
 
 ASK_SECONDS = 5.0
@@ -23,11 +23,21 @@ PATIENCE_SECONDS = 1.0  # until what was impossible is ordered again
 BACK_SHARE = 0.4  # of the orders, where somebody was sent
 BACK = {"drain": "undrain", "decommission": "recommission"}
 DEAD_MILLISECONDS = (4_000, 15_000, 300_000)  # of silence, until a run's policy takes a node for dead
+EAGER_SHARE = 0.2  # of the runs, in which the policy splits and merges the little that a workload makes
+EAGER_SPLIT_BYTES = (6 << 10, 24 << 10)
+EAGER_SPLIT_LOAD = (25, 50)  # requests a second
+EAGER_COLD_SECONDS = (1.0, 5.0)
+EAGER_GROUPS = 12  # when so many have been made, it splits and merges no more: a run has few (queues.py)
 
 
-def draw_rules(seed: int) -> Rules:
-    """What a seed's policy aims at."""
-    return Rules(dead_milliseconds=Random(f"rules of {seed}").choice(DEAD_MILLISECONDS))
+def draw_rules(seed: int, may_be_eager: bool) -> tuple[Rules, float]:
+    """What a seed's policy aims at, and after how many seconds it takes a range for cold."""
+    dead = Random(f"rules of {seed}").choice(DEAD_MILLISECONDS)
+    chance = Random(f"eagerness of {seed}")
+    if not may_be_eager or chance.random() >= EAGER_SHARE:
+        return Rules(dead_milliseconds=dead), COLD_SECONDS
+    size, load = chance.choice(EAGER_SPLIT_BYTES), chance.choice(EAGER_SPLIT_LOAD)
+    return Rules(split_bytes=size, split_load=load, dead_milliseconds=dead), chance.choice(EAGER_COLD_SECONDS)
 
 
 class Members:
@@ -38,7 +48,8 @@ class Members:
        has to name others.
     """
 
-    def __init__(self, cluster: Cluster, run: Callable[[Flow[Any]], None], router: Router) -> None:
+    def __init__(self, cluster: Cluster, run: Callable[[Flow[Any]], None], router: Router, may_be_eager: bool) -> None:
+        self.rules, self.cold_seconds = draw_rules(cluster.world.seed, may_be_eager)
         self._cluster = cluster
         self._run = run
         self._router = router
@@ -46,6 +57,8 @@ class Members:
         self._joining = False
         self._sent: dict[str, set[int]] = {order: set() for order in BACK}
         cluster.give_up, cluster.enlarge = self.give_up, self.enlarge
+        if self.cold_seconds < COLD_SECONDS:
+            run(self._restrain())
 
     def join(self, node: NodeStation) -> Flow[None]:
         """Take a node in, and start it."""
@@ -89,6 +102,14 @@ class Members:
             if isinstance(left, LeftIs) and left.state in backs:
                 yield from self._insist(OrderNode(node.node, backs[left.state]))
 
+    def _restrain(self) -> Flow[None]:
+        """An eager policy comes to an end: a long run would make ever more ranges."""
+        nodes = self._cluster.nodes
+        while all(group < EAGER_GROUPS for node in nodes if node.up for group in node.host.replicas.groups):
+            yield Sleep(AGAIN_SECONDS)
+        yield from self._insist(SetRules(Rules(dead_milliseconds=self.rules.dead_milliseconds, merge_bytes=0)))
+        self._cluster.note("the policy splits and merges no more")
+
     def _join_all(self) -> Flow[None]:
         while self._wanted:
             self._wanted -= 1
@@ -107,7 +128,7 @@ class Members:
             yield from self._insist(OrderNode(node.node, "decommission"))
             yield Sleep(PATIENCE_SECONDS)
 
-    def _insist(self, message: Join | AskLeft | OrderNode) -> Flow[Any]:
+    def _insist(self, message: Join | AskLeft | OrderNode | SetRules) -> Flow[Any]:
         """Ask until somebody answers; each of these may be asked again."""
         while True:
             reply = yield from self._router.control(message, ASK_SECONDS)

@@ -162,6 +162,10 @@ RANGES = (
     Point("placement: a merge is settled by a later leader", "ranges.placement.driver:Driver._settle", must=False),
     Point("placement: a node is planned to go", "ranges.placement.departures:Departures._plan", _plans),
     Point("placement: a range is split", "ranges.placement.driver:Driver._split", _true),
+    Point("placement: a range is split for its size", "ranges.placement.driver:Driver._split",
+          lambda arguments, result: result and arguments[3] is None),
+    Point("placement: a range is split for its load", "ranges.placement.driver:Driver._divide", _true),
+    Point("placement: cold ranges are to merge", "ranges.placement.draft:Draft.merge"),
 )  # fmt: skip
 
 TXN = (

@@ -25,7 +25,7 @@ from argosy.testing.cluster import Cluster, NodeStation
 from argosy.testing.faults import Fault, schedule
 from argosy.testing.grounds import Grounds
 from argosy.testing.linear import Violation
-from argosy.testing.members import Members, draw_rules
+from argosy.testing.members import Members
 from argosy.testing.nemesis import Nemesis
 from argosy.testing.promises import Promises, WatchedHost
 from argosy.testing.queues import check_bounds
@@ -119,8 +119,9 @@ class Simulation:
         files: bool = False,
     ) -> None:
         """`faults`: the places in the seed's schedule that are kept, or all. `nodes` and `ranges`: so many at the
-        beginning; 0: drawn from the seed. `wild_clocks`: their rates differ by more than nodes are told, so only Raft's
-        own safety is checked, not what clients saw, nor leases. `files`: nodes keep real ones (files.py)."""
+        beginning; 0: drawn from the seed, and for `ranges` also whether the policy is eager (members.py).
+        `wild_clocks`: their rates differ by more than nodes are told, so only Raft's own safety is checked, not what
+        clients saw, nor leases. `files`: nodes keep real ones (files.py)."""
         self.world = World(seed)
         self._wild_clocks = wild_clocks
         told = 2 * self.world.rate_error
@@ -142,7 +143,7 @@ class Simulation:
         self.workload: Workload = make(Random(chance.random()), lambda: self.world.now)
         seeds = [node.address for node in self.cluster.nodes]
         self.operator = ClientStation(self.world, "operator", seeds)
-        self.members = Members(self.cluster, self.operator.run, self.operator.client.router)
+        self.members = Members(self.cluster, self.operator.run, self.operator.client.router, may_be_eager=not ranges)
         self.clients = [ClientStation(self.world, f"c{number}", seeds) for number in range(1, clients + 1)]
         self.cluster.guests = [station.name for station in (self.operator, *self.clients)]
         kept = [fault for fault in schedule(seed, seconds) if faults is None or fault.place in faults]
@@ -258,7 +259,7 @@ class Simulation:
     def form(self) -> None:
         """The first node begins the cluster, the others join it."""
         first, *others = self.cluster.nodes
-        start = beginning(CLUSTER, first.address, draw_rules(self.world.seed))
+        start = beginning(CLUSTER, first.address, self.members.rules)
         for head, tail, value in start.rows:
             first.disk.put(head, tail, value)
         first.disk.marks.update(start.marks)
@@ -293,6 +294,7 @@ class Simulation:
             node.kept or ((first.node, first.address),),
             node.keep,
             patience=self._patience,
+            cold_seconds=self.members.cold_seconds,
             make=WatchedHost,
         )
         self.promises.watch(node, host)

@@ -64,6 +64,7 @@ class Picture:
         self.rules = rules
         self.nodes: dict[int, NodeView] = {}
         self.now = 0.0
+        self.cold_seconds = COLD_SECONDS
         self._index = Cells()
         self._known: dict[int, Known] = {}
         self.neighbours = Neighbours(self._known)
@@ -169,7 +170,7 @@ class Picture:
 
     def cold(self) -> Iterator[int]:
         """The right sides of small neighbours that have both been left alone for long, the longest first."""
-        return self.neighbours.alone_since(self.now - COLD_SECONDS)
+        return self.neighbours.alone_since(self.now - self.cold_seconds)
 
     # -- what is true ----------------------------------------------------------------------------------------------
 

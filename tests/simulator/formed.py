@@ -19,7 +19,7 @@ class Formed(Simulation):
     """A cluster without a nemesis, for one caller."""
 
     def __init__(self, seed: int = 1, nodes: int = 3) -> None:
-        super().__init__(seed, nodes=nodes, clients=0)
+        super().__init__(seed, nodes=nodes, clients=0, ranges=1)
         self.notes: list[str] = []
         self.cluster.note = self.notes.append
         self.world.network.ways = NEAR

@@ -16,7 +16,7 @@ from ranges.machine import RangeMachine
 
 @pytest.fixture(scope="module")
 def simulation():
-    return Simulation(2, "bank", 2.0, nodes=3, faults=()).run()
+    return Simulation(2, "bank", 2.0, nodes=3, faults=(), ranges=3).run()
 
 
 @pytest.fixture(scope="module")

@@ -45,7 +45,7 @@ class Idle(Simulation):
     """Three nodes and a reader on one that does not lead; nothing goes wrong."""
 
     def __init__(self) -> None:
-        super().__init__(4, "bank", nodes=3, clients=1)
+        super().__init__(4, "bank", nodes=3, clients=1, ranges=1)
         self.form()
         self.wait(self.workload.prepare(self.operator.database))
         while any(len(node.host.replicas.groups) < 2 for node in self.cluster.nodes):

@@ -21,7 +21,7 @@ class Joined(Simulation):
     """Three nodes with a range split in two; nothing goes wrong but what a test does."""
 
     def __init__(self, seed: int, **settings: Any) -> None:
-        super().__init__(seed, "bank", nodes=3)
+        super().__init__(seed, "bank", nodes=3, ranges=1)
         self.settings = replace(self.settings, **settings)
         self.world.network.ways = NEAR
         self.form()

@@ -47,8 +47,9 @@ shrink.py) and by `make soak` (fresh seeds, and what they reach: coverage.py, po
 2. Nothing here is slept for or measured: time is a number on a heap.
 3. After the last fault every range takes a write and every client gets an answer, within simulated time.
 
-A journal's commit is whole or not there, as LMDB's is: a record is never torn within. A changed bit is found by its
-checksum at the next start, or by a dump; the node is then lost with its disk, and people begin another one.
+On a simulated disk a record is whole or not there. With real files a crash tears the write that is on its way, and the
+real journal has to drop it (real_journal.py). A changed bit is found by its checksum at the next start, or by a dump;
+the node is then lost with its disk, and people begin another one.
 
 Left out: clients that die (their transactions live at a coordinator's node, which does crash).
 Read next: argosy/testing/simulation.py.

@@ -4,7 +4,7 @@ Owns `Files`: the folders, who has them open, and bits that change in them. The 
 node/state.py with its writer process; the simulated disk goes on beside them, as what they must agree with. Does not
 own that comparison (real_journal.py, real_state.py).
 
-Left out: power cuts of the file system (a node that loses power is only killed), full and broken disks. Those are
+Left out: what a power cut does to files beyond tearing the journal's last write, full and broken disks. Those are
 simulated without files, and tested with real ones for themselves (tests/node/).
 Read next: argosy/testing/real_state.py.
 """
@@ -50,7 +50,7 @@ class Files:
         state = RealState(*watched, flush, folder / "state", self._chance, self.counts)
         parts.append(state)
         cuts = self._cuts.setdefault(node.node, {})
-        journal = RealJournal(*watched, sync, folder / "journal", cuts)
+        journal = RealJournal(*watched, sync, folder / "journal", cuts, self._chance, self.counts)
         parts.append(journal)
         return journal, state
 

@@ -2,7 +2,8 @@
 
 Owns `RealJournal`. The simulated journal decides at which moment of simulated time a record is durable, and what a
 crash loses; then the real one writes exactly that, and the world waits for it. So what it gives back after a crash
-is known to the last entry. Does not own the real files (node/journal.py). Read next: argosy/testing/real_state.py.
+is known to the last entry. Of the first record that a crash loses on its way, the front keeps a torn part, which a
+start must drop. Does not own the real files (node/journal.py). Read next: argosy/testing/real_state.py.
 """
 
 import shutil
@@ -11,10 +12,12 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 from queue import Empty, SimpleQueue
+from random import Random
 from typing import Any
 
 from argosy.testing.disk import Delay, Disk, Later
 from argosy.testing.linear import Violation
+from argosy.testing.real_state import Counts
 from argosy.testing.safety import Safety, WatchedJournal
 from node.journal import Journal
 from node.ports import Record, Recovered, Synced
@@ -22,22 +25,26 @@ from node.ports import Record, Recovered, Synced
 GARBAGE_BYTES_MIN = 1 << 10  # far less than a node has: what is needed is copied all the time
 FRONT_BYTES = 4 << 12  # likewise: it is emptied every few records
 ANSWER_SECONDS = 60.0  # of real time; whoever takes longer hangs
+GARBLED_SHARE = 0.5  # of the torn writes; the others are cut short
 
 
 class RealJournal(WatchedJournal):
     """A `WatchedJournal` beside a `Journal` in the folder `path`.
 
     1. The real one gets records and cuts in the order in which the host asked for them, up to the record that has
-       just become durable in simulated time, or that a crash leaves. It has nothing else, and never more.
+       just become durable in simulated time, or that a crash leaves. It has nothing else that is whole.
     2. `cuts` outlives this start: how far each group's log was to be cut at most.
     """
 
     def __init__(
-        self, node: int, safety: Safety, disk: Disk, later: Later, delay: Delay, path: Path, cuts: dict[int, int]
-    ) -> None:
+        self, node: int, safety: Safety, disk: Disk, later: Later, delay: Delay, path: Path, cuts: dict[int, int],
+        chance: Random, counts: Counts,
+    ) -> None:  # fmt: skip
         super().__init__(node, safety, disk, later, delay)
         self._asked: deque[Record | tuple[int, int]] = deque()  # and not yet carried out by the real one
         self._cut_to = cuts
+        self._chance = chance
+        self._counts = counts
         self._left = False
         self._told: SimpleQueue[Any] = SimpleQueue()
         self._path = path
@@ -76,13 +83,16 @@ class RealJournal(WatchedJournal):
         self._asked.append((group, index))
 
     def crash(self, survive: Callable[[int], int]) -> None:
-        """What survives is written, then the real one is left."""
+        """What survives is written, and a part of the record after it; then the real one is left."""
         count = survive(len(self._syncing))
         if count:
             self._write(self._syncing[count - 1].sequence)
+        lost = self._syncing[count:]
         super().crash(lambda _: count)
         left = self._path.with_name("left")
         shutil.copytree(self._path, left)  # as a kill leaves it: closing tidies up
+        if lost:
+            self._tear(lost[0], left / "front")
         self.leave()
         shutil.rmtree(self._path)
         left.rename(self._path)
@@ -92,6 +102,18 @@ class RealJournal(WatchedJournal):
         if not self._left:
             self._left = True
             self._real.close()
+
+    def _tear(self, record: Record, front: Path) -> None:
+        """Have the real one write a record, and give this copy of its front only a part of that write.
+
+        A front that is full is not written: the record goes into a commit of LMDB, which is whole or not there.
+        """
+        self._real.submit(record)
+        self._wait_synced(record.sequence)
+        before, after = front.read_bytes(), (self._path / front.name).read_bytes()
+        if before != after and len(before) == len(after):
+            front.write_bytes(_torn(before, after, self._chance))
+            self._counts.torn += 1
 
     def _finish(self) -> Any:
         event = super()._finish()
@@ -114,6 +136,9 @@ class RealJournal(WatchedJournal):
                 group, index = asked
                 self._cut_to[group] = max(index, self._cut_to.get(group, 0))
                 self._real.cut(group, index)
+        self._wait_synced(last)
+
+    def _wait_synced(self, last: int) -> None:
         told: Any = None
         while told != Synced(last):
             try:
@@ -122,6 +147,14 @@ class RealJournal(WatchedJournal):
                 raise Violation(f"the journal of node {self._node} does not answer") from None
             if type(told) is not Synced:
                 raise Violation(f"the journal of node {self._node} says {told}")
+
+
+def _torn(before: bytes, after: bytes, chance: Random) -> bytes:
+    """A file between the two: the write has arrived up to some byte, and the rest of it not at all, or garbled."""
+    changed = [place for place, (old, new) in enumerate(zip(before, after, strict=True)) if old != new]
+    place, end = changed[int(chance.random() * len(changed))], changed[-1] + 1  # one draw, whatever the file's id is
+    rest = bytes(each ^ 0xFF for each in after[place:end]) if chance.random() < GARBLED_SHARE else before[place:end]
+    return after[:place] + rest + after[end:]
 
 
 def _after(log: Recovered, base: int) -> Any:

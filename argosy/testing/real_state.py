@@ -112,12 +112,13 @@ class GatedState(State):
 
 @dataclass(slots=True)
 class Counts:
-    """What was done with real files: comparisons after a start, commits and dumps of states, deaths of writers."""
+    """Of real files: comparisons after a start, commits and dumps of states, deaths of writers, torn writes."""
 
     recovered: int = 0
     commits: int = 0
     dumps: int = 0
     writers: int = 0
+    torn: int = 0
 
 
 class RealState(WatchedState):

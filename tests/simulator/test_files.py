@@ -2,8 +2,10 @@
 
 import pytest
 
+from argosy.testing.cluster import SYNC_SECONDS
 from argosy.testing.linear import Violation
 from argosy.testing.simulation import Simulation
+from node import front
 from node.journal_index import Index
 from node.journal_logs import Log
 from node.state import State
@@ -11,6 +13,7 @@ from node.state import State
 SECONDS = 8.0
 SEED, WORKLOAD = 2, "bank"
 SILENT_SEED = 3  # a journal that lacks something opens here, and only what it gives back tells
+TEARS = 6
 
 
 @pytest.mark.parametrize(("seed", "workload"), [(1, "lists"), (2, "registers"), (SEED, WORKLOAD)])
@@ -80,6 +83,32 @@ def test_a_state_that_forgets_a_deletion_is_noticed(monkeypatch):
     monkeypatch.setattr(State, "delete", lambda self, head, tail: None)
     with pytest.raises(Violation, match="the state of node"):
         small().run()
+
+
+def torn(seed=SEED):
+    """A node is killed again and again, each time with a record on its way to the disk."""
+    simulation = Simulation(seed, WORKLOAD, 4.0, nodes=3, faults=(), ranges=1, files=True)
+    node, world = simulation.cluster.nodes[0], simulation.world
+
+    def kill():
+        if simulation.workload.outcomes and node.journal._syncing:
+            node.crash()
+            node.restart()
+        if simulation.cluster.files.counts.torn < TEARS and node.starts < 10 * TEARS:
+            world.after(SYNC_SECONDS[0], kill)
+
+    world.after(0.0, kill)
+    return simulation
+
+
+def test_a_write_that_a_crash_tore_is_dropped():
+    assert torn().run().totals()["torn"] == TEARS
+
+
+def test_a_journal_that_believes_a_torn_write_is_noticed(monkeypatch):
+    monkeypatch.setattr(front, "crc32", lambda _: 0)
+    with pytest.raises(Violation, match=r"the journal of node|is torn"):
+        torn().run()
 
 
 def test_a_changed_bit_is_found_at_the_next_start():

@@ -72,7 +72,7 @@ test-compiled: compiled
 	cd build/compiled && PYTHONPATH=$$PWD $(abspath $(BIN))/python -m pytest --numprocesses 3 --dist worksteal \
 		tests/live tests/bench
 
-# Each planted bug must be found by the simulated world. PART=raft, leases, node, ranges, txn or sql runs a part.
+# Each planted bug must be found by the simulated world. PART=raft, leases, node, link, disk, ranges, txn or sql runs a part.
 mutants: $(READY)
 	$(BIN)/python -m tests.mutants $(if $(PART),--part $(PART))
 

@@ -23,12 +23,13 @@ COLUMNS = ("bug", "rule", "found by", "seeds", "seconds")
 Result = dict[str, object]
 
 
-def hunt(mutant: Mutant | None, seconds: float) -> Result:
+def hunt(mutant: Mutant | None, seconds: float, files: bool) -> Result:
     """Sweep a tree with this bug, or without any, in a process of its own."""
     with tempfile.TemporaryDirectory(prefix="argosy-mutant-") as folder:
         plant(mutant, Path(folder))
         workloads = sorted(WORKLOADS) if mutant is None else mutant.workloads
-        command = [sys.executable, "-m", "tests.mutants.sweep", f"{seconds:g}", *workloads]
+        disk = "files" if files else "simulated"
+        command = [sys.executable, "-m", "tests.mutants.sweep", f"{seconds:g}", disk, *workloads]
         environment = {**os.environ, "PYTHONDONTWRITEBYTECODE": "1", "PYTHONHASHSEED": "0", "PYTHONPATH": folder}
         done = subprocess.run(command, cwd=folder, env=environment, stdout=subprocess.PIPE, text=True, check=True)
     result: Result = json.loads(done.stdout)
@@ -56,14 +57,15 @@ def main(arguments: list[str]) -> int:
     chosen = [each for part in options.part or LISTS for each in listed(part)]
     if options.only:
         chosen = [each for part in LISTS for each in listed(part) if each.name in options.only]
-    control = hunt(None, CONTROL_SECONDS)
-    if control["found"]:
-        print(f"without any bug: {control['found']} ({control['at']}): nothing can be told of others")
-        return 1
+    for files in sorted({each.files for each in chosen}):
+        control = hunt(None, CONTROL_SECONDS, files)
+        if control["found"]:
+            print(f"without any bug: {control['found']} ({control['at']}): nothing can be told of others")
+            return 1
     found: dict[Mutant, Result] = {}
     with Progress(console=Console(stderr=True)) as progress, ThreadPoolExecutor(options.jobs) as pool:
         bar = progress.add_task("bugs", total=len(chosen))
-        futures = {pool.submit(hunt, each, options.seconds): each for each in chosen}
+        futures = {pool.submit(hunt, each, options.seconds, each.files): each for each in chosen}
         try:
             for future in as_completed(futures):
                 mutant = futures[future]

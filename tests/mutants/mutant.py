@@ -18,7 +18,7 @@ from pathlib import Path
 from argosy.testing.workloads import WORKLOADS
 
 ROOT = Path(__file__).resolve().parents[2]
-LISTS = ("raft", "leases", "node", "ranges", "txn", "sql")
+LISTS = ("raft", "leases", "node", "link", "disk", "ranges", "txn", "sql")
 PACKAGES = ("argosy", "bench", "sql_lite_frontend", "txn", "ranges", "node", "tests")
 
 
@@ -41,6 +41,11 @@ class Mutant:
         """
         others = sorted(WORKLOADS.keys() - {"sql", "crowd"})
         return ["sql"] if self.part == "sql" else [name for other in others for name in ("crowd", other)]
+
+    @property
+    def files(self) -> bool:
+        """Whether it is hunted with real files: a simulated disk runs none of the code that keeps them."""
+        return self.part == "disk"
 
     def mutated(self) -> str:
         """The file's text with the bug in it. Raises ValueError if `before` is not there exactly once."""

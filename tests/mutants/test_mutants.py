@@ -20,9 +20,21 @@ def test_a_bug_that_nobody_knows_is_not_hunted(monkeypatch):
 
 
 def test_a_bug_that_names_what_is_no_more_does_not_count_as_found(monkeypatch):
-    monkeypatch.setattr(sweep, "Simulation", lambda *_: None)
+    monkeypatch.setattr(sweep, "Simulation", lambda *_, **__: None)
     with pytest.raises(AttributeError):
-        sweep.sweep(60.0, ["bank"])
+        sweep.sweep(60.0, ["bank"], False)
+
+
+def test_bugs_of_the_disk_are_hunted_with_real_files_and_so_is_a_tree_without_any(monkeypatch):
+    hunted = []
+
+    def hunt(mutant, _, files):
+        hunted.append((mutant and mutant.part, files))
+        return {"found": mutant and "Violation", "seeds": 1, "seconds": 1.0}
+
+    monkeypatch.setattr(__main__, "hunt", hunt)
+    assert __main__.main(["--part", "link", "--part", "disk", "--jobs", "1"]) == 0
+    assert set(hunted) == {(None, False), (None, True), ("link", False), ("disk", True)}
 
 
 def test_names_are_taken_once():

@@ -17,6 +17,7 @@ from inspect import isfunction, isgeneratorfunction
 from typing import Any
 
 PACKAGES = ("node", "ranges", "txn", "sql_lite_frontend", "argosy")
+USUAL_HOURS = 5.0  # simulated ones; ten minutes of two cores make more
 
 Look = Callable[[Sequence[Any], Any], int]
 """`look(arguments, result)`: how many of what is counted a call stands for."""
@@ -33,12 +34,12 @@ class IsCompiled(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Point:
-    """Something that a run may reach. `must`: a long soak that never reaches it shows a gap."""
+    """Something that a run may reach. A soak of so many simulated `hours` that never reaches it shows a gap."""
 
     name: str
     place: str
     look: Look = each_call
-    must: bool = True
+    hours: float = USUAL_HOURS
 
 
 @contextmanager

@@ -5,6 +5,7 @@ those of txn/__init__.py and node/support.py. Read next: argosy/testing/coverage
 """
 
 from collections.abc import Sequence
+from math import inf
 from typing import Any
 
 from argosy.testing.coverage import Look, Point
@@ -29,6 +30,8 @@ from txn.replies import (
     TooOld,
     VerdictIs,
 )
+
+RARE_HOURS = 15.0  # simulated ones, for what the fewest runs reach; half an hour of two cores makes more
 
 
 def _true(_: Sequence[Any], result: Any) -> int:
@@ -88,7 +91,8 @@ RAFT = (
     Point("raft: a pre-vote is lost", "node.raft.candidate:_count", _counts_lost(True)),
     Point("raft: a vote is lost", "node.raft.candidate:_count", _counts_lost(False)),
     Point("raft: a leader steps down", "node.raft.leader:leave_office"),
-    Point("raft: a leader hears no quorum", "node.raft.watch:_unheard", _true, must=False),
+    # Only without leases, and simulated nodes have them: there a leader lacks support (Z6).
+    Point("raft: a leader hears no quorum", "node.raft.watch:_unheard", _true, hours=inf),
     Point("raft: a leader's disk stalls", "node.raft.watch:_stalled", _true),
     Point("raft: a leader lacks support (Z6)", "node.raft.watch:_unsupported", _true),
     Point("raft: a leadership round, without a lease", "node.raft.orders:begin_round"),
@@ -126,7 +130,7 @@ NODE = (
     Point("node: a right side of a merge ends", "node.replicas:Replicas.absorb"),
     Point("node: a right side of a split begins", "node.replicas:Replicas.split_off"),
     Point("node: a replica is dropped", "node.replicas:Replicas.drop"),
-    Point("node: a node answers for a replica that has left", "node.delivery:_answer_for_gone", must=False),
+    Point("node: a node answers for a replica that has left", "node.delivery:_answer_for_gone"),
     Point("node: a command is refused for want of room", "node.space:refusal", _true),
     Point("node: a group is handed on for want of room", "node.relief:_successor", _true),
     Point("node: a disk fails for good", "node.host:Host._on_failed"),
@@ -141,7 +145,7 @@ RANGES = (
     Point("ranges: a copy is sent on: not the leader", "ranges.router:Router._mend", _mends(NotLeader)),
     Point("ranges: a copy is sent on: no such group", "ranges.router:Router._mend", _mends(NoGroup)),
     Point("ranges: a copy is sent again: busy", "ranges.router:Router._mend", _mends(Busy)),
-    Point("ranges: a copy is sent again: not yet", "ranges.router:Router._mend", _mends(NotYet), must=False),
+    Point("ranges: a copy is sent again: not yet", "ranges.router:Router._mend", _mends(NotYet)),
     Point("ranges: a copy is sent again: the span has changed (M1)", "ranges.router:Router._mend", _mends(StaleSpan)),
     Point("ranges: a split is applied", "ranges.machine:RangeMachine.split"),
     Point("ranges: a range freezes (M3)", "ranges.machine:RangeMachine.freeze"),
@@ -159,12 +163,13 @@ RANGES = (
     Point("placement: members are changed", "ranges.placement.driver:Driver._change", _true),
     Point("placement: leadership is moved", "ranges.placement.driver:Driver._transfer", _true),
     Point("placement: ranges are merged", "ranges.placement.merger:_finish", _true),
-    Point("placement: a merge is settled by a later leader", "ranges.placement.driver:Driver._settle", must=False),
+    Point("placement: a merge is settled by a later leader", "ranges.placement.driver:Driver._settle"),
     Point("placement: a node is planned to go", "ranges.placement.departures:Departures._plan", _plans),
     Point("placement: a range is split", "ranges.placement.driver:Driver._split", _true),
     Point("placement: a range is split for its size", "ranges.placement.driver:Driver._split",
           lambda arguments, result: result and arguments[3] is None),
-    Point("placement: a range is split for its load", "ranges.placement.driver:Driver._divide", _true),
+    Point("placement: a range is split for its load", "ranges.placement.driver:Driver._divide", _true,
+          hours=RARE_HOURS),
     Point("placement: cold ranges are to merge", "ranges.placement.draft:Draft.merge"),
 )  # fmt: skip
 
@@ -173,14 +178,15 @@ TXN = (
     Point("txn: one range, one entry (C2)", "txn.committing:Committing._write", lambda _, result: bool(result[1])),
     Point("txn: a Write was applied before (C2)", "txn.commands:Write.apply", _replayed),
     Point("txn: a Write meets Conflict", "txn.commands:Write.apply", _replies(Conflict)),
-    Point("txn: a Write meets Locked", "txn.commands:Write.apply", _replies(Locked), must=False),
-    Point("txn: a Write is barred", "txn.commands:Write.apply", _replies(IsAborted), must=False),
+    Point("txn: a Write meets Locked", "txn.commands:Write.apply", _replies(Locked)),
+    Point("txn: a Write is barred", "txn.commands:Write.apply", _replies(IsAborted), hours=RARE_HOURS),
     Point("txn: a Write meets Above", "txn.commands:Write.admit",
           lambda _, result: type(result) is Answer and type(result.reply) is Above),
     Point("txn: several ranges (C3)", "txn.committing:Committing._hand_out"),
     Point("txn: a Prewrite meets Conflict", "txn.intents:apply", _replies(Conflict)),
-    Point("txn: a Prewrite meets Locked", "txn.intents:apply", _replies(Locked), must=False),
-    Point("txn: a Prewrite meets Pushed", "txn.intents:apply", _replies(Pushed), must=False),
+    Point("txn: a Prewrite meets Locked", "txn.intents:apply", _replies(Locked)),
+    # A second guard: who admits it has chosen a C above all versions and all that is pending.
+    Point("txn: a Prewrite meets Pushed", "txn.intents:apply", _replies(Pushed), hours=inf),
     Point("txn: an implicit commit (C4)", "txn.coordinator:Coordinator.commit",
           lambda gave, result: type(result) is Committed and (gave[1].inside or result.commit == gave[1].S)),
     Point("txn: an explicit commit (C5)", "txn.coordinator:Coordinator._commit_explicitly",
@@ -189,10 +195,10 @@ TXN = (
           lambda _, result: type(result) is Conflict),
     Point("txn: an attempt gives up by a verdict (F3)", "txn.coordinator:Coordinator._give_up"),
     Point("txn: an attempt is barred (F3)", "txn.committing:Committing.bar", lambda _, result: result == 0),
-    Point("txn: a bar comes too late (F3)", "txn.committing:Committing.bar", _true, must=False),
-    Point("txn: a range changes under a Write (M4)", "txn.committing:Committing._ask_moved", lambda *_: 1, must=False),
+    Point("txn: a bar comes too late (F3)", "txn.committing:Committing.bar", _true, hours=RARE_HOURS),
+    Point("txn: a range changes under a Write (M4)", "txn.committing:Committing._ask_moved"),
     Point("txn: a Write before a range changed is found (M4)", "txn.committing:Committing._ask_moved", _true,
-          must=False),
+          hours=RARE_HOURS),
     Point("txn: a caller asks for the fate", "txn.committing:Committing._told",
           lambda arguments, _: type(arguments[3]) not in (Committed, Conflict, IsAborted)),
     Point("txn: an intent is settled by who met it", "txn.settling:Settling.settle"),
@@ -205,12 +211,12 @@ TXN = (
     Point("txn: X3 a missing key is barred", "txn.settling:Settling._ask",
           _asks(Bar, Barred, lambda asked, _: not asked[0].primary)),
     Point("txn: X3 a missing key has come meanwhile", "txn.settling:Settling._ask",
-          _asks(Bar, BarRefused, lambda *_: 1), must=False),
+          _asks(Bar, BarRefused, lambda *_: 1)),
     Point("txn: X4 the primary is barred", "txn.settling:Settling._ask",
           _asks(Bar, Barred, lambda asked, _: asked[0].primary)),
     Point("txn: a range is closed (F5)", "txn.closing:Close.apply"),
     Point("txn: an ending is refused by the safe point (F4)", "txn.endings:Ending.apply", _replies(TooOld),
-          must=False),
+          hours=RARE_HOURS),
     Point("txn: rows are collected (F5)", "txn.closing:Collect.apply", lambda _, result: result.reply.removed),
 )  # fmt: skip
 

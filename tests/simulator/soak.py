@@ -11,6 +11,7 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from math import inf
 from multiprocessing import connection, get_context
 from random import SystemRandom
 from typing import Any
@@ -19,6 +20,7 @@ import click
 from rich.console import Console
 
 from argosy.testing.coverage import IsCompiled, Point, counting
+from argosy.testing.faults import WEIGHTS
 from argosy.testing.points import POINTS
 from argosy.testing.workloads import WORKLOADS
 from bench.options import Real
@@ -30,7 +32,6 @@ FILES_EVERY = 25  # each so manieth run has real files
 WILD_EVERY = 10  # and each so manieth has clocks beyond their bound
 HANG_SECONDS = 600.0  # of real time without an end of one run
 LOOK_SECONDS = 0.5
-HOURS_FOR_ALL = 10.0  # of simulated time, in which everything that must be reached is
 SEEDS = 1 << 31
 SPAWN = get_context("spawn")
 
@@ -72,9 +73,24 @@ def carry_out(run: Run) -> Outcome:
     )  # fmt: skip
 
 
+def unreached(points: tuple[Point, ...], found: Outcome) -> list[Point]:
+    """What a soak can reach, and this one has not."""
+    return [point for point in points if point.hours < inf and not found.reached[point.name]]
+
+
 def gaps(points: tuple[Point, ...], found: Outcome) -> list[str]:
-    """What must be reached and was not."""
-    return [point.name for point in points if point.must and not found.reached[point.name]]
+    """What must be reached in so much simulated time, and was not."""
+    return [point.name for point in unreached(points, found) if 3600 * point.hours <= found.simulated]
+
+
+def verdict(points: tuple[Point, ...], found: Outcome) -> Iterator[str]:
+    """What was not reached: whether that is a failure, or the soak was too short to tell."""
+    hours, left, missing = found.simulated / 3600, unreached(points, found), gaps(points, found)
+    for due in sorted({point.hours for point in left if point.name not in missing}):
+        names = "; ".join(point.name for point in left if point.hours == due)
+        yield f"\nnot reached, and no failure with less than {due:g} simulated hours: {names}"
+    if missing:
+        yield f"\nNEVER REACHED in {hours:.1f} simulated hours: " + "; ".join(missing)
 
 
 def runs(seed: int, seconds: float) -> Iterator[Run]:
@@ -172,11 +188,11 @@ class Soak:
     def progress(self) -> str:
         """One line."""
         found, real = self.found, time.monotonic() - self.began
-        must = sum(point.must for point in POINTS)
+        must = sum(point.hours < inf for point in POINTS)
         return (
             f"{found.runs} runs, {found.simulated / 3600:.2f} simulated hours in {real / 60:.1f} minutes "
             f"({found.simulated / max(real, 0.1):.1f} to 1), {sum(found.faults.values()):,} faults, "
-            f"{len(self.failures)} failures, {must - len(gaps(POINTS, found))} of {must} points reached"
+            f"{len(self.failures)} failures, {must - len(unreached(POINTS, found))} of {must} points reached"
         )
 
     def _note(self, outcome: Outcome) -> None:
@@ -192,7 +208,7 @@ def figures(soak: Soak) -> Iterator[str]:
     yield soak.progress()
     yield f"the longest recovery, from the last fault to a write in every range: {found.recovery:.1f} simulated seconds"
     for title, counts, names in (
-        ("faults carried out", found.faults, sorted(found.faults)),
+        ("faults carried out", found.faults, sorted(name for faults in WEIGHTS.values() for name in faults)),
         ("in all runs", found.totals, [name for name in found.totals if name != "recovery"]),
         ("reached", found.reached, [point.name for point in POINTS]),
     ):
@@ -201,6 +217,7 @@ def figures(soak: Soak) -> Iterator[str]:
             yield f"{counts[name]:>14,}  {name}"
     for outcome in soak.failures:
         yield f"\nFAILED: {outcome.failure.kind}\n    {outcome.run.line()} --trace"
+    yield from verdict(POINTS, found)
 
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"], "show_default": True})
@@ -212,7 +229,7 @@ def figures(soak: Soak) -> Iterator[str]:
 def main(minutes: float, seed: int | None, seconds: float, processes: int, stop: bool) -> None:
     """Run fresh seeds of all workloads for a while, and tell what they reached.
 
-    Exit code 1 if a promise was broken, or if ten simulated hours or more did not reach all that must be reached.
+    Exit code 1 if a promise was broken, or if something was not reached that must be in so many simulated hours.
     """
     try:
         with counting(POINTS):
@@ -233,11 +250,7 @@ def main(minutes: float, seed: int | None, seconds: float, processes: int, stop:
         soak.end()
     for line in figures(soak):
         click.echo(line)
-    missing = gaps(POINTS, soak.found)
-    if missing and soak.found.simulated >= 3600 * HOURS_FOR_ALL:
-        click.echo(f"\nNEVER REACHED in {soak.found.simulated / 3600:.1f} simulated hours: " + "; ".join(missing))
-        code = code or 1
-    sys.exit(code or bool(soak.failures))
+    sys.exit(code or bool(soak.failures or gaps(POINTS, soak.found)))
 
 
 if __name__ == "__main__":

@@ -1,9 +1,12 @@
 """The soak: what it counts, what it misses, and that it ends when it is told to."""
 
+from math import inf
+
 import pytest
 
 from argosy.testing.coverage import Point, counting
-from argosy.testing.points import POINTS
+from argosy.testing.faults import WEIGHTS
+from argosy.testing.points import POINTS, RARE_HOURS
 from argosy.testing.simulation import Simulation
 from argosy.testing.trace import trace
 from argosy.testing.workloads import WORKLOADS
@@ -23,6 +26,7 @@ from tests.simulator.soak import (
     figures,
     gaps,
     runs,
+    verdict,
 )
 from txn.settling import Settling
 
@@ -72,8 +76,25 @@ def test_an_outcome_adds_up_and_knows_its_gaps():
     assert found.runs == 2
     assert found.simulated > 2 * SECONDS
     assert found.totals["committed"] > 0
-    points = [Point("raft: an election is won", "x:y"), Point("never", "x:y"), Point("rare", "x:y", must=False)]
-    assert gaps(tuple(points), found) == ["never"]
+    points = [Point(name, "x:y", hours=0.0) for name in ("raft: an election is won", "never")]
+    assert gaps((*points, Point("rare", "x:y")), found) == ["never"]
+
+
+@pytest.mark.parametrize(
+    ("hours", "excused", "missing"), [(1, ["usual", "rare"], []), (5, ["rare"], ["usual"]), (20, [], ["usual", "rare"])]
+)
+def test_what_is_not_reached_is_said_and_is_a_gap_once_the_soak_is_long_enough(hours, excused, missing):
+    points = Point("usual", "x:y"), Point("rare", "x:y", hours=RARE_HOURS), Point("out of reach", "x:y", hours=inf)
+    found = Outcome(simulated=3600.0 * hours)
+    assert gaps(points, found) == missing
+    lines = list(verdict(points, found))
+    assert [line.rpartition(": ")[2] for line in lines if "no failure" in line] == excused
+    assert [line.rpartition(": ")[2] for line in lines if "NEVER" in line] == ["; ".join(missing)] * bool(missing)
+
+
+def test_a_fault_that_never_struck_is_shown_too():
+    shown = [line.strip() for line in figures(Soak(1, 1.0, 0, print))]
+    assert all(f"0  {name}" in shown for faults in WEIGHTS.values() for name in faults)
 
 
 def test_runs_go_through_all_workloads_and_some_are_long():

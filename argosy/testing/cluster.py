@@ -254,7 +254,7 @@ class Cluster:
         self.world.network.heal()
         self.safety.rest()
         for node in list(self.nodes):
-            node.disk_factor, node.stall_seconds, node.cut_short = 1.0, 0.0, None
+            node.disk_factor, node.stall_seconds, node.unflushed_until, node.cut_short = 1.0, 0.0, 0.0, None
             node.disk.room, node.disk.broken = ROOM_BYTES, ""
             if node.starts:
                 node.restart()

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from argosy.testing import disk_faults, node_faults
-from argosy.testing.cluster import NodeStation
+from argosy.testing.cluster import FLUSH_SECONDS, NodeStation
 from argosy.testing.linear import Violation
 from argosy.testing.simulation import Simulation
 from argosy.testing.world import CLOCK_RATE_ERROR_LARGE
@@ -203,6 +203,12 @@ def test_nobody_is_lost_while_a_node_with_a_torn_disk_may_still_become_a_voter()
     assert formed.cluster.may_lose(voter, 2)
     spare.doomed = True
     assert not formed.cluster.may_lose(voter, 2)
+
+
+def test_no_rows_are_held_back_once_all_is_calm(formed: Formed) -> None:
+    formed.strike(node_faults.cut_split)
+    formed.cluster.calm()
+    assert all(node._flush_delay() <= FLUSH_SECONDS[1] for node in formed.cluster.nodes)
 
 
 def test_the_only_voter_is_never_lost() -> None:

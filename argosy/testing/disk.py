@@ -46,7 +46,8 @@ class Disk:
     2. `rows` has no head without a row; `marks` is group -> (applied index, mark). Both change only by whole sealed
        batches, in order (traps 4).
     3. `room` is how many bytes are left: with none, nothing is written until there is some. `broken` is where the
-       next write of the journal fails: "write" (nothing of it arrives) or "sync" (some of it may).
+       next write of the journal fails: "write" (nothing of it arrives) or "sync" (some of it may); or it is "commit",
+       and the next one of the state fails (some of it may arrive).
     4. What `flip` has changed is `Torn` until something else is written there; only `_flipped` heads may have such.
     """
 
@@ -188,7 +189,7 @@ class MemoryJournal:
         self._later(self._delay(), self._finish)
 
     def _finish(self) -> Any:
-        if self._disk.broken:
+        if self._disk.broken in ("write", "sync"):
             self.failed = True  # the first error is final (traps 23)
             if self._disk.broken == "write":
                 self._syncing = []

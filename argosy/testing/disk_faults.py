@@ -45,9 +45,9 @@ def full_disk(strike: Strike) -> str:
 
 
 def broken_disk(strike: Strike) -> str:
-    """The next write of a journal fails: the node stops, and comes back."""
+    """The next write of a journal fails, or the next commit of a state: the node stops, and comes back."""
     node = strike.chance.choice(strike.cluster.living())
-    node.disk.broken = strike.chance.choice(("write", "sync"))
+    node.disk.broken = strike.chance.choice(("write", "sync", "commit"))
     return f"{node} fails at its next {node.disk.broken}"
 
 

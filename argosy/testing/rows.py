@@ -209,6 +209,9 @@ class MemoryState:
         self._later(self._delay(), self._finish)
 
     def _finish(self) -> Any:
+        if self._disk.broken == "commit":
+            self.failed = True  # `_flushing` stays, so that no other commit begins (traps 23)
+            return Failed("the state cannot be written: an error on commit")
         if not self._disk.room:
             self._later(SPACE_RETRY_SECONDS, self._finish)
             return None

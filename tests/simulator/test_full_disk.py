@@ -88,8 +88,8 @@ def test_a_cluster_without_any_room_loses_power_and_nothing_else(formed: Formed)
     formed.cluster.compare()
 
 
-@pytest.mark.parametrize("where", ["write", "sync"])
-def test_an_error_of_the_journal_ends_the_node_and_nothing_acknowledged(formed: Formed, where: str) -> None:
+@pytest.mark.parametrize("where", ["write", "sync", "commit"])
+def test_an_error_of_the_disk_ends_the_node_and_nothing_acknowledged(formed: Formed, where: str) -> None:
     broken = formed.leader()
     starts = broken.starts
     broken.disk.broken = where

@@ -126,12 +126,15 @@ class Replicas:
         replica, configuration, machine, start = decode_mark(mark)
         base, entries, anew = joined(number, applied, start, log)
         hard = HardState(*log.hard)
-        if hard.term < base.term:
+        behind = hard.term < base.term  # as of a right side that has had no leader
+        if behind:
             hard = HardState(base.term, 0, hard.commit)
         log = Recovered(hard, base, entries)
         group = self._add(number, replica, configuration, log, applied, machine if configuration.voters else None)
         if anew:
             self._host.records.persist(group, GroupRecord(number, hard=hard, base=(base.index, base.term)), ())
+        elif behind:
+            self._host.records.persist(group, GroupRecord(number, hard=hard), ())
 
     def _add(
         self,

@@ -41,4 +41,5 @@ KEPT: tuple[tuple[Run, str], ...] = (
         Run(168043419, "lists", wild_clocks=True),
         "a safe point that was applied together with a split behind it was lost in a power cut",
     ),
+    (Run(810022, "followers"), "a right side that began again took its base's term, and answered in it unwritten"),
 )

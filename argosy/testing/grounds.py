@@ -4,6 +4,7 @@ Owns `Grounds`. These rules guard against coincidences so rare that hours of his
 broken; so they are looked at themselves:
 
     a query without a lease     is not answered in the step that it came in: no round is that quick     (P4, traps 5)
+    a copy that was passed on   is not said to have done nothing because its link is gone                         (F2)
     a fate, a refused Write     go by the versions and bars that are there                                    (X1, C2)
     a merge                     keeps writes above what was read on the right; one that is forgone is over        (M3)
     a promise                   is not made to who cannot have heard us, and no request for a vote ends it    (P7, P3)
@@ -15,13 +16,15 @@ Does not own what is said ahead of the disk (promises.py). Read next: argosy/tes
 """
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any
 
 from argosy.testing.cluster import Cluster, NodeStation
 from argosy.testing.linear import Violation
 from node.inbox import read_raft, read_support
 from node.machine import Request
-from node.messages import Done
+from node.messages import Done, NotLeader
+from node.passing import PassOn
 from node.ports import RAFT, SUPPORT, Frame
 from node.raft.leases import bound
 from node.raft.messages import VoteRequest
@@ -53,7 +56,7 @@ class Grounds:
 
     def watch(self, station: NodeStation, host: Any) -> None:
         """Listen to a `WatchedHost` from its start on."""
-        reply, checks = host.reply, self._checks
+        reply, checks = host.reply, self._checks | {PassOn: partial(_check_passed, host)}
 
         def answered(request: Request, answer: Any) -> None:
             check = checks.get(type(request.message))
@@ -102,6 +105,14 @@ class Grounds:
             start, end = machine.span()
             if other is not group and first < end and start < last:
                 raise Violation(f"{station} restores group {group.number} over its replica of group {other.number}")
+
+
+def _check_passed(host: Any, _: Any, request: Request, answer: Any) -> str:
+    """What finds no link is refused in the step that it came in; a later refusal has come by the link."""
+    node = request.message.node
+    if type(answer) is NotLeader and request.since < host.now and node not in host.outbox.link_of:
+        return f"refuses a copy that it has passed on to node {node}"
+    return ""
 
 
 def _check_forgone(group: Any, request: Request, answer: Any) -> str:

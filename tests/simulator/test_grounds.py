@@ -8,7 +8,8 @@ from argosy.testing.grounds import Grounds, check_held
 from argosy.testing.linear import Violation
 from node.codec import encode
 from node.machine import Request
-from node.messages import Done
+from node.messages import Done, NotLeader
+from node.passing import PassOn
 from node.ports import RAFT, SUPPORT, Frame, Recovered
 from node.raft.messages import Position, SnapshotOffer, VoteRequest
 from node.replicas import FIRST
@@ -130,3 +131,12 @@ def test_nobody_is_supported_who_has_not_heard_for_long():
     check_held(node, grant, 1.0)
     with pytest.raises(Violation, match="has not heard it"):
         check_held(node, grant, 1.2)
+
+
+def test_what_was_passed_on_is_refused_only_by_whom_it_went_to():
+    it, refusal = Watched(), NotLeader(RANGE, 0)
+    linked = min(it.node.host.outbox.link_of)
+    it.answers(PassOn(linked, RANGE, 1, b""), refusal, after=0.5)
+    it.answers(PassOn(9, RANGE, 1, b""), refusal)
+    with pytest.raises(Violation, match="refuses a copy that it has passed on to node 9"):
+        it.answers(PassOn(9, RANGE, 1, b""), refusal, after=0.5)

@@ -368,13 +368,14 @@ class Group:
 
     def _configured(self) -> None:
         """A configuration is applied: done is what ordered it or an earlier one, but not by its joint half. A replica
-        that it leaves out goes."""
+        that it leaves out goes, unless it came later: a newcomer's snapshot may be older than other changes."""
         if not self.configuration.outgoing:
             ordered = self.desk().ordered
             for version in [each for each in ordered if each <= self.configuration.version]:
                 for request in ordered.pop(version):
                     self.host.reply(request, Done())
-        if all(each.replica != self.replica for each in members(self.configuration)):
+        came = self.replica < self.configuration.next_replica
+        if came and all(each.replica != self.replica for each in members(self.configuration)):
             self.host.replicas.drop(self.number, self.replica)
 
     def _answer(self, request: Request, applied: Applied) -> None:

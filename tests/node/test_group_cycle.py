@@ -285,6 +285,14 @@ def test_a_replica_that_the_applied_configuration_leaves_out_is_removed():
     assert stage.raft.applied == 2
 
 
+def test_a_replica_stays_that_came_after_the_configuration_which_it_applies():
+    stage = Stage(3)
+    before = Configuration(2, stage.group.replica, OTHERS.voters)
+    stage.hear(3, Append(3, FIRST, (configures(before),), 2))
+    stage.sync()
+    assert stage.group.configuration == before and not stage.seen("removed")
+
+
 def test_a_learner_and_an_outgoing_voter_stay():
     me = Member(1, 11)
     stage = Stage(3)

@@ -123,11 +123,12 @@ class Snapshots:
     def _base(self, out: _Outgoing, found: Dumped) -> Position | None:
         """Where the rows stand; None if they cannot be used, as where the log does not go on from there any more."""
         term, machine = out.group.raft.log.term(found.index), out.group.machine
-        base = None if term is None else Position(found.index, term)
+        if term is None:
+            return None  # first of all: at 0 the mark is still that of the empty replica which a split has made whole
         assert machine is not None, "a leader has a machine"
         if machine.span_of(decode_mark(found.mark)[2]) != out.span:
-            base = None  # a split stands between the mark and the span that was asked for: begin anew
-        return base
+            return None  # a split stands between the mark and the span that was asked for: begin anew
+        return Position(found.index, term)
 
     def _send(self, out: _Outgoing, base: Position, found: Dumped) -> Flow[None]:
         """Each chunk is read when its turn has come: together they may be larger than memory. The follower holds all of

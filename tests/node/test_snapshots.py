@@ -11,9 +11,11 @@ from node.config import LOG_LIGHT_BYTES, SNAPSHOTS_AT_ONCE, TAKEN_LOOK_SECONDS
 from node.mark import encode_mark
 from node.messages import NotLeader
 from node.ports import Dumped, Frame, Hello, Kind, LinkDown, LinkUp, Role
+from node.raft.membership import NOBODY
 from node.raft.messages import Entry
 from node.raft.progress import Sending
 from node.replicas import FIRST
+from ranges.marks import unpack_mark
 from tests.node.test_host import GROUP, LINK, TWO, Node, dump, led, pieces
 
 
@@ -38,6 +40,16 @@ def test_a_large_snapshot_is_read_as_it_leaves() -> None:
     ((_, _, ((copy, *_),)),) = effects.sends[2:]
     assert pieces(node.step(Frame(LINK, Kind.REPLIES, ((copy, encode(NotLeader(GROUP, 2))),)))) == [2, 3]
     assert file.read == [0, 1, 2, 3]
+
+
+def test_no_snapshot_is_made_of_the_empty_replica_that_a_leader_was() -> None:
+    node = Node()
+    group = led(node)
+    node.state.dump = lambda *_: None  # type: ignore[method-assign]
+    node.host.snapshots.begin(group, 1)
+    group.machine.span_of = unpack_mark  # that of a range takes no empty mark
+    assert not pieces(node.step(Dumped(1, 0, encode_mark(2, NOBODY, b""), ())))
+    assert not node.host.snapshots._busy
 
 
 @pytest.mark.parametrize(("runs", "others", "kept"), [(False, 0, 10), (True, 0, 40), (False, 63, 5), (True, 63, 5)])

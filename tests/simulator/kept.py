@@ -34,7 +34,8 @@ KEPT: tuple[tuple[Run, str], ...] = (
     ),
     (
         Run(2109021308, "followers", 153.0, files=True),
-        "a change of a range's mark was not stored, as it came as many changes after a snapshot as others before",
+        "a change of a range's mark was not stored, as it came as many changes after a snapshot as others before; "
+        "later: a snapshot was made of a right side whose durable mark was still an empty replica's",
     ),
     (Run(16, "counters"), "a learner lost its mark and was removed: its term stays, and must be all that does"),
     (

@@ -55,6 +55,7 @@ KEPT = {
     ),
     **dict.fromkeys(("Liveness._placed", "WatchedHost._stirred"), "groups, until they change"),
     **dict.fromkeys(("LeaderMemory._drops", "LeaderMemory._heard", "LeaderMemory._holders"), "what nodes reported"),
+    "LeaderMemory._latest": "a number for each node",
     **dict.fromkeys(("LeaderMemory._silent", "Catalog.silent"), "nodes that do not report"),
     **dict.fromkeys(("LeaderMemory._recent", "LeaderMemory._older", "Log.entries"), "bounded, above"),
     "Replicas._unmarked": "term and vote of who may still be a member, and no log (`waiting`)",

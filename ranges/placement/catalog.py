@@ -347,7 +347,7 @@ class Catalog:
         if (known.life, known.address) != (report.life, report.address):
             note = PutNode(report.node, report.life, report.address, report.labels)
             return Wait(("life", report.node), propose(note))
-        if report.generation == memory.term:
+        if memory.takes(report):
             changes = news_of(self.routes, report)
             if changes.descriptors:
                 return Wait(("report", report.node), propose(changes))

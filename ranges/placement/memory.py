@@ -28,6 +28,7 @@ class LeaderMemory:
        changes, and be it one that has just become a member. Time in which nobody listened does not count.
     2. `drops` are confirmed against the catalog, never guessed: a replica id that the catalog's descriptor could not
        know yet is left alone.
+    3. No report is taken after a later one of its node: nobody would say again what it undoes.
     """
 
     def __init__(self, term: int, ceiling: int, silent: dict[int, float]) -> None:
@@ -42,6 +43,7 @@ class LeaderMemory:
         self._told = dict(silent)  # until the first step
         self._silent: dict[int, float] = {}  # nodes not heard by now, and since when
         self._heard: dict[int, float] = {}
+        self._latest: dict[int, tuple[int, int]] = {}  # node -> life and number of its latest report
         self.short: dict[int, str] = {}  # why a node takes no writes
         self._holders: dict[int, tuple[tuple[int, int], ...]] = {}  # by group: nodes, and the replica of each
         self._shared = Shared[tuple[tuple[int, int], ...]]()
@@ -61,7 +63,7 @@ class LeaderMemory:
         """The list of nodes has changed. What one said that is removed for ever is of no use any more."""
         self.seen += 1
         if row.state == "removed":
-            for said in (self._heard, self.short, self._drops):
+            for said in (self._heard, self._latest, self.short, self._drops):
                 said.pop(row.node, None)
             self._empty(row.node)
         elif not row.life:
@@ -101,6 +103,12 @@ class LeaderMemory:
         """Who has been silent for long, and for how many milliseconds: for the next leader."""
         found = [(row.node, self.silent(row.node, now)) for row in rows]
         return tuple((node, int(silent * 1000)) for node, silent in found if silent > TARGET_SILENT_SECONDS)
+
+    def takes(self, report: Report) -> bool:
+        """Whether a report's changes build on what this leader was told; none before it does from now on."""
+        place = report.life, report.number
+        self._latest[report.node] = latest = max(place, self._latest.get(report.node, place))
+        return report.generation == self.term and place == latest
 
     def take_holdings(self, report: Report, is_removed: IsRemoved) -> None:
         """A node says what it holds; what the catalog does not name any more is to be dropped."""

@@ -119,7 +119,8 @@ class Report(Query, Message, frozen=True, tag=106):
     answered without being taken in (its changes build on what another leader was told), and all is told anew.
     `leading` are ranges it leads, `beside` the right sides of their last splits; `holding` are (group, replica) it has,
     `gone` are groups it has no more. `whole`: the first of a series that tells everything. `short` is why the node
-    takes no writes, for want of room; empty if it does.
+    takes no writes, for want of room; empty if it does. `number` rises with each report of a life: one that was given
+    up may still come, behind those that took its place.
     """
 
     node: int
@@ -134,6 +135,7 @@ class Report(Query, Message, frozen=True, tag=106):
     gone: tuple[int, ...] = ()
     short: str = ""
     labels: tuple[tuple[str, str], ...] = ()
+    number: int = 0
 
     def check(self) -> None:
         """Its limits."""

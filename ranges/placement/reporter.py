@@ -49,7 +49,7 @@ class Reporter:
         self._holdings = holdings
         self._control = control
         self._generation = 0
-        self._seen = 0
+        self._seen = self._number = 0
         self._whole = True
         self._told: dict[int, _Told] = {}
         self._followers: dict[int, _Told] = {}  # what is said of most, by replica id
@@ -133,6 +133,7 @@ class Reporter:
                 if held.beside is not None:
                     beside.append(held.beside)
         gone = tuple(group for group, held in batch.items() if held is None)
+        self._number += 1
         return Report(
             who.node,
             who.life,
@@ -146,6 +147,7 @@ class Reporter:
             gone,
             self._holdings.short()[:REASON_CHARACTERS_MAX],
             who.labels,
+            self._number,
         )
 
     def _take(self, reply: ReportTaken, batch: dict[int, Held | None]) -> bool:

@@ -142,7 +142,7 @@ def test_nothing_that_is_known_is_told_again() -> None:
     node.holdings.set(*(held(group) for group in range(1, 11)))
     told(node)
     (report,) = node.tell()
-    assert report == Report(1, 0, "host1:1", 1, node.catalog.memory.seen)  # type: ignore[union-attr]
+    assert report == Report(1, 0, "host1:1", 1, node.catalog.memory.seen, number=4)  # type: ignore[union-attr]
     node.holdings.asked = 0
     node.tell()
     assert node.holdings.asked == 0, "idle ranges are not even looked at"

@@ -74,6 +74,16 @@ def test_a_removed_replica_is_to_be_dropped_until_it_is_gone() -> None:
     assert world.report(2, gone=(1,)).drops == ()
 
 
+def test_a_report_that_comes_behind_a_later_one_undoes_nothing() -> None:
+    world = World()
+    world.lead(1)
+    joined(world, 2)
+    world.ask(PutDescriptors((Descriptor(1, b"\x01", b"\xff", 1, 2, (Replica(1, 1, True),)),), (3,)))
+    assert world.report(2, holding=((1, 2),), whole=True, number=5).drops == (DropReplica(1, 2),)
+    assert world.report(2, whole=True, number=4).drops == (DropReplica(1, 2),)
+    assert world.report(2, whole=True, life=1, number=1).drops == (), "each life counts anew"
+
+
 def test_a_split_leaves_no_former_learner_behind() -> None:
     """Both sides are told by who votes there, and the learner had the newest id."""
     world = World()

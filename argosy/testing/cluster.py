@@ -15,6 +15,7 @@ from argosy.testing.safety import Safety, WatchedJournal, WatchedState
 from argosy.testing.world import Station, World
 from node.errors import DiskError
 from node.ports import Effects, Hello
+from node.raft.membership import members
 from node.space import Space
 
 if TYPE_CHECKING:
@@ -282,6 +283,11 @@ class Cluster:
             for half in (group.raft.configuration.voters, group.raft.configuration.outgoing)
             if half
         )
+
+    def counts_the_dead(self) -> bool:
+        """Whether a node that never comes back is a member of a group, by the word of any replica that runs."""
+        groups = [group for each in self.nodes if each.up for group in each.host.replicas.groups.values()]
+        return any(self.nodes[who.node - 1].dead for group in groups for who in members(group.raft.configuration))
 
     def compare(self) -> None:
         """All replicas that have applied as far hold the same rows."""

@@ -52,9 +52,12 @@ def broken_disk(strike: Strike) -> str:
 
 
 def rotten_disk(strike: Strike) -> str:
-    """A bit of what is stored changes. Whoever reads it next finds it: the node ends, does not start again, is lost."""
+    """A bit of what is stored changes. Whoever reads it next finds it: the node ends, does not start again, is lost.
+
+    Until then it may become a voter of any group: so not while one of them still counts a node that is dead.
+    """
     node = strike.victim(left_min=2)
-    if node is None:
+    if node is None or strike.cluster.counts_the_dead():
         return ""
     hit = node.rot(strike.chance.randrange)
     node.doomed = bool(hit)

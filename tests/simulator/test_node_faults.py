@@ -138,6 +138,17 @@ def rots(formed: Formed) -> NodeStation:
     raise AssertionError("nobody ever found a changed bit")
 
 
+def test_no_disk_rots_while_a_dead_node_is_a_member() -> None:
+    """The doomed one might take a live voter's place beside it: no database outlives that."""
+    formed = Formed(nodes=5)
+    holders = [member.node for member in formed.leader().host.replicas.groups[RANGE].raft.configuration.voters]
+    dead = formed.cluster.nodes[holders[-1] - 1]
+    dead.crash()
+    dead.dead = True
+    assert any(formed.cluster.may_lose(node, 2) for node in formed.cluster.living())
+    assert not formed.strike(disk_faults.rotten_disk)
+
+
 @pytest.mark.parametrize("lose", [loses_disk, rots])
 def test_a_lost_disk_is_a_dead_node_and_another_one_takes_its_place(
     formed: Formed, lose: Callable[[Formed], NodeStation]

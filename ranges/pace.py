@@ -15,6 +15,7 @@ OUTAGE_SHARE = 0.2  # of the time for which a leader is missed already: a pause 
 OUTAGE_PAUSE_SECONDS_MAX = 0.5
 FORGET_SECONDS = 2.0  # in which nobody has missed a leader: who misses it then has met another outage
 REFUSALS_MAX = 4  # answers that nobody leads here, before group 0 is asked whether the replicas are others by now
+TRIES_MIN = 2 * REFUSALS_MAX  # for which a pause in an outage leaves time: to ask each replica, and group 0
 
 
 class Pace:
@@ -103,7 +104,7 @@ class Pauses:
         """The next pause of a message whose time ends at `until`; `missed` is the group whose leader it has not met."""
         now, wanted = self._now(), pace.pause()
         if missed is not None:
-            wanted = max(wanted, self._in_outage(missed, now))
+            wanted = max(wanted, min(self._in_outage(missed, now), (until - now) / TRIES_MIN))
         seconds = self._until - now
         if not 0.5 * wanted <= seconds <= 1.5 * wanted:
             seconds = wanted * (0.5 + self._chance())

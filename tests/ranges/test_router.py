@@ -354,3 +354,13 @@ def test_pauses_stay_long_until_the_missing_leader_has_answered(of_control):
 
     played.run(call(READ, 1.0))
     assert refused_once() >= PAUSE_SECONDS_MAX / 2 > refused_once() > 0
+
+
+@pytest.mark.parametrize("seconds", [0.3, 1.0])
+def test_after_a_long_outage_who_has_little_time_still_asks_all_replicas_and_group_zero(seconds):
+    played = Played(lambda send: NotLeader(1, 0))
+    played.run(played.router.call(KEY, READ, 10.0))
+    played.sent.clear()
+    played.run(played.router.call(KEY, READ, seconds))
+    assert set(nodes(played)) == {1, 2, 3}
+    assert Lookup in {type(each.message) for each in played.sent}

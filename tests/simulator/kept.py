@@ -43,6 +43,7 @@ KEPT: tuple[tuple[Run, str], ...] = (
         "a safe point that was applied together with a split behind it was lost in a power cut",
     ),
     (Run(810022, "followers"), "a right side that began again took its base's term, and answered in it unwritten"),
+    (Run(164133498, "bank"), "the pauses of an outage left a call of one second no time to ask where its range was"),
     (Run(9, "counters"), "a late report undid a newer one: a former replica stayed, in the way of its successor"),
     (
         Run(14, "followers"),

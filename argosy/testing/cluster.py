@@ -97,9 +97,10 @@ class NodeStation(Station):
 
     def _is_found(self) -> bool:
         """Would the others meet it at a new address? Only while each of them is up and knows where the rest is, and its
-        own disk knows one of them: where several have moved at once, people help with --join."""
-        others = [each for each in self.cluster.living() if each is not self]
-        return any((each.node, each.address) in self.kept for each in others) and all(
+        own disk knows where those of them are that it names, since any one may die before it has answered: where
+        several have moved at once, people help with --join."""
+        others, kept = [each for each in self.cluster.living() if each is not self], dict(self.kept)
+        return {kept[each.node] == each.address for each in others if each.node in kept} == {True} and all(
             each.up and all(each.host.assembly.routes.address(other.node) == other.address for other in others)
             for each in others
         )

@@ -84,6 +84,18 @@ def test_nodes_that_come_back_at_other_addresses_are_found_there(formed: Formed)
     goes_on(formed)
 
 
+def test_who_knows_a_living_node_by_an_old_address_does_not_move(formed: Formed) -> None:
+    """The only one that it could reach might die in that moment."""
+    formed.cluster.wanders = True
+    node, other, _ = formed.cluster.nodes
+    formed.world.run(2.0)
+    node.crash()
+    node.kept = tuple((number, "gone:1" if number == other.node else at) for number, at in node.kept)
+    left = node.address
+    node.restart()
+    assert node.address == left
+
+
 def test_a_frozen_leader_loses_its_lease_and_its_groups(formed: Formed) -> None:
     leader = formed.leader()
     leader.pause(5.0)

@@ -11,7 +11,7 @@ from node.flow import HERE, Sleep
 TRY_SECONDS_MAX = 4.0
 PAUSE_SECONDS_MIN = 0.005
 PAUSE_SECONDS_MAX = 0.1
-OUTAGE_SHARE = 0.2  # of the time for which a leader is missed already: a pause in a long outage
+OUTAGE_SHARE = 0.1  # of the time for which a leader is missed already: a pause in an outage longer than a failover
 OUTAGE_PAUSE_SECONDS_MAX = 0.5
 FORGET_SECONDS = 2.0  # in which nobody has missed a leader: who misses it then has met another outage
 REFUSALS_MAX = 4  # answers that nobody leads here, before group 0 is asked whether the replicas are others by now

@@ -43,7 +43,7 @@ def test_pauses_grow_with_an_outage_up_to_a_limit():
     pauses = Pauses(lambda: 0.5, lambda: now)
     while now < 60.0:
         taken.append(pauses.sleep(pace(0), inf, 7).seconds)
-        assert taken[-1] <= max(PAUSE_SECONDS_MAX, now / 4), "who waits loses little beside the outage itself"
+        assert taken[-1] <= max(PAUSE_SECONDS_MAX, now / 10 + 1e-9), "who waits loses little beside the outage itself"
         now += taken[-1]
     assert max(taken) == taken[-1] == OUTAGE_PAUSE_SECONDS_MAX
 

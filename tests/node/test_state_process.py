@@ -66,7 +66,7 @@ def test_what_a_killed_writer_had_committed_is_not_committed_again(place: Path) 
     state = State(place, print)
     write(state, 1)
     state.flush()
-    state.pump()
+    state._feed._write()  # and no read: a quick writer's answer would be taken, and then waited for
     select.select(state.filenos(), [], [])  # the first generation is committed; nobody has heard of it yet
     write(state, 2)
     state.flush()

@@ -94,7 +94,7 @@ class Pauses:
     def __init__(self, chance: Callable[[], float], now: Callable[[], float]) -> None:
         self._chance, self._now = chance, now
         self._until = 0.0  # the latest end of all so far
-        self._missed: dict[int, tuple[float, float]] = {}  # group -> when its leader was missed first, and last
+        self._missed: dict[int, tuple[float, float]] = {}  # group -> when missed first, and last; in order of the last
 
     def found(self, group: int) -> None:
         """A group's leader has answered."""
@@ -114,9 +114,10 @@ class Pauses:
 
     def _in_outage(self, group: int, now: float) -> float:
         """About how long who misses this group's leader pauses, by how long it is missed."""
-        first, last = self._missed.get(group, (now, now))
-        if now - last > FORGET_SECONDS:
-            first = now
-        self._missed[group] = first, now
+        missed = self._missed
+        while missed and now - missed[oldest := next(iter(missed))][1] > FORGET_SECONDS:
+            del missed[oldest]  # it may have ended, and never answer
+        first, _ = missed.pop(group, (now, now))
+        missed[group] = first, now
         passed = now - first
         return min(passed, max(PAUSE_SECONDS_MAX, OUTAGE_SHARE * passed), OUTAGE_PAUSE_SECONDS_MAX)

@@ -52,3 +52,13 @@ def test_a_pause_ends_just_after_the_time_of_its_message():
     pauses = Pauses(lambda: 0.5, lambda: 1.0)
     assert pauses.sleep(pace(9), 1.03125).seconds == 0.03125 + PAUSE_SECONDS_MIN
     assert pauses.sleep(pace(9), 0.5).seconds == PAUSE_SECONDS_MIN
+
+
+def test_a_group_that_never_answers_again_is_forgotten():
+    now = 0.0
+    pauses = Pauses(lambda: 0.5, lambda: now)
+    for group in range(1, 100):
+        now += FORGET_SECONDS / 4
+        pauses.sleep(pace(0), inf, 0)
+        pauses.sleep(pace(0), inf, group)
+    assert sorted(pauses._missed) == [0, 95, 96, 97, 98, 99]

@@ -89,6 +89,7 @@ class Network:
         self.encode = False  # push every payload through its encoding
         self.frames = 0
         self.watch: Callable[[Station, Station, Frame], None] | None = None
+        self.watch_stray: Callable[[str], None] = lambda what: None  # what becomes of the frame that was sent last
         self.watch_held: Callable[[Station, Frame, float], None] = lambda source, frame, seconds: None
 
     def settle_at(self, address: str, station: "Station") -> None:
@@ -286,6 +287,7 @@ class Network:
         if what not in self.shares or self._chance.random() >= self.shares[what]:
             return False
         self.strays[what] = self.strays.get(what, 0) + 1
+        self.watch_stray(what)
         return True
 
     def _deliver(self, end: End, frame: Frame) -> None:

@@ -6,6 +6,7 @@ read. Does not own what happens. Read next: argosy/testing/simulation.py.
     12.3456 n1 → n3 Append g7 2→3 t4 base=4@2 [5@2] commit=4       group 7, from replica 2 to replica 3, in term 4
     12.3461 c2 → n1 #33 Read g7 v2 keys=(account-09) at=0          copy 33 of a request, under span version 2
     12.3467 n1 → c2 #33 = Values at=2293760 values=(45)            its reply
+    12.3467   that frame is lost                                   what a fault does to the messages just above
     12.3600 n3 g7 follower t4 ⇨ candidate t5
 """
 
@@ -13,6 +14,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
 from argosy.testing.cluster import Cluster, NodeStation
+from argosy.testing.network import ASTRAY, EMPTIED, LOST, STRAGGLING, TWICE, UNHEARD
 from argosy.testing.simulation import Simulation
 from argosy.testing.world import Station
 from node.codec import Message, decode
@@ -25,6 +27,12 @@ from ranges.keys import USER
 
 TEXT_MAX = 40  # of one bytes value
 ROWS_MAX = 8  # of one tuple
+FATES = {
+    **dict.fromkeys((LOST, UNHEARD), "is lost"),
+    **dict.fromkeys((ASTRAY, STRAGGLING), "comes late, and out of order"),
+    TWICE: "comes twice",
+    EMPTIED: "loses its entries, if it has any",
+}
 
 
 def trace(simulation: Simulation, write: Callable[[str], None], frames: bool = True) -> None:
@@ -51,6 +59,7 @@ def trace(simulation: Simulation, write: Callable[[str], None], frames: bool = T
     simulation.cluster.watchers.append(look)
     if frames:
         world.network.watch = watch
+        world.network.watch_stray = lambda what: note(f"  that frame {FATES[what]}")
 
 
 def replicas(cluster: Cluster) -> Iterator[str]:

@@ -9,6 +9,7 @@ from argosy.testing.faults import schedule
 from argosy.testing.linear import Violation
 from argosy.testing.nemesis import ACTS
 from argosy.testing.simulation import Simulation
+from argosy.testing.trace import FATES, trace
 from tests.simulator.__main__ import main
 from tests.simulator.runs import Run, attempt
 
@@ -53,11 +54,23 @@ def test_a_failure_names_what_to_paste_and_the_faults_that_it_takes(broken):
     assert "It takes 2 faults" in result.output
     assert "FAILED at" in result.output and "vary" in result.output
     assert "NOT THE SAME" not in result.output
-    trace = (broken / f"argosy-bank-{SEED}.trace").read_text()
+    written = (broken / f"argosy-bank-{SEED}.trace").read_text()
     said = result.output.partition("The last 7 lines")[2].splitlines()[1:8]
-    assert "\n".join(said) in trace
-    assert re.search(r"^ +\d\.\d{4} n\d → n\d Append g\d+ \d+→\d+ t\d+ base=\d+@\d+ \[", trace, re.MULTILINE)
-    assert re.search(r"^n\d g0 replica \d [a-z ]+ t\d+ v\d+", trace, re.MULTILINE), "the replicas as it ended"
+    assert "\n".join(said) in written
+    assert re.search(r"^ +\d\.\d{4} n\d → n\d Append g\d+ \d+→\d+ t\d+ base=\d+@\d+ \[", written, re.MULTILINE)
+    assert re.search(r"^n\d g0 replica \d [a-z ]+ t\d+ v\d+", written, re.MULTILINE), "the replicas as it ended"
+
+
+@pytest.mark.parametrize("fate", sorted(FATES))
+def test_a_trace_says_what_becomes_of_a_frame(fate):
+    simulation, lines = Simulation(SEED, nodes=3), []
+    simulation.form()
+    trace(simulation, lines.append)
+    simulation.world.network.shares[fate] = 0.5
+    simulation.world.run(3.0)
+    told = [place for place, line in enumerate(lines) if line.endswith(f"  that frame {FATES[fate]}")]
+    assert len(told) == simulation.world.network.strays[fate]
+    assert all(" → " in lines[place - 1] for place in told)
 
 
 def test_a_failure_is_not_made_smaller_on_demand(broken):

@@ -161,7 +161,7 @@ class NodeStation(Station):
                     led.append(each)
                     if self._offices.get(each.number) is not each.raft.leadership:
                         self._offices[each.number] = each.raft.leadership
-                        cluster.safety.note_leaders(self.node, (each,))
+                        cluster.safety.note_leader(self.node, each)
         if granted != self._granted:
             self._granted = granted
             led = [each for each in groups.values() if each.raft.leadership is not None]

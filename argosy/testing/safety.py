@@ -81,20 +81,12 @@ class Safety:
         """Nobody waits for anything to happen any more."""
         self.on_intent = self.on_merge = self.on_split = self.on_transfer = None
 
-    def note_leaders(self, node: int, groups: Iterable[Any]) -> None:
-        """At most one replica leads a group in a term, and it holds what was applied under earlier ones."""
-        for group in groups:  # in the open: every step of every node passes here
-            first = self.leaders.get((group.number, group.raft.term))
-            if first is None:
-                self._note_leader(node, group)
-            elif first != (node, group.replica):
-                raise Violation(
-                    f"two leaders of group {group.number} in term {group.raft.term}: node {first[0]} and node {node}"
-                )
-
-    def _note_leader(self, node: int, group: Any) -> None:
+    def note_leader(self, node: int, group: Any) -> None:
+        """A replica has taken office: no other has in this term, and it holds what was applied under earlier ones."""
         number, raft = group.number, group.raft
-        self.leaders[number, raft.term] = (node, group.replica)
+        first = self.leaders.setdefault((number, raft.term), (node, group.replica))
+        if first != (node, group.replica):
+            raise Violation(f"two leaders of group {number} in term {raft.term}: node {first[0]} and node {node}")
         self._latest[number] = max(raft.term, self._latest.get(number, 0))
         index, term, under = self._seen[number].applied
         log = raft.log

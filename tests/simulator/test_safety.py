@@ -43,11 +43,12 @@ def node(number, safety, disk):
 
 def test_one_leader_in_a_term():
     safety = Safety()
-    safety.note_leaders(1, [replica()])
-    safety.note_leaders(1, [replica()])
-    safety.note_leaders(2, [replica(replica=2, term=4), replica(number=8, replica=2)])
+    safety.note_leader(1, replica())
+    safety.note_leader(1, replica())
+    safety.note_leader(2, replica(replica=2, term=4))
+    safety.note_leader(2, replica(number=8, replica=2))
     with pytest.raises(Violation, match="two leaders of group 7 in term 3"):
-        safety.note_leaders(2, [replica(replica=2)])
+        safety.note_leader(2, replica(replica=2))
 
 
 def seal(state, *batches):
@@ -152,7 +153,7 @@ def test_who_leads_replaces_nothing_of_its_log():
     safety = Safety()
     one = journal(1, safety)
     write(one, 1, 2, hard=(2, 1, 0))
-    safety.note_leaders(1, [replica(term=3)])
+    safety.note_leader(1, replica(term=3))
     write(one, 3, first=3, hard=(3, 1, 0))
     with pytest.raises(Violation, match="leads group 7 in term 3, and replaces entries from 3"):
         write(one, 3, first=3)
@@ -180,11 +181,11 @@ def leader(term, *terms):
 
 def test_who_takes_office_holds_what_was_applied_under_earlier_leaders():
     safety = Safety()
-    safety.note_leaders(1, [leader(2, 1, 2)])
+    safety.note_leader(1, leader(2, 1, 2))
     state = node(1, safety, disk_with(1, 2))
     seal(state, (1, b"x"), (2, b"y"))
-    safety.note_leaders(2, [leader(1, 1)])  # late, of an earlier term: nobody follows it
-    safety.note_leaders(2, [leader(3, 1, 2, 3)])
+    safety.note_leader(2, leader(1, 1))  # late, of an earlier term: nobody follows it
+    safety.note_leader(2, leader(3, 1, 2, 3))
     seal(state, (2, b"y"))
     with pytest.raises(Violation, match="leads group 7 in term 4 without the entry 2@2"):
-        safety.note_leaders(3, [leader(4, 1, 3)])
+        safety.note_leader(3, leader(4, 1, 3))

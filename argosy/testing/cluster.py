@@ -17,12 +17,14 @@ from node.errors import DiskError
 from node.ports import Effects, Hello
 from node.raft.membership import members
 from node.space import Space
+from node.writer import COMMIT_WANTED_SECONDS
 
 if TYPE_CHECKING:
     from argosy.testing.files import Files
 
 SYNC_SECONDS = (0.0003, 0.002)
 FLUSH_SECONDS = (0.005, 0.1)
+GATHER_SECONDS = (0.0, 1.0, COMMIT_WANTED_SECONDS)  # until rows are flushed: with none logs are cut soon, else replayed
 DOWN_SECONDS = 1.0  # of a node whose disk broke
 COMPARE_SECONDS = 2.0  # how often all replicas are compared
 
@@ -115,7 +117,8 @@ class NodeStation(Station):
         if self.cluster.files is not None:
             return self.cluster.files.open(self, self._sync_delay, self._flush_delay)
         watched = self.node, self.cluster.safety, self.disk, self.later
-        return WatchedJournal(*watched, self._sync_delay), WatchedState(*watched, self._flush_delay)
+        state = WatchedState(*watched, self._flush_delay, self.cluster.gather_seconds)
+        return WatchedJournal(*watched, self._sync_delay), state
 
     def _require_rot(self, found: bool) -> None:
         """A disk that is torn has a changed bit; of real files, one that has is found torn."""
@@ -229,6 +232,7 @@ class Cluster:
         self.world = world
         self.build = build
         self.safety = Safety()
+        self.gather_seconds = Random(f"generations of {world.seed}").choice(GATHER_SECONDS)
         self.files: Files | None = None  # where nodes' journals and states are real ones
         self.nodes: list[NodeStation] = []
         self.guests: list[str] = []  # names of stations that are not nodes

@@ -22,12 +22,11 @@ from argosy.testing.rows import HEADS_END, Batch
 from argosy.testing.safety import Safety, WatchedState
 from node.codec import encode
 from node.feed import Feed
-from node.ports import Dumped, Failed, Flushed, Restored
+from node.ports import Dumped, Flushed
 from node.state import State
 from node.writer import FRAME_HEADER_BYTES, Answer, Order, decode_chunk
 
-GATHER_FACTOR = 10.0  # how much longer rows gather than a commit of them takes
-GATHER_SECONDS_MAX = 3.0  # a real writer does not wait for longer because its disk is slow
+GATHER_SECONDS = 0.5  # of a generation: each real commit takes its real time
 WRITER_DIES = 0.05  # of the commits: the writer is killed within, and another one goes on
 
 
@@ -124,8 +123,7 @@ class Counts:
 class RealState(WatchedState):
     """A `WatchedState` beside a `State` in the folder `path`, from which the host reads.
 
-    1. `_gathered` are the batches of the real one's newest generation; each list in `_commits`, and `_flushing`, is one
-       order behind the gate, in order.
+    1. `_gathered` are the batches of the real one's newest generation; each of `_commits` is one order behind the gate.
     2. Whatever is read is read from both.
     """
 
@@ -133,11 +131,8 @@ class RealState(WatchedState):
         self, node: int, safety: Safety, disk: Disk, later: Later, delay: Delay, path: Path, chance: Random,
         counts: Counts,
     ) -> None:  # fmt: skip
-        super().__init__(node, safety, disk, later, delay)
-        self._gathered: list[Batch] = []
-        self._generation = 0
+        super().__init__(node, safety, disk, later, delay, GATHER_SECONDS)
         self._left = False
-        self._commits: deque[list[Batch]] = deque()
         self._chance = chance
         self._counts = counts
         self._real = GatedState(path, disk)
@@ -217,7 +212,7 @@ class RealState(WatchedState):
         """End the newest generation."""
         if self._gathered:
             self._real.flush()
-            self._close()
+            super().flush()
 
     def load(self) -> float:
         """By the real one's word."""
@@ -244,25 +239,19 @@ class RealState(WatchedState):
         gone: Sequence[tuple[int, bytes]] = (),
     ) -> None:  # fmt: skip
         """A commit of its own."""
-        self.flush()
         known = [encode(tuple(_rows_in(chunks, first, last)))]
         super().restore(group, index, mark, first, last, known, gone)
         self._real.restore(group, index, mark, first, last, chunks, gone)
-        self._close()
 
     def forget(self, group: int, tombstone: bytes, span: tuple[bytes, bytes] | None) -> None:
         """A commit of its own."""
-        self.flush()
         super().forget(group, tombstone, span)
         self._real.forget(group, tombstone, span)
-        self._close()
 
     def crash(self, survive: Callable[[int], int]) -> None:
         """The first of the commits that wait may still be made; then the writer is killed."""
-        commits = [*([self._flushing] if self._flushing else ()), *self._commits]
-        for batches in commits[: survive(len(commits))]:
+        for batches in list(self._commits)[: survive(len(self._commits))]:
             self._commit(batches)
-        self._flushing = []
         self._commits.clear()
         self.leave()
 
@@ -275,50 +264,20 @@ class RealState(WatchedState):
 
     # -- inside ----------------------------------------------------------------------------------------------------
 
-    def _enqueue(self, batch: Batch) -> None:
-        if not self._gathered:
-            self._generation += 1
-            generation = self._generation
-            seconds = min(GATHER_FACTOR * self._delay(), GATHER_SECONDS_MAX)
-            self._later(seconds, lambda: self._ripe(generation))
-        self._gathered.append(batch)
-
-    def _ripe(self, generation: int) -> None:
-        if generation == self._generation:
-            self.flush()
-
-    def _close(self) -> None:
-        """The real one has ended its newest generation."""
-        self._commits.append(self._gathered)
-        self._gathered = []
-        if not self._flushing:
-            self._begin()
-
-    def _begin(self) -> None:
-        self._flushing = self._commits.popleft()
-        self._later(self._delay(), self._finish)
-
-    def _finish(self) -> Any:
-        batches, self._flushing = self._flushing, []
-        event = self._commit(batches)
-        if self._commits:
-            self._begin()
-        return event
-
-    def _commit(self, batches: list[Batch]) -> Flushed | Restored:
+    def _commit(self, batches: list[Batch]) -> Any:
         """Have the real one make them durable, and wait for its word."""
         dies = self._chance.random() < WRITER_DIES
         event = self._real.commit(dies)
         self._counts.commits += 1
         self._counts.writers += dies
-        marks = {batch.group: batch.index for batch in batches}
-        expected = batches[-1].event
-        if type(event) is Failed or (event != expected if expected else dict(event.marks) != marks):
-            raise Violation(f"the state of node {self._node} says {event}, not {expected or marks}")
-        for batch in batches:
-            self._make_durable(batch)
-        known: Flushed | Restored = event
-        return known
+        expected = super()._commit(batches)
+        if _unordered(event) != _unordered(expected):
+            raise Violation(f"the state of node {self._node} says {event}, not {expected}")
+        return event
+
+
+def _unordered(event: Any) -> Any:
+    return dict(event.marks) if type(event) is Flushed else event
 
 
 def _rows_of(disk: Disk) -> Iterator[Kept]:

@@ -1,13 +1,14 @@
 """The applied rows of a simulated node: two layers, the applied one in memory and the durable one on a `Disk`.
 
-Owns `MemoryState`, which behaves as node/state.py does: batches become durable whole and in order, some
-simulated time later; what is not durable is lost, or not, when the node crashes. Does not own time: whoever runs a node
-passes `later`. Read next: argosy/testing/world.py.
+Owns `MemoryState`, which behaves as node/state.py does: batches gather in a generation, and become durable whole
+and in order, some simulated time later; what is not durable is lost, or not, when the node crashes. Does not own time:
+whoever runs a node passes `later`. Read next: argosy/testing/world.py.
 """
 
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from itertools import chain, groupby
 from operator import itemgetter
 from typing import Any
@@ -21,7 +22,6 @@ from node.errors import DiskError
 from node.ports import Dumped, Failed, Flushed, Restored
 from node.space import Space
 
-BATCHES_PER_COMMIT_MAX = 64
 ROWS_PER_CHUNK = 16  # few, so that snapshots have several
 HEADS_END = b"\xff" * 8  # after every head
 
@@ -34,8 +34,8 @@ class Batch(Value):
     """One atomic change of the durable part: `clear` first, then rows, then marks."""
 
     group: int
-    index: int | None = None
-    mark: bytes | None = None
+    index: int
+    mark: bytes | None
     rows: Sequence[Row] = ()
     clear: tuple[bytes, bytes] | None = None
     gone: Sequence[tuple[int, bytes]] = ()
@@ -48,20 +48,24 @@ class MemoryState:
     1. A row put is seen at once; it is durable when the batch that `seal` made of it is.
     2. Nobody changes rows while a scan of them is under way (asserted when the scan goes on).
     3. `space`, where there is one, says how much room there is (node/space.py).
+    4. A generation is one commit. The newest, `_gathered`, ends by `flush`, or when it is `gather_seconds` old and no
+       commit is under way. The first of `_commits` is under way.
     """
 
-    def __init__(self, disk: Disk, later: Later, delay: Delay, rows_max: int = OVERLAY_ROWS_MAX) -> None:
+    def __init__(self, disk: Disk, later: Later, delay: Delay, gather_seconds: float = 0.0) -> None:
         self.space: Space | None = None
         self._disk = disk
         self._later = later
         self._delay = delay
-        self._rows_max = rows_max
+        self._gather_seconds = gather_seconds
+        self._rows_max = OVERLAY_ROWS_MAX
         disk.check_rows(b"", HEADS_END)
         self._rows = dict(disk.rows)
         self._heads: Any = SortedList(self._rows)
         self._open: list[Row] = []
-        self._waiting: deque[Batch] = deque()
-        self._flushing: list[Batch] = []
+        self._gathered: list[Batch] = []
+        self._is_ripe = False
+        self._commits: deque[list[Batch]] = deque()
         self._not_durable = 0
         self._changes = 0
         self.failed = False
@@ -121,13 +125,21 @@ class MemoryState:
         """What was put since the last seal is one atomic batch that brings the group to `index`."""
         rows, self._open = self._open, []
         self._not_durable += len(rows)
-        self._enqueue(Batch(group, index, mark, rows))
+        self._gathered.append(Batch(group, index, mark, rows))
+        if len(self._gathered) == 1:
+            if self._gather_seconds:
+                self._later(self._gather_seconds, partial(self._ripen, self._gathered))
+            else:
+                self._ripen(self._gathered)
 
     def flush(self) -> None:
-        """Nothing waits here for more to come."""
+        """End the newest generation, if there is anything in it."""
+        if self._gathered:
+            batches, self._gathered, self._is_ripe = self._gathered, [], False
+            self._enqueue(batches)
 
     def load(self) -> float:
-        """How many times `rows_max` is not durable yet."""
+        """How many times `_rows_max` is not durable yet."""
         return self._not_durable / self._rows_max
 
     def dump(self, ticket: int, group: int, first: bytes, last: bytes) -> None:
@@ -160,21 +172,24 @@ class MemoryState:
         assert not self._open, "rows were put and not sealed before a restore"
         rows = [row for chunk in chunks for row in _read_chunk(chunk)]
         self._replace((first, last), rows)
-        self._enqueue(Batch(group, index, mark, rows, (first, last), gone, Restored(group)))
+        self.flush()
+        self._enqueue([Batch(group, index, mark, rows, (first, last), gone, Restored(group))])
 
     def forget(self, group: int, tombstone: bytes, span: tuple[bytes, bytes] | None) -> None:
         """In one commit: clear the span, if one is given, and set the group's mark to a tombstone."""
         assert not self._open, "rows were put and not sealed before a removal"
         if span is not None:
             self._replace(span, [])
-        self._enqueue(Batch(group, 0, tombstone, clear=span))
+        self.flush()
+        self._enqueue([Batch(group, 0, tombstone, clear=span)])
 
     def crash(self, survive: Callable[[int], int]) -> None:
         """Lose what is not durable, but for the first `survive(count)` of the `count` batches on their way."""
-        for batch in self._flushing[: survive(len(self._flushing))]:
+        batches = self._commits[0] if self._commits else []
+        for batch in batches[: survive(len(batches))]:
             self._make_durable(batch)
-        self._flushing = []
-        self._waiting.clear()
+        self._commits.clear()
+        self._gathered = []
 
     def _fail(self, error: DiskError) -> None:
         """What is found torn while the node runs ends it."""
@@ -190,40 +205,36 @@ class MemoryState:
         self._rows.update((head, tuple(same)) for head, same in groupby(sorted(rows), _head))
         self._heads = SortedList(self._rows)
 
-    def _enqueue(self, batch: Batch) -> None:
-        self._waiting.append(batch)
-        if not self._flushing:
-            self._begin()
+    def _ripen(self, generation: list[Batch]) -> None:
+        if generation is self._gathered:
+            self._is_ripe = True
+            if not self._commits:
+                self.flush()
 
-    def _begin(self) -> None:
-        """Begin a commit of several batches; one with an event of its own goes alone, the event is the answer."""
-        waiting, flushing = self._waiting, self._flushing
-        flushing.append(waiting.popleft())
-        while (
-            waiting
-            and flushing[0].event is None
-            and waiting[0].event is None
-            and len(flushing) < BATCHES_PER_COMMIT_MAX
-        ):
-            flushing.append(waiting.popleft())
-        self._later(self._delay(), self._finish)
+    def _enqueue(self, batches: list[Batch]) -> None:
+        self._commits.append(batches)
+        if len(self._commits) == 1:
+            self._later(self._delay(), self._finish)
 
     def _finish(self) -> Any:
         if self._disk.broken == "commit":
-            self.failed = True  # `_flushing` stays, so that no other commit begins (traps 23)
+            self.failed = True  # it stays under way, so that no other commit begins (traps 23)
             return Failed("the state cannot be written: an error on commit")
         if not self._disk.room:
             self._later(SPACE_RETRY_SECONDS, self._finish)
             return None
-        marks: dict[int, int] = {}
-        batches, self._flushing = self._flushing, []
+        event = self._commit(self._commits.popleft())
+        if self._commits:
+            self._later(self._delay(), self._finish)
+        elif self._is_ripe:
+            self.flush()
+        return event
+
+    def _commit(self, batches: list[Batch]) -> Any:
+        """Make them durable; the event that tells it."""
         for batch in batches:
             self._make_durable(batch)
-            if batch.event is None and batch.index is not None:
-                marks[batch.group] = batch.index
-        if self._waiting:
-            self._begin()
-        return batches[-1].event or Flushed(tuple(marks.items()))
+        return batches[-1].event or Flushed(tuple({batch.group: batch.index for batch in batches}.items()))
 
     def _make_durable(self, batch: Batch) -> None:
         disk = self._disk
@@ -238,6 +249,5 @@ class MemoryState:
             self._not_durable -= len(batch.rows)
         for group, tombstone in batch.gone:
             disk.marks[group] = (0, tombstone)
-        if batch.index is not None:
-            mark = disk.marks.get(batch.group, (0, b""))[1] if batch.mark is None else batch.mark
-            disk.marks[batch.group] = (batch.index, mark)
+        mark = disk.marks.get(batch.group, (0, b""))[1] if batch.mark is None else batch.mark
+        disk.marks[batch.group] = (batch.index, mark)

@@ -220,8 +220,8 @@ def _difference(left: list[Any], right: list[Any]) -> str:
 class WatchedState(MemoryState):
     """A `MemoryState` that tells `Safety` of every batch as it is sealed."""
 
-    def __init__(self, node: int, safety: Safety, disk: Disk, later: Later, delay: Delay) -> None:
-        super().__init__(disk, later, delay)
+    def __init__(self, node: int, safety: Safety, disk: Disk, later: Later, delay: Delay, gather: float) -> None:
+        super().__init__(disk, later, delay, gather)
         self._node = node
         self._safety = safety
         self._at = {group: index for group, (index, _) in disk.marks.items()}

@@ -50,6 +50,10 @@ class Piece(Echo):
         return Applied(Done(), (), (StopGroup(RIGHT, MERGE),) if body == LONG else ())
 
 
+def not_durable(state: MemoryState) -> list[Any]:
+    return [batch for batches in (*state._commits, state._gathered) for batch in batches]
+
+
 class Node:
     """Node 2 with both sides; what its disks are to do waits in `later`."""
 
@@ -183,9 +187,9 @@ def test_the_longer_span_is_durable_before_the_tombstone():
     assert (False, True) not in seen
     batches = Node()
     batches.append(LONG)
-    while batches.later and not batches.state._flushing:
+    while batches.later and not batches.state._commits:
         batches.step(batches.later.pop(0)())
-    order = [each.group for each in (*batches.state._flushing, *batches.state._waiting) if each.mark is not None]
+    order = [each.group for each in not_durable(batches.state) if each.mark is not None]
     assert order == [LEFT, RIGHT]
 
 
@@ -234,7 +238,7 @@ def test_a_snapshot_with_the_longer_span_ends_the_right_in_the_same_commit():
     node = Node(right=OTHER)  # it need not even know of its freeze
     node.snapshot(LONG)
     assert node.groups == [LEFT]
-    (batch,) = [each for each in (*node.state._flushing, *node.state._waiting) if each.gone]
+    (batch,) = [each for each in not_durable(node.state) if each.gone]
     assert [group for group, _ in batch.gone] == [RIGHT]
     assert not buried(node)
     node.settle()

@@ -120,6 +120,23 @@ def test_a_sealed_batch_becomes_durable_whole_and_with_its_index() -> None:
     assert state.load() == 0
 
 
+def test_batches_gather_for_one_commit_until_their_time_has_come_or_somebody_flushes() -> None:
+    disk, queue = Disk(), Queue()
+    state = MemoryState(disk, queue.later, lambda: 0.5, gather_seconds=0.5)
+    state.seal(7, 1, b"m")
+    state.seal(8, 1, b"m")
+    assert (queue.run(), disk.marks) == (None, {}), "the commit only begins"
+    state.seal(7, 2, None)
+    assert queue.run() == Flushed(((7, 1), (8, 1)))
+    state.flush()
+    state.seal(7, 3, None)
+    assert queue.run() is None, "the time of what was flushed ends no later generation"
+    assert queue.run() == Flushed(((7, 2),))
+    assert len(queue.acts) == 1
+    state.crash(lambda count: count)
+    assert disk.marks[7] == (2, b"m"), "what is only gathered is lost"
+
+
 def test_a_crash_leaves_whole_batches_in_order() -> None:
     disk, queue, _, state = make()
     for index in range(1, 5):

@@ -38,7 +38,7 @@ def disk_with(*terms):
 
 
 def node(number, safety, disk):
-    return WatchedState(number, safety, disk, never, lambda: 1.0)
+    return WatchedState(number, safety, disk, never, lambda: 1.0, 0.0)
 
 
 def test_one_leader_in_a_term():

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from random import Random
 from statistics import median
 
+from argosy.testing.faults import schedule
 from argosy.testing.simulation import Simulation
 from argosy.testing.workloads.workload import Workload
 from bench.cluster import BenchFailed
@@ -21,6 +22,7 @@ from node.flow import Flow, Sleep
 from txn.database import Database
 
 NODES = 3
+GROWTH = "join"  # the one fault that is left out, or there would be more than NODES; the dead are replaced all the same
 RANGES = 10
 CLIENTS = 10
 CALLERS = 10  # of each client
@@ -94,7 +96,8 @@ def run(seconds: float, runs: int, profile: bool, tell: Tell) -> list[Row]:
 
 
 def _measure(seed: int, seconds: float, profile: bool) -> dict[str, float]:
-    simulation = Simulation(seed, Puts, seconds, NODES, CLIENTS, ranges=RANGES)
+    faults = [fault.place for fault in schedule(seed, seconds) if fault.name != GROWTH]
+    simulation = Simulation(seed, Puts, seconds, NODES, CLIENTS, faults, RANGES)
     profiler = cProfile.Profile()
     real, cpu = time.perf_counter(), time.process_time()
     if profile:

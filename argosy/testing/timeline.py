@@ -7,6 +7,7 @@ broken rule only where clients see something odd; here it is found as soon as it
     a commit at C     has a version of each written key, all at C, and of each key at most one           (C2 to C5, X5)
                       what it read has not changed between its S and C                                         (C2, C5)
                       is not sent anew to a changed range; at its S it takes a verdict if an answer was lost   (M4, C4)
+    a version         is never put under another attempt's intent                                             (C2, C2a)
     an abort          is for ever: no version comes of it                                                          (F3)
     what is closed    gets no intent any more, and what is safe holds none                                     (F4, F5)
 
@@ -24,6 +25,7 @@ from node.machine import Request
 from node.messages import Done
 from node.passing import PassOn
 from ranges.keys import INTENT_TAIL, VERSION_TAIL, unhead, version_commit
+from ranges.messages import Intent
 from ranges.mvcc import VALUE, WRITER, intent_from
 from txn.closing import Close, RaiseSafe
 from txn.commands import Write
@@ -52,7 +54,7 @@ class Timeline:
         self.closed = 0  # of every range: up to there one has been told that it is safe
         self._closed: dict[int, int] = {}  # group -> up to when it is closed
         self._closing: dict[int, int] = {}  # the same as of the entries that it is about to be told of
-        self._standing: dict[bytes, int] = {}  # key -> S of the intent that stands there
+        self._standing: dict[bytes, Intent] = {}  # by key
         self._barred: set[tuple[bytes, bytes]] = set()  # (key, attempt)
         self._barring: dict[int, list[tuple[bytes, bytes]]] = {}  # group -> the same, of the entries not told of yet
         self._fates: dict[bytes, int] = {}  # attempt -> its C, 0: aborted
@@ -89,17 +91,24 @@ class Timeline:
         for head, tail, value in rows:
             if tail == INTENT_TAIL:
                 self._note_intent(group, unhead(head), value)
+            elif self._standing and value is not None and tail[:1] == VERSION_TAIL:
+                self._note_version(unhead(head), value[WRITER])
         if group in self._closing:
             self._closed[group] = self._closing.pop(group)
         if group in self._barring:
             self._barred.update(self._barring.pop(group))
+
+    def _note_version(self, key: bytes, name: bytes) -> None:
+        intent = self._standing.get(key)
+        if intent is not None and intent.id != name:
+            raise Violation(f"the attempt {name.hex()} writes {key!r} under the intent of {intent.id.hex()}")
 
     def _note_intent(self, group: int, key: bytes, row: bytes | None) -> None:
         if row is None:
             self._standing.pop(key, None)
             return
         intent = intent_from(key, row)
-        self._standing[key] = intent.S
+        self._standing[key] = intent
         if intent.keys:
             self._written[intent.id] = intent.keys
         if (key, intent.id) in self._barred:
@@ -115,7 +124,7 @@ class Timeline:
             self._closing[request.group] = max(asked.until, self._closed.get(request.group, 0))
         elif type(asked) is RaiseSafe:
             self.closed = max(asked.until, self.closed)
-            left = [key for key, start in self._standing.items() if start <= asked.until]
+            left = [key for key, intent in self._standing.items() if asked.until >= intent.S]
             if left:
                 raise Violation(f"all up to {asked.until} is called safe, but an intent of then stands on {left[0]!r}")
 

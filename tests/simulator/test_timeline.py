@@ -131,7 +131,7 @@ def test_an_attempt_has_one_fate():
 
 
 def test_an_attempt_writes_all_or_nothing_and_once():
-    timeline((K, 5, A, b""), (L, 5, A, b""), wholes=[(A, (K, L)), (B, (K, M))]).check()
+    timeline((K, 5, A, b""), (L, 5, A, b""), wholes=[(A, (K, L)), (B, (M, M + b"2"))]).check()
     with pytest.raises(Violation, match="but never wrote"):
         timeline((K, 5, A, b""), wholes=[(A, (K, L))]).check()
     with pytest.raises(Violation, match=r"is committed at 5, and wrote .* at 6"):
@@ -188,6 +188,12 @@ def test_what_is_safe_holds_no_intent():
     told(found, (RaiseSafe(10), Done()))
     with pytest.raises(Violation, match="group 9 is closed"):
         intent(found, 9, 1, 10)
+
+
+def test_nobody_writes_under_the_intent_of_another():
+    timeline((K, 10, A, b"1"), (M, 10, B, b"1"), wholes=[(A, (K, L))])
+    with pytest.raises(Violation, match=f"{B.hex()} writes .* under the intent of {A.hex()}"):
+        timeline((L, 10, B, None), wholes=[(A, (K, L))])
 
 
 def test_who_is_barred_from_a_key_puts_no_intent_there():

@@ -99,10 +99,13 @@ class Turns:
             heappush(world.plans, (moment, next(world.numbers), self._turn, moment))
 
     def _plan_wake(self) -> None:
-        """Step it when its clock shows what the port waits for; what rounding leaves over counts as nothing."""
-        moment, now = (self._wake_at - self._offset) / self.rate, self._world.now
-        if moment - now <= ROUNDING_SECONDS:
-            moment = now
+        """Step it when its clock shows what the port waits for; what rounding leaves over counts as nothing.
+
+        That is judged by its own clock, as `_step` does: else one could call it due and the other not, for ever.
+        """
+        moment = self._world.now
+        if self._wake_at - (self._offset + self.rate * moment) >= ROUNDING_SECONDS:
+            moment = (self._wake_at - self._offset) / self.rate
         if moment < self._free_at:
             moment = self._free_at
         self._wake = moment

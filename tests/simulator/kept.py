@@ -49,4 +49,5 @@ KEPT: tuple[tuple[Run, str], ...] = (
         Run(14, "followers"),
         "a new replica applied a change of members from before its time, and took itself for removed",
     ),
+    (Run(1955559323, "crowd"), "the world stood still: an alarm was due by its clock, and not by a faster node's"),
 )

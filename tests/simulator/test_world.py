@@ -1,11 +1,12 @@
 """Time, links and stations of a simulated world, with stations that only write down what happens to them."""
 
+from itertools import count
 from typing import Any
 
 import pytest
 
 from argosy.testing.network import LOST, SILENCE_SECONDS
-from argosy.testing.turns import STEP_SECONDS
+from argosy.testing.turns import ROUNDING_SECONDS, STEP_SECONDS
 from argosy.testing.world import Station, World
 from node.ports import Effects, Frame, Hello, Kind, LinkDown, LinkUp, Role
 
@@ -179,6 +180,19 @@ def test_a_station_whose_clock_gets_faster_wakes_sooner() -> None:
     first.run_clock(10.0)
     world.run(0.25)
     assert len(first.notes.steps) == steps + 1
+
+
+@pytest.mark.parametrize("rate", [0.5, 2.0])
+@pytest.mark.parametrize("roundings", [0.75, 1.5])
+def test_time_goes_on_where_what_is_left_of_a_wait_is_nothing_by_one_clock_only(rate: float, roundings: float) -> None:
+    world, first, _ = pair()
+    first.notes.wake_at = wanted = first.clock + 1
+    first.ask()
+    world.run((1 - roundings * ROUNDING_SECONDS) / first.turns.rate)
+    first.run_clock(rate)
+    plans = count()
+    assert not world.run(1, lambda: next(plans) > 100), "time stands still"
+    assert first.notes.steps[-1] >= wanted
 
 
 def test_a_pause_gathers_everything_for_one_step() -> None:

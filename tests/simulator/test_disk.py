@@ -130,9 +130,9 @@ def test_batches_gather_for_one_commit_until_their_time_has_come_or_somebody_flu
     assert queue.run() == Flushed(((7, 1), (8, 1)))
     state.flush()
     state.seal(7, 3, None)
-    assert queue.run() is None, "the time of what was flushed ends no later generation"
+    assert queue.run() is None
     assert queue.run() == Flushed(((7, 2),))
-    assert len(queue.acts) == 1
+    assert len(queue.acts) == 1, "the time of what was flushed ends no later generation"
     state.crash(lambda count: count)
     assert disk.marks[7] == (2, b"m"), "what is only gathered is lost"
 

@@ -8,6 +8,7 @@ from argosy.testing.simulation import Simulation
 from node import front
 from node.journal_index import Index
 from node.journal_logs import Log
+from node.ports import Flushed
 from node.state import State
 
 SECONDS = 8.0
@@ -82,6 +83,20 @@ def test_a_journal_that_cuts_too_much_is_noticed(monkeypatch):
 def test_a_state_that_forgets_a_deletion_is_noticed(monkeypatch):
     monkeypatch.setattr(State, "delete", lambda self, head, tail: None)
     with pytest.raises(Violation, match="the state of node"):
+        small().run()
+
+
+def test_a_state_that_tells_more_than_it_has_committed_is_noticed(monkeypatch):
+    on_durable = State._on_durable
+
+    def boastful(self, sequence, events):
+        on_durable(self, sequence, events)
+        for place, event in enumerate(events):
+            if type(event) is Flushed:
+                events[place] = Flushed(tuple((group, index + 1) for group, index in event.marks))
+
+    monkeypatch.setattr(State, "_on_durable", boastful)
+    with pytest.raises(Violation, match=r"the state of node \d says Flushed"):
         small().run()
 
 

@@ -25,9 +25,10 @@ lies outside is simulated, each by one file:
     disks             disk.py        a journal whose syncs take time; a crash loses what was not synced, or does not
                       rows.py        applied rows over durable ones, which advance by whole batches
                       files.py       on demand the real journal and state, beside these and equal to them
-    faults            faults.py      a schedule drawn from the seed up front; also an operator's splits and moves
+    faults            faults.py      a schedule drawn from the seed up front
                       nemesis.py     carries them out; all is undone at the end, but the dead stay dead
                       *_faults.py    what each one does
+                      orders.py      an operator's splits, merges and moves, which are drawn like faults
                       members.py     nodes that join, and those that are given up; a policy that splits and merges
     load              workloads/     bank, counters, crowd, cycle, followers, lists, registers, sets, sql
     a user's program  commands.py    what may be done to a cluster; plain.py and virtual.py are its two forms

@@ -1,7 +1,7 @@
 """What goes wrong in a simulated cluster: carries out the faults of a schedule, and undoes them at the end.
 
 Owns `Nemesis`. Does not own which faults come when (faults.py) nor what each of them does (network_faults.py,
-disk_faults.py, node_faults.py; orders of an operator: simulation.py). Read next: argosy/testing/node_faults.py.
+disk_faults.py, node_faults.py; orders of an operator: orders.py). Read next: argosy/testing/node_faults.py.
 """
 
 from collections.abc import Collection

@@ -1,12 +1,12 @@
 """One run of one seed: a cluster that forms itself, clients at work, a nemesis, calm, and the checks.
 
 Owns `Simulation` and its totals. Everything is drawn from the seed: how many nodes, when they join, what goes wrong.
-Does not own what any part of it does (cluster.py, nemesis.py, workloads/). Read next: argosy/testing/world.py.
+Does not own what any part of it does (cluster.py, nemesis.py, orders.py, workloads/).
+Read next: argosy/testing/world.py.
 """
 
 import gc
 from collections.abc import Callable, Container
-from itertools import pairwise
 from random import Random
 from typing import Any
 
@@ -27,6 +27,7 @@ from argosy.testing.grounds import Grounds
 from argosy.testing.linear import Violation
 from argosy.testing.members import Members
 from argosy.testing.nemesis import Nemesis
+from argosy.testing.orders import Orders
 from argosy.testing.promises import Promises, WatchedHost
 from argosy.testing.queues import check_bounds
 from argosy.testing.ways import draw_ways
@@ -37,12 +38,8 @@ from node.config import ENTRIES_PER_APPEND_MAX, LOG_KEPT_ENTRIES, Settings
 from node.drivers.collector import MIDDLE_ROUNDS, OLD_ROUNDS, YOUNG_OBJECTS
 from node.flow import Flow, Sleep
 from node.host import Host
-from node.messages import Done
 from node.ports import Hello, Identity
-from ranges.keys import USER
-from ranges.placement.leaving import OrderNode
-from ranges.placement.merges import MergeRange
-from ranges.placement.messages import ListRanges, MoveLeader, MoveReplica, RangesAre, SplitRange
+from ranges.placement.messages import SplitRange
 from txn.aging import Aging
 from txn.client import Client
 from txn.collection import Collection
@@ -60,15 +57,11 @@ SETTLER_SECONDS = (PATIENCE_SECONDS, PATIENCE_SECONDS, 0.01)  # with less, who m
 WANDERING_SHARE = 0.2  # of the runs, in which nodes come back at other addresses
 FORGETFUL_SHARE = 0.25  # of the runs, in which who thinks for long comes too late
 FORGETFUL = Retention(0.3, 0.25)
-COLLECTED_SECONDS = (0.0, 3.0)  # how old what is collected is: what has just begun, too, in every other collection
 ENTRIES_PER_APPEND = (ENTRIES_PER_APPEND_MAX, ENTRIES_PER_APPEND_MAX, 2)  # with few, one catches up in many steps
 ELECTION_SECONDS = (0.25, 0.6)  # the least election timeout: a short one has promises put to the test
 FORM_SECONDS = 60.0  # until all nodes are members, at most
 CALM_SECONDS = 90.0  # until everybody has been answered and the last look has been taken, at most
-ORDER_SECONDS = 5.0
 FIRST_SPLITS_MAX = 3
-MERGE_TRIES = 10  # a merge needs every node of both sides, and a moment in which nothing else is done with them
-REST_SECONDS = 1.0  # until what was refused is ordered again
 LOOK_SECONDS = 5.0  # between two looks at how much waits in the nodes
 
 MakeWorkload = Callable[[Random, Callable[[], float]], Workload]
@@ -132,7 +125,6 @@ class Simulation:
         self.cluster = Cluster(self.world, self._build)
         self.promises = Promises(self.cluster, leases=not wild_clocks)
         self.cluster.checks.append(self.promises.stepped)
-        self.cluster.orders = self._orders()
         self.cluster.wanders = Random(f"homes of {seed}").random() < WANDERING_SHARE
         self.settings = _settings(chance, told, seed)
         self._patience = Random(f"patience of {seed}").choice(SETTLER_SECONDS)
@@ -143,12 +135,13 @@ class Simulation:
         self.workload: Workload = make(Random(chance.random()), lambda: self.world.now)
         seeds = [node.address for node in self.cluster.nodes]
         self.operator = ClientStation(self.world, "operator", seeds)
-        self.members = Members(self.cluster, self.operator.run, self.operator.client.router, may_be_eager=not ranges)
+        hand = self.cluster, self.operator.run, self.operator.client.router
+        self.members = Members(*hand, may_be_eager=not ranges)
+        self.orders = Orders(*hand, self.members, self.workload)
         self.clients = [ClientStation(self.world, f"c{number}", seeds) for number in range(1, clients + 1)]
         self.cluster.guests = [station.name for station in (self.operator, *self.clients)]
         kept = [fault for fault in schedule(seed, seconds) if faults is None or fault.place in faults]
         self.nemesis = Nemesis(self.cluster, self._with_files(kept) if files else kept)
-        self.orders: dict[str, int] = {}
         self.recovery_seconds = 0.0  # from the last fault until every range had taken a write
         self._ranges, self._think_seconds = ranges, Random(f"think of {seed}").choice(THINK_SECONDS)
         self._working = 0
@@ -232,7 +225,7 @@ class Simulation:
             "settled": safety.settled,
             "barred": safety.barred,
             **(self.cluster.files.totals() if self.cluster.files is not None else {}),
-            **dict(sorted(self.orders.items())),
+            **dict(sorted(self.orders.counts.items())),
             **dict(sorted(self.workload.outcomes.items())),
         }
 
@@ -271,15 +264,10 @@ class Simulation:
         """The first ranges: as many as are wanted, or as come of some orders."""
         if not self._ranges:
             for _ in range(self.world.chance.randint(0, FIRST_SPLITS_MAX)):
-                self._order_split(self.world.chance)
+                self.cluster.orders["split"](self.world.chance)
         for number in range(1, self._ranges):
             key = self.workload.keys[number * len(self.workload.keys) // self._ranges]
-            self._wait("a split", FORM_SECONDS, self._until_done(SplitRange(self.workload.space + key)))
-
-    def _until_done(self, message: Any) -> Flow[bool]:
-        while not isinstance((yield from self.operator.client.router.control(message, ORDER_SECONDS)), Done):
-            yield Sleep(0.2)
-        return True
+            self._wait("a split", FORM_SECONDS, self.orders.insist(SplitRange(self.workload.space + key)))
 
     def _build(self, node: NodeStation) -> Host:
         first = self.cluster.nodes[0]
@@ -309,84 +297,6 @@ class Simulation:
 
         self.cluster.files = Files(self.world.seed)
         return [fault for fault in faults if fault.name not in LEFT_OUT]
-
-    # -- orders of an operator -------------------------------------------------------------------------------------
-
-    def _orders(self) -> dict[str, Callable[[Random], None]]:
-        return {
-            "split": self._order_split,
-            "merge": self._order_merge,
-            "move leader": self._order_leader,
-            "move replica": self._order_replica,
-            "collect": self._order_collection,
-            "drain": lambda chance: self._order(lambda ranges: self.members.send("drain", chance)),
-            "decommission": lambda chance: self._order(lambda ranges: self.members.send("decommission", chance)),
-        }
-
-    def _order_split(self, chance: Random) -> None:
-        key = self.workload.space + chance.choice(self.workload.keys)
-        self._order(lambda ranges: SplitRange(key))
-
-    def _order_merge(self, chance: Random) -> None:
-        def order(ranges: RangesAre) -> Any:
-            pairs = [pair for pair in pairwise(ranges.ranges) if pair[1].descriptor.start > USER]
-            apart = [pair for pair in pairs if pair[0].leader != pair[1].leader]  # more can go wrong
-            return MergeRange(chance.choice(apart or pairs)[1].descriptor.start) if pairs else None
-
-        self._order(order, MERGE_TRIES)
-
-    def _order_leader(self, chance: Random) -> None:
-        def order(ranges: RangesAre) -> Any:
-            one = chance.choice(ranges.ranges).descriptor
-            return MoveLeader(one.group, chance.choice(one.replicas).node)
-
-        self._order(order)
-
-    def _order_replica(self, chance: Random) -> None:
-        def order(ranges: RangesAre) -> Any:
-            one = chance.choice(ranges.ranges).descriptor
-            present = [replica.node for replica in one.replicas]
-            absent = [node.node for node in self.cluster.nodes if node.node not in present]
-            target = chance.choice(absent or present)
-            return MoveReplica(one.group, chance.choice(present), target)
-
-        self._order(order)
-
-    def _order_collection(self, chance: Random) -> None:
-        router = self.operator.client.router
-
-        def flow() -> Flow[None]:
-            tick = yield from router.ticks(1)
-            if tick is not None:
-                yield Sleep(chance.choice((0.0, chance.uniform(*COLLECTED_SECONDS))))
-                done = yield from Collection(router, Settling(router)).collect(tick)
-                self._count("Collection", done)
-
-        self.operator.run(flow())
-
-    def _order(self, order: Callable[[RangesAre], Any], tries: int = 1) -> None:
-        router = self.operator.client.router
-
-        def flow() -> Flow[None]:
-            for _ in range(tries):
-                ranges = yield from router.control(ListRanges(USER, 100), ORDER_SECONDS)
-                if isinstance(ranges, RangesAre) and any(each.descriptor.replicas for each in ranges.ranges):
-                    message = order(ranges)
-                    if message is None:
-                        return
-                    reply = yield from router.control(message, ORDER_SECONDS)
-                    self.cluster.note(f"operator: {message} -> {reply}")
-                    name = message.order if isinstance(message, OrderNode) else type(message).__name__
-                    self._count(name, isinstance(reply, Done))
-                    if isinstance(reply, Done):
-                        return
-                yield Sleep(REST_SECONDS)
-
-        self.operator.run(flow())
-
-    def _count(self, name: str, done: bool) -> None:
-        name = name if done else f"{name} refused"
-        self.orders[name] = self.orders.get(name, 0) + 1
 
 
 def _settings(chance: Random, clock_rate_error: float, seed: int) -> Settings:

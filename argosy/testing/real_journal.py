@@ -34,6 +34,8 @@ class RealJournal(WatchedJournal):
     1. The real one gets records and cuts in the order in which the host asked for them, up to the record that has
        just become durable in simulated time, or that a crash leaves. It has nothing else that is whole.
     2. `cuts` outlives this start: how far each group's log was to be cut at most.
+    3. The real one means to cut no more than that (its invariant 5). What it gives back shows a breach only if a
+       replica comes back behind its old cut before the next move, and a crash follows: so the rule is looked at.
     """
 
     def __init__(
@@ -137,6 +139,9 @@ class RealJournal(WatchedJournal):
                 self._cut_to[group] = max(index, self._cut_to.get(group, 0))
                 self._real.cut(group, index)
         self._wait_synced(last)
+        for group, index in self._real._cuts.items():
+            if index > self._cut_to.get(group, 0):
+                raise Violation(f"the journal of node {self._node} would cut a later log of group {group} at {index}")
 
     def _wait_synced(self, last: int) -> None:
         told: Any = None

@@ -1,14 +1,22 @@
 """Whole clusters on real files: what they hold after each crash, read and tell is just what it was to be."""
 
+from contextlib import closing, nullcontext
+from random import Random
+
 import pytest
 
 from argosy.testing.cluster import SYNC_SECONDS
+from argosy.testing.disk import Disk
 from argosy.testing.linear import Violation
+from argosy.testing.real_journal import RealJournal
+from argosy.testing.real_state import Counts
+from argosy.testing.safety import Safety
 from argosy.testing.simulation import Simulation
 from node import front
+from node.journal import Journal
 from node.journal_index import Index
 from node.journal_logs import Log
-from node.ports import Flushed
+from node.ports import Flushed, GroupRecord, Record
 from node.state import State
 
 SECONDS = 8.0
@@ -78,6 +86,25 @@ def test_a_journal_that_cuts_too_much_is_noticed(monkeypatch):
     monkeypatch.setattr(Log, "header", generous)
     with pytest.raises(Violation, match=r"which nobody cut off|the journal of node"):
         small().run()
+
+
+@pytest.mark.parametrize("outlives", [False, True])
+def test_a_cut_that_outlives_its_log_is_noticed(outlives, monkeypatch, tmp_path):
+    journal = RealJournal(1, Safety(), Disk(), lambda *_: None, lambda: 0.0, tmp_path, {}, Random(1), Counts())
+    journal.recover()
+    planned = Journal._planned
+
+    def planted(self, record):
+        cuts, work = dict(self._cuts), planned(self, record)
+        self._cuts.update(cuts if outlives else {})
+        return work
+
+    monkeypatch.setattr(Journal, "_planned", planted)
+    journal.cut(7, 5)
+    journal.submit(Record(1, [GroupRecord(7, gone=True)]))
+    noticed = pytest.raises(Violation, match="would cut a later log of group 7 at 5") if outlives else nullcontext()
+    with closing(journal._real), noticed:
+        journal._finish()
 
 
 def test_a_state_that_forgets_a_deletion_is_noticed(monkeypatch):

@@ -20,6 +20,7 @@ KEYS = 8
 AT_ONCE_MAX = 6  # operations of one client
 TOUCHED_MAX = 3  # keys of one transaction
 THOUGHT_SECONDS = (0.0, 0.0, 0.0, 1.0)  # after each of its reads, at most: others come between
+MIXES = ((3, 2, 5, 1),) * 3 + ((6, 0, 3, 6),)  # puts, reads, changes, looks; with many looks, they push puts back (C1)
 
 
 class Crowd(Workload):
@@ -30,14 +31,15 @@ class Crowd(Workload):
     def __init__(self, chance: Random, clock: Callable[[], float]) -> None:
         super().__init__(chance, clock)
         self.keys = [b"crowd-%d" % number for number in range(KEYS)]
+        self._mix = chance.choice(MIXES)
         self._seen: set[bytes | None] = {None}
         self._written: dict[bytes | None, Outcome] = {None: Outcome.OK}
-        self._moments = [0]  # timestamps of commits
+        self._moments: list[int] = []  # timestamps of commits
 
     def step(self, client: int, database: Database) -> Flow[None]:
         """Some operations at once."""
         near = Database(database.router, seconds=database.seconds, nearest=True)
-        makers = self.chance.choices((self._put, self._read, self._change, self._look), (3, 2, 5, 1), k=AT_ONCE_MAX)
+        makers = self.chance.choices((self._put, self._read, self._change, self._look), self._mix, k=AT_ONCE_MAX)
         flows = [make(client, self.chance.choice((database, near))) for make in makers]
         yield from Gather(tuple(flows[: self.chance.randint(1, AT_ONCE_MAX)]))
 
@@ -67,11 +69,11 @@ class Crowd(Workload):
             self._see(rows)
 
     def _look(self, client: int, database: Database) -> Flow[None]:
-        """As it was at a commit of a moment ago: others that began before it may still be at work."""
-        at = self.chance.choice(self._moments[-3:])
+        """As it is, or was at a commit of a moment ago: others that began before it may still be at work."""
+        at = self.chance.choice([None, *self._moments[-3:]])
 
         def look() -> Flow[Any]:
-            snapshot = yield from database.snapshot(at or None)
+            snapshot = yield from database.snapshot(at)
             return (yield from snapshot.scan(self.keys[0], self.keys[-1] + b"\x00"))
 
         _, rows = yield from self.attempt(client, look())

@@ -6,6 +6,7 @@ broken; so they are looked at themselves:
     a query without a lease     is not answered in the step that it came in: no round is that quick     (P4, traps 5)
     a copy that was passed on   is not said to have done nothing because its link is gone                         (F2)
     a fate, a refused Write     go by the versions and bars that are there                                    (X1, C2)
+    Pushed                      is said only where a key's sub-steps are used up, so never of an entry        (C2, C3)
     a merge                     keeps writes above what was read on the right; one that is forgone is over        (M3)
     a promise                   is not made to who cannot have heard us, and no request for a vote ends it    (P7, P3)
     who sleeps                  holds nothing that is not committed                                               (Z1)
@@ -30,11 +31,12 @@ from node.raft.leases import bound
 from node.raft.messages import VoteRequest
 from node.replicas import machines
 from node.support import HEARD_PROMISES, Grant
-from ranges.keys import BAR_TAIL, head
+from ranges.keys import BAR_TAIL, above, head
 from ranges.merging import Absorb, Absorbed, Forgo
-from txn.commands import Write
+from txn.commands import Prewrite, Write
+from txn.puts import Put
 from txn.queries import Fate, Read, Scan
-from txn.replies import Conflict, FateIs, Rows, Values
+from txn.replies import Conflict, FateIs, Pushed, Rows, Values
 
 
 class Grounds:
@@ -50,6 +52,8 @@ class Grounds:
             Forgo: _check_forgone,
             Fate: _check_fate,
             Write: _check_write,
+            Prewrite: _check_pushed,
+            Put: _check_pushed,
         }
         cluster.watchers.append(self.stepped)
         cluster.world.network.watch_held = check_held
@@ -132,7 +136,20 @@ def _check_write(group: Any, request: Request, answer: Any) -> str:
     asked = request.message
     if type(answer) is Conflict and group.machine.rows.view.get(head(asked.writes[0][0]), BAR_TAIL + asked.id):
         return f"goes on with the attempt {asked.id.hex()}, which is barred"
-    return ""
+    return _check_pushed(group, request, answer)
+
+
+def _check_pushed(group: Any, request: Request, answer: Any) -> str:
+    """A leader chooses C_k above all that stands or is pending, and its entries are applied in that order; a version
+    that comes of an intent meanwhile is settled behind them. So the same check at application is never to refuse."""
+    if type(answer) is not Pushed:
+        return ""
+    asked, memory = request.message, group.machine.memory
+    for key in [asked.key] if type(asked) is Put else [key for key, *_ in asked.writes]:
+        newest = group.machine.rows.standing(head(key))[1]
+        if memory is not None and not above(max(memory.floor(key), newest, *memory.pending.get(key, ()))):
+            return ""
+    return f"pushes the attempt {asked.id.hex()} back, though there is room above all of its keys"
 
 
 def _check_term(station: NodeStation, group: Any) -> None:

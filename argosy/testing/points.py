@@ -56,6 +56,11 @@ def _replies(kind: type) -> Look:
     return lambda _, result: type(result.reply) is kind
 
 
+def _answers(kind: type) -> Look:
+    """A command that got such a reply in place of being proposed."""
+    return lambda _, result: type(result) is Answer and type(result.reply) is kind
+
+
 def _mends(kind: type) -> Look:
     """A copy that got such an answer."""
     return lambda arguments, _: type(arguments[6]) is kind
@@ -180,13 +185,14 @@ TXN = (
     Point("txn: a Write meets Conflict", "txn.commands:Write.apply", _replies(Conflict)),
     Point("txn: a Write meets Locked", "txn.commands:Write.apply", _replies(Locked)),
     Point("txn: a Write is barred", "txn.commands:Write.apply", _replies(IsAborted), hours=RARE_HOURS),
-    Point("txn: a Write meets Above", "txn.commands:Write.admit",
-          lambda _, result: type(result) is Answer and type(result.reply) is Above),
+    Point("txn: a Write meets Above", "txn.commands:Write.admit", _answers(Above)),
     Point("txn: several ranges (C3)", "txn.committing:Committing._hand_out"),
     Point("txn: a Prewrite meets Conflict", "txn.intents:apply", _replies(Conflict)),
     Point("txn: a Prewrite meets Locked", "txn.intents:apply", _replies(Locked)),
-    # A second guard: who admits it has chosen a C above all versions and all that is pending.
-    Point("txn: a Prewrite meets Pushed", "txn.intents:apply", _replies(Pushed), hours=inf),
+    # Pushed is said at admission; that it never is at application is checked (grounds.py).
+    Point("txn: a Prewrite meets Pushed", "txn.intents:admit", _answers(Pushed)),
+    Point("txn: a Write meets Pushed", "txn.commands:Write.admit", _answers(Pushed)),
+    Point("txn: a put meets Pushed", "txn.putting:admit", _answers(Pushed), hours=RARE_HOURS),
     Point("txn: an implicit commit (C4)", "txn.coordinator:Coordinator.commit",
           lambda gave, result: type(result) is Committed and (gave[1].inside or result.commit == gave[1].S)),
     Point("txn: an explicit commit (C5)", "txn.coordinator:Coordinator._commit_explicitly",

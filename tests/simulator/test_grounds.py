@@ -15,12 +15,13 @@ from node.raft.messages import Position, SnapshotOffer, VoteRequest
 from node.replicas import FIRST
 from node.support import Grant
 from node.wire import pack_row
-from ranges.keys import head
+from ranges.keys import SUBSTEP_LAST, head
 from ranges.merging import Absorb, Absorbed, Forgo
 from tests.simulator.formed import RANGE, Formed
-from txn.commands import Write
+from txn.commands import Prewrite, Write
+from txn.puts import Put
 from txn.queries import Fate, Read
-from txn.replies import Conflict, FateIs, Values
+from txn.replies import Conflict, FateIs, Pushed, Values
 
 ID, KEY = b"a" * 16, b"\x10k"
 
@@ -84,6 +85,24 @@ def test_a_bar_comes_before_all_else():
     it.machine.rows.put_bar(KEY, ID, 5)
     with pytest.raises(Violation, match="which is barred"):
         it.answers(*said)
+
+
+@pytest.mark.parametrize(
+    "asked",
+    [
+        Write(ID, 5, 5, 5, (), (), ((KEY, b"v"),)),
+        Prewrite(ID, 5, 5, 5, ((KEY, b"v", False),), KEY, (KEY,), True),
+        Put(ID, 5, KEY, b"v"),
+    ],
+)
+def test_nobody_is_pushed_while_a_sub_step_is_left(asked):
+    it = Watched()
+    last = it.machine.memory.floor(KEY) | SUBSTEP_LAST
+    it.machine.memory.raise_key(KEY, last)
+    it.answers(asked, Pushed())
+    it.machine.rows.put_version(head(KEY), last + 1, ID, b"v")
+    with pytest.raises(Violation, match="there is room above"):
+        it.answers(asked, Pushed())
 
 
 def test_who_sleeps_has_nothing_left():

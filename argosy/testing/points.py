@@ -5,7 +5,6 @@ those of txn/__init__.py and node/support.py. Read next: argosy/testing/coverage
 """
 
 from collections.abc import Sequence
-from math import inf
 from typing import Any
 
 from argosy.testing.coverage import Look, Point
@@ -96,8 +95,7 @@ RAFT = (
     Point("raft: a pre-vote is lost", "node.raft.candidate:_count", _counts_lost(True)),
     Point("raft: a vote is lost", "node.raft.candidate:_count", _counts_lost(False)),
     Point("raft: a leader steps down", "node.raft.leader:leave_office"),
-    # Only without leases, and simulated nodes have them: there a leader lacks support (Z6).
-    Point("raft: a leader hears no quorum", "node.raft.watch:_unheard", _true, hours=inf),
+    Point("raft: a leader hears no quorum", "node.raft.watch:_unheard", _true),  # in runs without leases
     Point("raft: a leader's disk stalls", "node.raft.watch:_stalled", _true),
     Point("raft: a leader lacks support (Z6)", "node.raft.watch:_unsupported", _true),
     Point("raft: a leadership round, without a lease", "node.raft.orders:begin_round"),

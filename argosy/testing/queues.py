@@ -74,6 +74,9 @@ KEPT = {
 }
 """What may hold something in quiet, and why."""
 
+AWAKE = ("Timers._deadlines", "WatchedHost.cycled")
+"""The same without leases, where no group sleeps: each has its next beat, and any step may have had one."""
+
 GROWS = (
     "WatchedState._rows",
     "RealState._rows",
@@ -106,6 +109,8 @@ def check_bounds(node: Any) -> None:
 def waiting(node: Any) -> dict[str, int]:
     """What holds more than it should if nothing is going on."""
     bounds = dict.fromkeys(KEPT, QUIET_MAX) | dict.fromkeys(GROWS, sys.maxsize)
+    if not node.host.settings.leases:
+        bounds |= dict.fromkeys(AWAKE, QUIET_MAX)
     logs = sum(log != Recovered(log.hard) for log in node.host.replicas._unmarked.values())
     held = sizes(node) | {"logs without a replica": logs}
     return {name: count for name, count in held.items() if count > bounds.get(name, 0)}

@@ -110,11 +110,13 @@ class Simulation:
         ranges: int = 0,
         wild_clocks: bool = False,
         files: bool = False,
+        leases: bool = True,
     ) -> None:
         """`faults`: the places in the seed's schedule that are kept, or all. `nodes` and `ranges`: so many at the
         beginning; 0: drawn from the seed, and for `ranges` also whether the policy is eager (members.py).
         `wild_clocks`: their rates differ by more than nodes are told, so only Raft's own safety is checked, not what
-        clients saw, nor leases. `files`: nodes keep real ones (files.py)."""
+        clients saw, nor leases. `files`: nodes keep real ones (files.py). Without `leases` it is plain Raft:
+        each read takes a round, leaders check their quorum, and no group sleeps."""
         self.world = World(seed)
         self._wild_clocks = wild_clocks
         told = 2 * self.world.rate_error
@@ -126,7 +128,7 @@ class Simulation:
         self.promises = Promises(self.cluster, leases=not wild_clocks)
         self.cluster.checks.append(self.promises.stepped)
         self.cluster.wanders = Random(f"homes of {seed}").random() < WANDERING_SHARE
-        self.settings = _settings(chance, told, seed)
+        self.settings = _settings(chance, told, seed, leases)
         self._patience = Random(f"patience of {seed}").choice(SETTLER_SECONDS)
         for _ in range(nodes or chance.choice((3, 3, 4, 5))):
             self.cluster.add()
@@ -299,11 +301,12 @@ class Simulation:
         return [fault for fault in faults if fault.name not in LEFT_OUT]
 
 
-def _settings(chance: Random, clock_rate_error: float, seed: int) -> Settings:
+def _settings(chance: Random, clock_rate_error: float, seed: int, leases: bool) -> Settings:
     limits = Random(f"limits of {seed}")
     return Settings(
         election_seconds_min=chance.choice(ELECTION_SECONDS),
         clock_rate_error=clock_rate_error,
+        leases=leases,
         apply_later_bytes=APPLY_LATER_BYTES[seed % 2],
         entries_per_append_max=limits.choice(ENTRIES_PER_APPEND),
         log_kept_entries=limits.choice(LOG_KEPT),

@@ -37,6 +37,7 @@ class Places(click.ParamType):
 @click.option("--faults", type=Places(), help="Only these faults of the seed's schedule: 3,7,12 or none.")
 @click.option("--files", is_flag=True, help="Real journals and states, in a folder that is removed.")
 @click.option("--wild-clocks", is_flag=True, help="Clocks beyond their bound: only Raft's safety is checked.")
+@click.option("--leases/--no-leases", default=True, help="Without them: plain Raft, a round for each read, no sleep.")
 @click.option("--notes", is_flag=True, help="Print faults, crashes, orders and changes of roles.")
 @click.option("--trace", "frames", is_flag=True, help="Print every message too.")
 @click.option("--lines", default=LAST_LINES, type=click.IntRange(0), help="Of the trace, before a failure.")
@@ -61,7 +62,7 @@ def main(**options: Any) -> None:
     for seed in range(options["seed"], options["seed"] + options["count"]):
         run = Run(
             seed, options["workload"], seconds, options["nodes"], options["faults"],
-            options["files"], options["wild_clocks"],
+            options["files"], options["wild_clocks"], options["leases"],
         )  # fmt: skip
         simulation = run.simulation()
         if options["notes"] or options["frames"]:

@@ -28,12 +28,13 @@ class Run:
     faults: tuple[int, ...] | None = None
     files: bool = False
     wild_clocks: bool = False
+    leases: bool = True
 
     def simulation(self) -> Simulation:
         """Ready to run."""
         return Simulation(
             self.seed, self.workload, self.seconds, self.nodes,
-            faults=self.faults, files=self.files, wild_clocks=self.wild_clocks,
+            faults=self.faults, files=self.files, wild_clocks=self.wild_clocks, leases=self.leases,
         )  # fmt: skip
 
     def places(self) -> tuple[int, ...]:
@@ -56,6 +57,8 @@ class Run:
             words.append("--files")
         if self.wild_clocks:
             words.append("--wild-clocks")
+        if not self.leases:
+            words.append("--no-leases")
         return " ".join(words)
 
 

@@ -11,7 +11,6 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from math import inf
 from multiprocessing import connection, get_context
 from random import SystemRandom
 from typing import Any
@@ -30,6 +29,7 @@ LONG_EVERY = 10  # each tenth run goes on for ten times as long; every workload 
 LONG_FACTOR = 10
 FILES_EVERY = 25  # each so manieth run has real files
 WILD_EVERY = 10  # and each so manieth has clocks beyond their bound
+PLAIN_EVERY = 20  # and each so manieth has no leases
 HANG_SECONDS = 600.0  # of real time without an end of one run
 LOOK_SECONDS = 0.5
 SEEDS = 1 << 31
@@ -74,8 +74,8 @@ def carry_out(run: Run) -> Outcome:
 
 
 def unreached(points: tuple[Point, ...], found: Outcome) -> list[Point]:
-    """What a soak can reach, and this one has not."""
-    return [point for point in points if point.hours < inf and not found.reached[point.name]]
+    """What this soak has not reached."""
+    return [point for point in points if not found.reached[point.name]]
 
 
 def gaps(points: tuple[Point, ...], found: Outcome) -> list[str]:
@@ -102,7 +102,7 @@ def runs(seed: int, seconds: float) -> Iterator[Run]:
         files, wild = number % FILES_EVERY == FILES_EVERY - 1, number % WILD_EVERY == WILD_EVERY // 2
         yield Run(
             seed + number, workloads[number % len(workloads)], seconds * (LONG_FACTOR if long else 1),
-            files=files, wild_clocks=wild,
+            files=files, wild_clocks=wild, leases=number % PLAIN_EVERY != 2,
         )  # fmt: skip
         number += 1
 
@@ -188,7 +188,7 @@ class Soak:
     def progress(self) -> str:
         """One line."""
         found, real = self.found, time.monotonic() - self.began
-        must = sum(point.hours < inf for point in POINTS)
+        must = len(POINTS)
         return (
             f"{found.runs} runs, {found.simulated / 3600:.2f} simulated hours in {real / 60:.1f} minutes "
             f"({found.simulated / max(real, 0.1):.1f} to 1), {sum(found.faults.values()):,} faults, "

@@ -92,13 +92,14 @@ def test_failures_of_one_kind_differ_only_in_what_varies(broken):
         *(Run(5, "lists", 7.5, 4, faults) for faults in (None, (), (1, 12))),
         Run(5, files=True),
         Run(5, wild_clocks=True),
+        Run(5, leases=False),
     ],
 )
 def test_a_line_says_all_that_tells_a_run_apart(run):
     words = run.line().split()[3:]
     context = main.make_context("it", words)
     found = context.params
-    names = ("seed", "workload", "seconds", "nodes", "faults", "files", "wild_clocks")
+    names = ("seed", "workload", "seconds", "nodes", "faults", "files", "wild_clocks", "leases")
     again = Run(*(found[name] for name in names))
     assert again == run
 

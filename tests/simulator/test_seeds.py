@@ -44,6 +44,14 @@ def test_promises_hold_under_faults(workload, first, record_totals):
         assert reached or not points
 
 
+def test_promises_hold_without_leases(record_totals):
+    with counting(POINTS) as reached:
+        for seed, workload in enumerate(sorted(WORKLOADS)):
+            run(Run(seed, workload, leases=False), record_totals)
+    assert reached["raft: a leader hears no quorum"]
+    assert not reached["raft: a group goes to sleep (Z1)"]
+
+
 @pytest.mark.parametrize("one", [each for each, _ in KEPT], ids=Run.line)
 def test_what_was_found_once_stays_mended(one, record_totals):
     run(one, record_totals)

@@ -1,7 +1,5 @@
 """The soak: what it counts, what it misses, and that it ends when it is told to."""
 
-from math import inf
-
 import pytest
 
 from argosy.testing.coverage import Point, counting
@@ -84,7 +82,7 @@ def test_an_outcome_adds_up_and_knows_its_gaps():
     ("hours", "excused", "missing"), [(1, ["usual", "rare"], []), (5, ["rare"], ["usual"]), (20, [], ["usual", "rare"])]
 )
 def test_what_is_not_reached_is_said_and_is_a_gap_once_the_soak_is_long_enough(hours, excused, missing):
-    points = Point("usual", "x:y"), Point("rare", "x:y", hours=RARE_HOURS), Point("out of reach", "x:y", hours=inf)
+    points = Point("usual", "x:y"), Point("rare", "x:y", hours=RARE_HOURS)
     found = Outcome(simulated=3600.0 * hours)
     assert gaps(points, found) == missing
     lines = list(verdict(points, found))
@@ -109,7 +107,8 @@ def test_runs_go_through_all_workloads_and_some_are_long():
 
 def test_every_workload_has_its_turn_at_every_kind_of_run():
     some = [run for run, _ in zip(runs(7, SECONDS), range(FILES_EVERY * len(WORKLOADS)), strict=False)]
-    for kind in (lambda run: run.seconds > SECONDS, lambda run: run.files, lambda run: run.wild_clocks):
+    kinds = (lambda run: run.seconds > SECONDS, lambda run: run.files, lambda run: run.wild_clocks)
+    for kind in (*kinds, lambda run: not run.leases):
         assert {run.workload for run in some if kind(run)} == set(WORKLOADS)
 
 

@@ -21,10 +21,12 @@ from random import Random
 from typing import TYPE_CHECKING
 
 from argosy.testing.ways import NEAR, Slow
+from node.codec import decode
 from node.frame import packed, unpacked
-from node.ports import RAFT, SUPPORT, Effects, Frame, Kind, LinkDown, LinkUp
+from node.ports import RAFT, REPLIES, SUPPORT, Effects, Frame, Kind, LinkDown, LinkUp
 from node.raft.messages import Append
 from node.wire import Row, pack_row, unpack_row
+from txn.replies import Barred, Committed, Prewritten, VerdictIs
 
 if TYPE_CHECKING:
     from argosy.testing.turns import Turns
@@ -36,6 +38,8 @@ LOOSE = frozenset((RAFT, SUPPORT))
 LOST, TWICE, ASTRAY = "lost", "twice", "astray"  # what may become of a loose frame
 STRAGGLING, UNHEARD = "straggling", "unheard"  # of requests and replies; of support alone, which is lost
 EMPTIED = "emptied"  # of Raft's: a leader may send an Append without entries at any time, and the entries may be lost
+SEVERED = "severed"  # of replies to nodes: the link breaks before one of the `DEEDS` is told
+DEEDS = (Prewritten, Committed, VerdictIs, Barred)
 STRAGGLING_SECONDS = (0.5, 3.0)  # mostly so late that another copy has been sent
 
 
@@ -267,6 +271,9 @@ class Network:
 
     def _strays(self, end: End, frame: Frame) -> bool:
         """What becomes of a frame: whether it does not come in its turn."""
+        if SEVERED in self.shares and end.station.node and _tells_a_deed(frame) and self._befalls(SEVERED):
+            self.hang_up(end.other.link, tell=True)
+            return True
         if frame.kind not in LOOSE:
             straggles = frame.kind != Kind.SNAPSHOT and self._befalls(STRAGGLING)
             if straggles:
@@ -306,6 +313,11 @@ class Network:
 
     def _latency(self, end: End) -> float:
         return self.ways.seconds(end.least, self._chance)
+
+
+def _tells_a_deed(frame: Frame) -> bool:
+    """Most replies between nodes are ticks and receipts of reports, whose loss leaves nobody in doubt."""
+    return frame.kind == REPLIES and any(type(decode(body)) in DEEDS for _, body in frame.payload)
 
 
 def _emptied(row: Row) -> Row:

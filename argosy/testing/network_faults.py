@@ -5,7 +5,7 @@ Owns what each of these faults does, and for how long. Does not own when they co
 """
 
 from argosy.testing.disk_faults import slow_disk
-from argosy.testing.network import ASTRAY, EMPTIED, LOST, STRAGGLING, STRAGGLING_SECONDS, TWICE, UNHEARD
+from argosy.testing.network import ASTRAY, EMPTIED, LOST, SEVERED, STRAGGLING, STRAGGLING_SECONDS, TWICE, UNHEARD
 from argosy.testing.strike import Strike
 from argosy.testing.ways import Slow
 
@@ -134,6 +134,11 @@ def stragglers(strike: Strike) -> str:
     return _loosen(strike, STRAGGLING, STRAY_MAX, "frames of requests and replies")
 
 
+def lose_answers(strike: Strike) -> str:
+    """Links break just as a reply is to leave: who asked does not learn what was done (F2, F3, C4)."""
+    return _loosen(strike, SEVERED, 1.0, "replies that tell a node what was done")
+
+
 def lose_support(strike: Strike) -> str:
     """Leases end while Raft goes on, so reads take rounds; at a leader with a slow disk these wait for their index."""
     return f"{_loosen(strike, UNHEARD, 1.0, 'support frames')}; {slow_disk(strike)}"
@@ -224,6 +229,7 @@ FAULTS = {
     "double frames": (2, double_frames),
     "disorder frames": (2, disorder_frames),
     "stragglers": (3, stragglers),
+    "lose answers": (3, lose_answers),
     "lose support": (2, lose_support),
     "lose entries": (2, lose_entries),
     "slow way": (1, slow_way),

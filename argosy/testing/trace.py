@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
 from argosy.testing.cluster import Cluster, NodeStation
-from argosy.testing.network import ASTRAY, EMPTIED, LOST, STRAGGLING, TWICE, UNHEARD
+from argosy.testing.network import ASTRAY, EMPTIED, LOST, SEVERED, STRAGGLING, TWICE, UNHEARD
 from argosy.testing.simulation import Simulation
 from argosy.testing.world import Station
 from node.codec import Message, decode
@@ -30,6 +30,7 @@ ROWS_MAX = 8  # of one tuple
 FATES = {
     **dict.fromkeys((LOST, UNHEARD), "is lost"),
     **dict.fromkeys((ASTRAY, STRAGGLING), "comes late, and out of order"),
+    SEVERED: "is lost, and its link breaks",
     TWICE: "comes twice",
     EMPTIED: "loses its entries, if it has any",
 }

@@ -7,10 +7,11 @@ import pytest
 
 from argosy.testing import network_faults
 from argosy.testing.formed import split_at
-from argosy.testing.network import ASTRAY, EMPTIED, STRAGGLING, TWICE, UNHEARD
+from argosy.testing.network import ASTRAY, EMPTIED, SEVERED, STRAGGLING, TWICE, UNHEARD
 from argosy.testing.strike import Strike
 from argosy.testing.ways import FAR, NEAR, UNEVEN, Slow, draw_ways, frame_bytes
 from argosy.testing.world import Station
+from node.codec import encode
 from node.config import CONTROL_GROUP
 from node.flow import Flow
 from node.messages import TransferLeader
@@ -22,6 +23,7 @@ from ranges.router import Router
 from tests.simulator.formed import RANGE, Formed
 from tests.simulator.test_world import Speaker, pair, say
 from txn.database import Database
+from txn.replies import Prewritten, Pushed
 from txn.transaction import Transaction
 
 
@@ -65,6 +67,16 @@ def test_requests_straggle_and_come_once_and_snapshots_stay_in_order() -> None:
     requests = [frame for frame in second.frames() if isinstance(frame, str)]
     assert requests != sorted(requests) == [f"request {each}" for each in range(10)]
     assert [frame for frame in second.frames() if isinstance(frame, int)] == list(range(10))
+
+
+def test_word_of_a_deed_is_lost_with_its_link_and_what_was_sent_before_arrives() -> None:
+    world, first, second = pair()
+    world.network.shares[SEVERED] = 1.0
+    other, deed = ((1, encode(Pushed())),), ((2, encode(Prewritten((5,)))),)
+    first.do(sends=[(first.link(), Kind.REPLIES, each) for each in (other, deed, other)])
+    world.run(5)
+    assert second.frames() == [other]
+    assert (first.downs(), second.downs()) == (1, 1)
 
 
 def test_support_is_lost_alone_and_an_append_loses_nothing_but_its_entries() -> None:

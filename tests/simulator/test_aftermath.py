@@ -1,5 +1,6 @@
 """What must hold once the faults are over: each demand fails where it is not met."""
 
+from dataclasses import replace
 from itertools import chain
 
 import pytest
@@ -88,6 +89,15 @@ def test_what_waits_in_quiet_is_found(simulation, node):
     with pytest.raises(Violation, match=f"held: WatchedHost._inbox of {node.name} 1$"):
         check_quiet(simulation.cluster.nodes, still)
     node.host._inbox.clear()
+
+
+@pytest.mark.parametrize(
+    ("leases", "count", "found"), [(True, 1, True), (False, QUIET_MAX, False), (False, QUIET_MAX + 1, True)]
+)
+def test_beats_are_left_in_quiet_only_without_leases_and_only_so_many(node, monkeypatch, leases, count, found):
+    monkeypatch.setattr(node.host, "settings", replace(node.host.settings, leases=leases))
+    monkeypatch.setattr(node.host.timers, "_deadlines", [(0.0, 1)] * count)
+    assert ("Timers._deadlines" in waiting(node)) == found
 
 
 def test_what_is_busy_now_and_then_is_quiet(simulation, node):

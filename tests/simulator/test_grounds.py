@@ -105,6 +105,17 @@ def test_nobody_is_pushed_while_a_sub_step_is_left(asked):
         it.answers(asked, Pushed())
 
 
+def test_a_pending_write_may_take_the_last_sub_step_of_any_key():
+    it = Watched()
+    it.machine.memory.register(KEY + b"2", it.machine.memory.low | SUBSTEP_LAST)
+    it.answers(Write(ID, 5, 5, 5, (), (), ((KEY, b"v"), (KEY + b"2", b"v"))), Pushed())
+
+
+def test_who_does_not_lead_has_no_grounds_to_push():
+    with pytest.raises(Violation, match="pushes the attempt"):
+        Watched(leads=False).answers(Put(ID, 5, KEY, b"v"), Pushed())
+
+
 def test_who_sleeps_has_nothing_left():
     it = Watched(leads=False)
     it.look()

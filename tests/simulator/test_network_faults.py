@@ -79,6 +79,18 @@ def test_word_of_a_deed_is_lost_with_its_link_and_what_was_sent_before_arrives()
     assert (first.downs(), second.downs()) == (1, 1)
 
 
+def test_a_client_gets_word_of_a_deed_all_the_same() -> None:
+    world, node, _ = pair()
+    client = Speaker(world, 0)
+    client.do(dials=[(1, "n1")])
+    world.run(0.5)
+    world.network.shares[SEVERED] = 1.0
+    deed = ((2, encode(Prewritten((5,)))),)
+    say(node, deed, kind=Kind.REPLIES)
+    world.run(5)
+    assert (client.frames(), client.downs()) == ([deed], 0)
+
+
 def test_support_is_lost_alone_and_an_append_loses_nothing_but_its_entries() -> None:
     world, first, second = pair()
     world.network.shares.update({UNHEARD: 1.0, EMPTIED: 1.0})

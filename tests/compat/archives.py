@@ -1,0 +1,83 @@
+"""Compressed data directories in `format<N>/`, where N is the version of the data directory format."""
+
+import multiprocessing
+import os
+import signal
+import tarfile
+import tempfile
+from pathlib import Path
+
+import argosy
+from tests.compat import dataset
+from tests.compat.cluster import NODES, Cluster
+
+HERE = Path(__file__).resolve().parent
+SCENARIOS = ("embedded-stopped", "embedded-killed", "cluster-stopped", "cluster-killed")
+# A restored node first dials the addresses stored in its directory. No test listens on this loopback address, so those
+# dials cannot reach a node of a parallel test. The ports lie below the ephemeral range for the same reason.
+RECORDING_HOST = "127.65.82.71"
+RECORDING_PORT = 14480
+
+
+def recorded_formats() -> list[int]:
+    return sorted(int(folder.name.removeprefix("format")) for folder in HERE.glob("format*"))
+
+
+def archive_path(version: int, scenario: str) -> Path:
+    return HERE / f"format{version}" / f"{scenario}.tar.xz"
+
+
+def extract(version: int, scenario: str, folder: Path) -> Path:
+    """Unpack an archive into `folder` and return `folder`."""
+    with tarfile.open(archive_path(version, scenario)) as archive:
+        for member in archive:
+            path = folder / member.name
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_bytes(archive.extractfile(member).read())
+    return folder
+
+
+def record(version: int, scenario: str) -> Path:
+    """Write one scenario with the imported release of Argosy. Returns the path of the archive."""
+    kind, ending = scenario.split("-")
+    with tempfile.TemporaryDirectory() as scratch:
+        folder = Path(scratch, "data")
+        (_write_embedded if kind == "embedded" else _write_cluster)(folder, ending == "killed")
+        path = archive_path(version, scenario)
+        path.parent.mkdir(exist_ok=True)
+        with tarfile.open(path, "w:xz") as archive:
+            for file in sorted(each for each in folder.rglob("*") if each.is_file() and each.suffix != ".log"):
+                assert scratch.encode() not in file.read_bytes(), f"{file} contains a local path"
+                member = tarfile.TarInfo(file.relative_to(folder).as_posix())  # has no owner and no time
+                member.size = file.stat().st_size
+                with file.open("rb") as content:
+                    archive.addfile(member, content)
+    return path
+
+
+def _write_embedded(folder: Path, killed: bool) -> None:
+    process = multiprocessing.get_context("spawn").Process(target=_embedded_session, args=(folder, killed))
+    process.start()
+    process.join()
+    assert process.exitcode == (-signal.SIGKILL if killed else 0)
+
+
+def _embedded_session(folder: Path, killed: bool) -> None:
+    with argosy.open(folder) as db:
+        dataset.write(db)
+        if killed:
+            os.kill(os.getpid(), signal.SIGKILL)
+
+
+def _write_cluster(folder: Path, killed: bool) -> None:
+    with Cluster(folder) as cluster:
+        for node in NODES:
+            cluster.start(node, listen=f"{RECORDING_HOST}:{RECORDING_PORT + node}")
+        cluster.retry("rules", "--merge-bytes", 0)
+        for key in dataset.SPLIT_KEYS:
+            cluster.retry("split", key)
+        cluster.wait_until_replicated()
+        with argosy.connect(cluster.address) as db:
+            dataset.write(db)
+            statuses = cluster.stop(*NODES, how=signal.SIGKILL if killed else signal.SIGTERM)
+        assert statuses == [-signal.SIGKILL if killed else 0] * len(NODES)

@@ -1,0 +1,48 @@
+"""Data directories of every released format open, hold their data, and accept new writes."""
+
+from pathlib import Path
+
+import pytest
+
+import argosy
+from node.directory import FORMAT_VERSION
+from tests.compat import archives, dataset
+from tests.compat.cluster import NODES, Cluster
+
+every_format = pytest.mark.parametrize("version", archives.recorded_formats())
+every_ending = pytest.mark.parametrize("ending", ["stopped", "killed"])
+
+
+def test_every_format_since_the_first_release_has_archives() -> None:
+    advice = "run `python -m tests.compat record-directories`"
+    assert archives.recorded_formats() == list(range(5, FORMAT_VERSION + 1)), advice
+
+
+@every_format
+@every_ending
+def test_embedded_directory(tmp_path: Path, version: int, ending: str) -> None:
+    folder = archives.extract(version, f"embedded-{ending}", tmp_path)
+    with argosy.open(folder) as db:
+        dataset.verify(db, dataset.expected_keys(), dataset.expected_things())
+        expected = dataset.modify(db)
+    with argosy.open(folder) as db:
+        dataset.verify(db, *expected)
+
+
+@every_format
+@every_ending
+def test_cluster_directories(tmp_path: Path, version: int, ending: str) -> None:
+    with Cluster(archives.extract(version, f"cluster-{ending}", tmp_path)) as cluster:
+        for node in NODES:
+            cluster.start(node)
+        cluster.wait_until_replicated()
+        assert set(dataset.SPLIT_KEYS) <= {each["start"] for each in cluster.retry("ranges")}
+        assert cluster.retry("rules")["merge_bytes"] == 0
+        with argosy.connect(cluster.address) as db:
+            dataset.verify(db, dataset.expected_keys(), dataset.expected_things())
+            expected = dataset.modify(db)
+        cluster.retry("split", "item/060")
+        # Node 1 bootstrapped the cluster. The other two got their replicas from snapshots and must hold everything too.
+        assert cluster.stop(1) == [0]
+        with argosy.connect(cluster.address) as db:
+            dataset.verify(db, *expected)

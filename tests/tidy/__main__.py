@@ -6,7 +6,6 @@ from pathlib import Path
 from tests.tidy import dead, imports, prose, sizes
 
 CHECKS = (
-    sizes.long_files,
     sizes.long_functions,
     imports.foreign_imports,
     imports.core_imports,

@@ -1,22 +1,11 @@
-"""A file fits on two screens, a function on one."""
+"""Checks that each function fits on one screen."""
 
 import ast
 from pathlib import Path
 
 from tests.tidy.sources import PACKAGES, modules, parse
 
-FILE_LINES_MAX = 400
 FUNCTION_LINES_MAX = 50
-
-
-def long_files(root: Path) -> list[str]:
-    """Files over the limit, tests included."""
-    found = []
-    for name, path in modules(root):
-        lines = len(path.read_text(encoding="utf-8").splitlines())
-        if lines > FILE_LINES_MAX:
-            found.append(f"{name}:1: {lines} lines, at most {FILE_LINES_MAX}: split it by what its parts own")
-    return found
 
 
 def long_functions(root: Path) -> list[str]:

@@ -21,8 +21,6 @@ def write(root: Path, name: str, text: str) -> None:
 
 
 CASES = [
-    (sizes.long_files, "node/long.py", "x = 1\n" * 401, "401 lines"),
-    (sizes.long_files, "tests/test_long.py", "x = 1\n" * 401, "401 lines"),
     (sizes.long_functions, "txn/long.py", "def run():\n" + "    x = 1\n" * 50, "run has 51 lines"),
     (imports.foreign_imports, "ranges/disk.py", "import lmdb\n", "imports lmdb"),
     (imports.foreign_imports, "node/host.py", "def now():\n    from time import monotonic\n", "imports time"),
@@ -47,7 +45,6 @@ def test_a_fault_is_found(tmp_path, check, name, text, finding):
 
 
 GOOD = [
-    (sizes.long_files, "node/long.py", "x = 1\n" * 400),
     (sizes.long_functions, "txn/long.py", "def run():\n" + "    x = 1\n" * 49),
     (imports.foreign_imports, "node/codec.py", "import cbor2\nimport struct\n"),
     (imports.core_imports, "node/raft/core.py", "from node.raft import log\nimport heapq\n"),

@@ -1,0 +1,232 @@
+"""The node and client processes of a run, and the history that the clients have written so far."""
+
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from contextlib import nullcontext
+from pathlib import Path
+from typing import Any
+
+import argosy
+from argosy import remote
+from argosy.cli.orders import all_ranges
+from bench.processes import free_ports
+from node.children import own_environment
+from node.config import CONTROL_GROUP
+from node.messages import Done
+from ranges.keys import USER
+from ranges.placement.messages import ClusterStatus, MoveLeader, Rules, SetRules, SplitRange
+from tests.chaos import client, system
+from tests.chaos.disks import Disk
+from tests.chaos.history import HistoryReader, Record
+from tests.chaos.network import CLIENTS, PORT, Network, host_address
+from tests.chaos.outage import Probe, stalled
+
+WAIT_SECONDS = 90.0  # for any condition that a cluster without faults must reach
+POLL_SECONDS = 0.1
+LOG_LINES = 15
+RULES = Rules(split_bytes=0, merge_bytes=0)  # The ranges stay as the run creates them.
+
+
+class RunFailed(Exception):
+    """A process ended by itself, or the cluster did not recover."""
+
+
+class ClientProcess:
+    def __init__(self, slot: int, process: subprocess.Popen, history: Path) -> None:
+        self.slot = slot
+        self.process = process
+        self.reader = HistoryReader(history)
+        self.probes: dict[str, Probe] = {}  # empty until the client has connected
+
+
+class Cluster:
+    """Nodes 1 to n and ranges r1 to rn. Before each fault, node k leads range rk."""
+
+    def __init__(self, folder: Path, size: int, seed: int, network: Network | None, disks: dict[int, Disk]) -> None:
+        self.nodes = list(range(1, size + 1))
+        self.network = network
+        self.disks = disks
+        self.logs = folder / "logs"
+        self.logs.mkdir()
+        self.records: list[Record] = []
+        self.probes: list[Probe] = []
+        self.clients: dict[int, ClientProcess] = {}
+        self.processes: dict[int, subprocess.Popen] = {}
+        self._folder = folder
+        self._seed = seed
+        self._clients_started = 0
+        self._running: dict[subprocess.Popen, Path] = {}  # each process that must not end, with its log
+        if network is None:
+            self._addresses = [f"127.0.0.1:{port}" for port in free_ports(size)]
+        else:
+            self._addresses = [f"{host_address(node)}:{PORT}" for node in self.nodes]
+
+    # -- processes ---------------------------------------------------------------------------------------------------
+
+    def _spawn(self, host: int, name: str, *arguments: object) -> subprocess.Popen:
+        path = self.logs / f"{name}.log"
+        with path.open("ab") as log, self.network.inside(host) if self.network else nullcontext():
+            process = subprocess.Popen(
+                [sys.executable, "-m", *map(str, arguments)],
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                env=own_environment(),
+                start_new_session=True,
+                preexec_fn=system.die_with_parent,
+            )
+            self._running[process] = path
+        return process
+
+    def start_node(self, node: int, *options: str) -> None:
+        data = (self.disks[node].path if self.disks else self._folder) / f"node{node}"
+        listen = ("--listen", self._addresses[node - 1], *(["--insecure"] if self.network else []))
+        self.processes[node] = self._spawn(node, f"node{node}", "argosy", "start", "--data", data, *listen, *options)
+
+    def start_client(self, slot: int) -> None:
+        self._clients_started += 1
+        name = f"client{slot}-{self._clients_started}"
+        history = self.logs / f"{name}.jsonl"
+        history.touch()
+        first = (slot - 1) % len(self.nodes)  # Clients differ in the node that they reach first.
+        addresses = ",".join(self._addresses[first:] + self._addresses[:first])
+        arguments = (addresses, history, len(self.nodes), slot, self._clients_started, self._seed)
+        self.clients[slot] = ClientProcess(slot, self._spawn(CLIENTS, name, client.__name__, *arguments), history)
+
+    def kill(self, *processes: subprocess.Popen) -> None:
+        for process in processes:
+            process.kill()
+        for process in processes:
+            process.wait()
+            del self._running[process]
+
+    def kill_client(self, slot: int) -> None:
+        victim, now = self.clients.pop(slot), time.monotonic()
+        self.kill(victim.process)
+        self._read_history(victim)
+        for probe in victim.probes.values():
+            probe.stopped = now
+
+    def close(self) -> None:
+        self.kill(*self._running)
+
+    # -- waiting -----------------------------------------------------------------------------------------------------
+
+    def poll(self) -> None:
+        """Read new history records. Raises `RunFailed` if a process has ended by itself."""
+        for each in self.clients.values():
+            self._read_history(each)
+        for process, log in self._running.items():
+            if process.poll() is not None:
+                tail = "\n".join(log.read_text(errors="replace").splitlines()[-LOG_LINES:])
+                raise RunFailed(f"{log.stem} exited with status {process.returncode}:\n{tail}")
+
+    def _read_history(self, source: ClientProcess) -> None:
+        for record in source.reader.read():
+            self.records.append(record)
+            if not source.probes:
+                for name in client.probes(len(self.nodes), source.slot):
+                    source.probes[name] = Probe(f"client {source.slot}, {name}", record.begin)
+                self.probes += source.probes.values()
+            if record.probe and record.outcome == "ok":
+                source.probes[record.probe].successes.append(record.end)
+
+    def run_for(self, seconds: float) -> None:
+        deadline = time.monotonic() + seconds
+        while (left := deadline - time.monotonic()) > 0:
+            time.sleep(min(left, POLL_SECONDS))
+            self.poll()
+
+    def _wait(self, obstacle: Callable[[], str]) -> None:
+        """Wait until `obstacle` returns an empty string. Raises `RunFailed` with its last text."""
+        deadline = time.monotonic() + WAIT_SECONDS
+        while True:
+            try:
+                problem = obstacle()
+            except (argosy.NodeError, argosy.Unavailable, argosy.Aborted) as error:
+                problem = str(error)
+            if not problem:
+                return
+            if time.monotonic() > deadline:
+                raise RunFailed(f"after {WAIT_SECONDS:.0f} s without a fault: {problem}")
+            self.run_for(2 * POLL_SECONDS)
+
+    def wait_for_progress(self) -> None:
+        """Wait until every probe of every client has completed one more operation."""
+        since = time.monotonic()
+
+        def obstacle() -> str:
+            waiting = [f"client {slot}" for slot, each in self.clients.items() if not each.probes]
+            waiting += stalled(self.probes, since)
+            return f"no progress for {'; '.join(waiting)}" if waiting else ""
+
+        self._wait(obstacle)
+
+    def wait_until_healthy(self) -> None:
+        def obstacle() -> str:
+            status = self._ask(ClusterStatus())
+            ready = status.healthy and status.nodes == len(self.nodes) and status.failures and not status.moving
+            return "" if ready and not status.silent else f"the cluster is not healthy: {status}"
+
+        self._wait(obstacle)
+
+    # -- administration ----------------------------------------------------------------------------------------------
+
+    def _ask(self, message: Any) -> Any:
+        with remote.control(",".join(self._addresses[node - 1] for node in self.processes)) as control:
+            return control(message)
+
+    def form(self) -> None:
+        """Start the nodes one by one, so that node ids match their numbers here, and create the ranges."""
+        for node in self.nodes:
+            self.start_node(node, *(["--join", self._addresses[0]] if node > 1 else []))
+            self._wait(lambda node=node: "" if self._ask(ClusterStatus()).nodes == node else f"node {node} is missing")
+            if node == 1:
+                self._ask(SetRules(RULES.but(replicas=len(self.nodes))))
+        self.wait_until_healthy()
+        self._wait(self._split)
+
+    def _ranges(self) -> dict[int, Any]:
+        """Return the status of each existing range of the workload by its number."""
+        by_start = {each.descriptor.start: each for each in all_ranges(self._ask)}
+        starts = {number: _first_key(number) for number in self.nodes}
+        return {number: by_start[start] for number, start in starts.items() if start in by_start}
+
+    def _split(self) -> str:
+        missing = sorted(set(self.nodes) - set(self._ranges()))
+        return f"r{missing[0]} is not split off: {self._ask(SplitRange(_first_key(missing[0])))}" if missing else ""
+
+    def place_leaders(self, control_leader: int) -> None:
+        """Have node k lead range rk, and `control_leader` lead the placement driver."""
+
+        def obstacle() -> str:
+            replies = [
+                f"r{number} is led by node {found.leader}: {self._ask(MoveLeader(found.descriptor.group, number))}"
+                for number, found in self._ranges().items()
+                if found.leader != number
+            ]
+            if replies:
+                return "; ".join(replies)
+            reply = self._ask(MoveLeader(CONTROL_GROUP, control_leader))
+            return "" if isinstance(reply, Done) else f"the placement driver does not move: {reply}"
+
+        self._wait(obstacle)
+
+    def read_everything(self) -> None:
+        """Add a final read of every key to the history, so that the checkers notice a lost write."""
+
+        def obstacle() -> str:
+            with argosy.connect(",".join(self._addresses)) as db:
+                begin = time.monotonic()
+                with db.transaction() as tx:
+                    rows = {key.decode(): value for key, value in tx.scan()}
+                self.records += client.final_reads(rows, len(self.nodes), begin, time.monotonic())
+            return ""
+
+        self._wait(obstacle)
+
+
+def _first_key(number: int) -> bytes:
+    return USER + client.range_prefix(number).encode()

@@ -1,0 +1,58 @@
+"""Linux system calls and tools that the standard library of Python 3.11 does not wrap."""
+
+import ctypes
+import os
+import shutil
+import signal
+import subprocess
+import sys
+
+CLONE_NEWNS = 0x0002_0000
+CLONE_NEWNET = 0x4000_0000
+PR_SET_PDEATHSIG = 1
+
+_libc = ctypes.CDLL(None, use_errno=True)
+
+
+class Unsupported(Exception):
+    """This machine cannot inject a kind of fault; the text gives the reason."""
+
+
+def require_root(tools: dict[str, str]) -> None:
+    """Raise `Unsupported` unless this is root on Linux. `tools` maps each required program to its package."""
+    if sys.platform != "linux":
+        raise Unsupported("needs Linux")
+    if os.geteuid() != 0:
+        raise Unsupported("needs root")
+    for tool, package in tools.items():
+        if shutil.which(tool) is None:
+            raise Unsupported(f"needs the program {tool}; install the package {package}")
+
+
+def run(*command: object, stdin: str = "") -> None:
+    """Run a tool to its end. Raises OSError with the tool's message if it fails."""
+    words = [str(word) for word in command]
+    result = subprocess.run(words, input=stdin, capture_output=True, text=True, start_new_session=True)
+    if result.returncode:
+        raise OSError(f"`{' '.join(words)}` failed: {result.stderr.strip()}")
+
+
+def unshare(flags: int) -> None:
+    _check(_libc.unshare(flags), "unshare")
+
+
+def enter_network(namespace: int) -> None:
+    """Move this thread into the network namespace that the descriptor refers to."""
+    _check(_libc.setns(namespace, CLONE_NEWNET), "setns")
+
+
+def die_with_parent() -> None:
+    """Have the kernel kill this process when its parent ends, even if the parent had no chance to clean up."""
+    if sys.platform == "linux":
+        _libc.prctl(PR_SET_PDEATHSIG, int(signal.SIGKILL), 0, 0, 0)
+
+
+def _check(result: int, name: str) -> None:
+    if result:
+        number = ctypes.get_errno()
+        raise OSError(number, f"{name}: {os.strerror(number)}")

@@ -4,6 +4,8 @@ Owns how they start and what signals mean to them. Does not own what they do. Re
 """
 
 import ctypes
+import errno
+import fcntl
 import os
 import signal
 import subprocess
@@ -14,15 +16,65 @@ from typing import Any
 
 ROOT = Path(__file__).resolve().parent.parent
 _PR_SET_PDEATHSIG = 1
+_FIRST_PRIVATE_DESCRIPTOR = 3
+_EXIT_SECONDS = 1.0
+INTERPRETER_ADVICE = (
+    "Argosy runs its helper processes with sys.executable, which must be a Python interpreter that can import argosy; "
+    "if Python is embedded in another program, such as uWSGI or a frozen application, set sys.executable to such an "
+    "interpreter before opening the database"
+)
 
 
-def start_child(module: str, arguments: Sequence[str], **pipes: Any) -> subprocess.Popen[bytes]:
+def start_child(module: str, arguments: Sequence[str], descriptors: Sequence[int]) -> subprocess.Popen[bytes]:
     """Start `python -m module` with this very package, whatever the working directory holds under its name.
 
     It has a process group of its own, so that Ctrl-C at our terminal does not reach it while it still starts.
+    The child inherits `descriptors`, which must come from `private_descriptor`. Its standard input and output are
+    /dev/null, because a `sitecustomize` module or a wrapper script may use them. Raises `OSError`.
     """
+    if not sys.executable:
+        raise OSError(errno.ENOENT, f"sys.executable is {sys.executable!r}. {INTERPRETER_ADVICE}")
+    if getattr(sys, "frozen", False) and not Path(sys.executable).name.startswith("python"):
+        # Running it would start the application again, which would start another child, and so on.
+        raise OSError(errno.ENOEXEC, f"{sys.executable} is a frozen application. {INTERPRETER_ADVICE}")
     command = [sys.executable, "-m", module, *arguments]
-    return subprocess.Popen(command, env=own_environment(), process_group=0, **pipes)
+    try:
+        return subprocess.Popen(
+            command, env=own_environment(), process_group=0, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
+            pass_fds=descriptors,
+        )  # fmt: skip
+    except OSError as error:
+        if error.errno not in (errno.ENOENT, errno.EACCES, errno.ENOEXEC):
+            raise
+        raise OSError(error.errno, f"{sys.executable} cannot be run: {error.strerror}. {INTERPRETER_ADVICE}") from error
+
+
+def stop_child(child: subprocess.Popen[bytes]) -> None:
+    """Give a child a moment to exit with its own status, then kill it together with any processes that it started."""
+    try:
+        child.wait(_EXIT_SECONDS)
+    except subprocess.TimeoutExpired:
+        os.killpg(child.pid, signal.SIGKILL)
+
+
+def private_descriptor(descriptor: int) -> int:
+    """Return a descriptor for the same file that is not 0, 1 or 2, and close the original if it was one of those.
+
+    A process that has closed its standard streams gets their numbers for new files, and a child would mistake such a
+    file for its own standard stream.
+    """
+    if descriptor >= _FIRST_PRIVATE_DESCRIPTOR:
+        return descriptor
+    try:
+        return fcntl.fcntl(descriptor, fcntl.F_DUPFD_CLOEXEC, _FIRST_PRIVATE_DESCRIPTOR)
+    finally:
+        os.close(descriptor)
+
+
+def private_pipe() -> tuple[int, int]:
+    """Return the read end and the write end of a new pipe, both private descriptors."""
+    reading, writing = os.pipe()
+    return private_descriptor(reading), private_descriptor(writing)
 
 
 def own_environment(root: Path = ROOT) -> dict[str, str]:

@@ -14,6 +14,7 @@ from zlib import crc32
 from mypy_extensions import mypyc_attr
 
 from node.codec import decode_plain, encode_plain
+from node.durability import sync_file
 from node.errors import RECOVER, DirectoryError, Malformed
 from node.forks import owned
 from node.space import FULL, shortage
@@ -94,7 +95,7 @@ class Directory:
         if self.identity is not None and self.identity.cluster not in (b"", cluster):
             raise DirectoryError(
                 f"{self.path} belongs to cluster {self.identity.cluster.hex()}, not to {cluster.hex() or 'a new one'}: "
-                "use another directory, or remove this one if its node is not needed any more"
+                "give this node another directory, or start it with the cluster that it belongs to"
             )
 
     # -- recovery of a lost majority (node/recovery.py) ------------------------------------------------------------
@@ -264,7 +265,7 @@ def write_whole(folder: Path, name: str, content: bytes, mode: int = 0o600) -> N
         written = os.write(file, content)
         if written != len(content):
             raise OSError(f"only {written} of {len(content)} bytes could be written")
-        os.fsync(file)
+        sync_file(file)
     finally:
         os.close(file)
     os.replace(aside, folder / name)
@@ -275,6 +276,6 @@ def sync_folder(folder: Path) -> None:
     """Names in this folder that came or went are durable."""
     opened = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
-        os.fsync(opened)
+        sync_file(opened)
     finally:
         os.close(opened)

@@ -6,7 +6,6 @@ Read next: node/state.py.
 """
 
 import os
-import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator, Sequence
@@ -15,7 +14,7 @@ from pathlib import Path
 from typing import IO, Any, overload
 from zlib import crc32
 
-from node.children import end_with_parent, start_child
+from node.children import end_with_parent, private_descriptor, private_pipe, start_child
 from node.codec import decode_plain, encode_plain
 from node.config import SNAPSHOT_CHUNK_BYTES
 from node.errors import DiskError
@@ -81,17 +80,17 @@ class Dump:
         """Start the child. Raises `OSError`."""
         self._tries += 1
         self._file = tempfile.TemporaryFile(dir=self._path, prefix="dump-")  # noqa: SIM115 - lives on in `Chunks`
-        self._ended, ended = os.pipe()
+        output = private_descriptor(os.dup(self._file.fileno()))
+        self._ended, ended = private_pipe()
         try:
-            self._child = start_child(
-                "node.dump", self._arguments, stdin=subprocess.DEVNULL, stdout=self._file, pass_fds=(ended,)
-            )
+            self._child = start_child("node.dump", (*self._arguments, str(output)), (ended, output))
         except OSError:
             self._file.close()
             os.close(self._ended)
             raise
         finally:
             os.close(ended)
+            os.close(output)
         os.set_blocking(self._ended, False)
 
     def fileno(self) -> int:
@@ -190,12 +189,13 @@ def _chunks(layout: Layout, transaction: Any, first: bytes, last: bytes, chunk_b
 
 
 def main(arguments: Sequence[str]) -> int:
-    """`path parent group first last` (keys in hexadecimal): write the dump to standard output."""
-    path, parent, group, first, last = arguments
+    """`path parent group first last output` (keys in hexadecimal): write the dump to the descriptor `output`."""
+    path, parent, group, first, last, output = arguments
     end_with_parent(int(parent))
     try:
         layout = Layout(path, readonly=True)
-        write_dump(layout, int(group), bytes.fromhex(first), bytes.fromhex(last), sys.stdout.buffer)
+        with open(int(output), "wb") as file:
+            write_dump(layout, int(group), bytes.fromhex(first), bytes.fromhex(last), file)
         layout.environment.close()
     except (DiskError, OSError) as error:
         full = isinstance(error, OSError) and error.errno in FULL

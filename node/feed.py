@@ -6,20 +6,24 @@ Owns the child process, its pipes, and sending again after its death. Does not o
 
 import fcntl
 import os
-import subprocess
+import select
+import sys
 from collections import deque
 from pathlib import Path
 from typing import Any
 
 from mypy_extensions import mypyc_attr
 
-from node.children import start_child
+from node.children import INTERPRETER_ADVICE, private_descriptor, private_pipe, start_child, stop_child
+from node.clock import Clock
+from node.environment import STATE_MAP_DIVISOR, map_size
 from node.errors import DiskError
 from node.writer import Answer, Order, Splitter, frame
 
 PIPE_BYTES = 1 << 20  # asked of the system, which may give less
 READ_BYTES = 1 << 16
 BUFFERS_PER_WRITE = 64
+START_SECONDS = 20.0  # until a new writer reports that it runs; opening the environment is not counted
 DEATHS_MAX = 3  # of the writer, while frames are kept and none is acknowledged, nor refused for want of room
 
 
@@ -36,7 +40,7 @@ class Feed:
     def __init__(self, path: Path) -> None:
         self._path = path
         lock = os.open(path / "writer.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-        self._lock = os.fdopen(lock, "rb", buffering=0)
+        self._lock = os.fdopen(private_descriptor(lock), "rb", buffering=0)
         # Waits only for a writer whose node was killed; it ends when its pipe does, after one commit at most.
         fcntl.flock(self._lock, fcntl.LOCK_EX)
         self._kept: deque[tuple[int, bytes]] = deque()
@@ -44,19 +48,35 @@ class Feed:
         self._greeted = False
         self._deaths = 0
         self.kept_bytes = 0
-        self._start()
+        self._clock = Clock()
+        self._ever_started = False
+        # The node must map as much as the writer does, or it could not read what the writer appends.
+        self.map_bytes = map_size(path, STATE_MAP_DIVISOR)
+        try:
+            self._start()
+        except BaseException:
+            self._lock.close()
+            raise
 
     def _start(self) -> None:
         self._greeted = False
         self._outgoing.clear()
         self._splitter = Splitter()
-        self._child = start_child(
-            "node.writer", (str(self._path), str(os.getpid())), stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-            pass_fds=(self._lock.fileno(),), bufsize=0,
-        )  # fmt: skip
-        assert self._child.stdin is not None, "asked for as a pipe"
-        assert self._child.stdout is not None, "asked for as a pipe"
-        self._to, self._from = self._child.stdin.fileno(), self._child.stdout.fileno()
+        self._started = False
+        self._start_deadline = self._clock.now() + START_SECONDS
+        orders, self._to = private_pipe()
+        self._from, answers = private_pipe()
+        self._orders, self._answers = os.fdopen(self._to, "wb", buffering=0), os.fdopen(self._from, "rb", buffering=0)
+        try:
+            arguments = [str(each) for each in (self._path, os.getpid(), self.map_bytes, orders, answers)]
+            self._child = start_child("node.writer", arguments, (self._lock.fileno(), orders, answers))
+        except BaseException:
+            self._orders.close()
+            self._answers.close()
+            raise
+        finally:
+            os.close(orders)
+            os.close(answers)
         self._blocking = True
         self._set_blocking(False)
         if hasattr(fcntl, "F_SETPIPE_SZ"):
@@ -96,6 +116,8 @@ class Feed:
         Returns its answers; starts a dead writer again. Raises `DiskError` when writers die again and again.
         """
         answers: list[tuple[Any, ...]] = []
+        if not self._started:
+            self._await_start(wait)
         self._set_blocking(wait)
         alive = self._write()
         while alive:
@@ -105,14 +127,32 @@ class Feed:
                 break
             alive = received != b""
             for answer in self._splitter.take(received):
-                self._on_answer(answer)
-                answers.append(answer)
-            self._set_blocking(False)
+                if answer[0] == Answer.STARTED:
+                    self._started = self._ever_started = True
+                else:
+                    self._on_answer(answer)
+                    answers.append(answer)
+            if answers:
+                self._set_blocking(False)
         if not alive and not (answers and answers[-1][0] == Answer.FAILED):
             self._restart()
         if self._outgoing:
             self._write()
         return answers
+
+    def _await_start(self, wait: bool) -> None:
+        """Raise `DiskError` if a new writer is still silent at its deadline. With `wait`, block until that is known."""
+        left = self._start_deadline - self._clock.now()
+        if left > 0 and not wait:
+            return
+        poll = select.poll()
+        poll.register(self._from, select.POLLIN)
+        if not poll.poll(1000 * max(left, 0.0)):
+            raise DiskError(self._not_started(f"did not respond within {START_SECONDS:g} s"))
+
+    def _not_started(self, outcome: str) -> str:
+        command = f"{sys.executable} -m node.writer"
+        return f"the writer process of {self._path} did not start: `{command}` {outcome}. {INTERPRETER_ADVICE}"
 
     def _set_blocking(self, blocking: bool) -> None:
         if blocking != self._blocking:
@@ -159,6 +199,8 @@ class Feed:
 
     def _restart(self) -> None:
         self._end()
+        if not self._ever_started:
+            raise DiskError(self._not_started(f"ended with status {self._child.returncode}"))
         self._deaths += 1
         if self._deaths > DEATHS_MAX:
             raise DiskError(
@@ -168,11 +210,11 @@ class Feed:
         self._start()
 
     def _end(self) -> None:
-        assert self._child.stdin is not None, "asked for as a pipe"
-        assert self._child.stdout is not None, "asked for as a pipe"
-        self._child.stdin.close()
+        self._orders.close()
+        if not self._started:
+            stop_child(self._child)  # It has received no orders, and it may never notice the end of the pipe.
         self._child.wait()
-        self._child.stdout.close()
+        self._answers.close()
 
     def close(self) -> None:
         """End the writer and wait for it; what it has not acknowledged is not sent again."""
@@ -181,6 +223,5 @@ class Feed:
 
     def close_in_child(self) -> None:
         """In a forked child: let go of the descriptors, so that the writer's pipe ends when the node does."""
-        for each in (self._child.stdin, self._child.stdout, self._lock):
-            assert each is not None, "asked for as a pipe"
+        for each in (self._orders, self._answers, self._lock):
             each.close()

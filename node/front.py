@@ -16,6 +16,7 @@ from struct import Struct
 from typing import Final
 from zlib import crc32
 
+from node.durability import sync_data, sync_file
 from node.errors import RECOVER, DiskError
 from node.journal_rows import CHECKSUM_BYTES
 from node.space import FULL
@@ -69,7 +70,7 @@ class Front:
         file = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
         try:
             _write(file, self._first(size).ljust(size, b"\x00"), 0)
-            os.fsync(file)
+            sync_file(file)
         finally:
             os.close(file)
 
@@ -185,7 +186,4 @@ def _write(file: int, what: bytes, place: int) -> None:
 
 
 def _sync(file: int) -> None:
-    if hasattr(os, "fdatasync"):
-        os.fdatasync(file)
-    else:
-        os.fsync(file)
+    sync_data(file)

@@ -20,6 +20,7 @@ from mypy_extensions import mypyc_attr
 from node.changes import Changes, encode_changes
 from node.config import SPACE_RETRY_SECONDS
 from node.directory import make_folder
+from node.environment import JOURNAL_MAP_DIVISOR, convert_format, explain, map_size, open_environment
 from node.errors import RECOVER, DiskError
 from node.forks import owned
 from node.front import FRONT_BYTES, Front
@@ -29,7 +30,6 @@ from node.ports import Failed, Record, Recovered, Synced
 from node.space import Guard, Space, refused
 from node.whole import ID_KEY, expect_whole, name_of, remember
 
-MAP_BYTES = 1 << 40  # sparse: only pages in use take room (traps 24)
 MOVED_SHARE = 8  # of the front's bytes, one part in so many may have to move when it is full
 
 
@@ -62,7 +62,7 @@ class Journal:
         self,
         path: str | Path,
         notify: Callable[[object], None],
-        map_bytes: int = MAP_BYTES,
+        map_bytes: int = 0,
         garbage_bytes_min: int = GARBAGE_BYTES_MIN,
         front_bytes: int = FRONT_BYTES,
     ) -> None:
@@ -88,12 +88,11 @@ class Journal:
         self.space = Space(self._path)
         try:
             make_folder(self._path)
+            convert_format(self._path, (None,))
             known = expect_whole(self._path, leaves=True)
-            self._environment = lmdb.open(
-                str(self._path), map_size=map_bytes, mode=0o600, create=False, readahead=False, max_spare_txns=0
-            )
+            self._environment = open_environment(self._path, map_bytes or map_size(self._path, JOURNAL_MAP_DIVISOR))
         except (lmdb.Error, OSError) as error:
-            raise DiskError(f"the journal {self._path} does not open: {error}") from error
+            raise DiskError(f"the journal {self._path} does not open: {explain(error)}") from error
         flags = self._environment.flags()
         assert flags["sync"] and flags["metasync"] and not flags["writemap"], "each commit is synced (traps 22, 24)"
         self._environment.reader_check()
@@ -257,7 +256,7 @@ class Journal:
             return True
 
     def _failure(self, error: Exception) -> Failed:
-        return Failed(f"the journal {self._path} cannot be written: {error}; the node stops")
+        return Failed(f"the journal {self._path} cannot be written: {explain(error)}; the node stops")
 
     def _take(self) -> tuple[list[Work], bool]:
         """All that is submitted, at least one; and whether to go on."""

@@ -10,9 +10,9 @@ from zlib import crc32
 
 import lmdb
 
+from node.environment import STATE_MAP_DIVISOR, explain, map_size, open_environment
 from node.errors import RECOVER, DiskError
 
-MAP_BYTES = 1 << 40  # sparse: only pages in use take room (traps 24)
 FORMAT = b"argosy state 3"
 CHECKSUM_BYTES = 4  # at the end of a stored row; the length of its tail is the first byte
 INTACT = 0x2144DF1C  # what CRC-32 makes of any bytes with their own checksum after them
@@ -49,15 +49,13 @@ class Layout:
     in the table of readers, and that is the parent's (traps 26).
     """
 
-    def __init__(self, path: str | Path, readonly: bool, map_bytes: int = MAP_BYTES) -> None:
+    def __init__(self, path: str | Path, readonly: bool, map_bytes: int = 0) -> None:
         self.path = path
+        map_bytes = map_bytes or map_size(path, STATE_MAP_DIVISOR)
         try:
-            self.environment = lmdb.open(
-                str(path), map_size=map_bytes, max_dbs=2, mode=0o600, readonly=readonly, create=False,
-                readahead=False, max_spare_txns=0,
-            )  # fmt: skip
+            self.environment = open_environment(path, map_bytes, max_dbs=2, readonly=readonly)
         except lmdb.Error as error:
-            raise DiskError(f"the state environment {path} does not open: {error}") from error
+            raise DiskError(f"the state environment {path} does not open: {explain(error)}") from error
         self.environment.reader_check()
         try:
             self.rows = self.environment.open_db(b"rows", create=not readonly)

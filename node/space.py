@@ -20,6 +20,7 @@ from typing import Any
 
 from node.clock import Clock, ClockPort
 from node.config import SPACE_BYTES_MIN, SPACE_LOOK_SECONDS
+from node.durability import extend, sync_data
 
 SPACE_PART_MIN = 8  # of a small disk, one part in so many is kept free
 PROBE_BYTES = 1 << 20
@@ -114,7 +115,7 @@ class Guard:
 
     def _cannot_grow(self) -> bool:
         try:
-            os.posix_fallocate(self._file, os.fstat(self._file).st_size, PROBE_BYTES)
+            extend(self._file, PROBE_BYTES)
         except OSError as error:
             return error.errno in FULL
         return False
@@ -123,7 +124,7 @@ class Guard:
         if sys.platform != "linux":
             return False
         try:
-            os.fdatasync(self._file)
+            sync_data(self._file)
         except OSError:
             return False
         return True

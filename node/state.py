@@ -71,7 +71,7 @@ class State(Reading):
         owned.add(self)  # from now on a forked child would keep the writer's pipe open
         try:
             self._sequence = self._greet()
-            self._layout = Layout(self._path, readonly=True)
+            self._layout = Layout(self._path, readonly=True, map_bytes=self._feed.map_bytes)
             self._marks = self._layout.read_marks()
         except BaseException:
             self._feed.close()

@@ -22,8 +22,9 @@ import lmdb
 
 from node.children import end_with_parent
 from node.codec import encode, reader
+from node.environment import convert_format, explain
 from node.errors import DiskError, Malformed
-from node.layout import FORMAT, MAP_BYTES, Layout, pack
+from node.layout import FORMAT, Layout, pack
 from node.space import Guard, refused
 from node.whole import expect_whole, name_of, remember
 
@@ -54,6 +55,7 @@ class Answer(IntEnum):
     WANTED = 3  # rows have waited long enough
     FAILED = 4  # text
     FULL = 5  # text: a commit was refused and waits for AGAIN, and everything after it
+    STARTED = 6  # The process runs. This precedes HELLO, which may take long for a large environment.
 
 
 # -- frames and chunks ---------------------------------------------------------------------------------------------
@@ -122,7 +124,7 @@ class Committer:
     3. A commit for which there was no room is kept in `_refused`, what comes after it in `_backlog`: order stays.
     """
 
-    def __init__(self, path: str | Path, map_bytes: int = MAP_BYTES) -> None:
+    def __init__(self, path: str | Path, map_bytes: int = 0) -> None:
         known = expect_whole(Path(path), leaves=False)
         self._layout = Layout(path, readonly=False, map_bytes=map_bytes)
         self._environment = self._layout.environment
@@ -186,7 +188,7 @@ class Committer:
             return act()
         except (lmdb.Error, OSError) as error:
             if not self._guard.harmless(error):
-                raise DiskError(f"the state environment {path} refused a commit: {error}") from error
+                raise DiskError(f"the state environment {path} refused a commit: {explain(error)}") from error
             self._refused = act
             return [(Answer.FULL, refused("state", path, error))]
 
@@ -299,38 +301,44 @@ def _clear(cursor: Any, first: bytes, last: bytes) -> None:
 # -- the process ---------------------------------------------------------------------------------------------------
 
 
-def _say(answers: Iterable[tuple[Any, ...]]) -> None:
+def _say(pipe: int, answers: Iterable[tuple[Any, ...]]) -> None:
     for answer in answers:
-        os.write(1, frame(answer))
+        os.write(pipe, frame(answer))
 
 
-def _serve(committer: Committer) -> None:
+def _serve(committer: Committer, orders: int, answers: int) -> None:
     """Carry orders out until the pipe ends. A timer asks for the commit of what has waited long enough."""
     splitter = Splitter()
     armed = False
-    signal.signal(signal.SIGALRM, lambda *_: _say([(Answer.WANTED,)]))
-    while received := os.read(0, READ_BYTES):
+    signal.signal(signal.SIGALRM, lambda *_: _say(answers, [(Answer.WANTED,)]))
+    while received := os.read(orders, READ_BYTES):
         for order in splitter.take(received):
-            _say(committer.take(order))
+            _say(answers, committer.take(order))
             if committer.waiting != armed:
                 armed = committer.waiting
                 signal.setitimer(signal.ITIMER_REAL, COMMIT_WANTED_SECONDS if armed else 0)
 
 
 def main(arguments: Sequence[str]) -> int:
-    """`path parent`: serve the node `parent` with the environment in `path`. Returns the exit status."""
-    path, parent = arguments
-    end_with_parent(int(parent))
+    """Serve a node. Returns the exit status.
+
+    The arguments are the environment's path, the node's process id, the map size, and the descriptors of the two pipes.
+    """
+    path = arguments[0]
+    parent, map_bytes, orders, answers = map(int, arguments[1:])
+    end_with_parent(parent)
     gc.disable()  # no cycles here, and rows by the hundred thousand
     try:
-        committer = Committer(path)
-        _say([(Answer.HELLO, committer.sequence)])
-        _serve(committer)
+        _say(answers, [(Answer.STARTED,)])
+        convert_format(Path(path), (b"rows", b"marks"))
+        committer = Committer(path, map_bytes)
+        _say(answers, [(Answer.HELLO, committer.sequence)])
+        _serve(committer, orders, answers)
         committer.close()
     except BrokenPipeError:
         return 1  # the node is gone
     except (DiskError, Malformed) as error:
-        _say([(Answer.FAILED, str(error))])
+        _say(answers, [(Answer.FAILED, str(error))])
         return 1
     return 0
 

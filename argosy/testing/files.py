@@ -17,12 +17,10 @@ from random import Random
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
-import lmdb
-
 from argosy.testing.disk import Delay
 from argosy.testing.real_journal import RealJournal
 from argosy.testing.real_state import Counts, RealState
-from node.layout import MAP_BYTES
+from node.environment import STATE_MAP_DIVISOR, map_size, open_environment
 
 if TYPE_CHECKING:
     from argosy.testing.cluster import NodeStation
@@ -101,7 +99,7 @@ class Files:
 
 def _stored(path: Path, name: bytes | None) -> Iterator[tuple[bytes, bytes]]:
     """What an environment holds under each key; a journal's id apart."""
-    with lmdb.open(str(path), map_size=MAP_BYTES, max_dbs=2, readonly=True, lock=False) as environment:
+    with open_environment(path, map_size(path, STATE_MAP_DIVISOR), max_dbs=2, readonly=True, lock=False) as environment:
         database = environment.open_db(name, create=False) if name else None
         with environment.begin(db=database) as transaction:
             yield from ((key, value) for key, value in transaction.cursor() if len(key) > 1)

@@ -1,0 +1,59 @@
+"""Portable sync and preallocation of files.
+
+On macOS, fsync(2) hands data to the drive without flushing the drive's cache, so only `F_FULLFSYNC` survives a power
+cut. macOS also lacks `os.fdatasync` and `os.posix_fallocate`. The LMDB that py-lmdb bundles needs no help: it issues
+`F_FULLFSYNC` for both the data pages and the meta page of a commit (mdb.c: MDB_FDATASYNC, mdb_env_write_meta).
+"""
+
+import errno
+import fcntl
+import os
+from typing import Final
+
+UNSUPPORTED: Final = frozenset((errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY))
+ZEROS_BYTES: Final = 1 << 20  # the largest single write where preallocation is emulated
+
+
+def sync_file(descriptor: int) -> None:
+    """Make the data and metadata of a file or directory durable. Raises `OSError`."""
+    if not _full_sync(descriptor):
+        os.fsync(descriptor)
+
+
+def sync_data(descriptor: int) -> None:
+    """Make the data of a file durable, with the metadata that is needed to read it. Raises `OSError`."""
+    if not _full_sync(descriptor):
+        getattr(os, "fdatasync", os.fsync)(descriptor)
+
+
+def _full_sync(descriptor: int) -> bool:
+    """Flush the drive's cache with `F_FULLFSYNC`. Returns False if the system or the file system lacks that call.
+
+    An I/O error is raised and never retried with fsync, because a second sync can succeed after the data was lost.
+    """
+    command = getattr(fcntl, "F_FULLFSYNC", None)
+    if command is None:
+        return False
+    try:
+        fcntl.fcntl(descriptor, command)
+    except OSError as error:
+        if error.errno in UNSUPPORTED:
+            return False
+        raise
+    return True
+
+
+def extend(descriptor: int, count: int) -> None:
+    """Append `count` zero bytes to a file and allocate disk blocks for them. Raises `OSError`."""
+    offset = os.fstat(descriptor).st_size
+    allocate = getattr(os, "posix_fallocate", None)
+    if allocate is not None:
+        try:
+            allocate(descriptor, offset, count)
+            return
+        except OSError as error:
+            if error.errno not in UNSUPPORTED:
+                raise
+    end = offset + count
+    while offset < end:
+        offset += os.pwrite(descriptor, bytes(min(ZEROS_BYTES, end - offset)), offset)

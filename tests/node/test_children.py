@@ -1,0 +1,74 @@
+"""Child processes whose interpreter prints, hangs, or is not Python."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from node import feed
+from node import state as state_module
+from node.errors import DiskError
+from node.ports import Dumped
+from node.state import State
+from tests.node.applied import ALL, expected, no_small_copy, rows, wait_for, write
+
+
+def test_output_at_interpreter_start_disturbs_neither_writer_nor_snapshot(tmp_path: Path, monkeypatch):
+    (tmp_path / "sitecustomize.py").write_text("import sys\nprint('hello')\nsys.stdin.read()\n")
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    monkeypatch.setenv("PYTHONUNBUFFERED", "1")
+    monkeypatch.setattr(state_module, "copy_small", no_small_copy)
+    state = State(tmp_path / "state", print)
+    write(state, 1, b"mark")
+    state.wait_flushed()
+    state.dump(1, 1, *ALL)
+    (dumped,) = [each for each in wait_for(state, Dumped) if isinstance(each, Dumped)]
+    state.restore(1, 1, b"mark", *ALL, dumped.chunks)
+    state.wait_flushed()
+    assert rows(state) == expected(1)
+    state.close()
+
+
+@pytest.mark.parametrize(
+    ("executable", "cause"),
+    [
+        ("/bin/true", "`/bin/true -m node.writer` ended with status 0"),
+        ("/bin/false", "`/bin/false -m node.writer` ended with status 1"),
+        ("/nowhere/python", "/nowhere/python cannot be run"),
+        ("", "sys.executable is ''"),
+        (None, "sys.executable is None"),
+    ],
+)
+def test_an_executable_that_is_not_python_is_named(tmp_path: Path, monkeypatch, executable, cause):
+    descriptors = len(os.listdir("/dev/fd"))
+    monkeypatch.setattr(sys, "executable", executable)
+    with pytest.raises(DiskError, match="must be a Python interpreter") as raised:
+        State(tmp_path, print)
+    assert cause in str(raised.value)
+    assert len(os.listdir("/dev/fd")) <= descriptors
+
+
+def test_a_frozen_application_is_not_run_again(tmp_path: Path, monkeypatch):
+    monkeypatch.setattr(sys, "executable", "/bin/true")
+    monkeypatch.setattr(sys, "frozen", True, raising=False)
+    with pytest.raises(DiskError, match="/bin/true is a frozen application"):
+        State(tmp_path, print)
+
+
+def test_a_silent_executable_is_killed_at_the_deadline(tmp_path: Path, monkeypatch):
+    silent = tmp_path / "silent"
+    silent.write_text("#!/bin/sh\nsleep 600\n")
+    silent.chmod(0o700)
+    with monkeypatch.context() as patch:
+        patch.setattr(sys, "executable", str(silent))
+        patch.setattr(feed, "START_SECONDS", 0.1)
+        with pytest.raises(DiskError, match=r"did not respond within 0\.1 s"):
+            State(tmp_path / "state", print)
+    State(tmp_path / "state", print).close()  # This would block if a survivor still held the writer's lock.
+
+
+def test_the_pipes_work_in_a_process_without_standard_streams(tmp_path: Path):
+    script = "import os, sys\nfrom node.state import State\nos.closerange(0, 3)\nState(sys.argv[1], print).close()"
+    assert subprocess.run([sys.executable, "-c", script, str(tmp_path)], timeout=120, check=False).returncode == 0

@@ -7,8 +7,12 @@ a kill or a power cut may leave of it. Does not own a record's bytes (node/journ
 The first page says whose file it is, and how large. Behind it come *batches*, each what one call wrote: a head and
 records with consecutive even numbers. A batch begins on a page of its own, so that a torn write harms no other. Old
 ones are written over from the first on; their numbers are lower.
+
+The first page also holds the *checkpoint*: the number of the last record that was moved into LMDB. LMDB's meta pages
+have no checksum, so one flipped bit can make it open the commit before its newest one. The checkpoint exposes that.
 """
 
+import logging
 import os
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -27,6 +31,9 @@ PAGE_BYTES: Final = 4096  # what a disk writes at once, at most
 _owner: Final = Struct(">16sQI")  # id of the journal, bytes of the file, checksum
 _head: Final = Struct(">16sQIIII")  # journal's id, number of the first record, records, bytes, checksum, own one
 _length: Final = Struct(">I")
+CHECKPOINT_AT: Final = 512  # in a sector of its own
+_checkpoint: Final = Struct(">QI")  # record number, checksum
+_log: Final = logging.getLogger("argosy")
 
 
 class Front:
@@ -60,6 +67,7 @@ class Front:
             raise DiskError(f"{self._path} is torn, or belongs to another journal; {RECOVER}")
         self._place: int = self.size  # until it is read, any of it may hold something
         self._latest = PAGE_BYTES  # where the last batch begins that was read
+        self.damaged_tail: list[int] = []  # The offsets of the damaged batches that `read` found after the last record.
 
     def _first(self, size: int) -> bytes:
         said = _owner.pack(self._name, size, 0)[:-CHECKSUM_BYTES]
@@ -80,9 +88,11 @@ class Front:
         Raises `DiskError` if a record is missing that was durable.
         """
         place, end, due = PAGE_BYTES, PAGE_BYTES, last + 2
+        unreadable: list[int] = []
         while place < self._place:
             found = self._batch(place)
             if found is None:
+                unreadable.append(place)
                 place += PAGE_BYTES
                 continue
             first, records, size = found
@@ -95,11 +105,59 @@ class Front:
                 due += 2
                 self._latest, end = place, place + size
             place += size
+        checkpoint = self._read_checkpoint()
+        if checkpoint >= due:
+            raise DiskError(
+                f"journal records {due} to {checkpoint} were durable and are missing: {self._path.parent / 'data.mdb'} "
+                f"is corrupt or has been replaced by an older copy; {RECOVER}"
+            )
         self._place = end
+        self.damaged_tail = [each for each in unreadable if self._held_later_records(each, due)]
+
+    def _held_later_records(self, place: int, due: int) -> bool:
+        """Return whether an unreadable page began a batch with record `due` or a later one.
+
+        Other unreadable pages are harmless: they were never written, or they remain from an earlier pass over the file.
+        """
+        head = os.pread(self._file, _head.size, place).ljust(_head.size)
+        name, first, count, _, _, own = _head.unpack(head)
+        if crc32(self._name + head[len(name) : -CHECKSUM_BYTES]) == own:
+            return bool(first + 2 * count > due)  # The numbers are intact, and the damage is in the id or the records.
+        return bool(name == self._name and (first == due or place == self._place))
+
+    def _read_checkpoint(self) -> int:
+        """Return the checkpoint, or 0 if none was written or its write was torn."""
+        number, checksum = _checkpoint.unpack(os.pread(self._file, _checkpoint.size, CHECKPOINT_AT))
+        return int(number) if checksum == self._checkpoint_checksum(number) else 0
+
+    def _checkpoint_checksum(self, number: int) -> int:
+        return crc32(self._name + number.to_bytes(8, "big"))
+
+    def checkpoint(self, number: int) -> None:
+        """Record durably that LMDB holds all records up to `number`. Blocks. Raises `DiskError`."""
+        try:
+            _write(self._file, _checkpoint.pack(number, self._checkpoint_checksum(number)), CHECKPOINT_AT)
+        except OSError as error:
+            if error.errno in FULL:
+                return  # A copy-on-write file system is full. The previous checkpoint is still true.
+            raise DiskError(f"{self._path}: {error}") from error
+        try:
+            _sync(self._file)
+        except OSError as error:
+            raise DiskError(f"{self._path}: {error}") from error
 
     def renew(self) -> None:
         """Have the disk hold what was read, before anything is done on its strength. Raises `DiskError`."""
+        if self.damaged_tail:
+            _log.warning(
+                "discarded a damaged write at the end of the write-ahead log %s (offset %d). After a crash or power "
+                "cut, this is normally a write that was never acknowledged. Otherwise the disk has corrupted it, and "
+                "the last acknowledged writes are lost unless other nodes hold them",
+                self._path, self.damaged_tail[0],
+            )  # fmt: skip
         try:
+            for place in self.damaged_tail:
+                _write(self._file, bytes(_head.size), place)  # The next start must not report it again.
             for begin, end in ((0, PAGE_BYTES), (self._latest, self._place)):
                 _write(self._file, os.pread(self._file, end - begin, begin), begin)
             _sync(self._file)

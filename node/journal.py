@@ -291,6 +291,7 @@ class Journal:
                     assert deleted, f"record {number} is deleted once"
         self._moved, size = self._parts[-1].number, sum([len(part.value) for part in self._parts])
         self._parts = []
+        self._front.checkpoint(self._moved)
         self._front.clear()
         if size > self._front.size // MOVED_SHARE:
             self._front.grow()  # what stays there for longer is mostly not needed any more when it moves

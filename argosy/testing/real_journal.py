@@ -19,6 +19,7 @@ from argosy.testing.disk import Delay, Disk, Later
 from argosy.testing.linear import Violation
 from argosy.testing.real_state import Counts
 from argosy.testing.safety import Safety, WatchedJournal
+from node.front import PAGE_BYTES
 from node.journal import Journal
 from node.ports import Record, Recovered, Synced
 
@@ -113,7 +114,8 @@ class RealJournal(WatchedJournal):
         self._real.submit(record)
         self._wait_synced(record.sequence)
         before, after = front.read_bytes(), (self._path / front.name).read_bytes()
-        if before != after and len(before) == len(after):
+        moved = before[:PAGE_BYTES] != after[:PAGE_BYTES]  # The checkpoint or the size has changed.
+        if before != after and not moved:
             front.write_bytes(_torn(before, after, self._chance))
             self._counts.torn += 1
 

@@ -69,8 +69,28 @@ GREATEST, all of them NULL where one value is, which PostgreSQL passes over. CON
 IN, LIKE and BETWEEN bind more tightly than =, and + more tightly than ||, as in PostgreSQL.
 DATE + INTEGER are days later, a time + INTERVAL is a TIMESTAMP; parts of times are whole numbers.
 NULL sorts first, and last with DESC, as there. INTEGER / INTEGER is cut towards zero, as there. BOOLEANs are no
-numbers, NUMERIC is exact to 38 digits; a number with a point, written or given, is REAL, but NUMERIC beside a NUMERIC.
-Columns of both types compare exactly: a REAL of 0.1 is no NUMERIC of 0.1.
+numbers. CAST of a text to BLOB gives its UTF-8 bytes; CAST to BYTEA first decodes `\\x4142` and octal escapes, as in
+PostgreSQL.
+
+Decimal numbers
+---------------
+NUMERIC is exact to 38 digits, and rounds half away from zero beyond them. REAL is a 64-bit float. Arithmetic on both
+gives a REAL. Columns of the two types compare exactly, so a REAL of 0.1 does not equal a NUMERIC of 0.1.
+
+A decimal literal, such as 0.07 or 1e3, is computed like a NUMERIC until it meets a REAL (`Type.EXACT_REAL`, exact.py).
+It stays exact with INTEGERs and other literals: in arithmetic, CASE, COALESCE, NULLIF, LEAST, GREATEST, ABS, ROUND,
+FLOOR, CEIL, TRUNC, SQRT, POWER with a whole exponent, SUM, AVG, MIN and MAX, and across subqueries and set operations.
+What it meets decides its type:
+
+    a NUMERIC value or column     NUMERIC    price * (1 - 0.07) is a Decimal, and price = cents / 100.0 is exact
+    a REAL value or column        REAL       ratio = 0.1 finds the row in which 0.1 was stored
+    the client, or CAST to TEXT   REAL       SELECT 0.1 + 0.2 returns the float 0.3
+
+Division rounds to 38 digits, so 1.0 / 3 * 3 is less than 1, as in PostgreSQL, although it is returned as the float 1.0.
+The other mathematical functions, VARIANCE, STDDEV and AVG of INTEGERs give a REAL; so do SQRT and POWER of a NUMERIC.
+
+A Decimal parameter is a NUMERIC. A float parameter is a REAL, but beside a NUMERIC it counts as the decimal that Python
+prints for it. That includes arithmetic on the parameter within one expression, as in price * (1 - ?).
 
 Left out, and where it goes
 ---------------------------

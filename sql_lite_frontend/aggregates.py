@@ -7,6 +7,7 @@ Read next: sql_lite_frontend/groups.py.
 import math
 from collections.abc import Callable
 from decimal import Decimal
+from functools import reduce
 from typing import Any
 
 from sql_lite_frontend.errors import SqlError
@@ -48,8 +49,7 @@ class Sum(Count):
         elif type(values[0]) is int:
             self.total = sum(values, self.total or 0)
         else:
-            for value in values:
-                self.total = value if self.total is None else numeric(CONTEXT.add(self.total, value))
+            self.total = numeric(reduce(CONTEXT.add, values, 0 if self.total is None else self.total))
 
     def result(self) -> Any:
         """The value of the aggregate. Raises 22003."""
@@ -191,5 +191,5 @@ def aggregate_type(name: str, argument: Type) -> Type | None:
     if argument not in (*NUMBERS, Type.NULL):
         return None
     if name == "avg":
-        return argument if argument is Type.NUMERIC else Type.REAL
+        return argument if argument in (Type.EXACT_REAL, Type.NUMERIC) else Type.REAL
     return argument if name == "sum" else Type.REAL

@@ -9,12 +9,12 @@ from dataclasses import replace
 from difflib import get_close_matches
 from typing import Any
 
-from sql_lite_frontend import bound, functions, times, tree
+from sql_lite_frontend import bound, exact, functions, times, tree
 from sql_lite_frontend.aggregates import AGGREGATES
 from sql_lite_frontend.bound import Constant, Expression, Field, Operation
 from sql_lite_frontend.errors import INSTEAD, NEAR, SqlError
 from sql_lite_frontend.types import NUMBERS, TIMES, Kind, Type, common
-from sql_lite_frontend.values import ARITHMETIC, CASTS, can_cast, ilike, like, numeric
+from sql_lite_frontend.values import ARITHMETIC, CASTS, can_cast, ilike, like, parse_bytea
 
 COMPARISONS = ("=", "<>", "<", "<=", ">", ">=")
 Special = Callable[[Any], Expression | None]
@@ -90,8 +90,8 @@ class Binder:
         if found is not None:
             return found
         match term:
-            case tree.Constant(value, kind, _, exactly):
-                return Constant(value, kind, exactly)
+            case tree.Constant(value, kind):
+                return Constant(value, kind)
             case tree.Column():
                 return self.scope.find(term)
             case tree.Starred(field):
@@ -100,8 +100,8 @@ class Binder:
             case tree.Parameter(name):
                 place = self._names[name] if isinstance(name, str) else name
                 return bound.Parameter(place, *self._kinds[place])
-            case tree.Cast(argument, kind, at):
-                return cast(self.bind(argument), kind, at)
+            case tree.Cast():
+                return _explicit_cast(self.bind(term.argument), term)
             case tree.Star():
                 raise SqlError("42601", "* stands for all columns, not for a value", term.at)
         assert isinstance(term, tree.Call), f"{term!r} is no expression"
@@ -132,11 +132,42 @@ def cast(expression: Expression, kind: Type, at: int) -> Expression:
     """CAST. Raises 42804 where there is none."""
     if expression.type is kind:
         return expression
-    if kind is Type.NUMERIC and isinstance(expression, Constant) and expression.exact is not None:
-        return Constant(numeric(expression.exact), kind)
+    if kind is Type.NUMERIC and isinstance(expression, Operation) and expression.exact is not None:
+        expression = expression.exact
     if not can_cast(expression.type, kind):
         raise SqlError("42804", f"{expression.type} cannot be made {kind}", at)
-    return _strict(f"to_{kind}", (expression,), kind, CASTS[kind])
+    if expression.type is not Type.EXACT_REAL:
+        function = exact.from_number if kind is Type.EXACT_REAL else CASTS[kind]
+    else:
+        function = exact.CASTS[kind]
+        # IN lists, CHECK and ON CONFLICT are not reached by constant folding. These two casts of a literal cannot fail.
+        if isinstance(expression, Constant) and kind in (Type.NUMERIC, Type.REAL):
+            return Constant(function(expression.value), kind)
+    return _strict(f"to_{kind}", (expression,), kind, function)
+
+
+def _explicit_cast(expression: Expression, term: tree.Cast) -> Expression:
+    """Bind a CAST in the statement's text. A calculation that is cast to REAL stays in floating point."""
+    if term.bytea and expression.type is Type.TEXT:
+        return _strict("to_BYTEA", (expression,), Type.BLOB, parse_bytea)
+    made = cast(expression, term.type, term.at)
+    return replace(made, exact=None) if isinstance(made, Operation) else made
+
+
+def as_result(expression: Expression) -> Expression:
+    """Return the expression in the type that the client receives: EXACT_REAL becomes REAL."""
+    return cast(expression, Type.REAL, -1) if expression.type is Type.EXACT_REAL else expression
+
+
+def over_fields(expression: Expression, fields: Mapping[Expression, Field]) -> Expression:
+    """Replace each part of the expression that is already computed, such as a group key, by the field that holds it."""
+    known: dict[Expression, Expression] = {
+        each.exact: cast(field, Type.EXACT_REAL, -1)
+        for each, field in fields.items()
+        if isinstance(each, Operation) and each.exact is not None
+    }
+    known.update(fields)
+    return bound.exchange(expression, known.get)
 
 
 def assign(expression: Expression, kind: Type, what: str, at: int) -> Expression:
@@ -164,7 +195,7 @@ def unify(expressions: Sequence[Expression], at: int, what: str) -> tuple[tuple[
     kind = Type.NULL
     numeric = next((each for each in expressions if each.type is Type.NUMERIC), None)
     if numeric is not None:
-        expressions = [exact(each, numeric) for each in expressions]
+        expressions = [adapt(each, numeric) for each in expressions]
     times = next((each.type for each in expressions if each.type in TIMES), None)
     for each in expressions:
         given = times if times is not None and _adapts(each) else each.type
@@ -186,7 +217,7 @@ def compare(name: str, left: Expression, right: Expression, at: int) -> Expressi
 def _comparable(name: str, left: Expression, right: Expression, at: int) -> tuple[Expression, Expression]:
     """Both sides with types that compare. Numbers of all types do so exactly, without a cast."""
     if left.type in NUMBERS and right.type in NUMBERS:
-        return exact(left, right), exact(right, left)
+        return adapt(left, right), adapt(right, left)
     (left, right), kind = unify((left, right), at, name)
     return _known(left, kind), _known(right, kind)
 
@@ -198,15 +229,39 @@ def _known(expression: Expression, kind: Type) -> Expression:
     return expression
 
 
-def exact(expression: Expression, other: Expression) -> Expression:
-    """A number with a point, written or given, is NUMERIC beside a NUMERIC."""
-    if other.type is not Type.NUMERIC or expression.type is not Type.REAL or not bound.is_written(expression):
+def adapt(expression: Expression, other: Expression) -> Expression:
+    """Return the expression in the type that it takes beside `other`.
+
+    An EXACT_REAL becomes a NUMERIC or a REAL. A float parameter, or a calculation with such, becomes a NUMERIC.
+    """
+    if expression.type is Type.EXACT_REAL and other.type in (Type.NUMERIC, Type.REAL):
+        return cast(expression, other.type, -1)
+    if expression.type is not Type.REAL or other.type is not Type.NUMERIC:
         return expression
-    return cast(expression, Type.NUMERIC, -1)
+    adapts = bound.is_written(expression) or _in_decimal(expression) is not None
+    return cast(expression, Type.NUMERIC, -1) if adapts else expression
+
+
+def _in_decimal(expression: Expression) -> Expression | None:
+    """Return the expression without floating point, or None if it depends on a REAL that is not a parameter."""
+    if expression.type is not Type.REAL:
+        return expression
+    if isinstance(expression, bound.Parameter) and not expression.name:
+        return cast(expression, Type.EXACT_REAL, -1)
+    return expression.exact if isinstance(expression, Operation) else None
 
 
 def call(name: str, given: tuple[Expression, ...], at: int) -> Expression:
-    """An operator or a function of bound arguments."""
+    """Bind an operator or a function. A calculation with float parameters also gets its decimal form."""
+    made = _call(name, given, at)
+    if made.type is Type.REAL and isinstance(made, Operation) and any(each.type is Type.REAL for each in given):
+        decimals = tuple(each for each in map(_in_decimal, given) if each is not None)
+        if len(decimals) == len(given) and (decimal := _call(name, decimals, at)).type is Type.EXACT_REAL:
+            return replace(made, exact=decimal)
+    return made
+
+
+def _call(name: str, given: tuple[Expression, ...], at: int) -> Expression:
     if name in COMPARISONS:
         return compare(name, given[0], given[1], at)
     if name in ARITHMETIC:
@@ -217,9 +272,12 @@ def call(name: str, given: tuple[Expression, ...], at: int) -> Expression:
     if form is not None:
         return form(given, at)
     types = [each.type for each in given]
-    signature = functions.find(name, types)
+    signatures = functions.FUNCTIONS.get(name, [])
+    if Type.EXACT_REAL in types:
+        signatures = exact.FUNCTIONS.get(name, []) + signatures
+    signature = functions.find(signatures, types)
     for place in [place for place, each in enumerate(given) if _adapts(each)]:
-        signature = signature or functions.find(name, [*types[:place], Type.TIMESTAMP, *types[place + 1 :]])
+        signature = signature or functions.find(signatures, [*types[:place], Type.TIMESTAMP, *types[place + 1 :]])
     if signature is None:
         raise _no_function(name, given, at)
     arguments = tuple(
@@ -253,7 +311,7 @@ def _arithmetic(name: str, left: Expression, right: Expression, at: int) -> Expr
     days = DAYS.get((name, left.type, right.type))
     if days is not None:
         return _strict(name, (left, right), *days)
-    left, right = exact(left, right), exact(right, left)
+    left, right = adapt(left, right), adapt(right, left)
     kind = common(left.type, right.type)
     if kind is Type.NULL:
         return Constant(None, Type.INTEGER)
@@ -262,7 +320,8 @@ def _arithmetic(name: str, left: Expression, right: Expression, at: int) -> Expr
         raise SqlError("42804", f"{left.type} {name} {right.type}", at, hint or "it takes numbers; || joins texts")
     if kind is Type.REAL:
         left, right = (each if each.type is not Type.NUMERIC else cast(each, kind, at) for each in (left, right))
-    return _strict(name, (left, right), kind, ARITHMETIC[name][kind])
+    function = exact.ARITHMETIC[name] if kind is Type.EXACT_REAL else ARITHMETIC[name][kind]
+    return _strict(name, (left, right), kind, function)
 
 
 def _negative(given: tuple[Expression, ...], at: int) -> Expression:

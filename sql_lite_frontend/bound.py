@@ -5,7 +5,6 @@ Owns their forms, and walking over them. Read next: sql_lite_frontend/binder.py.
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
-from decimal import Decimal
 from typing import Any
 
 from sql_lite_frontend.types import Type
@@ -28,11 +27,10 @@ class Field:
 
 @dataclass(frozen=True, slots=True)
 class Constant:
-    """A value. `exact`: of a REAL that is written, what it is where a NUMERIC is wanted."""
+    """A value."""
 
     value: Any
     type: Type
-    exact: Decimal | None = None
 
     @property
     def nullable(self) -> bool:
@@ -40,7 +38,9 @@ class Constant:
         return self.value is None
 
     def __str__(self) -> str:
-        return "NULL" if self.value is None else repr(self.value)
+        if self.value is None:
+            return "NULL"
+        return str(self.value) if self.type is Type.EXACT_REAL else repr(self.value)
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,6 +67,9 @@ class Operation:
     `function` is not None: strict, NULL if an argument is NULL, else the function's value of them.
     Else `name` is one of and, or, not, `=` and its kin, is_null, is_true, is_false, distinct_from, in, case, coalesce,
     answer and among (of a subquery).
+
+    `exact` is set on a REAL operation whose only REAL inputs are float parameters. It is the same calculation in
+    decimal, which the binder uses instead if the result meets a NUMERIC.
     """
 
     name: str
@@ -74,6 +77,7 @@ class Operation:
     type: Type
     nullable: bool
     function: Callable[..., Any] | None = field(default=None, compare=False)  # name and arguments say which
+    exact: "Expression | None" = field(default=None, compare=False, repr=False)
 
     def __str__(self) -> str:
         inner = [str(each) for each in self.arguments]
@@ -124,7 +128,7 @@ def exchange(expression: Expression, new: Callable[[Expression], Expression | No
     if not isinstance(expression, Operation):
         return expression
     arguments = tuple(exchange(each, new) for each in expression.arguments)
-    return expression if arguments == expression.arguments else replace(expression, arguments=arguments)
+    return expression if arguments == expression.arguments else replace(expression, arguments=arguments, exact=None)
 
 
 def parts_of_and(condition: Expression | None) -> tuple[Expression, ...]:

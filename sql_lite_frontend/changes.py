@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import Any
 
 from sql_lite_frontend import bound, plan, plan_writes, tree
-from sql_lite_frontend.binder import Scope, assign
+from sql_lite_frontend.binder import Scope, as_result, assign
 from sql_lite_frontend.bound import Constant, Expression, Field, Operation
 from sql_lite_frontend.checks import guard_of
 from sql_lite_frontend.clauses import output_names, written_out
@@ -51,7 +51,7 @@ class Change:
         scope.enter(scan.alias, scan.fields)
         clause = Clause(self._context, scope)
         outputs = written_out(statement.returning, scope)
-        made = tuple(clause.bind(each.expression) for each in outputs)
+        made = tuple(as_result(clause.bind(each.expression)) for each in outputs)
         clause.nothing("RETURNING", outputs[0].expression.at)
         return plan_writes.Returning(scan.fields, made, output_names(outputs))
 

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from sql_lite_frontend import bound, plan, tree
-from sql_lite_frontend.binder import Scope, assign
+from sql_lite_frontend.binder import Scope, as_result, assign, over_fields
 from sql_lite_frontend.bound import Expression, Field
 from sql_lite_frontend.errors import SqlError
 from sql_lite_frontend.limits import COLUMNS_MAX
@@ -103,9 +103,20 @@ def finish(
     return Made(node, tuple(names))
 
 
+def for_client(query: Made) -> Made:
+    """Return the outermost query of a statement with its columns in the types that the client receives."""
+    root = query.root
+    if all(each.type is not Type.EXACT_REAL for each in root.fields):
+        return query
+    source, cells = (root.source, root.expressions) if isinstance(root, plan.Project) else (root, root.fields)
+    cells = tuple(map(as_result, cells))
+    fields = tuple(field_of(cell, field.name) for cell, field in zip(cells, root.fields, strict=True))
+    return Made(plan.Project(source, cells, fields), query.columns)
+
+
 def _of_result(expression: Expression, known: dict[Expression, Field], at: int) -> Expression:
     """What ORDER BY says behind DISTINCT, over the result's columns. Raises 42601 if it needs others."""
-    made = bound.exchange(expression, known.get)
+    made = over_fields(expression, known)
     if any(each not in known.values() for each in bound.fields(made)):
         raise SqlError("42601", "with DISTINCT, ORDER BY takes columns of the result only", at, "add it to SELECT")
     return made

@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import Any
 
 from sql_lite_frontend import plan, tree
-from sql_lite_frontend.binder import Scope, cast, exact, unify
+from sql_lite_frontend.binder import Scope, adapt, cast, unify
 from sql_lite_frontend.bound import Expression, Field, is_written
 from sql_lite_frontend.clauses import field_of, finish, numbered
 from sql_lite_frontend.errors import SqlError
@@ -64,7 +64,7 @@ def _exact(root: Any, numerics: Sequence[Field | None]) -> Any:
     if not isinstance(root, plan.Project):
         return root
     columns = list(zip(root.expressions, root.fields, numerics, strict=True))
-    cells = tuple(cell if numeric is None else exact(cell, numeric) for cell, _, numeric in columns)
+    cells = tuple(cell if numeric is None else adapt(cell, numeric) for cell, _, numeric in columns)
     fields = tuple(replace(field, type=cell.type) for cell, field in zip(cells, root.fields, strict=True))
     return root if cells == root.expressions else plan.Project(root.source, cells, fields)
 

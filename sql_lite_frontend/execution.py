@@ -13,6 +13,7 @@ from sql_lite_frontend import plan, plan_writes, tree
 from sql_lite_frontend.answers import Answer, answered, apply_maker
 from sql_lite_frontend.bound import Parameter, parts_of_and, walk
 from sql_lite_frontend.changes import Change
+from sql_lite_frontend.clauses import for_client
 from sql_lite_frontend.errors import SqlError
 from sql_lite_frontend.expressions import Givens, Rows
 from sql_lite_frontend.groups import group_maker
@@ -77,7 +78,10 @@ class Executable:
 def prepare(statement: Any, tables: Tables, types: Sequence[Kind], names: Mapping[str, int]) -> plan.Prepared:
     """The plan of a query, INSERT, UPDATE or DELETE. Raises SqlError."""
     context = Context(tables, types, names, make)
-    made = make(context, statement, None) if isinstance(statement, tree.Query) else Change(context).make(statement)
+    if isinstance(statement, tree.Query):
+        made = for_client(make(context, statement, None))
+    else:
+        made = Change(context).make(statement)
     answers = tuple(replace(each, query=planned(each.query)) for each in context.answers)
     return plan.Prepared(planned(made.root), made.columns, answers, context.more)
 

@@ -13,7 +13,7 @@ from typing import Any
 
 from sql_lite_frontend import times
 from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.types import NUMBERS, TIMES, Type
+from sql_lite_frontend.types import TIMES, Type
 from sql_lite_frontend.values import CONTEXT, NUMERIC_PLACES_MAX, fit_numeric, integer, numeric, real
 
 TEXT_BYTES_MAX = 1 << 20  # of a text that a function makes longer
@@ -41,7 +41,7 @@ def _substr(text: Any, start: int, length: int | None = None) -> Any:
     return text[max(first, 0) : max(last, 0)]
 
 
-def _round(value: Any, places: int = 0) -> Any:
+def round_half_away(value: Any, places: int = 0) -> Any:
     """Half away from zero."""
     if abs(places) > ROUND_PLACES_MAX:
         raise SqlError("22003", f"ROUND to at most {ROUND_PLACES_MAX} places")
@@ -54,6 +54,11 @@ def _round(value: Any, places: int = 0) -> Any:
 
 CONTEXT_WIDE = CONTEXT.copy()
 CONTEXT_WIDE.prec = NUMERIC_PLACES_MAX + 1
+
+
+def sign(value: Any) -> int:
+    """Return -1, 0 or 1."""
+    return int(value > 0) - int(value < 0)
 
 
 def _check_letters(count: int) -> None:
@@ -150,13 +155,13 @@ FUNCTIONS: dict[str, list[Signature]] = {
         Signature((N,), N, Decimal.copy_abs),  # abs would round it
         Signature((R,), R, abs),
     ],
-    "sign": [Signature((each,), Z, lambda value: (value > 0) - (value < 0)) for each in NUMBERS],
+    "sign": [Signature((each,), Z, sign) for each in (Z, N, R)],
     "round": [
         Signature((Z,), Z, lambda value: value),
-        Signature((N,), N, _round),
-        Signature((N, Z), N, _round),
-        Signature((R,), R, _round),
-        Signature((R, Z), R, _round),
+        Signature((N,), N, round_half_away),
+        Signature((N, Z), N, round_half_away),
+        Signature((R,), R, round_half_away),
+        Signature((R, Z), R, round_half_away),
     ],
     "fit": [Signature((N, Z, Z), N, fit_numeric)],
     "floor": _whole(ROUND_FLOOR, math.floor),
@@ -203,12 +208,12 @@ FUNCTIONS["char_length"] = [FUNCTIONS["length"][0]]
 
 CONCAT = {T: _concat, B: lambda left, right: left + right}
 
-_WIDER = {Z: (Z, N, R), N: (N, R), R: (R,)}
+_WIDER = {Z: (Z, Type.EXACT_REAL, N, R), Type.EXACT_REAL: (Type.EXACT_REAL, R), N: (N, R), R: (R,)}
 
 
-def find(name: str, types: Sequence[Type]) -> Signature | None:
-    """The first way to call the function with such arguments; NULL fits all, and numbers become wider."""
-    for signature in FUNCTIONS.get(name, ()):
+def find(signatures: Sequence[Signature], types: Sequence[Type]) -> Signature | None:
+    """Return the first signature that takes such arguments; NULL fits all, and numbers become wider."""
+    for signature in signatures:
         if len(signature.takes) == len(types) and all(
             given is Type.NULL or wanted in _WIDER.get(given, (given,))
             for given, wanted in zip(types, signature.takes, strict=True)

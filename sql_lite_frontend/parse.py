@@ -122,6 +122,14 @@ class Argosy(Dialect):
                     return None
             return made
 
+        def _parse_types(self: Any, *arguments: Any, **options: Any) -> Any:
+            """Parse a type, and mark it if it is spelled BYTEA: sqlglot does not distinguish that from BLOB."""
+            first = self._curr
+            made = parser.Parser._parse_types(self, *arguments, **options)
+            if made is not None and first.text.upper() == "BYTEA":
+                made.meta["bytea"] = True
+            return made
+
         def _parse_update(self: Any) -> Any:
             """Each part once and in its place: of two WHERE sqlglot would take the last one alone."""
             return self.expression(

@@ -10,7 +10,7 @@ from typing import Any
 
 from sql_lite_frontend import bound, plan, tree
 from sql_lite_frontend.aggregates import AGGREGATES, JOINING, aggregate_type
-from sql_lite_frontend.binder import Scope, cast, compare
+from sql_lite_frontend.binder import Scope, cast, compare, over_fields
 from sql_lite_frontend.bound import Expression, Field, join_and
 from sql_lite_frontend.clauses import field_of, finish, numbered, output_names, written_out
 from sql_lite_frontend.combined import combined, values
@@ -220,7 +220,7 @@ class Query:
 
     def _over_groups(self, expression: Expression, at: int) -> Expression:
         """The expression over a group's fields. Raises 42803 if it needs another."""
-        made = bound.exchange(expression, self._keys.get)
+        made = over_fields(expression, self._keys)
         known = {*self._keys.values(), *self._aggregates.values(), *self._answers}
         for each in bound.fields(made):
             if each not in known:

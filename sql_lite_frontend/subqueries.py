@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from sql_lite_frontend import plan, tree
-from sql_lite_frontend.binder import Binder, Scope, Special, exact, unify
+from sql_lite_frontend.binder import Binder, Scope, Special, adapt, unify
 from sql_lite_frontend.bound import Constant, Expression, Field, Operation, Parameter
 from sql_lite_frontend.errors import SqlError
 from sql_lite_frontend.schema import Table
@@ -154,7 +154,7 @@ def _comparable(test: Expression, root: Any, at: int) -> tuple[Expression, Any]:
     """What is looked for, and the query, with types that compare."""
     (column,) = root.fields
     if test.type in NUMBERS and column.type in NUMBERS:
-        test, cell = exact(test, column), exact(column, test)
+        test, cell = adapt(test, column), adapt(column, test)
     else:
         (test, cell), _ = unify((test, column), at, "IN")
     if cell is not column:

@@ -14,9 +14,10 @@ from typing import Any
 from sql_lite_frontend import tree
 from sql_lite_frontend.aggregates import AGGREGATES
 from sql_lite_frontend.errors import AS_WRITTEN, INSTEAD, SqlError
+from sql_lite_frontend.exact import from_literal
 from sql_lite_frontend.limits import NAME_BYTES_MAX, PARAMETERS_MAX, TREE_DEPTH_MAX, TREE_NODES_MAX
 from sql_lite_frontend.types import NAMES, Type
-from sql_lite_frontend.values import INTEGER_MAX, INTEGER_MIN, NUMERIC_DIGITS_MAX, real
+from sql_lite_frontend.values import INTEGER_MAX, INTEGER_MIN, NUMERIC_DIGITS_MAX
 
 try:
     from sqlglot import exp as exp  # for the other parts of the parser, too
@@ -189,7 +190,7 @@ class Terms:
                 raise SqlError("22003", f"a number of {len(text)} digits", at)
             return tree.Constant(Decimal(text), Type.NUMERIC, at)
         try:
-            return tree.Constant(real(float(text)), Type.REAL, at, exact=Decimal(text))
+            return tree.Constant(from_literal(text), Type.EXACT_REAL, at)
         except (InvalidOperation, ValueError):
             raise SqlError("42601", f"{text[:40]!r} is no number", at) from None
 
@@ -232,9 +233,10 @@ class Terms:
 
     def _neg(self, parsed: Any) -> Any:
         inner = self.take(parsed.this)
-        if isinstance(inner, tree.Constant) and inner.type in (Type.INTEGER, Type.REAL) and inner.value != INTEGER_MIN:
-            exactly = None if inner.exact is None else inner.exact.copy_negate()  # - would round it
-            return tree.Constant(-inner.value, inner.type, inner.at, exactly)
+        if isinstance(inner, tree.Constant) and inner.type is Type.EXACT_REAL:
+            return replace(inner, value=inner.value.copy_negate())  # Unary minus would round to 28 digits.
+        if isinstance(inner, tree.Constant) and inner.type is Type.INTEGER and inner.value != INTEGER_MIN:
+            return replace(inner, value=-inner.value)
         if isinstance(inner, tree.Constant) and inner.value == INTEGER_MAX + 1:
             return tree.Constant(INTEGER_MIN, Type.INTEGER, inner.at)
         return tree.Call("neg", (inner,), place(parsed))
@@ -302,7 +304,7 @@ class Terms:
         only(parsed, "CAST", "this", "to")
         at = place(parsed)
         kind, *sizes = self.type(parsed.args["to"], at)
-        made = tree.Cast(self.take(parsed.this), kind, at)
+        made = tree.Cast(self.take(parsed.this), kind, at, bytea="bytea" in parsed.args["to"].meta)
         return (
             tree.Call("fit", (made, *(tree.Constant(each, Type.INTEGER, at) for each in sizes)), at)
             if sizes[0]

@@ -4,7 +4,6 @@ Owns their forms; `at` is where one stands in the text, -1 if that is not known.
 """
 
 from dataclasses import dataclass
-from decimal import Decimal
 from typing import Any
 
 from sql_lite_frontend.types import Type
@@ -12,12 +11,11 @@ from sql_lite_frontend.types import Type
 
 @dataclass(frozen=True, slots=True)
 class Constant:
-    """A value; `exact`: of a number that is written with a point, what it is where a NUMERIC is wanted."""
+    """A literal value."""
 
     value: Any
     type: Type
     at: int = -1
-    exact: Decimal | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,11 +75,12 @@ class Call:
 
 @dataclass(frozen=True, slots=True)
 class Cast:
-    """`CAST(… AS type)`."""
+    """`CAST(… AS type)`. `bytea` is true if the type is spelled BYTEA, which decodes text instead of copying it."""
 
     argument: Any
     type: Type
     at: int = -1
+    bytea: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,11 +9,17 @@ from typing import NamedTuple
 
 
 class Type(Enum):
-    """The type of a value. NULL is that of a bare NULL, and fits all others."""
+    """The type of a value. NULL is that of a bare NULL, and fits all others.
+
+    EXACT_REAL is the type of a decimal literal, and of an expression over such literals and INTEGERs. It is computed
+    in decimal (sql_lite_frontend/exact.py), and takes the type of a NUMERIC or REAL that it meets. It exists only
+    inside a plan: no column has it, and results and messages present it as REAL.
+    """
 
     NULL = "NULL"
     BOOLEAN = "BOOLEAN"
     INTEGER = "INTEGER"
+    EXACT_REAL = "EXACT_REAL"
     NUMERIC = "NUMERIC"
     REAL = "REAL"
     TEXT = "TEXT"
@@ -22,7 +28,7 @@ class Type(Enum):
     TIMESTAMP = "TIMESTAMP"
 
     def __str__(self) -> str:
-        return self.value
+        return "REAL" if self is Type.EXACT_REAL else self.value
 
 
 class Kind(NamedTuple):
@@ -32,7 +38,7 @@ class Kind(NamedTuple):
     nullable: bool = False
 
 
-NUMBERS = (Type.INTEGER, Type.NUMERIC, Type.REAL)  # in this order: the later one is that of a + b
+NUMBERS = (Type.INTEGER, Type.EXACT_REAL, Type.NUMERIC, Type.REAL)  # in this order: the later one is that of a + b
 TIMES = (Type.DATE, Type.TIMESTAMP)
 
 # Names of sqlglot's types -> ours. Names with a length or a width that would have to be kept are not here.

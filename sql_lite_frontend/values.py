@@ -24,6 +24,8 @@ NUMERIC_DIGITS_MAX = 38
 NUMERIC_PLACES_MAX = 1_000  # before or behind the point
 NUMERIC_LETTERS_MAX = NUMERIC_PLACES_MAX + NUMERIC_DIGITS_MAX + 2  # with a sign and a point
 CONTEXT = Context(prec=NUMERIC_DIGITS_MAX, rounding=ROUND_HALF_UP)
+# `Context.remainder` fails unless the whole quotient fits its precision. This one fits the quotient of any NUMERICs.
+REMAINDER_CONTEXT = Context(prec=2 * NUMERIC_PLACES_MAX + 1)
 ZERO = Decimal()
 PATTERNS_CACHED = 256
 EPOCH_DATE = date(1970, 1, 1).toordinal()
@@ -192,10 +194,8 @@ def _numerics(operation: Callable[[Any, Any], Decimal]) -> Callable[[Any, Any], 
     def calculate(left: Any, right: Any) -> Decimal:
         try:
             return numeric(operation(left, right))
-        except ZeroDivisionError:
-            raise SqlError("22012", "division by zero", hint="x / NULLIF(y, 0) is NULL there") from None
         except DecimalException:
-            raise SqlError("22012", "division by zero, or beyond 38 digits") from None
+            raise SqlError("22012", "division by zero", hint="x / NULLIF(y, 0) is NULL there") from None
 
     return calculate
 
@@ -208,12 +208,17 @@ def _fmod(left: float, right: float) -> float:
     return fmod(left, right)
 
 
+def decimal_remainder(left: Decimal | int, right: Decimal | int) -> Decimal:
+    """Return the exact remainder, with the sign of `left`. Raises InvalidOperation if `right` is zero."""
+    return REMAINDER_CONTEXT.remainder(left, right)
+
+
 ARITHMETIC: dict[str, dict[Type, Callable[[Any, Any], Any]]] = {
     "+": {Type.INTEGER: add, Type.REAL: _reals(lambda a, b: a + b), Type.NUMERIC: _numerics(CONTEXT.add)},
     "-": {Type.INTEGER: subtract, Type.REAL: _reals(lambda a, b: a - b), Type.NUMERIC: _numerics(CONTEXT.subtract)},
     "*": {Type.INTEGER: multiply, Type.REAL: _reals(lambda a, b: a * b), Type.NUMERIC: _numerics(CONTEXT.multiply)},
     "/": {Type.INTEGER: divide, Type.REAL: _reals(lambda a, b: a / b), Type.NUMERIC: _numerics(CONTEXT.divide)},
-    "%": {Type.INTEGER: remainder, Type.REAL: _reals(_fmod), Type.NUMERIC: _numerics(CONTEXT.remainder)},
+    "%": {Type.INTEGER: remainder, Type.REAL: _reals(_fmod), Type.NUMERIC: _numerics(decimal_remainder)},
 }
 
 
@@ -318,7 +323,25 @@ def cast_to(kind: Type) -> Callable[[Any], Any]:
     return cast
 
 
-CASTS: dict[Type, Callable[[Any], Any]] = {kind: cast_to(kind) for kind in Type if kind is not Type.NULL}
+CASTS: dict[Type, Callable[[Any], Any]] = {kind: cast_to(kind) for kind in TYPES.values() if kind is not Type.NULL}
+
+
+_BYTEA_ESCAPE = re.compile(rb"\\(\\|[0-3][0-7]{2})")
+
+
+def parse_bytea(text: str) -> bytes:
+    r"""Decode text in PostgreSQL's input formats for BYTEA. Raises 22P02 for malformed hexadecimal text.
+
+    Text that starts with `\x` is hexadecimal. In other text, `\\` is a backslash, `\101` is a byte in octal, and
+    everything else stands for its UTF-8 bytes.
+    """
+    if not text.startswith("\\x"):
+        return _BYTEA_ESCAPE.sub(lambda found: b"\\" if found[1] == b"\\" else bytes([int(found[1], 8)]), text.encode())
+    try:
+        return bytes.fromhex(text[2:])
+    except ValueError:
+        hint = "write pairs of hexadecimal digits after \\x, or CAST to BLOB for the bytes of the text itself"
+        raise SqlError("22P02", f"{text[:40]!r} is not a value of BYTEA", hint=hint) from None
 
 
 def fit_numeric(value: Decimal, digits: int, scale: int) -> Decimal:

@@ -227,4 +227,4 @@ def _fitting(value: Expression, field: Field) -> Expression | None:
     return Operation(f"nearest_{field.type}", (value,), field.type, value.nullable, nearest)
 
 
-assert set(NUMBERS) - set(FIXED) == {Type.NUMERIC}, "a REAL and an INTEGER have keys of limited length"
+assert set(NEAREST) - set(FIXED) == {Type.NUMERIC}, "a REAL and an INTEGER have keys of limited length"

@@ -1,0 +1,118 @@
+"""Arithmetic, functions and casts for `Type.EXACT_REAL`, the type of decimal literals.
+
+A value is a `Decimal` of at most 38 digits, like a NUMERIC. It differs from a NUMERIC in two ways, because it stands in
+for a REAL: a result that is too small becomes zero instead of an error, and it is converted to text as a REAL is.
+Values are normalized only when they are cast, which keeps each operator to one call into the `decimal` module.
+"""
+
+from collections.abc import Callable
+from decimal import (
+    ROUND_CEILING,
+    ROUND_DOWN,
+    ROUND_FLOOR,
+    ROUND_HALF_UP,
+    Context,
+    Decimal,
+    DecimalException,
+    Overflow,
+)
+from functools import partial
+from typing import Any
+
+from sql_lite_frontend import functions, values
+from sql_lite_frontend.errors import SqlError
+from sql_lite_frontend.functions import Signature
+from sql_lite_frontend.types import Type
+from sql_lite_frontend.values import NUMERIC_DIGITS_MAX, NUMERIC_PLACES_MAX, numeric, real
+
+# The exponent limits keep every value, including a subnormal one, within the range of NUMERIC.
+CONTEXT = Context(
+    prec=NUMERIC_DIGITS_MAX,
+    rounding=ROUND_HALF_UP,
+    Emin=NUMERIC_DIGITS_MAX - 1 - NUMERIC_PLACES_MAX,
+    Emax=NUMERIC_PLACES_MAX,
+)
+
+
+def from_literal(text: str) -> Decimal:
+    """Return the value of a decimal literal. Raises 22003 if it is too large for REAL."""
+    real(float(text))
+    return numeric(CONTEXT.plus(Decimal(text)))
+
+
+def from_number(value: int | float) -> Decimal:
+    """Convert an integer exactly, and a float to the shortest decimal that denotes it."""
+    return Decimal(repr(value) if isinstance(value, float) else value)
+
+
+def to_real(value: Decimal) -> float:
+    """Return the nearest float; zero has no sign. Raises 22003 if the value is too large."""
+    return real(float(value) + 0.0)
+
+
+CASTS: dict[Type, Callable[[Any], Any]] = {
+    **values.CASTS,
+    Type.NUMERIC: numeric,
+    Type.REAL: to_real,
+    Type.TEXT: lambda value: repr(to_real(value)),
+}
+
+
+def _operator(operation: Callable[[Any, Any], Decimal]) -> Callable[[Any, Any], Decimal]:
+    def calculate(left: Any, right: Any) -> Decimal:
+        try:
+            return operation(left, right)
+        except Overflow:
+            raise SqlError("22003", "the result is too large for REAL") from None
+        except DecimalException:
+            raise SqlError("22012", "division by zero", hint="x / NULLIF(y, 0) is NULL there") from None
+
+    return calculate
+
+
+ARITHMETIC = {
+    "+": _operator(CONTEXT.add),
+    "-": _operator(CONTEXT.subtract),
+    "*": _operator(CONTEXT.multiply),
+    "/": _operator(CONTEXT.divide),
+    "%": _operator(values.decimal_remainder),
+}
+
+
+def _real_function(name: str, *arguments: Decimal) -> Decimal:
+    """Compute a function with floats, which also raises its errors for arguments outside of its domain."""
+    (signature,) = functions.FUNCTIONS[name]
+    return from_number(signature.compute(*map(to_real, arguments)))
+
+
+def _power(base: Decimal, exponent: Decimal) -> Decimal:
+    """Raise to a power: in decimal for a whole exponent, and with the precision of REAL for any other."""
+    if base and exponent == exponent.to_integral_value():
+        return _decimal_power(base, exponent)
+    return _real_function("power", base, exponent)
+
+
+_decimal_power = _operator(CONTEXT.power)
+
+
+def _sqrt(value: Decimal) -> Decimal:
+    return CONTEXT.sqrt(value) if value > 0 else _real_function("sqrt", value)
+
+
+_X = Type.EXACT_REAL
+FUNCTIONS: dict[str, list[Signature]] = {
+    "abs": [Signature((_X,), _X, Decimal.copy_abs)],
+    "sign": [Signature((_X,), Type.INTEGER, functions.sign)],
+    "round": [Signature((_X, *places), _X, functions.round_half_away) for places in ((), (Type.INTEGER,))],
+    "sqrt": [Signature((_X,), _X, _sqrt)],
+    **{name: [Signature((_X, _X), _X, _power)] for name in ("power", "pow")},
+    **{
+        name: [Signature((_X,), _X, partial(Decimal.to_integral_value, rounding=rounding))]
+        for name, rounding in (
+            ("floor", ROUND_FLOOR),
+            ("ceil", ROUND_CEILING),
+            ("ceiling", ROUND_CEILING),
+            ("trunc", ROUND_DOWN),
+        )
+    },
+}

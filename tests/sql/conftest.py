@@ -7,7 +7,17 @@ from hypothesis import HealthCheck, settings
 
 import argosy
 from argosy import dbapi
+from sql_lite_frontend.sources import Scan
 from tests.sql.engines import opened
+
+BATCH_LIMITS = (
+    ("sql_lite_frontend.sources", "BATCH_ROWS", "LOOKUP_KEYS", "LOOKUP_SPANS", "KEYS_MAX", "SPANS_MAX"),
+    ("sql_lite_frontend.joins", "BATCH_ROWS", "KEYS_MAX", "LOOKUP_KEYS", "LOOKUP_ROWS", "LOOKUP_SPANS", "LOOKUPS_KEPT"),
+    ("sql_lite_frontend.groups", "BATCH_ROWS"),
+    ("sql_lite_frontend.operators", "BATCH_ROWS"),
+    ("sql_lite_frontend.indexes", "FILLED_AT_ONCE"),
+    ("sql_lite_frontend.ddl", "REMOVED_AT_ONCE"),
+)
 
 
 @pytest.fixture(scope="module")
@@ -25,6 +35,28 @@ def run(shared):
     yield session
     if session.session.transaction is not None:
         session("ROLLBACK")
+
+
+@pytest.fixture
+def batch_size(request, monkeypatch):
+    """Shrink scan pages and every other batch to the size given by indirect parametrization; None changes nothing.
+
+    Test tables fit one page of the default size. Without this fixture, an operator that loses its state between two
+    batches gives correct results on them.
+    """
+    size, next_page = request.param, Scan.next
+    if size is None:
+        return None
+
+    def next_small_page(scan):
+        scan._page = min(scan._page or size, size)
+        return next_page(scan)
+
+    monkeypatch.setattr(Scan, "next", next_small_page)
+    for module, *names in BATCH_LIMITS:
+        for name in names:
+            monkeypatch.setattr(f"{module}.{name}", size)
+    return size
 
 
 @pytest.fixture

@@ -33,6 +33,14 @@ class Plain:
             rows += self._run(result.next()) or []
         return rows if result.columns else result.count
 
+    def batch_sizes(self, text: str) -> list[int]:
+        """Return the number of rows in each batch of a query's result."""
+        result = self._run(self.session.execute(text, ()))
+        sizes = []
+        while not result.over:
+            sizes.append(len(self._run(result.next()) or []))
+        return sizes
+
     def many(self, text: str, rows: Any) -> int:
         """The count of a write for many rows of parameters."""
         return int(self._run(self.session.execute_many(text, rows)))

@@ -5,6 +5,7 @@ prints all that was done since the tables were made.
 """
 
 import sqlite3
+from collections import Counter
 from contextlib import closing
 from datetime import date
 from decimal import Decimal
@@ -22,14 +23,6 @@ from tests.sql.random_tables import Changes, Table
 from tests.sql.random_terms import CHAIN, KINDS, MORE, Scope, Terms, plain
 
 EXAMPLES = 50
-PARTS = (
-    ("sources", "BATCH_ROWS", "LOOKUP_KEYS", "LOOKUP_SPANS", "KEYS_MAX", "SPANS_MAX"),
-    ("joins", "BATCH_ROWS", "KEYS_MAX", "LOOKUP_KEYS", "LOOKUP_ROWS", "LOOKUP_SPANS", "LOOKUPS_KEPT"),
-    ("groups", "BATCH_ROWS"),
-    ("operators", "BATCH_ROWS"),
-    ("indexes", "FILLED_AT_ONCE"),
-    ("ddl", "REMOVED_AT_ONCE"),
-)
 Given = dict[str, Any] | tuple[Any, ...]
 # What a statement broke, for which sqlite3 has one error.
 BROKEN = ("21000", "23502", "23505", "23514")
@@ -214,15 +207,8 @@ def step(both: Both, made: Changes, table: Table) -> None:
         both.query(*made.parameters(text), ordered)
 
 
-@pytest.fixture(params=[False, True], ids=["whole", "in parts"])
-def parts(request, monkeypatch):
-    """Whether what is done with many rows at once is done with some after another, as with very many."""
-    for module, *names in PARTS if request.param else ():
-        for name in names:
-            monkeypatch.setattr(f"sql_lite_frontend.{module}.{name}", 3)
-
-
-def test_random_statements_do_the_same(run, parts, many):
+@pytest.mark.parametrize("batch_size", [None, 2], indirect=True)
+def test_random_statements_do_the_same(run, batch_size, many):
     @many(EXAMPLES)
     @given(st.randoms(use_true_random=False))
     def check(chance: Random) -> None:
@@ -242,3 +228,55 @@ def test_without_brackets_the_same_binds_more_tightly(run, many, kind):
             both.query(text, (), True)
 
     check()
+
+
+# Queries whose operators carry state from one batch to the next. Values repeat far apart in both tables.
+STATEFUL_QUERIES = (
+    "SELECT count(DISTINCT a), sum(DISTINCT b), avg(DISTINCT a), length(group_concat(DISTINCT s)) FROM t",
+    "SELECT a, count(DISTINCT b), sum(DISTINCT b) FROM t GROUP BY a",
+    "SELECT count(*), count(a), sum(a), avg(b), min(b + k), max(b - k), length(group_concat(s, '--')) FROM t",
+    "SELECT sum(CAST(b AS REAL)), sum(CAST(b AS NUMERIC)), sum(b * 0.5) FROM t",
+    "SELECT a, s, count(*), sum(b), min(k), max(k) FROM t GROUP BY a, s",
+    "SELECT DISTINCT a, s FROM t",
+    "SELECT t.k, u.k FROM t JOIN u ON t.b = u.b",
+    "SELECT t.k, u.k FROM t LEFT JOIN u ON t.b = u.b AND t.k < u.k",
+    "SELECT t.k, u.k FROM t JOIN u ON t.a < u.b - 4",
+    "SELECT t.k, u.s FROM t JOIN u ON t.b = u.k",
+    "SELECT t.k, u.s FROM t LEFT JOIN u ON t.b = u.k WHERE t.k > 3",
+    "SELECT t.k, u.k FROM t JOIN u ON t.b = u.a WHERE t.k > 3",
+    "SELECT t.k, u.k FROM t JOIN u ON t.b = u.a WHERE t.s = 'x'",
+    "SELECT u.k, t.k FROM u JOIN t ON u.a = t.b WHERE t.s = 'x' AND t.b < 2",
+    *(f"SELECT a, b FROM t {way} SELECT a, b FROM u" for way in ("UNION", "UNION ALL", "INTERSECT", "EXCEPT")),
+    "SELECT k FROM t WHERE b IN (SELECT k FROM u WHERE s = 'x')",
+    "SELECT k FROM t WHERE k IN (SELECT b + k FROM u)",
+    "SELECT k, b + 3 NOT IN (SELECT a FROM u) FROM t",
+    "SELECT k, (SELECT count(*) FROM u WHERE u.b = t.b) FROM t",
+    "SELECT k FROM t WHERE EXISTS (SELECT 1 FROM u WHERE u.b = t.b AND u.k > t.k)",
+    "SELECT k, s FROM u WHERE a IN (1, 2, 3)",
+    "SELECT k FROM t ORDER BY b DESC, a, k",
+    *(f"SELECT k FROM t ORDER BY b, k LIMIT {limit}" for limit in ("1", "2", "2 OFFSET 1", "9 OFFSET 8")),
+    "SELECT k FROM t WHERE b > 1 ORDER BY k DESC LIMIT 9 OFFSET 8",
+    "SELECT DISTINCT b FROM t ORDER BY b LIMIT 3 OFFSET 2",
+)
+
+
+@pytest.mark.parametrize("batch_size", [1, 2, 3, 7], indirect=True)
+def test_operators_keep_their_state_across_batches(run, batch_size):
+    rng = Random(batch_size)
+    with closing(Both(run)) as both:
+        for name in ("t", "u"):
+            both.plainly(f"CREATE TABLE {name} (k INTEGER PRIMARY KEY, a INTEGER, b INTEGER, s TEXT)")
+            rows = (
+                f"({key}, {rng.choice(('NULL', 1, 2, 3))}, {rng.randrange(8)}, '{rng.choice('xyz')}')"
+                for key in range(30)
+            )
+            both.plainly(f"INSERT INTO {name} VALUES {', '.join(rows)}")
+        both.plainly("CREATE INDEX by_a ON u (a)")
+        assert max(run.batch_sizes("SELECT * FROM t")) == batch_size
+        for text in STATEFUL_QUERIES:
+            ordered = "ORDER BY" in text
+            assert cells(run(text), ordered) == cells(both.lite.execute(text).fetchall(), ordered), text
+        # SQLite has no INTERSECT ALL or EXCEPT ALL.
+        left, right = (Counter(both.lite.execute(f"SELECT b FROM {name}")) for name in ("t", "u"))
+        assert Counter(run("SELECT b FROM t INTERSECT ALL SELECT b FROM u")) == left & right
+        assert Counter(run("SELECT b FROM t EXCEPT ALL SELECT b FROM u")) == left - right

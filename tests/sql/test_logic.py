@@ -10,8 +10,9 @@ from tests.sql.logic import answer, play
 FILES = sorted(Path(__file__).with_name("logic_files").glob("*.test"))
 
 
+@pytest.mark.parametrize("batch_size", [None, 1, 2], indirect=True)
 @pytest.mark.parametrize("file", FILES, ids=lambda file: file.stem)
-def test_file(run, file):
+def test_file(run, file, batch_size):
     play(file.read_text(), run, SqlError)
 
 

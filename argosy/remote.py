@@ -9,10 +9,12 @@ import os
 import random
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from os import PathLike
 from typing import Any
 
 from argosy.blocking import Database
+from argosy.seeds import SeedCheck
 from node import tls
 from node.address import several
 from node.clock import Clock
@@ -30,6 +32,7 @@ from txn.errors import Unavailable
 
 CONNECT_SECONDS = 5.0  # for the first node to answer
 CONTROL_SECONDS = 10.0  # for group 0's answer to an order or question
+DIAL_FAILURES_MAX = 256
 HUNG_UP = "the other side closed it"  # as a link's trouble: all that is seen where one side uses TLS and the other not
 Address = str | PathLike[str]
 
@@ -41,33 +44,56 @@ class Connection:
     2. `nobody` holds from when every seed has refused until the first node answers.
     3. For plain threads it is moved as a node is (node/drivers/blocking.py:Moved). `stopped`: a step did not come to
        its end, or it was closed.
+    4. With several seeds, the client gets no link until they are known to lead to one cluster (argosy/seeds.py).
+       If they do not, `nobody` holds and `conflict` names the clusters.
     """
 
     def __init__(self, addresses: str, tls_dir: Address | None, name: str = "client", nearest: bool = False) -> None:
-        seeds = several(addresses)
+        self._seeds = seeds = list(dict.fromkeys(several(addresses)))
         contexts = None if tls_dir is None else tls.Tls(tls_dir, name)
         self.addresses = addresses
         self.clock = Clock()
         self._resolver = Resolver()
         self.client = Client(seeds, random.Random(os.urandom(16)).random)
-        self.links = Links(self.client.hello, contexts, self._resolver)
+        self.links = Links(self._hello, contexts, self._resolver, self._note)
         self.core = Core(self.client.router, nearest=nearest)
-        self._seeds_left = len(seeds)
+        self.dial_failures: dict[int, str] = {}  # by link: why it failed before any node answered
+        self._check: SeedCheck | None = None
+        self._unchecked = len(seeds) > 1
+        self._refused = False
         self._met = False
         self.stopped: str | None = None
         self.lone = False
 
+    def _hello(self) -> Hello:
+        """Name no cluster while seeds are being checked, so that a node of another cluster still answers."""
+        hello = self.client.hello()
+        return hello if self._check is None else replace(hello, cluster=b"")
+
+    def _note(self, _event: str, why: str = "", link: int = 0, **_facts: Any) -> None:
+        if not self._met and len(self.dial_failures) < DIAL_FAILURES_MAX:
+            self.dial_failures[link] = why
+
     def step(self, events: Sequence[Any]) -> None:
         """Hand the client what happened, and do what it asks for."""
         now, links = self.clock.now(), self.links
+        if self._check is not None:
+            events = self._check.filter(events, now)
+            self._refused = self._check.failed
+            if self._check.finished:
+                self._check = None
+        elif not self._met and len(self._seeds) == 1:
+            self._refused = self._refused or any(type(event) is LinkDown for event in events)
         if not self._met:
-            self._seeds_left -= sum(type(event) is LinkDown for event in events)
             self._met = any(type(event) is LinkUp for event in events)
         effects = self.client.step(now, events)
         for link, kind, payload in effects.sends:
             links.send(link, kind, payload)
         for node, address in effects.dials:
-            links.dial(node, address, now)
+            if self._unchecked and node == SEED:
+                self._unchecked, self._check = False, SeedCheck(self._seeds, links, now)
+            elif self._check is None or self._check.decided:
+                links.dial(node, address, now)
         for link in effects.hangups:
             links.hang_up(link)
         links.flush(now)
@@ -75,7 +101,8 @@ class Connection:
     @property
     def wake_at(self) -> float:
         """When the next step is due even if nothing happens."""
-        return min(self.client.wake_at, self.links.wake_at)
+        wake_at = min(self.client.wake_at, self.links.wake_at)
+        return wake_at if self._check is None else min(wake_at, self._check.wake_at)
 
     @property
     def patience(self) -> float:
@@ -122,10 +149,17 @@ class Connection:
     @property
     def nobody(self) -> bool:
         """Has every address refused, and no node ever answered?"""
-        return not self._met and self._seeds_left <= 0
+        return not self._met and self._refused
+
+    @property
+    def conflict(self) -> str | None:
+        """The description of the clusters that the seeds lead to, if there are several."""
+        return None if self._check is None else self._check.conflict
 
     def no_answer(self) -> Exception:
         """What to raise when nothing came back from group 0."""
+        if self.conflict is not None:
+            return AddressError(self.conflict)
         if self._met:
             lost = ", ".join(f"node {node} at {address}" for node, address in self.client.unreached())
             return Unavailable(

@@ -1,0 +1,116 @@
+"""The check that all addresses given to a client lead to the same cluster.
+
+A client with several addresses dials them all at once, and sends no request until they have answered. An address that
+refuses the connection causes no delay. A silent address is awaited only for a short time after the first answer. If it
+answers later and belongs to another cluster, a warning is logged, because the client is already in use by then.
+"""
+
+import logging
+from collections.abc import Sequence
+from math import inf
+from typing import Any
+
+from node.link import Links
+from node.ports import LinkDown, LinkUp
+from txn.client import SEED
+
+# After the first answer, the other addresses have at least this long, and twice as long as the first answer took.
+GRACE_SECONDS = 0.25
+FAILED_DIAL = -1  # the link number in the LinkDown of a dial that failed
+
+_log = logging.getLogger("argosy")
+
+
+class SeedCheck:
+    """A filter between a client's links and the client. It consumes the events of its own dials.
+
+    Once `decided`, the client has received exactly one event for these dials: the link to the first address in the list
+    that answered, or a failed dial if none did. With a `conflict` the check is never decided.
+    """
+
+    def __init__(self, seeds: Sequence[str], links: Links, now: float) -> None:
+        self.conflict: str | None = None
+        self.decided = False
+        self.wake_at = inf
+        self._seeds = seeds
+        self._links = links
+        self._started = now
+        # A negative node id accepts any node, and identifies the dial if it fails.
+        self._position_of = {links.dial(-1 - at, address, now): at for at, address in enumerate(seeds)}
+        self._pending = set(range(len(seeds)))
+        self._clusters: dict[int, bytes] = {}
+        self._open: dict[int, LinkUp] = {}
+
+    @property
+    def finished(self) -> bool:
+        """Whether no further event can concern this check."""
+        return self.decided and not self._position_of
+
+    @property
+    def failed(self) -> bool:
+        """Whether the addresses lead to several clusters, or to no node at all."""
+        return self.conflict is not None or not (self._pending or self._clusters)
+
+    def filter(self, events: Sequence[Any], now: float) -> list[Any]:
+        """Return the events that are meant for the client."""
+        passed = [event for event in events if not self._consume(event, now)]
+        if not self.decided and self.conflict is None and (not self._pending or now >= self.wake_at):
+            self.wake_at = inf
+            self.conflict = self._describe_conflict()
+            if self.conflict is None:
+                passed.append(self._decide())
+        return passed
+
+    def _consume(self, event: Any, now: float) -> bool:
+        if type(event) is LinkDown and event.link == FAILED_DIAL:
+            if event.node >= 0:
+                return False
+            at = -1 - event.node
+            self._pending.discard(at)
+            self._position_of = {link: other for link, other in self._position_of.items() if other != at}
+            return True
+        if event.link not in self._position_of:
+            return False
+        if type(event) is LinkUp:
+            self._on_answer(event, now)
+        elif type(event) is LinkDown:
+            self._open.pop(self._position_of.pop(event.link), None)
+        return True
+
+    def _on_answer(self, event: LinkUp, now: float) -> None:
+        at = self._position_of[event.link]
+        unknown = event.hello.cluster not in self._clusters.values()
+        if not self._clusters:
+            self.wake_at = now + max(GRACE_SECONDS, 2 * (now - self._started))
+        self._pending.discard(at)
+        self._clusters[at] = event.hello.cluster
+        if not self.decided:
+            self._open[at] = event
+            return
+        self._links.hang_up(event.link)
+        if unknown:
+            _log.warning(
+                "%s. %s answered late, and this client does not use it", self._describe_conflict(), self._seeds[at]
+            )
+
+    def _decide(self) -> LinkUp | LinkDown:
+        self.decided = True
+        if not self._open:
+            return LinkDown(FAILED_DIAL, SEED)
+        chosen, *others = (event for _, event in sorted(self._open.items()))
+        del self._position_of[chosen.link]
+        for event in others:
+            self._links.hang_up(event.link)
+        return chosen
+
+    def _describe_conflict(self) -> str | None:
+        addresses: dict[bytes, list[str]] = {}
+        for at, cluster in sorted(self._clusters.items()):
+            addresses.setdefault(cluster, []).append(self._seeds[at])
+        if len(addresses) < 2:
+            return None
+        named = "; ".join(f"cluster {cluster.hex()[:8]} at {', '.join(found)}" for cluster, found in addresses.items())
+        return (
+            f"the addresses lead to {len(addresses)} different clusters: {named}. Give the addresses of one cluster, "
+            "and check whether a node was started on an empty directory without --join"
+        )

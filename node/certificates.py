@@ -79,7 +79,12 @@ def make_authority(folder: str | Path, days: int = 3650) -> None:
     folder = _made(folder)
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, f"argosy authority {os.urandom(8).hex()}")])
-    made = _begun(name, name, key, days).add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
+    made = (
+        _begun(name, name, key, days)
+        .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
+        .add_extension(_key_usage(authority=True), critical=True)
+        .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(key.public_key()), critical=False)
+    )
     _write(folder / "ca.key", _key_bytes(key))
     _write(folder / "ca.crt", made.sign(key, hashes.SHA256()).public_bytes(Encoding.PEM))
 
@@ -107,7 +112,13 @@ def make_certificate(
     key = ec.generate_private_key(ec.SECP256R1()) if fresh else _read_key(key_file)
     usages = [ExtendedKeyUsageOID.CLIENT_AUTH] + [ExtendedKeyUsageOID.SERVER_AUTH] * node
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
-    made = _begun(subject, issuer.subject, key, days).add_extension(x509.ExtendedKeyUsage(usages), critical=False)
+    made = (
+        _begun(subject, issuer.subject, key, days)
+        .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
+        .add_extension(_key_usage(authority=False), critical=True)
+        .add_extension(x509.ExtendedKeyUsage(usages), critical=False)
+        .add_extension(_authority_key_identifier(issuer, issuer_key), critical=False)
+    )
     if fresh:
         _write(key_file, _key_bytes(key))
     try:
@@ -117,6 +128,30 @@ def make_certificate(
     if not trusted.exists():
         _write(trusted, issuer.public_bytes(Encoding.PEM))
     return fresh
+
+
+def _key_usage(authority: bool) -> x509.KeyUsage:
+    """Return the key usage of an authority, which RFC 5280 requires, or that of a TLS 1.3 peer."""
+    return x509.KeyUsage(
+        digital_signature=not authority,
+        content_commitment=False,
+        key_encipherment=False,
+        data_encipherment=False,
+        key_agreement=False,
+        key_cert_sign=authority,
+        crl_sign=authority,
+        encipher_only=False,
+        decipher_only=False,
+    )
+
+
+def _authority_key_identifier(issuer: x509.Certificate, key: ec.EllipticCurvePrivateKey) -> x509.AuthorityKeyIdentifier:
+    """Return the issuer's own key identifier, which verifiers compare, or derive one if the issuer has none."""
+    try:
+        own = issuer.extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value
+    except x509.ExtensionNotFound:
+        return x509.AuthorityKeyIdentifier.from_issuer_public_key(key.public_key())
+    return x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(own)
 
 
 def _read_key(file: Path) -> ec.EllipticCurvePrivateKey:
@@ -140,6 +175,7 @@ def _begun(
         .serial_number(x509.random_serial_number())
         .not_valid_before(wall_date(-1))
         .not_valid_after(wall_date(days))
+        .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
     )
 
 

@@ -5,6 +5,7 @@ for serving and for dialling, a client's for dialling only, so a client can neve
 certificates are not compared with addresses: membership is what is proved. Does not own sockets (node/link.py).
 """
 
+import logging
 import ssl
 from collections.abc import Iterable
 from contextlib import suppress
@@ -22,19 +23,31 @@ _ALERTS = {  # what OpenSSL calls the other side's refusals that a person can ac
 }
 
 
+class NotANodeCertificate(NodeError):
+    """A node was given a certificate that does not allow serving, such as that of a client."""
+
+
 class Tls:
     """The two contexts of one process, from `ca.crt`, `<name>.crt` and `<name>.key` of a folder. Raises `NodeError`.
 
     Each link that is made asks for one, and so takes files that were renewed.
 
     1. Files that cannot be used change nothing; they are tried again when they have changed.
+    2. If the process `serves` as a node, a certificate that is not a node's cannot be used.
     """
 
-    def __init__(self, folder: str | PathLike[str], name: str = "node") -> None:
+    def __init__(self, folder: str | PathLike[str], name: str = "node", serves: bool = False) -> None:
         folder = Path(folder).absolute()  # its program may change the working directory
         self._paths = [folder / "ca.crt", folder / f"{name}.crt", folder / f"{name}.key"]
+        self._serves = serves
         self._seen = stamp(self._paths)
-        self._serving, self._dialling = _contexts(self._paths)
+        self._load()
+
+    def _load(self) -> None:
+        contexts = _contexts(self._paths)
+        if self._serves:
+            _require_node_certificate(self._paths[1])
+        self._serving, self._dialling = contexts
 
     @property
     def serving(self) -> ssl.SSLContext:
@@ -52,8 +65,12 @@ class Tls:
         found = stamp(self._paths)
         if found != self._seen:
             self._seen = found
-            with suppress(NodeError):  # maybe only some of them are written yet: the others change the stamp
-                self._serving, self._dialling = _contexts(self._paths)
+            try:
+                self._load()
+            except NotANodeCertificate as error:
+                logging.getLogger("argosy").warning("this node keeps its previous certificate: %s", error)
+            except NodeError:
+                pass  # maybe only some of them are written yet: the others change the stamp
 
 
 def stamp(paths: Iterable[Path]) -> tuple[tuple[int, int], ...]:
@@ -64,6 +81,32 @@ def stamp(paths: Iterable[Path]) -> tuple[tuple[int, int], ...]:
             status = path.stat()
             found.append((status.st_ino, status.st_ctime_ns))
     return tuple(found)
+
+
+def _require_node_certificate(path: Path) -> None:
+    from cryptography import x509
+    from cryptography.hazmat.primitives.serialization import Encoding
+
+    try:
+        shown = x509.load_pem_x509_certificate(path.read_bytes()).public_bytes(Encoding.DER)
+    except (OSError, ValueError) as error:
+        raise NodeError(f"{path} is not a certificate: {error}") from error
+    if not _allows_serving(shown):
+        raise NotANodeCertificate(
+            f"{path} is not a node certificate: it lacks the serverAuth usage, as client certificates do. "
+            "Create one with `argosy cert node FOLDER --authority CA_FOLDER`"
+        )
+
+
+def _allows_serving(certificate: bytes) -> bool:
+    """Return whether a certificate in DER is that of a node."""
+    from cryptography import x509  # takes a tenth of a second to import, and most processes never need it
+
+    try:
+        usage = x509.load_der_x509_certificate(certificate).extensions.get_extension_for_class(x509.ExtendedKeyUsage)
+    except (x509.ExtensionNotFound, ValueError):
+        return False
+    return x509.oid.ExtendedKeyUsageOID.SERVER_AUTH in usage.value
 
 
 def _contexts(paths: list[Path]) -> tuple[ssl.SSLContext, ssl.SSLContext]:
@@ -145,13 +188,5 @@ class TlsPipe:
 
     def proves_node(self) -> bool:
         """Whether the other side's certificate may serve: that of a node."""
-        from cryptography import x509  # takes a tenth of a second to import, and most processes never need it
-
         shown = self.shown()
-        if shown is None:
-            return False
-        try:
-            usage = x509.load_der_x509_certificate(shown).extensions.get_extension_for_class(x509.ExtendedKeyUsage)
-        except (x509.ExtensionNotFound, ValueError):
-            return False
-        return x509.oid.ExtendedKeyUsageOID.SERVER_AUTH in usage.value
+        return shown is not None and _allows_serving(shown)

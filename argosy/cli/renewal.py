@@ -37,7 +37,7 @@ class Renewal:
             return
         self._seen = found
         try:
-            Tls(self._folder)
+            Tls(self._folder, serves=True)
         except NodeError as error:  # maybe only some of them are written yet: the others change the stamp
             self._log.warning(f"the new certificates are not taken: {error}")
             return

@@ -12,12 +12,12 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from os import PathLike
 from pathlib import Path
-from typing import Any
 
 from argosy import remote
 from argosy.assembly import FIRST_NODE, assemble, beginning
+from argosy.join import request_join
 from node import tls
-from node.address import is_everywhere, parse, written
+from node.address import is_everywhere, parse, several, written
 from node.clock import Clock, calendar
 from node.config import Settings
 from node.directory import CLUSTER_BYTES, Directory, StoredIdentity, open_directory
@@ -55,6 +55,7 @@ class Place:
     tls_dir: str | PathLike[str] | None = None
     insecure: bool = False
     retention: Retention = USUALLY_KEPT
+    join_seconds: float = 0.0  # how long to keep trying to join; 0 means one attempt
 
 
 class LocalNode:
@@ -92,7 +93,7 @@ class LocalNode:
             require_labels(place.labels)
         except ValueError as error:
             raise NodeError(str(error)) from error
-        contexts = None if place.tls_dir is None else tls.Tls(place.tls_dir)
+        contexts = None if place.tls_dir is None else tls.Tls(place.tls_dir, serves=True)
         clock = Clock()
         resolver = Resolver()
         self._closers.append(resolver.close)
@@ -189,13 +190,14 @@ class LocalNode:
             raise DirectoryError(
                 f"{directory.path} has begun to join a cluster and not finished: give --join again, or remove it"
             )
-        if place.join == self.address:
+        seeds = [each for each in several(place.join) if each not in (self.address, place.listen)]
+        if not seeds:
             raise AddressError(f"{place.join} is this node's own address: --join names another node, of the cluster")
         if stored is None:
             stored = StoredIdentity(b"", 0, 1, os.urandom(TOKEN_BYTES), self.address)
             directory.write_identity(stored)
-        with remote.control(place.join, place.tls_dir, "node") as control:
-            reply: Any = control(Join(stored.token, self.address, place.labels))
+        request = Join(stored.token, self.address, place.labels)
+        reply = request_join(request, seeds, place.tls_dir, self.engine.links, place.join_seconds)
         if isinstance(reply, Refused):
             raise NodeError(f"the cluster at {place.join} does not take this node: {reply.why}")
         assert isinstance(reply, Joined), f"{reply} is no answer to Join"

@@ -89,6 +89,7 @@ def open(
     listen: str | None = None,
     advertise: str | None = None,
     join: str | None = None,
+    join_seconds: float = 30.0,
     tls_dir: str | PathLike[str] | None = None,
     insecure: bool = False,
     retention_seconds: float = 3_600.0,
@@ -100,6 +101,8 @@ def open(
     (`host:port` of any node) makes it part of a cluster. A transaction or scan that takes longer than
     `retention_seconds` may be aborted: what it reads is kept no longer. `reads` is that of `connect`: here the nearest
     replica is this node's. The others are those of `argosy start`.
+    A new node retries `join` for `join_seconds` (0: one attempt) while the cluster does not answer. It logs the reason
+    to the logger "argosy", and raises `AddressError` when the time is over.
     To keep it open for longer than a block, enter it by `contextlib.ExitStack`, whose `close` closes it.
     Raises `DirectoryError` if the directory is in use or belongs to something else, or an address is in its place.
     """
@@ -112,13 +115,15 @@ def open(
         raise DirectoryError(
             f"{path!r} is no directory: argosy.connect takes addresses, and './…' is always a directory"
         )
-    place = Place(path, listen, advertise, join, (), tls_dir, bool(insecure), keep(retention_seconds))
+    if not isinstance(join_seconds, (int, float)) or not join_seconds >= 0:
+        raise ValueError(f"join_seconds must be a number of seconds, 0 or more, not {join_seconds!r}")
+    place = Place(path, listen, advertise, join, (), tls_dir, bool(insecure), keep(retention_seconds), join_seconds)
     nearest = is_nearest(reads)
 
     def tasks() -> "AbstractAsyncContextManager[AsyncDatabase]":
-        from argosy.tasks import open_trio
+        from argosy.join_trio import open_and_join
 
-        return open_trio(place, nearest)
+        return open_and_join(place, nearest)
 
     return Opening(lambda: open_blocking(place, nearest), tasks)
 
@@ -131,7 +136,7 @@ def connect(
     `tls_dir` holds the cluster's CA, and this client's certificate and key. `reads="nearest"` has what is read, also
     in transactions, answered by a replica on the node that was reached first, as far as it holds one, and not by the
     leader, which it asks in between: just as fresh, later, and easier for the leader. Raises, when entered,
-    `AddressError` if no node answers.
+    `AddressError` if no node answers, or if the addresses lead to different clusters.
     """
     from argosy.remote import connect_blocking
 

@@ -6,15 +6,15 @@ Owns the signals, the log and the order of the end. Does not own the node (argos
 
 import resource
 import signal
-import sys
 from contextlib import suppress
 from itertools import cycle
+from math import inf
 from typing import TYPE_CHECKING, Any
 
 import click
-import structlog
 import trio
 
+from argosy.cli.log import node_log
 from argosy.cli.reach import Reach
 from argosy.cli.watch import LOOK_SECONDS, Watch
 from argosy.local import LocalNode, Place
@@ -51,22 +51,28 @@ def run(
     if tls_dir is None and not insecure and is_literal(host) and not is_loopback(host):
         raise AddressError(f"other machines can reach {listen}: give --tls-dir, or say --insecure")
     others = [] if join is None else several(join)
-    log = _log(log_json)
-    place = Place(data, listen, advertise, join, tuple(map(_label, labels)), tls_dir, insecure, keep(retention_seconds))
+    named = tuple(map(_label, labels))
+    place = Place(data, listen, advertise, join, named, tls_dir, insecure, keep(retention_seconds), join_seconds=inf)
+    with node_log(log_json) as log:
+        _run_node(place, others, log)
+
+
+def _run_node(place: Place, others: list[str], log: Any) -> None:
     renewal = None
-    if tls_dir is not None:
+    if place.tls_dir is not None:
         from argosy.cli.renewal import Renewal
 
-        renewal = Renewal(tls_dir, log)
+        renewal = Renewal(str(place.tls_dir), log)
     _take_descriptors()
     reach = Reach(log)
-    hold()
-    node = LocalNode(place, Settings(), reach.note)
+    node = _open_node(place, reach, log)
+    if node is None:
+        return
     collector = Collector(node.engine.clock)
     try:
         collector.settle()
         log.info("serving", node=node.identity.node, address=node.address, cluster=node.identity.cluster.hex()[:8])
-        if join is not None and not node.fresh:
+        if others and not node.fresh:
             log.info(
                 f"this directory is a node of cluster {node.identity.cluster.hex()[:8]} already: --join only helps "
                 "it to find the others, if all have moved"
@@ -80,6 +86,30 @@ def run(
         collector.release()
         node.close()
     log.info("stopped")
+
+
+class _Terminated(BaseException):
+    """SIGTERM arrived before the node was serving."""
+
+
+def _open_node(place: Place, reach: Reach, log: Any) -> LocalNode | None:
+    """Open the node, which may wait for its cluster indefinitely. Returns None if SIGTERM arrives first."""
+
+    def terminate(*_: object) -> None:
+        raise _Terminated
+
+    previous = signal.signal(signal.SIGTERM, terminate)
+    try:
+        hold()
+        return LocalNode(place, Settings(), reach.note)
+    except _Terminated:
+        log.info("stopped", signal="SIGTERM")
+        return None
+    except KeyboardInterrupt:
+        log.info("stopped", signal="SIGINT")
+        raise
+    finally:
+        signal.signal(signal.SIGTERM, previous)
 
 
 def _take_descriptors() -> None:
@@ -148,16 +178,3 @@ async def _find(node: LocalNode, log: Any, others: list[str]) -> None:
         tried = address
         links.dial(ANYBODY, address, node.engine.clock.now())
         links.wake()
-
-
-def _log(as_json: bool) -> Any:
-    """Log lines go to standard error: for people at a terminal, or as JSON."""
-    colors = sys.stderr.isatty()
-    last: Any = structlog.processors.JSONRenderer() if as_json else structlog.dev.ConsoleRenderer(colors=colors)
-    structlog.configure(
-        processors=[structlog.processors.add_log_level, structlog.processors.TimeStamper(fmt="iso"), last],
-        wrapper_class=structlog.make_filtering_bound_logger("info"),
-        logger_factory=structlog.PrintLoggerFactory(sys.stderr),
-        cache_logger_on_first_use=True,
-    )
-    return structlog.get_logger()

@@ -125,10 +125,11 @@ def test_an_address_that_is_none_is_told(tmp_path, listen):
 def test_a_node_warns_of_its_certificate_and_goes_on(tmp_path):
     make_authority(tmp_path / "authority")
     make_certificate(tmp_path / "authority", tmp_path / "tls", days=0)
-    arguments = ("--data", str(tmp_path / "n"), "--listen", "127.0.0.1:0", "--tls-dir", str(tmp_path / "tls"))
-    result = run("start", *arguments, "--join", f"127.0.0.1:{free_ports(1)[0]}")
+    address = f"127.0.0.1:{free_ports(1)[0]}"
+    arguments = ("--data", str(tmp_path / "n"), "--listen", address, "--tls-dir", str(tmp_path / "tls"))
+    result = run("start", *arguments, "--join", address)
     assert "node.crt has ended: make a new one" in result.output
-    assert result.output.splitlines()[-1].startswith("Error: no node answers")
+    assert result.output.splitlines()[-1].startswith(f"Error: {address} is this node's own address")
 
 
 def test_a_node_cannot_join_itself(tmp_path):

@@ -54,12 +54,6 @@ def test_a_directory_of_something_else(tmp_path):
     assert (tmp_path / "letters" / "to-anna.txt").read_text() == "Dear Anna"
 
 
-def test_nobody_to_join(tmp_path):
-    nobody, own = (f"127.0.0.1:{port}" for port in free_ports(2))
-    line = last_line(start("--data", str(tmp_path / "n"), "--listen", own, "--join", nobody))
-    assert nobody in line
-
-
 def test_a_directory_of_another_cluster_stays_there(cluster, tmp_path):
     with argosy.open(tmp_path / "data") as db:
         db[b"mine"] = b"here"

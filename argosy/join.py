@@ -1,0 +1,107 @@
+"""The request by which a new node joins a cluster, repeated until the cluster answers.
+
+The request carries a durable token, so the cluster assigns the same node id however often it arrives.
+"""
+
+import logging
+from collections.abc import Sequence
+from typing import Any
+
+from argosy import remote
+from node.clock import Clock
+from node.errors import AddressError
+from node.flow import Flow, Sleep
+from node.handshake import NO_NODE
+from node.link import Links
+from node.terminal import harmless
+from ranges.placement.messages import Join
+from txn.errors import Unavailable
+
+ATTEMPT_SECONDS = (1.0, 10.0)  # bounds of one attempt; within them, an attempt ends at the deadline
+PAUSE_SECONDS = (0.1, 1.0)  # The pause between attempts doubles from the first value to the second.
+REMINDER_SECONDS = 60.0  # A reason for waiting is logged again after this time.
+POLL_SECONDS = 0.05
+# A connection that failed with one of these phrases will fail again until a person changes something. A connection
+# that was merely closed is retried, because a proxy closes connections while its node is not running.
+PERMANENT_FAILURES = ("TLS: ", "another version of Argosy", "are not a frame", NO_NODE)
+
+_log = logging.getLogger("argosy")
+
+
+class JoinPending(AddressError):
+    """The cluster has not answered, but may answer a later attempt."""
+
+
+class JoinRetries:
+    """The deadline and backoff of one node's attempts to join, and the log of why it waits."""
+
+    def __init__(self, seconds: float) -> None:
+        self._clock = Clock()
+        self._seconds = seconds
+        self._deadline = self._clock.now() + seconds
+        self._pause = PAUSE_SECONDS[0]
+        self._logged_at: dict[str, float] = {}
+
+    def attempt_seconds(self) -> float:
+        """Return the timeout of the next attempt."""
+        return min(max(self._deadline - self._clock.now(), ATTEMPT_SECONDS[0]), ATTEMPT_SECONDS[1])
+
+    def pause_after(self, failure: JoinPending) -> float:
+        """Return the seconds to wait before the next attempt. Raises `JoinPending` after the deadline."""
+        now, reason = self._clock.now(), harmless(str(failure))
+        if not self._seconds:
+            raise failure
+        if now >= self._deadline:
+            raise JoinPending(f"could not join within {self._seconds:g} s (join_seconds): {reason}") from failure
+        self._logged_at = {text: at for text, at in self._logged_at.items() if now < at + REMINDER_SECONDS}
+        if reason not in self._logged_at:
+            self._logged_at[reason] = now
+            _log.warning("waiting to join the cluster: %s", reason)
+        pause, self._pause = self._pause, min(2 * self._pause, PAUSE_SECONDS[1])
+        return min(pause, self._deadline - now)
+
+
+def request_join(
+    message: Join, seeds: Sequence[str], tls_dir: remote.Address | None, own: Links, seconds: float
+) -> Any:
+    """Return the cluster's reply. `own` are the links on which the joining node already listens.
+
+    Raises `JoinPending` if there is no reply within `seconds` (0: after one attempt), and `AddressError` at once for a
+    failure that waiting cannot cure.
+    """
+    retries, pause = JoinRetries(seconds), 0.0
+    while True:
+        with remote.runner(",".join(seeds), tls_dir, "node") as (connection, calls):
+            connection.client.start(_refuse_callers(own, connection.clock))
+            try:
+                calls.run(_sleep(pause))  # A signal interrupts a flow, but not other code within `argosy.open`.
+                return calls.run(connection.control(message, retries.attempt_seconds()))
+            except (AddressError, Unavailable) as error:
+                if _is_permanent(connection, len(set(seeds))):
+                    raise
+                failure = JoinPending(_reason(connection, error))
+        pause = retries.pause_after(failure)
+
+
+def _is_permanent(connection: remote.Connection, seeds: int) -> bool:
+    permanent = [any(phrase in why for phrase in PERMANENT_FAILURES) for why in connection.dial_failures.values()]
+    return connection.conflict is not None or (connection.nobody and len(permanent) >= seeds and all(permanent))
+
+
+def _reason(connection: remote.Connection, error: Exception) -> str:
+    reasons = sorted(set(connection.dial_failures.values()))
+    if isinstance(error, Unavailable) or len(reasons) < 2:
+        return str(error)
+    return f"no node answers at {connection.addresses}: {'; '.join(reasons)}"
+
+
+def _sleep(seconds: float) -> Flow[None]:
+    yield Sleep(seconds)
+
+
+def _refuse_callers(own: Links, clock: Clock) -> Flow[None]:
+    """Answer handshakes, so that a node that joins through this one learns at once why it has to wait."""
+    while True:
+        own.poll(clock.now())
+        own.stranger = None  # The caller may be a member of the cluster that this node is about to join.
+        yield Sleep(POLL_SECONDS)

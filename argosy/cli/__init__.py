@@ -18,6 +18,7 @@ import click
 
 from argosy import Unavailable
 from argosy.cli.cert import cert
+from argosy.cli.streams import flush, flushed_on_exit
 from node.errors import NodeError
 
 if TYPE_CHECKING:
@@ -33,6 +34,11 @@ SPLIT_BYTES_MIN = 64 << 10  # of less, a cluster would make ranges without end
 class Group(click.Group):
     """Tells expected failures in one line; a bug keeps its traceback."""
 
+    def main(self, *arguments: Any, **named: Any) -> Any:
+        """Run the command line. No command prints an error because the reader of its output has gone."""
+        with flushed_on_exit():
+            return super().main(*arguments, **named)
+
     def invoke(self, ctx: click.Context) -> Any:
         """Run the command; an error that a person can act on becomes one line and exit code 1."""
         try:
@@ -44,18 +50,10 @@ class Group(click.Group):
 
             if error.errno not in FULL:
                 raise
-            _give_up_output()
+            flush(sys.stdout)
             raise click.ClickException(f"there is no room for what is to be written: {error.strerror}") from error
         except KeyboardInterrupt:
             sys.exit(130)
-
-
-def _give_up_output() -> None:
-    """What standard output does not take goes nowhere: at its end Python would try once more, and end with 120."""
-    try:
-        sys.stdout.flush()
-    except OSError:
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
 @click.group(cls=Group, context_settings={"help_option_names": ["-h", "--help"]})
@@ -139,8 +137,9 @@ def departs(command: Command) -> Command:
 def start(**options: Any) -> None:
     """Run one node until SIGINT or SIGTERM.
 
-    On an empty directory without --join this makes a new cluster of one node. The first signal lets others lead what
-    this node leads, and ends it then; a second one ends it at once.
+    On an empty directory without --join this makes a new cluster of one node. With --join it waits until that cluster
+    answers, and logs why it waits. The first signal lets others lead what this node leads, and ends it then; a second
+    one ends it at once.
     """
     from argosy.cli.start import run
 

@@ -17,7 +17,11 @@ Read next: argosy/blocking.py.
 """
 
 import importlib.util
+import sys
 from pathlib import Path
+
+if sys.platform == "win32":
+    raise ImportError("argosy does not run on Windows: it needs POSIX file locks and signals; use Linux, such as WSL 2")
 
 if not __debug__:
     raise ImportError("argosy does not run under python -O: its safety checks are assert statements (unset -O)")

@@ -56,3 +56,11 @@ def test_a_plain_program_does_without_trio(tmp_path):
     assert run_python("-c", code, path=str(ROOT)).stdout == "False\n"
     code = "import argosy.cli.orders, sys; print('trio' in sys.modules)"
     assert run_python("-c", code, path=str(ROOT)).stdout == "False\n"
+
+
+@pytest.mark.parametrize("statement", ["import argosy", "import argosy.dbapi", "runpy.run_module('argosy')"])
+def test_windows_is_refused_before_a_posix_module_is_missed(statement):
+    code = f"import runpy, sys; sys.platform = 'win32'; sys.modules['fcntl'] = None; {statement}"
+    done = run_python("-c", code, path=str(ROOT))
+    assert done.returncode == 1
+    assert done.stderr.splitlines()[-1].startswith("ImportError: argosy does not run on Windows")

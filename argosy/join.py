@@ -9,11 +9,14 @@ from typing import Any
 
 from argosy import remote
 from node.clock import Clock
+from node.drivers.resolver import Resolver
 from node.errors import AddressError
 from node.flow import Flow, Sleep
 from node.handshake import NO_NODE
 from node.link import Links
+from node.ports import Hello, LinkDown, LinkUp, Role
 from node.terminal import harmless
+from node.tls import UntrustingTls
 from ranges.placement.messages import Join
 from txn.errors import Unavailable
 
@@ -21,8 +24,10 @@ ATTEMPT_SECONDS = (1.0, 10.0)  # bounds of one attempt; within them, an attempt 
 PAUSE_SECONDS = (0.1, 1.0)  # The pause between attempts doubles from the first value to the second.
 REMINDER_SECONDS = 60.0  # A reason for waiting is logged again after this time.
 POLL_SECONDS = 0.05
+DIAGNOSIS_SECONDS = 1.0
 # A connection that failed with one of these phrases will fail again until a person changes something. A connection
-# that was merely closed is retried, because a proxy closes connections while its node is not running.
+# that was merely closed is retried, because a proxy closes connections while its node is not running, unless a
+# second connection shows that only one of the two sides uses TLS.
 PERMANENT_FAILURES = ("TLS: ", "another version of Argosy", "are not a frame", NO_NODE)
 
 _log = logging.getLogger("argosy")
@@ -77,15 +82,39 @@ def request_join(
                 calls.run(_sleep(pause))  # A signal interrupts a flow, but not other code within `argosy.open`.
                 return calls.run(connection.control(message, retries.attempt_seconds()))
             except (AddressError, Unavailable) as error:
-                if _is_permanent(connection, len(set(seeds))):
+                if _is_permanent(connection, set(seeds)):
                     raise
                 failure = JoinPending(_reason(connection, error))
         pause = retries.pause_after(failure)
 
 
-def _is_permanent(connection: remote.Connection, seeds: int) -> bool:
-    permanent = [any(phrase in why for phrase in PERMANENT_FAILURES) for why in connection.dial_failures.values()]
-    return connection.conflict is not None or (connection.nobody and len(permanent) >= seeds and all(permanent))
+def _is_permanent(connection: remote.Connection, seeds: set[str]) -> bool:
+    if connection.conflict is not None:
+        return True
+    reasons = list(connection.dial_failures.values())
+    if not connection.nobody or len(reasons) < len(seeds):
+        return False
+    if set(reasons) == {remote.HUNG_UP}:
+        return all(_answers(seed, with_tls=connection.links.tls is None) for seed in seeds)
+    return all(any(phrase in why for phrase in PERMANENT_FAILURES) for why in reasons)
+
+
+def _answers(address: str, with_tls: bool) -> bool:
+    """Return whether the peer at `address` takes part in a handshake with TLS, or in one without it."""
+    clock, resolver = Clock(), Resolver()
+    links = Links(lambda: Hello(Role.CLIENT, b"", 0, 0, "", ()), UntrustingTls() if with_tls else None, resolver)
+    deadline = clock.now() + DIAGNOSIS_SECONDS
+    try:
+        links.dial(0, address, clock.now())
+        while (left := deadline - clock.now()) > 0:
+            for event in links.poll(clock.now(), left):
+                if type(event) in (LinkUp, LinkDown):
+                    return type(event) is LinkUp or links.trouble.startswith("TLS: " if with_tls else "refused")
+            links.flush(clock.now())
+        return False
+    finally:
+        links.close()
+        resolver.close()
 
 
 def _reason(connection: remote.Connection, error: Exception) -> str:

@@ -73,6 +73,17 @@ class Tls:
                 pass  # maybe only some of them are written yet: the others change the stamp
 
 
+class UntrustingTls(Tls):
+    """A context without a certificate that trusts no authority. Its handshakes fail, but show that a peer uses TLS."""
+
+    def __init__(self) -> None:
+        self._paths = []
+        self._seen = ()
+        self._serves = False
+        self._serving = self._dialling = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        self._dialling.check_hostname = False
+
+
 def stamp(paths: Iterable[Path]) -> tuple[tuple[int, int], ...]:
     """Another one if a file is, or who may read it: the numbers and times of those that are there."""
     found = []

@@ -1,6 +1,8 @@
 """`argosy.open(join=...)` retries for a bounded time, unless the failure is permanent."""
 
 import logging
+import socketserver
+import threading
 from contextlib import ExitStack
 from math import inf, nan
 
@@ -97,6 +99,29 @@ def test_a_certificate_of_another_authority_fails_at_once(tmp_path, no_retry):
         enter(
             argosy.open(tmp_path / "new", listen=ANY_PORT, join=address_of(first), tls_dir=tmp_path / "ours"), "plain"
         )
+
+
+@pytest.mark.parametrize(("theirs", "ours", "hint"), [("tls", None, "so must you"), (None, "tls", "uses no TLS")])
+def test_tls_on_only_one_side_fails_at_once(tmp_path, no_retry, monkeypatch, theirs, ours, hint):
+    monkeypatch.setattr(join, "DIAGNOSIS_SECONDS", 60.0)
+    monkeypatch.chdir(tmp_path)
+    make_authority("ca")
+    make_certificate("ca", "tls")
+    with argosy.open("first", listen=ANY_PORT, tls_dir=theirs) as first, pytest.raises(argosy.AddressError, match=hint):
+        enter(argosy.open("new", listen=ANY_PORT, join=address_of(first), tls_dir=ours), "plain")
+
+
+def test_a_proxy_that_closes_connections_is_retried(tmp_path):
+    with socketserver.TCPServer(("127.0.0.1", 0), lambda connection, *_: connection.recv(4096)) as proxy:
+        thread = threading.Thread(target=proxy.serve_forever, args=(0.01,))
+        thread.start()
+        try:
+            with pytest.raises(JoinPending, match="the other side closed it"):
+                address = f"127.0.0.1:{proxy.server_address[1]}"
+                enter(argosy.open(tmp_path, listen=ANY_PORT, join=address, join_seconds=0), "plain")
+        finally:
+            proxy.shutdown()
+            thread.join()
 
 
 def test_addresses_of_two_clusters_fail_at_once(tmp_path, no_retry, monkeypatch):

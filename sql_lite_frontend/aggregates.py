@@ -13,7 +13,7 @@ from typing import Any
 from sql_lite_frontend.errors import SqlError
 from sql_lite_frontend.functions import limited
 from sql_lite_frontend.types import NUMBERS, Type
-from sql_lite_frontend.values import CONTEXT, integer, numeric, real
+from sql_lite_frontend.values import CONTEXT, ZERO, integer, numeric, real
 
 
 class Count:
@@ -49,7 +49,7 @@ class Sum(Count):
         elif type(values[0]) is int:
             self.total = sum(values, self.total or 0)
         else:
-            self.total = numeric(reduce(CONTEXT.add, values, 0 if self.total is None else self.total))
+            self.total = numeric(reduce(CONTEXT.add, values, ZERO if self.total is None else self.total))
 
     def result(self) -> Any:
         """The value of the aggregate. Raises 22003."""

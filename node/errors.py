@@ -4,9 +4,12 @@ Owns the classes that a person may meet when a node cannot start or must stop.
 Does not own: `Aborted`, `OutcomeUnknown`, `Unavailable` (txn/errors.py). Read next: node/machine.py.
 """
 
+# The advice that ends every report of damaged storage. A node cannot tell whether it holds the only copy of some data,
+# so the advice must never be to delete or overwrite anything.
 RECOVER = (
-    "if other nodes hold its ranges, remove this node's directory and join again, under a new id; "
-    "else bring back a copy of the whole directory"
+    "keep this data directory, because it may hold the only copy of some data. If `argosy status` shows that the other "
+    "nodes have a quorum for every range, start this node on a new, empty directory and let it join again with --join. "
+    "Otherwise restore a backup into a new directory, or see `argosy recover --help`"
 )
 
 

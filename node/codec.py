@@ -118,7 +118,7 @@ def reader(form: Any) -> Callable[[bytes | memoryview], Any]:
     def checked(body: bytes | memoryview) -> Any:
         try:
             return read(body)
-        except msgspec.DecodeError as error:
+        except (msgspec.DecodeError, RecursionError) as error:  # a form that contains `Any` does not limit nesting
             raise Malformed(f"{len(body)} bytes do not have the promised form: {error}") from error
 
     return checked

@@ -1,0 +1,366 @@
+"""The fuzz targets. Each runs one case: valid input must round-trip, and damaged input may raise only one error.
+
+Where a decoder reads from the network, the damaged input gets a correct checksum, because a faulty peer can compute
+one. Stored SQL rows and MVCC keys are covered by the checksum of their row, so only valid input reaches their decoders.
+"""
+
+import shutil
+from collections.abc import Callable
+from contextlib import closing, suppress
+from datetime import date, datetime, timedelta
+from decimal import Decimal
+from functools import cache
+from pathlib import Path
+from random import Random
+from struct import unpack_from
+from typing import Any
+from zlib import crc32
+
+from msgspec import inspect
+
+import argosy.assembly  # noqa: F401 - importing it defines every message class
+from node import codec, frame, handshake, wire
+from node.changes import Changes, encode_changes
+from node.errors import DiskError, Malformed
+from node.front import PAGE_BYTES, Front
+from node.journal_rows import Header, decode_record, encode_record, make_piece, record_key
+from node.pages import BRANCH, HEADER_BYTES, LEAF, META_BYTES, Torn, check_pages
+from node.ports import GroupRecord, Hello, Kind, Role
+from node.raft import messages as raft
+from node.writer import decode_chunk, encode_chunk
+from ranges import keys
+from sql_lite_frontend.bound import Field
+from sql_lite_frontend.keys import encode_tuple, past
+from sql_lite_frontend.rows import layout
+from sql_lite_frontend.scans import scanned
+from sql_lite_frontend.types import Type
+from tests.fuzz import lmdb_files
+from tests.fuzz.inputs import blob, mutate, mutate_tree, natural, plain, several, text, typed
+
+# A target takes the case's random source and a scratch folder that all cases of a run share.
+Target = Callable[[Random, Path], None]
+type_info = cache(inspect.type_info)
+read_any = codec.reader(Any)
+
+
+def with_checksum(body: bytes) -> bytes:
+    return crc32(body).to_bytes(4, "big") + body
+
+
+def entries(rng: Random, least: int = 0) -> list[raft.Entry]:
+    terms = sorted(natural(rng) for _ in range(rng.randint(least, 4)))
+    return [raft.Entry(term, int(rng.choice(list(raft.Kind))), blob(rng)) for term in terms]
+
+
+def plain_values(rng: Random, _: Path) -> None:
+    value = plain(rng, depth=5)
+    assert codec.decode_plain(codec.encode_plain(value)) == value
+    with suppress(Malformed):
+        codec.decode_plain(mutate(rng, codec.encode_plain(value)))
+    assert read_any(codec.encode(value)) == _as_lists(value)
+    with suppress(Malformed):
+        read_any(mutate(rng, codec.encode(value)))
+
+
+def _as_lists(value: Any) -> Any:
+    return [_as_lists(each) for each in value] if type(value) is tuple else value
+
+
+def frames(rng: Random, _: Path) -> None:
+    kinds = rng.choices(list(Kind), k=rng.randint(1, 3))
+    sent = [(kind, typed(rng, type_info(frame.FORMS[kind])) if kind in frame.FORMS else plain(rng)) for kind in kinds]
+    stream = b"".join(frame.encode_frame(kind, payload) for kind, payload in sent)
+    assert _feed_in_pieces(rng, stream) == sent
+    with suppress(Malformed):
+        assert all(each in sent for each in _feed_in_pieces(rng, mutate(rng, stream)))
+    kind, payload = sent[0]
+    for body in (mutate(rng, frame.packed(kind, payload)), frame.packed(kind, mutate_tree(rng, payload))):
+        with suppress(Malformed):
+            _feed_in_pieces(rng, frame.HEADER.pack(frame.VERSION, kind, len(body), crc32(body, kind)) + body)
+
+
+def _feed_in_pieces(rng: Random, stream: bytes) -> list[tuple[int, Any]]:
+    decoder = frame.FrameDecoder()
+    cuts = sorted(rng.randint(0, len(stream)) for _ in range(rng.randrange(5)))
+    pieces = (stream[start:end] for start, end in zip([0, *cuts], [*cuts, len(stream)], strict=True))
+    return [each for piece in pieces for each in decoder.feed(piece)]
+
+
+@cache
+def _message_classes() -> list[type]:
+    found, pending = set(), [codec.Message]
+    while pending:
+        subclasses = pending.pop().__subclasses__()
+        found.update(subclasses)
+        pending += subclasses
+    return sorted(found, key=lambda cls: (cls.__module__, cls.__qualname__))
+
+
+def messages(rng: Random, _: Path) -> None:
+    message = typed(rng, type_info(rng.choice(_message_classes())))
+    body = codec.encode(message)
+    assert repr(codec.decode_own(body)) == repr(message)  # NaN is not equal to itself
+    for damaged in (body, mutate(rng, body), codec.encode(mutate_tree(rng, read_any(body)))):
+        for decode in (codec.decode, codec.decode_own):
+            with suppress(Malformed):
+                assert isinstance(decode(damaged), codec.Message)
+
+
+def raft_rows(rng: Random, _: Path) -> None:
+    def members() -> tuple[raft.Member, ...]:
+        return several(rng, lambda: raft.Member(rng.getrandbits(16), rng.getrandbits(16)))
+
+    term, one, two, position = natural(rng), natural(rng), natural(rng), raft.Position(natural(rng), natural(rng))
+    flags = rng.random() < 0.5, rng.random() < 0.5
+    choices = (
+        raft.VoteRequest(term, position, *flags),
+        raft.VoteReply(term, *flags),
+        raft.Append(term, position, tuple(entries(rng)), one),
+        raft.AppendReply(term, one, two),
+        raft.AppendReject(term, one, position, two),
+        raft.Heartbeat(term, one, two),
+        raft.HeartbeatReply(term, one, two),
+        raft.SnapshotOffer(term, position, raft.Configuration(7, 9, members(), members(), members())),
+        raft.GoToSleep(term, one),
+        *(cls(term) for cls in (raft.TimeoutNow, raft.Stopped, raft.AskLeader)),
+    )
+    sent = natural(rng), natural(rng), natural(rng), rng.choice(choices)
+    row = wire.pack_row(*sent)
+    body = frame.packed(Kind.RAFT, (row,))
+    assert [wire.unpack_row(each) for each in frame.unpacked(Kind.RAFT, body)] == [sent]
+    for rows in ((mutate_tree(rng, row),), ((rng.randrange(14), *row[1:]),), None):
+        with suppress(Malformed):
+            for each in frame.unpacked(Kind.RAFT, frame.packed(Kind.RAFT, rows) if rows else mutate(rng, body)):
+                wire.unpack_row(each)
+
+
+def handshakes(rng: Random, _: Path) -> None:
+    own = Hello(Role.NODE, b"c" * 16, 1, 1, "127.0.0.1:1", ())
+    routes = several(rng, lambda: (natural(rng), text(rng)))
+    cluster = rng.choice((own.cluster, b"", rng.randbytes(16)))
+    sent = Hello(rng.choice(list(Role)), cluster, rng.randrange(4), natural(rng), text(rng), routes, rng.randrange(3))
+    row = handshake.hello_row(sent)
+    body = frame.packed(Kind.HELLO, row)
+    assert handshake.read_hello(frame.unpacked(Kind.HELLO, body)) == sent
+    for damaged in (mutate(rng, body), frame.packed(Kind.HELLO, mutate_tree(rng, row))):
+        with suppress(Malformed):
+            if (hello := handshake.read_hello(frame.unpacked(Kind.HELLO, damaged))) is not None:
+                handshake.judge(own, hello, rng.random() < 0.5, rng.randrange(3))
+                handshake.is_astray(own, hello)
+
+
+def wal_file(rng: Random, scratch: Path) -> None:
+    """A damaged WAL yields a prefix of its records, or is refused."""
+    name, written = rng.randbytes(16), []
+    with closing(Front(scratch, name, 16 * PAGE_BYTES, known=False)) as wal:
+        assert list(wal.read(0)) == []
+        for _ in range(rng.randint(1, 3)):
+            records = [blob(rng, 3000) for _ in range(rng.randint(1, 3))]
+            assert wal.put(2 * len(written) + 2, records)
+            written += records
+
+    def read() -> list[bytes]:
+        with closing(Front(scratch, name, 0, known=True)) as wal:
+            return [record for _, record in wal.read(0)]
+
+    assert read() == written
+    stored = (scratch / "front").read_bytes()
+    for _ in range(20):
+        start = rng.randrange(5) * PAGE_BYTES
+        end = start + rng.choice((60, 200, PAGE_BYTES))
+        (scratch / "front").write_bytes(stored[:start] + mutate(rng, stored[start:end]) + stored[end:])
+        with suppress(DiskError):
+            found = read()
+            assert found == written[: len(found)]
+
+
+def wal_records(rng: Random, _: Path) -> None:
+    def record(group: int) -> GroupRecord:
+        hard, base = (natural(rng), natural(rng), natural(rng)), (natural(rng), natural(rng))
+        return GroupRecord(group, rng.choice((hard, None)), natural(rng), entries(rng), rng.choice((base, None)))
+
+    groups = [record(group) for group in range(rng.randint(1, 3))]
+    body, changes = encode_changes(groups), Changes({})
+    changes.take(2, body)
+    assert changes.rows() == groups
+    for damaged in (mutate(rng, body), codec.encode(mutate_tree(rng, read_any(body)))):
+        with suppress(DiskError):
+            changes = Changes({})
+            changes.take(2, damaged)
+            changes.upon({})
+
+
+def log_records(rng: Random, _: Path) -> None:
+    number, runs = natural(rng), several(rng, lambda: entries(rng, least=1))
+    headers = list(several(rng, lambda: Header(*(natural(rng) for _ in range(8)), rng.random() < 0.5)))
+    pieces = [make_piece(natural(rng), natural(rng), natural(rng), run) for run in runs]
+    key, stored = record_key(number), encode_record(number, headers, pieces)
+    assert decode_record(key, stored) == (headers, pieces)
+    assert tuple(piece.entries() for piece in decode_record(key, stored)[1]) == runs
+    with suppress(DiskError):
+        assert decode_record(key, mutate(rng, stored)) == (headers, pieces)
+    for body in (mutate(rng, stored[4:]), codec.encode_plain(mutate_tree(rng, codec.decode_plain(stored[4:])))):
+        with suppress(DiskError):
+            decode_record(key, with_checksum(body))
+
+
+def snapshot_chunks(rng: Random, _: Path) -> None:
+    row_keys = tuple(sorted({b"m" + blob(rng) for _ in range(rng.randrange(5))}))
+    columns = bytes(rng.randrange(len(key)) for key in row_keys), row_keys, tuple(blob(rng) for _ in row_keys)
+    chunk = encode_chunk(*columns)
+    assert decode_chunk(chunk, b"m", b"n") == columns
+    with suppress(Malformed):
+        assert decode_chunk(mutate(rng, chunk), b"m", b"n") == columns
+    for body in (mutate(rng, chunk[4:]), codec.encode(mutate_tree(rng, columns))):
+        with suppress(Malformed):
+            lengths, found, values = decode_chunk(with_checksum(body), b"m", b"n")
+            assert len(lengths) == len(found) == len(values)
+            assert all(b"m" <= key < b"n" for key in found)
+
+
+def mvcc_keys(rng: Random, _: Path) -> None:
+    """Rows sort by key, and within a key from the newest version to the oldest."""
+    key = blob(rng)
+    low, high = sorted((key, mutate(rng, key)))
+    older, newer = sorted((natural(rng), rng.getrandbits(64)))
+    assert [keys.unhead(keys.head(each)) for each in (low, high)] == [low, high]
+    assert keys.version_commit(keys.version_tail(newer)) == newer
+    assert keys.INTENT_TAIL < keys.version_tail(newer) <= keys.version_tail(older)
+    assert keys.head(low) + keys.version_tail(older) < keys.after_head(keys.head(low))
+    assert low == high or keys.after_head(keys.head(low)) <= keys.head(high)
+    assert "\x1b" not in keys.range_key_text(high)
+
+
+def _sql_value(rng: Random, kind: Type) -> Any:
+    sign = rng.choice((1, -1))
+    moment = datetime.min + rng.choice((0, 1, rng.random())) * timedelta(days=3_652_058, microseconds=999_999)
+    values = {
+        Type.BOOLEAN: sign > 0,
+        Type.INTEGER: rng.choice((natural(rng), -natural(rng), -natural(rng) - 1)),
+        Type.REAL: sign * rng.choice((0.0, 5e-324, rng.random(), float(natural(rng)), 1.7e308)),
+        Type.NUMERIC: Decimal(f"{sign * rng.choice((natural(rng), 10, 100, 10**38 - 1))}e{rng.randint(-3, 3)}"),
+        Type.TEXT: text(rng),
+        Type.BLOB: blob(rng),
+        Type.DATE: date.fromordinal(moment.toordinal()),
+        Type.TIMESTAMP: moment,
+    }
+    return None if rng.random() < 0.15 else values[kind]
+
+
+def _sql_types(rng: Random, limit: int) -> tuple[Type, ...]:
+    kinds = (Type.BOOLEAN, Type.INTEGER, Type.REAL, Type.NUMERIC, Type.TEXT, Type.BLOB, Type.DATE, Type.TIMESTAMP)
+    return tuple(rng.choices(kinds, k=rng.randint(1, limit)))
+
+
+def sql_keys(rng: Random, _: Path) -> None:
+    """Encoded keys compare like their values, with NULL first. Keys are never decoded."""
+    types = _sql_types(rng, 3)
+    one = [_sql_value(rng, kind) for kind in types]
+    other = [value if rng.random() < 0.5 else _sql_value(rng, kind) for kind, value in zip(types, one, strict=True)]
+    left, right = ([(value is not None, value) for value in row] for row in (one, other))
+    assert (left < right) == (encode_tuple(one) < encode_tuple(other))
+    assert (left == right) == (encode_tuple(one) == encode_tuple(other))
+    prefix = encode_tuple(one[:1])
+    assert (left[0] == right[0]) == (prefix <= encode_tuple(other) < past(prefix))
+
+
+def sql_rows(rng: Random, _: Path) -> None:
+    types = _sql_types(rng, 20)
+    row = [_sql_value(rng, kind) for kind in types]
+    wanted = rng.sample(range(len(types)), rng.randint(1, len(types)))
+    fields = [Field(f"c{place}", types[place], True, place=place) for place in wanted]
+    (found,) = scanned(layout(types), fields, None)([(b"", layout(types).encode(row))], ())
+    assert repr(found) == repr(tuple(row[place] for place in wanted))
+
+
+def lmdb_histories(rng: Random, scratch: Path) -> None:
+    """The page check accepts every file that LMDB writes."""
+    folder = scratch / "history"
+    shutil.rmtree(folder, ignore_errors=True)
+    with closing(lmdb_files.start_history(folder, rng, rng.choice((10, 100, 600)))) as history:
+        for _ in range(40):
+            check_pages(folder / "data.mdb", leaves=False)
+            check_pages(folder / "data.mdb", leaves=True)
+            history.commit()
+
+
+@cache
+def _healthy_file(seed: int, scratch: Path) -> tuple[bytes, int, list[lmdb_files.Contents]]:
+    """Return a file, its page size, and the contents of the two snapshots that its meta pages describe."""
+    folder = scratch / f"healthy{seed}"
+    with closing(lmdb_files.start_history(folder, Random(seed), 60)) as history:
+        snapshots = [history.contents]
+        for _ in range(25):
+            history.commit()
+            snapshots += [history.contents] if history.contents != snapshots[-1] else []
+    stored = (folder / "data.mdb").read_bytes()
+    return stored, unpack_from("=I", stored, 40)[0], snapshots[-2:]
+
+
+def _structural_offset(rng: Random, stored: bytes, page_bytes: int) -> int:
+    """Choose a byte of the file. Most choices hit a meta page, a page header or a node, and not a value."""
+    if rng.random() < 0.15:
+        return rng.randrange(2) * page_bytes + rng.randrange(META_BYTES)
+    page = rng.randrange(len(stored) // page_bytes) * page_bytes
+    flags, lower = unpack_from("=HH", stored, page + 10)
+    if flags not in (BRANCH, LEAF) or not HEADER_BYTES < lower < page_bytes or rng.random() < 0.3:
+        return page + rng.randrange(rng.choice((HEADER_BYTES, 40, page_bytes)))
+    (node,) = unpack_from("=H", stored, page + rng.randrange(HEADER_BYTES, lower, 2))
+    return page + min(page_bytes - 1, node + rng.randrange(rng.choice((8, 16, 64))))
+
+
+def _passes(folder: Path, stored: bytes) -> bool:
+    folder.mkdir(exist_ok=True)
+    (folder / "data.mdb").write_bytes(stored)
+    with suppress(Torn):
+        check_pages(folder / "data.mdb", leaves=False)
+    with suppress(Torn):
+        check_pages(folder / "data.mdb", leaves=True)
+        return True
+    return False
+
+
+def lmdb_bit_flips(rng: Random, scratch: Path) -> None:
+    """If a file with one flipped bit passes the page check, LMDB can read, search and write it."""
+    stored, page_bytes, snapshots = _healthy_file(rng.randrange(8), scratch)
+    damaged = bytearray(stored)
+    offset = _structural_offset(rng, stored, page_bytes)
+    damaged[offset] ^= 1 << rng.randrange(8)
+    if _passes(scratch / "flipped", damaged):
+        # One bit of a transaction id can select the previous snapshot, which is valid in itself.
+        in_transaction_id = offset < 2 * page_bytes and offset % page_bytes >= META_BYTES - 8
+        lmdb_files.assert_usable(scratch / "flipped", rng, snapshots if in_transaction_id else snapshots[-1:])
+
+
+def lmdb_garbage(rng: Random, scratch: Path) -> None:
+    """The page check raises only `Torn`, whatever the file holds."""
+    stored, page_bytes, _ = _healthy_file(rng.randrange(8), scratch)
+    damaged = bytearray(stored)
+    for _ in range(rng.choice((1, 3, 30))):
+        offset = _structural_offset(rng, stored, page_bytes)
+        source = _structural_offset(rng, stored, page_bytes)
+        patch = rng.choice((rng.randbytes(2), b"\xff" * 8, bytes(8), stored[source : source + page_bytes]))
+        damaged[offset : offset + len(patch)] = patch
+    _passes(scratch / "garbage", damaged[: rng.randrange(len(damaged))] if rng.random() < 0.1 else damaged)
+
+
+TARGETS: dict[str, Target] = {
+    target.__name__.replace("_", "-"): target
+    for target in (
+        plain_values,
+        frames,
+        messages,
+        raft_rows,
+        handshakes,
+        wal_file,
+        wal_records,
+        log_records,
+        snapshot_chunks,
+        mvcc_keys,
+        sql_keys,
+        sql_rows,
+        lmdb_histories,
+        lmdb_bit_flips,
+        lmdb_garbage,
+    )
+}

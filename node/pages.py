@@ -1,210 +1,382 @@
-"""The pages of an LMDB file, read as plain bytes: do they lead where they should?
+"""Validates the page structure of an LMDB file by reading it as plain bytes.
 
-Owns a reading of LMDB's form 1 (mdb.c: MDB_meta, MDB_db, MDB_page, MDB_node), enough to tell a file that was cut off,
-or whose pages point out of it, before LMDB maps it. Does not own what the values say. Read next: node/whole.py.
+LMDB trusts its file: a truncated or damaged one can crash the process that maps it, or make a later write overwrite
+live pages. LMDB has no checksums, so a change inside a value, or in a key that stays in order, is not visible here.
+
+The rules follow mdb.c of LMDB 0.9 (data version 1, 64-bit), and each names the function that it relies on. A rule must
+hold for every file that LMDB can write, because a violation stops a node from starting. Only the features that Argosy
+uses are accepted: an environment in a directory, the default key order, and no duplicate keys.
 """
 
 import os
-from collections.abc import Iterator
 from pathlib import Path
 from struct import Struct, unpack_from
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
-MAGIC, VERSION = 0xBEEFC0DE, 1
-META_AT = 16  # of each of the first two pages
-PAGE_BYTES_LEAST, PAGE_BYTES_MOST = 512, 65536
-HEADER_BYTES = 16
-NODE_BYTES = 8
-DEPTH_MAX = 32
-BRANCH, LEAF, OVERFLOW = 1, 2, 4
-TRANSIENT = 0xC010  # flags that mean something only while a page is in memory
-NUMBERED = 8  # flag of the free list
-BIG, SUB = 1, 2  # flags of a node: its data is on pages of its own; it is the root of a named map
-NOWHERE = (1 << 64) - 1
-_meta = Struct("=IIQQ")  # magic, version, address, size of the map
-_database = Struct("=IHHQQQQQ")  # pad, and what `Root` has
-_end = Struct("=QQ")  # last page, transaction
-_page = Struct("=QHHHH")  # number, pad, flags, lower, upper
-_node = Struct("=HHHH")
+MAGIC: Final = 0xBEEFC0DE
+VERSION: Final = 1
+META_PAGES: Final = 2
+PAGE_BYTES_MIN: Final = 512
+PAGE_BYTES_MAX: Final = 32768  # MAX_PAGESIZE
+HEADER_BYTES: Final = 16
+NODE_BYTES: Final = 8
+NUMBER_BYTES: Final = 8  # the size of a page number and of a transaction id
+KEY_BYTES_MAX: Final = 511  # MDB_MAXKEYSIZE
+DEPTH_MAX: Final = 32  # CURSOR_STACK
+NO_PAGE: Final = (1 << 64) - 1  # P_INVALID, the root of an empty tree
+META_READS_MAX: Final = 100
+
+# Page flags. A stored page has exactly one: mdb_page_flush clears P_DIRTY and skips pages with P_LOOSE or P_KEEP.
+BRANCH: Final = 1
+LEAF: Final = 2
+OVERFLOW: Final = 4
+META: Final = 8
+# Flags of a leaf node.
+BIG_DATA: Final = 1  # the node holds the number of an overflow page instead of the value
+SUB_DATA: Final = 2  # the value describes a named database
+# The only database flag in use. It belongs to the free list.
+INTEGER_KEY: Final = 8
+
+# The kinds of tree.
+FREE_LIST: Final = "the free list"
+MAIN: Final = "the main database"
+NAMED: Final = "a named database"
+
+_page: Final = Struct("=QHHHH")  # MDB_page: number, padding, flags, start and end of the unused space
+_node: Final = Struct("=HHHH")  # MDB_node: two halves of the value's size, flags, the key's size
+_meta_start: Final = Struct("=IIQQ")  # MDB_meta: magic, version, fixed address, map size
+_database: Final = Struct("=IHHQQQQQ")  # MDB_db
+_meta_end: Final = Struct("=QQ")  # MDB_meta: last page, transaction id
+META_BYTES: Final = HEADER_BYTES + _meta_start.size + 2 * _database.size + _meta_end.size
 
 
 class Torn(Exception):
-    """A page is not what it should be; the text says which."""
+    """The file is corrupt or is not an LMDB file. The message says where."""
 
 
-class Root(NamedTuple):
-    """What is said of one tree."""
+class Tree(NamedTuple):
+    """The stored description of one B+tree (MDB_db). In the free list, `padding` holds the page size."""
 
+    padding: int
     flags: int
     depth: int
-    branches: int
-    leaves: int
-    overflows: int
+    branch_pages: int
+    leaf_pages: int
+    overflow_pages: int
     entries: int
-    page: int
+    root: int
 
 
 class Meta(NamedTuple):
-    """What one of the two first pages says."""
+    """The contents of a meta page."""
 
-    page_bytes: int
-    roots: "tuple[Root, ...]"  # of the free list and of the main map
-    last: int
+    free_list: Tree
+    main: Tree
+    last_page: int
     transaction: int
 
 
 def check_pages(file: Path, leaves: bool) -> None:
-    """Raises `Torn`, or `OSError`. Without `leaves`, only pages that lead to others are read, and the first level of
-    the main map, where named maps have their roots."""
+    """Check the newest committed snapshot in `file`. Raises `Torn` or `OSError`, and nothing else.
+
+    With `leaves`, every page in use is checked. LMDB can then iterate and search every tree, and a write cannot
+    overwrite a page that is in use. Without `leaves`, only the child pointers of named databases are checked.
+
+    If another thread or process may commit meanwhile, begin an LMDB read transaction before the call and keep it open
+    until the call returns. Otherwise the writer can reuse pages while they are being checked.
+    """
     descriptor = os.open(file, os.O_RDONLY | os.O_CLOEXEC)
     try:
-        meta = _read_meta(descriptor)
-        free, main = meta.roots
-        pages = Pages(descriptor, meta, leaves)
-        pages.walk(free, NUMBERED)
-        # A page that was taken and given back in one transaction is free, and was never written.
-        there = os.fstat(descriptor).st_size // meta.page_bytes
-        if not pages.free.issuperset(range(there, meta.last + 1)):
-            raise Torn(f"it has {there} pages, and others up to {meta.last} are in use: it was cut off")
-        pages.walk(main, 0)
+        meta, previous = _read_metas(descriptor)
+        _Checker(descriptor, meta, leaves).run(previous)
     finally:
         os.close(descriptor)
 
 
-def _read_meta(descriptor: int) -> Meta:
-    first = _meta_at(os.pread(descriptor, 4096, 0), "first")
-    second = _meta_at(os.pread(descriptor, 4096, first.page_bytes), "second")
-    if (first.transaction or second.transaction) and abs(first.transaction - second.transaction) != 1:
-        raise Torn(f"its first pages name the transactions {first.transaction} and {second.transaction}")
-    return max(first, second, key=lambda meta: meta.transaction)
+def _read_metas(descriptor: int) -> tuple[Meta, Meta]:
+    """Return the newer and the older meta page."""
+    page_bytes = _parse_meta(os.pread(descriptor, META_BYTES, 0), 0).free_list.padding
+    # A concurrent commit can change a meta page between two reads, or during one. Equal results rule that out.
+    stored: list[bytes] = []
+    for _ in range(META_READS_MAX):
+        before, stored = stored, [os.pread(descriptor, META_BYTES, number * page_bytes) for number in range(META_PAGES)]
+        if stored == before:
+            break
+    even, odd = _parse_meta(stored[0], 0), _parse_meta(stored[1], 1)
+    if even.free_list.padding != odd.free_list.padding:
+        raise Torn(f"the meta pages give different page sizes, {even.free_list.padding} and {odd.free_list.padding}")
+    # mdb_env_write_meta writes transaction n to page n % 2. Both pages of a new file have transaction 0.
+    alternating = even.transaction % 2 == 0 and abs(even.transaction - odd.transaction) == 1
+    if not alternating and (even.transaction or odd.transaction):
+        raise Torn(f"the meta pages have the inconsistent transaction ids {even.transaction} and {odd.transaction}")
+    return (odd, even) if odd.transaction > even.transaction else (even, odd)
 
 
-def _meta_at(page: bytes, which: str) -> Meta:
-    place = META_AT
-    if len(page) < place + _meta.size + 2 * _database.size + _end.size:
-        raise Torn(f"it ends within its {which} page")
-    magic, version, _, _ = _meta.unpack_from(page, place)
-    if magic != MAGIC:
-        raise Torn("it is no LMDB file")
+def _parse_meta(page: bytes, number: int) -> Meta:
+    if len(page) < META_BYTES:
+        raise Torn(f"the file is truncated inside meta page {number}")
+    magic, version, _, _ = _meta_start.unpack_from(page, HEADER_BYTES)
+    if magic != MAGIC or not _page.unpack_from(page)[2] & META:
+        raise Torn(f"page {number} is not a meta page, so it is no LMDB file")
     if version != VERSION:
-        raise Torn(f"it has LMDB's form {version}; this version knows {VERSION}")
-    place += _meta.size
-    free, main = _root(page, place), _root(page, place + _database.size)
-    last, transaction = _end.unpack_from(page, place + 2 * _database.size)
-    page_bytes = int(unpack_from("=I", page, place)[0])  # stands where a map has no use for it
-    if not PAGE_BYTES_LEAST <= page_bytes <= PAGE_BYTES_MOST or page_bytes & (page_bytes - 1):
-        raise Torn(f"its pages are said to have {page_bytes} bytes")
-    return Meta(page_bytes, (free, main), last, transaction)
+        raise Torn(f"the file has LMDB data version {version}, and only version {VERSION} is supported")
+    offset = HEADER_BYTES + _meta_start.size
+    free_list, main = _parse_tree(page, offset), _parse_tree(page, offset + _database.size)
+    last_page, transaction = _meta_end.unpack_from(page, offset + 2 * _database.size)
+    page_bytes = free_list.padding
+    if not PAGE_BYTES_MIN <= page_bytes <= PAGE_BYTES_MAX or page_bytes & (page_bytes - 1):
+        raise Torn(f"meta page {number} gives the invalid page size {page_bytes}")
+    return Meta(free_list, main, last_page, transaction)
 
 
-def _root(page: bytes, place: int) -> Root:
-    return Root(*_database.unpack_from(page, place)[1:])
+def _parse_tree(page: bytes, offset: int) -> Tree:
+    return Tree(*_database.unpack_from(page, offset))
 
 
-class Pages:
-    """The pages of one file, of which no tree may hold one twice."""
+class _Walk:
+    """The counts and the named databases found so far in one tree."""
+
+    def __init__(self, kind: str) -> None:
+        self.kind = kind
+        self.branch_pages = 0
+        self.leaf_pages = 0
+        self.overflow_pages = 0
+        self.entries = 0
+        self.named: list[Tree] = []
+
+
+class _Checker:
+    """Walks all trees of one snapshot. Each page may be claimed once: by a tree, or as a free page."""
 
     def __init__(self, descriptor: int, meta: Meta, leaves: bool) -> None:
         self._descriptor = descriptor
-        self._size = meta.page_bytes
-        self._last = meta.last
+        self._meta = meta
         self._leaves = leaves
-        self._seen: set[int] = set()
-        self.free: set[int] = set()  # what the free list names, once it has been walked
-        self._entries = self._overflows = 0  # of the tree under way
+        self._page_bytes = meta.free_list.padding
+        # The file is longer than the snapshot after an interrupted commit, and shorter if its last pages are free.
+        self._stored_pages = min(os.fstat(descriptor).st_size // self._page_bytes, meta.last_page + 1)
+        self._claimed = bytearray(self._stored_pages)
+        self._free_beyond_end: set[int] = set()
+        self._has_free_records = False
+        self._last_freed: tuple[int, ...] = ()  # the pages that the newest transaction freed
+        # Describes a node that is valid by itself, but is damaged if some pages turn out to be unreachable.
+        self._suspect = ""
 
-    def walk(self, root: Root, flags: int, named: bool = False) -> None:
-        """Everything below a root. Named maps have many leaves, of which `leaves` says whether they are read."""
-        if root.flags != flags:
-            raise Torn(f"the tree of page {root.page} is said to be of another kind: {root.flags}")
-        if root.page == NOWHERE:
+    def run(self, previous: Meta) -> None:
+        """Check the snapshot. `previous` is the other meta page."""
+        meta = self._meta
+        if meta.last_page < META_PAGES - 1:
+            raise Torn(f"the meta page gives the invalid last page {meta.last_page}")
+        self._check_tree(meta.free_list, FREE_LIST)
+        # A page that one transaction allocates and frees again is never written (mdb_page_loose, mdb_ovpage_free).
+        if self._stored_pages + len(self._free_beyond_end) != meta.last_page + 1:
+            raise Torn(f"the file is truncated: it has {self._stored_pages} of {meta.last_page + 1} pages")
+        self._check_tree(meta.main, MAIN)
+        self._check_succession(previous)
+        # A leaked page alone is harmless, and some versions of LMDB leak pages (ITS#8174).
+        if self._leaves and self._suspect and (lost := self._claimed.find(0, META_PAGES)) >= 0:
+            raise Torn(f"page {lost} is neither in use nor free, and {self._suspect}")
+
+    def _check_succession(self, previous: Meta) -> None:
+        """Detect a damaged transaction id that makes LMDB choose the older snapshot.
+
+        A commit frees the roots that it replaces. That alone is not a rule: after a failed write, mdb_env_write_meta
+        leaves the roots of the failed commit in the older page. It does restore that page's `last_page`.
+        """
+        meta = self._meta
+        replaced = {previous.free_list.root, previous.main.root} - {meta.free_list.root, meta.main.root, NO_PAGE}
+        if not replaced or not replaced.isdisjoint(self._last_freed):
             return
-        if not 0 < root.depth <= DEPTH_MAX:
-            raise Torn(f"the tree of page {root.page} is said to be {root.depth} pages deep")
-        level, branches = [root.page], 0
-        for _ in range(root.depth - 1):
-            branches += len(level)
-            level = [below for number in level for below in self._below(number)]
-        if (branches, len(level)) != (root.branches, root.leaves):
-            raise Torn(f"the tree of page {root.page} has pages too many or too few")
-        if named and not self._leaves:
-            return
-        self._entries = self._overflows = 0
-        if flags & NUMBERED:
-            maps = []
+        if previous.last_page > meta.last_page or (self._has_free_records and not self._last_freed):
+            raise Torn(f"the meta page of transaction {meta.transaction} describes the older of the two snapshots")
+
+    def _check_tree(self, tree: Tree, kind: str) -> None:
+        valid = tree.flags == INTEGER_KEY if kind == FREE_LIST else tree.flags == 0 and tree.padding == 0
+        if not valid:
+            raise Torn(f"{kind} has unsupported settings: flags {tree.flags:#x}, padding {tree.padding}")
+        if tree.depth > DEPTH_MAX or (tree.depth == 0) != (tree.root == NO_PAGE):
+            raise Torn(f"{kind} has the invalid depth {tree.depth}")
+        walk = _Walk(kind)
+        thorough = self._leaves or kind != NAMED
+        if tree.depth and thorough:
+            self._check_subtree(walk, tree.root, tree.depth, b"", None)
+        elif tree.depth:
+            self._check_branches(walk, tree)
+        counts = [("branch pages", walk.branch_pages, tree.branch_pages)]
+        counts.append(("leaf pages", walk.leaf_pages, tree.leaf_pages))
+        if thorough:
+            counts.append(("overflow pages", walk.overflow_pages, tree.overflow_pages))
+            counts.append(("entries", walk.entries, tree.entries))
+        for what, found, recorded in counts:
+            if found != recorded:
+                raise Torn(f"{kind} at page {tree.root} has {found} {what} instead of {recorded}")
+        for named in walk.named:
+            self._check_tree(named, NAMED)
+
+    def _check_branches(self, walk: _Walk, tree: Tree) -> None:
+        """Follow only the child pointers of a tree, and claim its leaves without reading them."""
+        level = [tree.root]
+        for _ in range(tree.depth - 1):
+            children: list[int] = []
             for number in level:
-                self._take_free(number)
-        else:
-            maps = [found for number in level for found in self._maps(number)]
-        if (self._entries, self._overflows) != (root.entries, root.overflows):
-            raise Torn(f"the tree of page {root.page} has entries too many or too few")
-        for found in maps:
-            self.walk(found, 0, named=True)
+                self._claim(number, 1)
+                page = self._read(number, BRANCH, self._page_bytes)
+                for start in self._node_offsets(page, number):
+                    low, middle, high, _ = _node.unpack_from(page, start)
+                    children.append(low | middle << 16 | high << 32)
+            walk.branch_pages += len(level)
+            level = children
+        walk.leaf_pages = len(level)
+        claimed = self._claimed
+        for number in level:
+            if not META_PAGES <= number < len(claimed) or claimed[number]:
+                self._claim(number, 1)  # raises; calling it for every leaf would slow down each start
+            claimed[number] = 1
 
-    def _nodes(self, number: int, kind: int) -> Iterator[tuple[bytes, int, int, int, int]]:
-        """(page, place of the data, two halves of a size or number, flags) of every node of a page."""
-        page = self._read(number, kind)
-        lower = unpack_from("=H", page, 12)[0]
-        for place in unpack_from(f"={(lower - HEADER_BYTES) // 2}H", page, HEADER_BYTES):
-            if not HEADER_BYTES <= place <= self._size - NODE_BYTES:
-                raise Torn(f"page {number} has a node outside of it")
-            low, high, flags, key_bytes = _node.unpack_from(page, place)
-            data = place + NODE_BYTES + key_bytes
-            if data > self._size:
-                raise Torn(f"page {number} has a key that reaches out of it")
-            yield page, data, low, high, flags
+    def _check_subtree(self, walk: _Walk, number: int, depth: int, low: bytes, high: bytes | None) -> None:
+        """Check page `number` and the pages below it. Their keys must be at least `low` and less than `high`."""
+        self._claim(number, 1)
+        if depth == 1:
+            walk.leaf_pages += 1
+            self._check_leaf(walk, number, low, high)
+            return
+        walk.branch_pages += 1
+        page = self._read(number, BRANCH, self._page_bytes)
+        keys, nodes = self._parse_nodes(page, number, False)
+        # mdb_page_search_root aborts on a branch with one child, except in the free list (ITS#8336).
+        if len(nodes) < 2 and walk.kind != FREE_LIST:
+            raise Torn(f"branch page {number} has only one child")
+        # mdb_node_search ignores the key of a branch's first node.
+        separators = self._check_keys(walk, number, keys[1:], low, high)
+        for index, (_, low_bits, high_bits) in enumerate(nodes):
+            child = low_bits | high_bits << 32  # a branch node stores its child in the fields for size and flags
+            child_low = separators[index - 1] if index else low
+            child_high = separators[index] if index < len(separators) else high
+            self._check_subtree(walk, child, depth - 1, child_low, child_high)
 
-    def _below(self, number: int) -> Iterator[int]:
-        """The pages that a branch leads to."""
-        for _, _, low, high, more in self._nodes(number, BRANCH):
-            yield low | high << 16 | more << 32
+    def _check_leaf(self, walk: _Walk, number: int, low: bytes, high: bytes | None) -> None:
+        page = self._read(number, LEAF, self._page_bytes)
+        keys, nodes = self._parse_nodes(page, number, True)
+        self._check_keys(walk, number, keys, low, high)
+        walk.entries += len(nodes)
+        for index, (offset, size, flags) in enumerate(nodes):
+            position = number * self._page_bytes + offset
+            if flags == BIG_DATA:
+                position = self._check_overflow(walk, unpack_from("=Q", page, offset)[0], size)
+            elif flags == SUB_DATA and walk.kind == MAIN and size == _database.size:
+                walk.named.append(_parse_tree(page, offset))
+            elif flags:
+                raise Torn(f"a node of {size} bytes in page {number} has the invalid flags {flags:#x}")
+            elif walk.kind == MAIN and size == _database.size:
+                self._suspect = f"page {number} may hold a named database that lost its flag"
+            if walk.kind == FREE_LIST:
+                self._check_free_record(number, unpack_from("=Q", keys[index])[0], position, size)
 
-    def _take_free(self, number: int) -> None:
-        """The numbers in a leaf of the free list: each of its data is a count and so many of them."""
-        for page, data, low, high, flags in self._nodes(number, LEAF):
-            self._entries += 1
-            size = low | high << 16
-            if flags & BIG:
-                first = unpack_from("=Q", page, data)[0]
-                self._check_overflow(first, size)
-                listed = os.pread(self._descriptor, size, first * self._size + HEADER_BYTES)
+    def _node_offsets(self, page: bytes, number: int) -> tuple[int, ...]:
+        _, _, _, lower, upper = _page.unpack_from(page)
+        if not HEADER_BYTES < lower <= upper <= self._page_bytes or lower % 2:
+            raise Torn(f"page {number} has the invalid bounds {lower} and {upper}")
+        offsets = unpack_from(f"={(lower - HEADER_BYTES) // 2}H", page, HEADER_BYTES)
+        if max(offsets) > self._page_bytes - NODE_BYTES:
+            raise Torn(f"page {number} has a node outside the page")
+        return offsets
+
+    def _parse_nodes(self, page: bytes, number: int, leaf: bool) -> tuple[list[bytes], list[tuple[int, int, int]]]:
+        """Return the keys of a page, and for each node the offset of its value, its size field and its flags."""
+        keys: list[bytes] = []
+        nodes: list[tuple[int, int, int]] = []
+        ends: dict[int, int] = {}
+        for start in self._node_offsets(page, number):
+            low, high, flags, key_bytes = _node.unpack_from(page, start)
+            size, offset = low | high << 16, start + NODE_BYTES + key_bytes
+            end = offset + (0 if not leaf else NUMBER_BYTES if flags & BIG_DATA else size)
+            ends[start] = end + (end - start) % 2
+            keys.append(page[start + NODE_BYTES : offset])
+            nodes.append((offset, size, flags))
+        # mdb_node_add and mdb_node_del keep the nodes packed between the unused space and the end of the page.
+        position: int = _page.unpack_from(page)[4]
+        for _ in nodes:
+            position = ends.get(position, -1)
+        if position != self._page_bytes:
+            raise Torn(f"the nodes of page {number} overlap, leave a gap, or extend beyond the page")
+        return keys, nodes
+
+    def _check_keys(self, walk: _Walk, number: int, keys: list[bytes], low: bytes, high: bytes | None) -> list[bytes]:
+        """Check the sizes and the order of a page's keys. Returns the keys in a form that sorts as bytes."""
+        if not keys:
+            return keys
+        shortest, longest = (NUMBER_BYTES, NUMBER_BYTES) if walk.kind == FREE_LIST else (1, KEY_BYTES_MAX)
+        sizes = list(map(len, keys))
+        if min(sizes) < shortest or max(sizes) > longest:
+            raise Torn(f"page {number} has a key of invalid size")
+        if walk.kind == FREE_LIST:
+            keys = [unpack_from("=Q", key)[0].to_bytes(NUMBER_BYTES, "big") for key in keys]
+        if keys != sorted(keys) or len(set(keys)) != len(keys):
+            raise Torn(f"the keys of page {number} are out of order")
+        if keys[0] < low or (high is not None and keys[-1] >= high):
+            raise Torn(f"page {number} has a key outside the bounds that its parent gives")
+        return keys
+
+    def _check_overflow(self, walk: _Walk, number: int, size: int) -> int:
+        """Check and claim a run of overflow pages. Returns the position of its value in the file."""
+        self._claim(number, 1)
+        count: int = unpack_from("=I", self._read(number, OVERFLOW, HEADER_BYTES), HEADER_BYTES - 4)[0]
+        # The run can be longer than its value needs: mdb_cursor_put overwrites a dirty run without shrinking it.
+        if HEADER_BYTES + size > count * self._page_bytes:
+            raise Torn(f"a value of {size} bytes does not fit the {count} overflow pages at page {number}")
+        if count > 1:
+            self._claim(number + 1, count - 1)
+        walk.overflow_pages += count
+        return number * self._page_bytes + HEADER_BYTES
+
+    def _check_free_record(self, number: int, transaction: int, position: int, size: int) -> None:
+        """Check and claim the pages of one record: a count, followed by page numbers in descending order."""
+        if not 0 < transaction <= self._meta.transaction:
+            raise Torn(f"page {number} of the free list has a record for the invalid transaction {transaction}")
+        record = os.pread(self._descriptor, size, position)
+        if len(record) != size or size % NUMBER_BYTES or not size:
+            raise Torn(f"page {number} of the free list has a record of the invalid size {size}")
+        count, capacity = unpack_from("=Q", record)[0], size // NUMBER_BYTES - 1
+        if count != capacity:
+            # mdb_freelist_save can reserve a record and then not need it. Its count is 0 and the rest is arbitrary.
+            problem = (
+                f"page {number} of the free list has a record with room for {capacity} pages and the count {count}"
+            )
+            if count:
+                raise Torn(problem)
+            self._suspect = problem
+        pages = unpack_from(f"={count}Q", record, NUMBER_BYTES)
+        bound = self._meta.last_page + 1
+        for page in pages:
+            if not META_PAGES <= page < bound:
+                raise Torn(f"page {number} of the free list names page {page}, which is out of range or out of order")
+            bound = page
+            if page < self._stored_pages:
+                self._claim(page, 1)
+            elif page in self._free_beyond_end:
+                raise Torn(f"page {page} is listed as free twice")
             else:
-                listed = page[data : data + size]
-            if len(listed) != size or size % 8 or not size:
-                raise Torn(f"page {number} of the free list has data that reach out of it")
-            self.free.update(unpack_from(f"={size // 8}Q", listed)[1:])
+                self._free_beyond_end.add(page)
+        self._has_free_records = True
+        if transaction == self._meta.transaction:
+            self._last_freed = pages
 
-    def _maps(self, number: int) -> Iterator[Root]:
-        """The roots of named maps in a leaf, having looked at where its other data lie."""
-        for page, data, low, high, flags in self._nodes(number, LEAF):
-            self._entries += 1
-            size = low | high << 16
-            if data + (8 if flags & BIG else size) > self._size:
-                raise Torn(f"page {number} has data that reach out of it")
-            if flags & BIG:
-                self._check_overflow(unpack_from("=Q", page, data)[0], size)
-            elif flags & SUB:
-                if size != _database.size:
-                    raise Torn(f"page {number} has a map whose root has {size} bytes")
-                yield _root(page, data)
+    def _claim(self, first: int, count: int) -> None:
+        end = first + count
+        if first < META_PAGES or end > self._meta.last_page + 1:
+            raise Torn(f"a reference to page {first} is out of range")
+        if end > self._stored_pages:
+            raise Torn(f"the file is truncated: page {end - 1} is in use but missing")
+        taken = self._claimed.find(1, first, end)
+        if taken >= 0:
+            raise Torn(f"page {taken} is referenced twice, by the trees or the free list")
+        self._claimed[first:end] = b"\x01" * count
 
-    def _check_overflow(self, number: int, size: int) -> None:
-        page = self._read(number, OVERFLOW)
-        count = unpack_from("=I", page, 12)[0]
-        self._overflows += count
-        if count != (size + HEADER_BYTES + self._size - 1) // self._size or number + count - 1 > self._last:
-            raise Torn(f"the {size} bytes of page {number} do not fit its {count} pages")
-
-    def _read(self, number: int, kind: int) -> bytes:
-        if not 1 < number <= self._last or number in self._seen:
-            raise Torn(f"page {number} is pointed to, and cannot be there")
-        self._seen.add(number)
-        size = HEADER_BYTES if kind == OVERFLOW else self._size
-        page = os.pread(self._descriptor, size, number * self._size)
+    def _read(self, number: int, kind: int, size: int) -> bytes:
+        page = os.pread(self._descriptor, size, number * self._page_bytes)
         if len(page) < size:
-            raise Torn(f"page {number} is not there: it was cut off")
-        own, _, flags, lower, upper = _page.unpack_from(page)
-        fits = kind == OVERFLOW or (HEADER_BYTES <= lower <= upper <= self._size and lower % 2 == 0)
-        if own != number or flags & ~TRANSIENT != kind or not fits:
-            raise Torn(f"page {number} is another, or was overwritten")
+            raise Torn(f"the file is truncated inside page {number}")
+        own_number, _, flags, _, _ = _page.unpack_from(page)
+        if own_number != number or flags != kind:
+            raise Torn(f"page {number} has an invalid header: page number {own_number}, flags {flags:#x}")
         return page

@@ -1,9 +1,10 @@
-"""Is an environment's file whole, and the one that lay in this directory at the last start? Asked before it is opened.
+"""Checks that an LMDB environment is intact, and is the one that this directory held at the last start.
 
-Owns that question: LMDB trusts its pages, and a file that was cut off or overwritten kills the process that maps it
-(traps 22, 27). Also owns the id that an environment carries inside and beside it, so that one that is gone, was
-emptied, or came from elsewhere is not taken for a new one. Reads only, but for the id. Does not own what is stored:
-records and rows have checksums of their own (node/journal_rows.py, node/layout.py). Read next: node/pages.py.
+LMDB trusts its pages, so a truncated or overwritten file can crash the process that maps it (traps 22, 27). The page
+structure is therefore checked before the file is opened (node/pages.py). Records and rows have their own checksums.
+
+Each environment has a random id, stored both inside it and in a file next to it. With the id, an environment that was
+deleted, emptied or replaced is not mistaken for a new one. The id is the only thing that this module writes.
 """
 
 import os
@@ -15,18 +16,18 @@ from node.errors import RECOVER, DiskError
 from node.pages import Torn, check_pages
 
 ID_BYTES = 16
-ID_KEY = b"\x00"  # stands before every other key
+ID_KEY = b"\x00"  # sorts before every other key
 
 
 def id_path(path: Path) -> Path:
-    """The file beside the environment in `path` that holds its id."""
+    """Return the path of the file that holds the id of the environment in `path`."""
     return path.with_name(path.name + ".id")
 
 
 def expect_whole(path: Path, leaves: bool) -> bytes:
-    """The id of the environment that lay in `path` at the last start; empty if there was none.
+    """Check the environment in `path` before it is opened. Raises `DiskError` if it is damaged or missing.
 
-    `leaves`: look at every page in use, not only at those that lead to others. Raises `DiskError`.
+    Returns the id recorded at the last start, or empty bytes if there is none. `leaves` is passed to `check_pages`.
     """
     file = path / "data.mdb"
     known = _known(path)
@@ -35,20 +36,24 @@ def expect_whole(path: Path, leaves: bool) -> bytes:
         if size:
             check_pages(file, leaves)
         elif known:
-            raise DiskError(f"{file} {'is empty' if file.exists() else 'is missing'}, and was not before; {RECOVER}")
-    except Torn as torn:
-        raise DiskError(f"{file} is torn or foreign: {torn}; {RECOVER}") from torn
+            problem = "is empty" if file.exists() else "is missing"
+            raise DiskError(f"{file} {problem}, but it held data when the node last ran; {RECOVER}")
+    except Torn as error:
+        raise DiskError(f"{file} is corrupt: {error}; {RECOVER}") from error
     except OSError as error:
         raise DiskError(f"{file} cannot be read: {error}") from error
     return known
 
 
 def name_of(path: Path, known: bytes, environment: Any, database: Any = None) -> bytes:
-    """The id of the opened environment, which must be `known`; one that was never known gets an id."""
+    """Return the id stored in the open environment, and create one if it has none.
+
+    Raises `DiskError` if `known` is not empty and differs from the stored id.
+    """
     with environment.begin(db=database) as transaction:
         found = transaction.get(ID_KEY)
     if known and found != known:
-        raise DiskError(f"{path} does not belong here: another environment was put in its place; {RECOVER}")
+        raise DiskError(f"{path} was replaced or is corrupt: its id does not match {id_path(path)}; {RECOVER}")
     if found is None:
         found = os.urandom(ID_BYTES)
         with environment.begin(write=True, db=database) as transaction:
@@ -57,8 +62,9 @@ def name_of(path: Path, known: bytes, environment: Any, database: Any = None) ->
 
 
 def remember(path: Path, name: bytes) -> None:
-    """From now on this environment must be there, and all that lies in its folder."""
-    sync_folder(path)  # the files' own names must be durable before anything says that they were there
+    """Record the environment's id. Every later start requires this environment and the other files in its folder."""
+    # The directory entries must be durable before the id file claims that the files exist.
+    sync_folder(path)
     try:
         write_whole(path.parent, id_path(path).name, name)
     except OSError as error:
@@ -73,5 +79,5 @@ def _known(path: Path) -> bytes:
     except OSError as error:
         raise DiskError(f"{id_path(path)} cannot be read: {error}") from error
     if len(found) != ID_BYTES:
-        raise DiskError(f"{id_path(path)} is torn or foreign: it has {len(found)} bytes; {RECOVER}")
+        raise DiskError(f"{id_path(path)} is corrupt: it has {len(found)} bytes instead of {ID_BYTES}; {RECOVER}")
     return found

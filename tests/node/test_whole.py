@@ -88,6 +88,7 @@ def refused(path: Path, *parts: str) -> str:
     text = str(caught.value)
     for part in (str(path), *parts):
         assert part in text
+    assert "keep this data directory" in text
     assert "join again" in text
     assert before is None or file.read_bytes() == before
     return text
@@ -101,13 +102,13 @@ def test_a_whole_file_opens_again_and_again(place: Path) -> None:
 @pytest.mark.parametrize("size", [1, PAGE, 2 * PAGE, 3 * PAGE + 100])
 def test_a_file_that_was_cut_off(place: Path, size: int) -> None:
     os.truncate(place / "data.mdb", size)
-    refused(place, "data.mdb", "torn")
+    refused(place, "data.mdb is corrupt", "truncated")
 
 
 def test_the_last_page_is_missing(place: Path) -> None:
     size = (place / "data.mdb").stat().st_size
     os.truncate(place / "data.mdb", size - 1)
-    refused(place, "it was cut off")
+    refused(place, "truncated")
 
 
 def test_a_file_that_was_emptied(place: Path) -> None:
@@ -135,7 +136,7 @@ def test_the_file_of_another_directory(place: Path, tmp_path: Path) -> None:
     else:
         make_state(other)
     shutil.copy(other / "data.mdb", place / "data.mdb")
-    refused(place, "does not belong here")
+    refused(place, "its id does not match")
     read(other)
 
 
@@ -149,7 +150,7 @@ def test_a_directory_from_before_there_were_ids_gets_one(place: Path) -> None:
 
 def test_an_id_that_is_torn(place: Path) -> None:
     id_path(place).write_bytes(b"short")
-    with pytest.raises(NodeError, match=f"{place.name}.id is torn or foreign"):
+    with pytest.raises(NodeError, match=f"{place.name}.id is corrupt"):
         read(place)
 
 
@@ -240,7 +241,7 @@ def test_pages_that_lead_in_a_circle(tmp_path: Path) -> None:
             (first,) = unpack_from("=H", stored, branch + HEADER_BYTES)
             stored[branch + first : branch + first + 2] = (branch // PAGE).to_bytes(2, sys.byteorder)
     file.write_bytes(stored)
-    with pytest.raises(Torn, match="cannot be there"):
+    with pytest.raises(Torn, match="referenced twice"):
         check_pages(file, leaves=True)
 
 
@@ -272,7 +273,7 @@ def test_a_free_list_on_pages_of_its_own(tmp_path: Path) -> None:
     file = tmp_path / "data.mdb"
     check_pages(file, leaves=True)
     os.truncate(file, PAGE * 100)
-    with pytest.raises(Torn, match="it was cut off"):
+    with pytest.raises(Torn, match="truncated"):
         check_pages(file, leaves=True)
 
 
@@ -285,7 +286,7 @@ def test_a_page_that_hides_its_last_record(tmp_path: Path) -> None:
         if stored[page + 10 : page + 12] == LEAF.to_bytes(2, sys.byteorder) and lower > HEADER_BYTES + 2:
             stored[page + 12 : page + 14] = (lower - 2).to_bytes(2, sys.byteorder)
     file.write_bytes(stored)
-    refused(tmp_path / "journal", "too many or too few")
+    refused(tmp_path / "journal", "leave a gap")
 
 
 # -- the directory -----------------------------------------------------------------------------------------------

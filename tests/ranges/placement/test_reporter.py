@@ -271,12 +271,13 @@ def test_a_drop_is_carried_out_and_told() -> None:
     told(node)
     moved = Descriptor(1, b"\x01", b"\xff", 1, 2, (Replica(2, 2, True),))
     node.ask(PutDescriptors((moved,), (3,)))
+    assert node.catalog.memory.drops(1) == (DropReplica(1, 1),)  # type: ignore[union-attr]
+    assert node.holdings.dropped == []
     node.tell()
     assert node.holdings.dropped == [(1, 1)]
     assert node.tell()[0].gone == (1,)
     assert node.catalog.memory.drops(1) == ()  # type: ignore[union-attr]
     assert node.holdings.dropped == [(1, 1)]
-    assert DropReplica(1, 1) == DropReplica(1, 1)
 
 
 def test_a_split_is_told_with_its_right_side() -> None:

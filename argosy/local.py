@@ -23,15 +23,17 @@ from node.config import Settings
 from node.directory import CLUSTER_BYTES, Directory, StoredIdentity, open_directory
 from node.drivers.engine import CLOSED, Engine
 from node.drivers.resolver import Resolver
-from node.errors import AddressError, DirectoryError, NodeError
+from node.errors import AddressError, CorruptionError, DirectoryError, NodeError
 from node.handshake import call_text
 from node.host import Host
 from node.journal import Journal
 from node.link import Links
 from node.messages import Refused
 from node.ports import Hello, Identity, Role
+from node.repair import open_state
 from node.state import State
 from ranges.placement.config import TOKEN_BYTES
+from ranges.placement.damage import affected_groups
 from ranges.placement.forms import require_labels
 from ranges.placement.leaving import twice
 from ranges.placement.messages import Join, Joined
@@ -68,19 +70,32 @@ class LocalNode:
     """
 
     def __init__(
-        self, place: Place, settings: Settings, note: Callable[..., None] = lambda event, **facts: None
+        self,
+        place: Place,
+        settings: Settings,
+        note: Callable[..., None] = lambda event, **facts: None,
+        inspect_first: bool = False,
     ) -> None:
         self._closers: list[Callable[[], None]] = []
         self._hello: Callable[[], Hello] = lambda: NOT_YET
         self._started = False
         try:
-            self._open(place, settings, note)
+            try:
+                self._open(place, settings, note, inspect_first)
+            except CorruptionError:  # Found while the replicas were loaded: start again, with a repair.
+                self.close()
+                self._open(place, settings, note, inspect_first=True)
             self._started = True
         except BaseException:
             self.close()
             raise
 
-    def _open(self, place: Place, settings: Settings, note: Callable[..., None]) -> None:
+    @property
+    def corrupt(self) -> bool:
+        """Whether the node has stopped because it found corruption. Its next start repairs what can be repaired."""
+        return self._state.corrupt
+
+    def _open(self, place: Place, settings: Settings, note: Callable[..., None], inspect_first: bool) -> None:
         for address in (place.listen, place.advertise):
             if address is not None:
                 parse(address)
@@ -104,10 +119,11 @@ class LocalNode:
         self.address = written(*parse(place.advertise)) if place.advertise else listening
         directory = open_directory(Path(place.data).absolute())  # its program may change the working directory
         self._closers.append(directory.close)
-        state = State(directory.state_path, self.engine.notify)
+        state = self._state = open_state(directory.state_path, self.engine.notify, affected_groups, inspect_first)
         self.fresh = directory.identity is None or not directory.identity.cluster
         # A crash ends as a power cut.
         self._closers.append(lambda: state.close(flush=self._started and self.engine.stopped in (None, CLOSED)))
+        directory.finish_upgrade()
         stored = self._identity(directory, state, place)
         journal = Journal(directory.journal_path, self.engine.notify)
         self._closers.append(journal.close)

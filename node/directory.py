@@ -15,11 +15,12 @@ from mypy_extensions import mypyc_attr
 
 from node.codec import decode_plain, encode_plain
 from node.durability import sync_file
-from node.errors import RECOVER, DirectoryError, Malformed
+from node.errors import RECOVER, DirectoryError, DirectoryInUse, Malformed
 from node.forks import owned
 from node.space import FULL, shortage
 
-FORMAT_VERSION = 5
+FORMAT_VERSION = 6
+FORMAT_VERSION_MIN = 5  # It has no digests in its state store, and node/repair.py adds them.
 IDENTITY_BYTES_MAX = 1 << 20
 CLUSTER_BYTES = 16
 _MAGIC = b"argosy identity\n"
@@ -57,6 +58,7 @@ class Directory:
     def __init__(self, path: Path, lock: int) -> None:
         self.path = path
         self.identity: StoredIdentity | None = None
+        self.format = FORMAT_VERSION  # An older one stays in the identity file until the upgrade has succeeded.
         self._lock = lock
         owned.add(self)
 
@@ -82,13 +84,19 @@ class Directory:
                 raise DirectoryError(f"{self.path} belongs to node {old.node}, not to node {identity.node}")
             assert identity.life >= old.life, "lives never go backwards"
         try:
-            write_whole(self.path, "identity", _pack(identity))
+            write_whole(self.path, "identity", _pack(identity, self.format))
         except OSError as error:
             if old is None or replace(old, routes=identity.routes) != identity:
                 advice = "; make room there and start again" if error.errno in FULL else ""
                 raise DirectoryError(f"the identity in {self.path} cannot be written: {error}{advice}") from error
             # Routes help the next start to find the others; the old ones do too, so a full disk is no reason to stop.
         self.identity = identity
+
+    def finish_upgrade(self) -> None:
+        """Record that the state store has the current format, so that older versions refuse the directory."""
+        if self.format != FORMAT_VERSION and self.identity is not None:
+            self.format = FORMAT_VERSION
+            self.write_identity(self.identity)
 
     def expect_cluster(self, cluster: bytes) -> None:
         """Raises `DirectoryError` if the folder belongs to another cluster than this."""
@@ -116,7 +124,7 @@ class Directory:
         """The node belongs to another cluster from now on, as the same node: nobody of the old one talks to it."""
         assert self.identity is not None and self.recovering() is not None, "only within a recovery"
         identity = replace(self.identity, cluster=cluster, routes=routes)
-        write_whole(self.path, "identity", _pack(identity))
+        write_whole(self.path, "identity", _pack(identity, self.format))
         self.identity = identity
 
     def end_recovery(self) -> None:
@@ -161,7 +169,7 @@ def open_directory(path: str | Path) -> Directory:
             raise DirectoryError(
                 f"recover was cut short in {place}: run `argosy recover apply --data {place}` again, with the same plan"
             )
-        identity = _read_identity(place)
+        directory.format, identity = _read_identity(place)
         if identity is not None:
             directory.write_identity(replace(identity, life=identity.life + 1))
         elif full := shortage(place):  # it would take no writes, and without any room its first mapped file is a SIGBUS
@@ -196,7 +204,7 @@ def open_stopped(path: str | Path) -> Directory:
     directory = Directory(place, lock)
     try:
         _take(place, lock)
-        directory.identity = _read_identity(place)
+        directory.format, directory.identity = _read_identity(place)
         if directory.identity is None or not directory.identity.cluster:
             raise DirectoryError(f"{place} holds no node that has joined a cluster")
     except BaseException:
@@ -212,7 +220,7 @@ def _take(place: Path, lock: int) -> None:
         owner = os.pread(lock, 20, 0).decode("ascii", "replace").strip()
         ours = owner == str(os.getpid())
         hint = "this one; any of its threads may use what it has opened" if ours else "one process at a time"
-        raise DirectoryError(f"{place} is in use by process {owner or 'unknown'}: {hint}") from error
+        raise DirectoryInUse(f"{place} is in use by process {owner or 'unknown'}: {hint}") from error
     try:
         os.ftruncate(lock, 0)
         os.pwrite(lock, b"%d\n" % os.getpid(), 0)
@@ -220,19 +228,19 @@ def _take(place: Path, lock: int) -> None:
         pass  # the disk is full; the lock holds without the name of its owner
 
 
-def _pack(identity: StoredIdentity) -> bytes:
-    body = encode_plain((FORMAT_VERSION, *astuple(identity)))
+def _pack(identity: StoredIdentity, version: int = FORMAT_VERSION) -> bytes:
+    body = encode_plain((version, *astuple(identity)))
     return _MAGIC + crc32(body).to_bytes(4, "big") + body
 
 
-def _read_identity(place: Path) -> StoredIdentity | None:
+def _read_identity(place: Path) -> tuple[int, StoredIdentity | None]:
     try:
         with open(place / "identity", "rb") as file:
             packed = file.read(IDENTITY_BYTES_MAX)
     except FileNotFoundError:
         if (place / "journal.id").exists():  # the journal is made after the identity
             raise DirectoryError(f"{place / 'identity'} is missing, and was not before; {RECOVER}") from None
-        return None
+        return FORMAT_VERSION, None
     except OSError as error:
         raise DirectoryError(f"the identity in {place} cannot be read: {error}") from error
     start = len(_MAGIC) + 4
@@ -244,15 +252,15 @@ def _read_identity(place: Path) -> StoredIdentity | None:
     return _unpack(place, body)
 
 
-def _unpack(place: Path, body: bytes) -> StoredIdentity:
+def _unpack(place: Path, body: bytes) -> tuple[int, StoredIdentity]:
     try:
         version, *fields = decode_plain(body)
-        if version != FORMAT_VERSION:
+        if not FORMAT_VERSION_MIN <= version <= FORMAT_VERSION:
             other = "a newer one" if version > FORMAT_VERSION else "the one that made it"
             raise DirectoryError(
                 f"{place} has format version {version}; this version of Argosy knows {FORMAT_VERSION}: use {other}"
             )
-        return StoredIdentity(*fields)
+        return version, StoredIdentity(*fields)
     except (Malformed, ValueError, TypeError) as error:
         raise DirectoryError(f"{place / 'identity'} is foreign: {error}") from error
 

@@ -11,19 +11,21 @@ import tempfile
 from collections.abc import Iterator, Sequence
 from itertools import islice
 from pathlib import Path
-from typing import IO, Any, overload
+from typing import IO, overload
 from zlib import crc32
 
 from node.children import end_with_parent, private_descriptor, private_pipe, start_child
 from node.codec import decode_plain, encode_plain
 from node.config import SNAPSHOT_CHUNK_BYTES
-from node.errors import DiskError
-from node.layout import UNREADABLE, Layout, torn, unpack
+from node.errors import CorruptionError, DiskError
+from node.layout import CHECKSUM_BYTES, Layout, corrupt, index_key, mark_key
 from node.space import FULL
+from node.verify import Verifier
 from node.writer import encode_chunk
 
 DUMP_TRIES_MAX = 3  # a child may be killed when memory is short
 NO_ROOM_STATUS = 3  # of a child that met a full disk
+CORRUPT_STATUS = 4
 FOOTER_BYTES = 8  # length and checksum of the table of chunks, at the very end
 ROW_OVERHEAD_BYTES = 16
 SMALL_BYTES = 64 * 1024  # read and encoded in about a millisecond; to start a child costs a hundred
@@ -115,6 +117,8 @@ class Dump:
         status = self._child.returncode
         if status == NO_ROOM_STATUS or (status < 0 and self._tries == DUMP_TRIES_MAX):
             return NOTHING
+        if status == CORRUPT_STATUS:
+            raise corrupt(self._path, "the rows of a snapshot failed verification")
         if status > 0:
             raise DiskError(
                 f"the dump of a span of {self._path} ended with status {status}: see its message on standard error"
@@ -141,23 +145,22 @@ class Dump:
             self._file.close()
 
 
-def copy_small(layout: Layout, group: int, first: bytes, last: bytes) -> tuple[int, bytes, Sequence[bytes]] | None:
-    """(durable applied index, mark, at most one chunk) of a small span, None for a larger one. Raises `DiskError`."""
-    try:
-        with layout.environment.begin() as transaction:
-            chunks = _chunks(layout, transaction, first, last, SMALL_BYTES)
-            found = (*_progress(layout, transaction, group), list(islice(chunks, 2)))
-    except UNREADABLE as error:
-        raise torn(layout.path, error) from error
-    return found if len(found[2]) < 2 else None
+def copy_small(verifier: Verifier, group: int, first: bytes, last: bytes) -> tuple[int, bytes, Sequence[bytes]] | None:
+    """(durable applied index, mark, at most one chunk) of a small span, None for a larger one."""
+    chunks = list(islice(_chunks(verifier, first, last, SMALL_BYTES), 2))
+    return (*_progress(verifier, group), chunks) if len(chunks) < 2 else None
 
 
 def write_dump(layout: Layout, group: int, first: bytes, last: bytes, file: IO[bytes]) -> None:
-    """Write the span's chunks and the footer, all from one read transaction."""
+    """Write the span's chunks and the footer, all from one commit. Every row is verified against its digest."""
     sizes = []
-    with layout.environment.begin() as transaction:
-        index, mark = _progress(layout, transaction, group)
-        for chunk in _chunks(layout, transaction, first, last, SNAPSHOT_CHUNK_BYTES):
+    with (
+        layout.environment.begin(),
+        open(Path(layout.path) / "data.mdb", "rb") as data,
+        Verifier(layout.path, data.fileno()) as verifier,
+    ):
+        index, mark = _progress(verifier, group)
+        for chunk in _chunks(verifier, first, last, SNAPSHOT_CHUNK_BYTES):
             file.write(chunk)
             sizes.append(len(chunk))
     footer = encode_plain((index, mark, sizes))
@@ -165,25 +168,20 @@ def write_dump(layout: Layout, group: int, first: bytes, last: bytes, file: IO[b
     file.flush()
 
 
-def _progress(layout: Layout, transaction: Any, group: int) -> tuple[int, bytes]:
-    number = group.to_bytes(8, "big")
-    return int.from_bytes(layout.mark(transaction, b"i" + number), "big"), layout.mark(transaction, b"m" + number)
+def _progress(verifier: Verifier, group: int) -> tuple[int, bytes]:
+    return int.from_bytes(verifier.mark(index_key(group)), "big"), verifier.mark(mark_key(group))
 
 
-def _chunks(layout: Layout, transaction: Any, first: bytes, last: bytes, chunk_bytes: int) -> Iterator[bytes]:
+def _chunks(verifier: Verifier, first: bytes, last: bytes, chunk_bytes: int) -> Iterator[bytes]:
     lengths, keys, values, size = bytearray(), [], [], 0
-    cursor = transaction.cursor(db=layout.rows)
-    if cursor.set_range(first):
-        for key, stored in cursor.iternext():
-            if key >= last:
-                break
-            lengths.append(stored[0])
-            keys.append(key)
-            values.append(unpack(key, stored, layout.path))
-            size += len(key) + len(stored) + ROW_OVERHEAD_BYTES
-            if size >= chunk_bytes:
-                yield encode_chunk(bytes(lengths), keys, values)
-                lengths, keys, values, size = bytearray(), [], [], 0
+    for key, stored in verifier.rows(first, last):
+        lengths.append(stored[0])
+        keys.append(key)
+        values.append(stored[1:-CHECKSUM_BYTES])
+        size += len(key) + len(stored) + ROW_OVERHEAD_BYTES
+        if size >= chunk_bytes:
+            yield encode_chunk(bytes(lengths), keys, values)
+            lengths, keys, values, size = bytearray(), [], [], 0
     if keys:
         yield encode_chunk(bytes(lengths), keys, values)
 
@@ -197,6 +195,8 @@ def main(arguments: Sequence[str]) -> int:
         with open(int(output), "wb") as file:
             write_dump(layout, int(group), bytes.fromhex(first), bytes.fromhex(last), file)
         layout.environment.close()
+    except CorruptionError:
+        os._exit(CORRUPT_STATUS)  # The node finds the details when it inspects the store.
     except (DiskError, OSError) as error:
         full = isinstance(error, OSError) and error.errno in FULL
         print(f"argosy: no dump of a span of {path}: {error}", file=sys.stderr)

@@ -98,7 +98,7 @@ def convert_format(folder: Path, databases: Sequence[bytes | None]) -> None:
 
     copy = folder / "converted"
     try:
-        problems = verify(str(folder))
+        problems = verify(str(folder))  # type: ignore[no-untyped-call]
         if problems:
             raise VerifyError(problems[0])
         shutil.rmtree(copy, ignore_errors=True)
@@ -133,12 +133,13 @@ def _copy_environment(folder: Path, copy: Path, databases: Sequence[bytes | None
         open_environment(copy, size, **shared) as target,
     ):
         for name in databases:
-            _copy_database(source, target, name)
+            with suppress(lmdb.NotFoundError):  # An older data directory lacks some of them.
+                _copy_database(source, target, name)
 
 
 def _copy_database(source: Any, target: Any, name: bytes | None) -> None:
-    database = target.open_db(name)
     with source.begin(db=source.open_db(name, create=False)) as reading:
+        database = target.open_db(name)
         cursor = reading.cursor()
         more = cursor.first()
         while more:

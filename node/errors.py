@@ -21,8 +21,24 @@ class DirectoryError(NodeError):
     """The directory belongs to another cluster or node, is in use, or is from a newer version."""
 
 
+class DirectoryInUse(DirectoryError):
+    """Another process, or another part of this one, has the directory open."""
+
+
 class DiskError(NodeError):
     """A disk refused or lost something; the node stops, since what it holds can no longer be trusted."""
+
+
+class CorruptionError(DiskError):
+    """Stored data failed a checksum or a structural check. `problem` is the finding alone, without advice."""
+
+    def __init__(self, message: str, problem: str = "") -> None:
+        super().__init__(message)
+        self.problem = problem or message
+
+
+class UpgradeNeeded(DiskError):
+    """The state store has an older format, which `node/repair.py` upgrades."""
 
 
 class Malformed(NodeError):

@@ -18,6 +18,7 @@ from node.children import INTERPRETER_ADVICE, private_descriptor, private_pipe, 
 from node.clock import Clock
 from node.environment import STATE_MAP_DIVISOR, map_size
 from node.errors import DiskError
+from node.suspicion import suspect
 from node.writer import Answer, Order, Splitter, frame
 
 PIPE_BYTES = 1 << 20  # asked of the system, which may give less
@@ -203,6 +204,7 @@ class Feed:
             raise DiskError(self._not_started(f"ended with status {self._child.returncode}"))
         self._deaths += 1
         if self._deaths > DEATHS_MAX:
+            suspect(self._path)  # A damaged page can crash LMDB.
             raise DiskError(
                 f"the writer process of {self._path} died {self._deaths} times in a row, the last time with status "
                 f"{self._child.returncode}: see its messages on the node's standard error"

@@ -1,9 +1,6 @@
-"""The form of the state environment on disk: two maps of LMDB, and how they are opened.
+"""The format of the state store on disk: three LMDB trees, and the bytes of a row with its checksum."""
 
-Owns the names and keys of both maps, the bytes of a row with its checksum, and the refusal of what has another form
-or is torn. Does not own what is written when (node/writer.py) or read (node/reading.py). Read next: node/writer.py.
-"""
-
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 from zlib import crc32
@@ -11,9 +8,13 @@ from zlib import crc32
 import lmdb
 
 from node.environment import STATE_MAP_DIVISOR, explain, map_size, open_environment
-from node.errors import RECOVER, DiskError
+from node.errors import CorruptionError, DiskError, UpgradeNeeded
 
-FORMAT = b"argosy state 3"
+FORMAT = b"argosy state 4"
+FORMAT_WITHOUT_DIGESTS = b"argosy state 3"  # in data directory format 5
+ROWS, MARKS, DIGESTS = b"rows", b"marks", b"digests"
+TREES = (ROWS, MARKS, DIGESTS)
+FORMAT_KEY = b"f"
 CHECKSUM_BYTES = 4  # at the end of a stored row; the length of its tail is the first byte
 INTACT = 0x2144DF1C  # what CRC-32 makes of any bytes with their own checksum after them
 UNREADABLE = (lmdb.Error, IndexError)  # what reading a torn page raises
@@ -27,23 +28,49 @@ def pack(key: bytes, length: int, value: bytes) -> bytes:
     return row + crc32(row, crc32(key)).to_bytes(CHECKSUM_BYTES, "little")
 
 
-def torn(path: str | Path, what: object) -> DiskError:
-    """What to raise where the state cannot be read."""
-    return DiskError(f"the state environment {path} is torn: {what}; {RECOVER}")
+def corrupt(path: str | Path, what: object) -> CorruptionError:
+    """Return the error for damage in the state store at `path`."""
+    advice = f"`argosy check --data {Path(path).parent}` shows which ranges are affected"
+    return CorruptionError(f"{path} is corrupt: {what}; {advice}", str(what))
+
+
+def wrong_checksum(path: str | Path, key: bytes) -> CorruptionError:
+    """Return the error for a row that has changed since it was written."""
+    return corrupt(path, f"the row {key!r} has a wrong checksum")
 
 
 def unpack(key: bytes, stored: bytes, path: str | Path) -> bytes:
-    """The value of a stored row. Raises `DiskError` if any of its bytes has changed."""
+    """Return the value of a stored row. Raises `CorruptionError` if any of its bytes has changed."""
     if crc32(stored, crc32(key)) != INTACT:
-        raise torn(path, f"the checksum of {key!r} is wrong")
+        raise wrong_checksum(path, key)
     return stored[1:-CHECKSUM_BYTES]
 
 
-class Layout:
-    """The state environment's two maps: `rows` (head + tail -> what `pack` makes) and `marks`.
+def index_key(group: int) -> bytes:
+    """Return the key of a group's applied index in the `marks` tree."""
+    return b"i" + group.to_bytes(8, "big")
 
-    In `marks`: b"f" -> format, b"s" -> the last sequence made durable, b"i" + group -> applied index,
-    b"m" + group -> mark; all but the format as `pack` makes them, with no tail.
+
+def mark_key(group: int) -> bytes:
+    """Return the key of a group's replica state in the `marks` tree."""
+    return b"m" + group.to_bytes(8, "big")
+
+
+def decode_marks(records: Iterable[tuple[bytes, bytes]], path: str | Path) -> dict[int, tuple[int, bytes]]:
+    """Map each group in the records of the `marks` tree to its applied index and replica state."""
+    found = {key: unpack(key, stored, path) for key, stored in records if key[:1] in (b"i", b"m")}
+    return {
+        int.from_bytes(key[1:], "big"): (int.from_bytes(index, "big"), found.get(b"m" + key[1:], b""))
+        for key, index in found.items()
+        if key[:1] == b"i"
+    }
+
+
+class Layout:
+    """The open trees of a state store: `rows` (head + tail -> what `pack` makes), `digests` and `marks`.
+
+    node/digests.py describes `digests`. In `marks`: b"f" -> format, b"s" -> the last sequence made durable,
+    b"i" + group -> applied index, b"m" + group -> mark; all but the format as `pack` makes them, with no tail.
 
     No read that has ended is kept for the next one: a forked child, which lets the environment go, would free its slot
     in the table of readers, and that is the parent's (traps 26).
@@ -53,26 +80,32 @@ class Layout:
         self.path = path
         map_bytes = map_bytes or map_size(path, STATE_MAP_DIVISOR)
         try:
-            self.environment = open_environment(path, map_bytes, max_dbs=2, readonly=readonly)
+            self.environment = open_environment(path, map_bytes, max_dbs=len(TREES), readonly=readonly)
         except lmdb.Error as error:
             raise DiskError(f"the state environment {path} does not open: {explain(error)}") from error
         self.environment.reader_check()
         try:
-            self.rows = self.environment.open_db(b"rows", create=not readonly)
-            self.marks = self.environment.open_db(b"marks", create=not readonly)
-            with self.environment.begin() as transaction:
-                found = transaction.get(b"f", db=self.marks)
-                if found is None and transaction.stat(db=self.rows)["entries"]:
-                    found = b"without a name"
-        except lmdb.Error as error:
+            self._open_trees(readonly)
+        except BaseException as error:
             self.environment.close()
-            raise DiskError(f"the state environment {path} cannot be read: {error}") from error
-        self.fresh = found is None
-        if found not in (None, FORMAT):
-            self.environment.close()
-            raise DiskError(f"the state environment {path} has the form {found!r}; this version knows {FORMAT!r}")
+            if isinstance(error, lmdb.Error):
+                raise DiskError(f"the state environment {path} cannot be read: {error}") from error
+            raise
+
+    def _open_trees(self, readonly: bool) -> None:
+        self.rows = self.environment.open_db(ROWS, create=not readonly)
+        self.marks = self.environment.open_db(MARKS, create=not readonly)
         with self.environment.begin() as transaction:
+            found = transaction.get(FORMAT_KEY, db=self.marks)
+            if found is None and transaction.stat(db=self.rows)["entries"]:
+                found = b"without a name"
+            self.fresh = found is None
+            if found == FORMAT_WITHOUT_DIGESTS:
+                raise UpgradeNeeded(f"the state environment {self.path} has an older format")
+            if found not in (None, FORMAT):
+                raise unknown_format(self.path, found)
             self.sequence = int.from_bytes(self.mark(transaction, b"s"), "big")
+        self.digests = self.environment.open_db(DIGESTS, create=self.fresh and not readonly)
 
     def mark(self, transaction: Any, key: bytes) -> bytes:
         """What `marks` holds under a key; empty if nothing. Raises `DiskError` if it is torn."""
@@ -82,11 +115,9 @@ class Layout:
     def read_marks(self) -> dict[int, tuple[int, bytes]]:
         """Group -> (applied index, mark)."""
         with self.environment.begin(db=self.marks) as transaction:
-            found = {
-                key: unpack(key, stored, self.path) for key, stored in transaction.cursor() if key[:1] in (b"i", b"m")
-            }
-        return {
-            int.from_bytes(key[1:], "big"): (int.from_bytes(index, "big"), found.get(b"m" + key[1:], b""))
-            for key, index in found.items()
-            if key[:1] == b"i"
-        }
+            return decode_marks(transaction.cursor(), self.path)
+
+
+def unknown_format(path: str | Path, found: bytes | None) -> DiskError:
+    """Return the error for a state store that another version wrote."""
+    return DiskError(f"the state environment {path} has the form {found!r}; this version knows {FORMAT!r}")

@@ -9,6 +9,8 @@ from node.raft.membership import decode_configuration, encode_configuration
 from node.raft.messages import Configuration, Position
 
 _TOMBSTONE = b"gone"
+_QUARANTINED = b"quarantined"
+_LEAST = slice(len(_TOMBSTONE), len(_TOMBSTONE) + 8)
 
 
 def encode_mark(replica: int, configuration: Configuration, machine: bytes, base: tuple[int, int] = (0, 0)) -> bytes:
@@ -29,4 +31,14 @@ def encode_tombstone(least: int) -> bytes:
 
 def read_tombstone(mark: bytes) -> int:
     """That id; 0 for a mark of a replica that is here."""
-    return int.from_bytes(mark[len(_TOMBSTONE) :]) if mark.startswith(_TOMBSTONE) else 0
+    return int.from_bytes(mark[_LEAST]) if mark.startswith(_TOMBSTONE) else 0
+
+
+def encode_quarantine(replica: int) -> bytes:
+    """Return the mark of a damaged replica. It is a tombstone, so the replica never votes or serves again."""
+    return encode_tombstone(replica + 1) + _QUARANTINED
+
+
+def read_quarantine(mark: bytes) -> int:
+    """Return the id of the quarantined replica, or 0 for any other mark."""
+    return read_tombstone(mark) - 1 if mark.startswith(_TOMBSTONE) and mark[_LEAST.stop :] == _QUARANTINED else 0

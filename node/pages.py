@@ -76,6 +76,59 @@ class Meta(NamedTuple):
     transaction: int
 
 
+class Page(NamedTuple):
+    """A branch or leaf page. `flaw` describes what is wrong with its layout, and is empty if nothing is.
+
+    `nodes` has the offset of the value, the size field and the flags for each key. On a branch page, the last two hold
+    the number of the child page. Nodes that do not lie within the page are left out.
+    """
+
+    number: int
+    data: bytes
+    keys: list[bytes]
+    nodes: list[tuple[int, int, int]]
+    flaw: str
+
+
+def parse_page(number: int, kind: int, data: bytes) -> Page:
+    """Parse any bytes as the branch or leaf page with the given number."""
+    own_number, _, flags, lower, upper = _page.unpack_from(data)
+    count = max(0, min(lower, len(data)) - HEADER_BYTES) // 2
+    keys: list[bytes] = []
+    nodes: list[tuple[int, int, int]] = []
+    ends: dict[int, int] = {}
+    for start in unpack_from(f"={count}H", data, HEADER_BYTES):
+        if start + NODE_BYTES <= len(data):
+            low, high, node_flags, key_bytes = _node.unpack_from(data, start)
+            size, offset = low | high << 16, start + NODE_BYTES + key_bytes
+            end = offset + (0 if kind == BRANCH else NUMBER_BYTES if node_flags & BIG_DATA else size)
+            if end <= len(data):
+                ends[start] = end + (end - start) % 2
+                keys.append(data[start + NODE_BYTES : offset])
+                nodes.append((offset, size, node_flags))
+    # mdb_node_add and mdb_node_del keep the nodes packed between the unused space and the end of the page.
+    position: int = upper
+    for _ in range(count):
+        position = ends.get(position, -1)
+    flaw = ""
+    if own_number != number or flags != kind:
+        flaw = f"page {number} has an invalid header: page number {own_number}, flags {flags:#x}"
+    elif not HEADER_BYTES < lower <= upper <= len(data) or lower % 2:
+        flaw = f"page {number} has the invalid bounds {lower} and {upper}"
+    elif len(nodes) != count:
+        flaw = f"page {number} has a node outside the page"
+    elif position != len(data):
+        flaw = f"the nodes of page {number} overlap, leave a gap, or extend beyond the page"
+    return Page(number, data, keys, nodes, flaw)
+
+
+def parse_tree(record: bytes) -> Tree:
+    """Parse the value that describes a named database."""
+    if len(record) != _database.size:
+        raise Torn(f"the description of a named database has {len(record)} bytes")
+    return _parse_tree(record, 0)
+
+
 def check_pages(file: Path, leaves: bool) -> None:
     """Check the newest committed snapshot in `file`. Raises `Torn` or `OSError`, and nothing else.
 
@@ -87,13 +140,13 @@ def check_pages(file: Path, leaves: bool) -> None:
     """
     descriptor = os.open(file, os.O_RDONLY | os.O_CLOEXEC)
     try:
-        meta, previous = _read_metas(descriptor)
+        meta, previous = read_metas(descriptor)
         _Checker(descriptor, meta, leaves).run(previous)
     finally:
         os.close(descriptor)
 
 
-def _read_metas(descriptor: int) -> tuple[Meta, Meta]:
+def read_metas(descriptor: int) -> tuple[Meta, Meta]:
     """Return the newer and the older meta page."""
     page_bytes = _parse_meta(os.pread(descriptor, META_BYTES, 0), 0).free_list.padding
     # A concurrent commit can change a meta page between two reads, or during one. Equal results rule that out.
@@ -283,23 +336,10 @@ class _Checker:
 
     def _parse_nodes(self, page: bytes, number: int, leaf: bool) -> tuple[list[bytes], list[tuple[int, int, int]]]:
         """Return the keys of a page, and for each node the offset of its value, its size field and its flags."""
-        keys: list[bytes] = []
-        nodes: list[tuple[int, int, int]] = []
-        ends: dict[int, int] = {}
-        for start in self._node_offsets(page, number):
-            low, high, flags, key_bytes = _node.unpack_from(page, start)
-            size, offset = low | high << 16, start + NODE_BYTES + key_bytes
-            end = offset + (0 if not leaf else NUMBER_BYTES if flags & BIG_DATA else size)
-            ends[start] = end + (end - start) % 2
-            keys.append(page[start + NODE_BYTES : offset])
-            nodes.append((offset, size, flags))
-        # mdb_node_add and mdb_node_del keep the nodes packed between the unused space and the end of the page.
-        position: int = _page.unpack_from(page)[4]
-        for _ in nodes:
-            position = ends.get(position, -1)
-        if position != self._page_bytes:
-            raise Torn(f"the nodes of page {number} overlap, leave a gap, or extend beyond the page")
-        return keys, nodes
+        parsed = parse_page(number, LEAF if leaf else BRANCH, page)
+        if parsed.flaw:
+            raise Torn(parsed.flaw)
+        return parsed.keys, parsed.nodes
 
     def _check_keys(self, walk: _Walk, number: int, keys: list[bytes], low: bytes, high: bytes | None) -> list[bytes]:
         """Check the sizes and the order of a page's keys. Returns the keys in a form that sorts as bytes."""

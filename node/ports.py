@@ -112,6 +112,14 @@ class Dumped:
     chunks: Sequence[bytes]
 
 
+class Digested(NamedTuple):
+    """The result of `StatePort.digest`: a value that is equal on all replicas that hold the same rows."""
+
+    group: int
+    applied: int
+    digest: tuple[int, ...]
+
+
 class Restored(NamedTuple):
     """`StatePort.restore` is durable."""
 
@@ -217,6 +225,26 @@ class StatePort(View, Protocol):
     def forget(self, group: int, tombstone: bytes, span: tuple[bytes, bytes] | None) -> None:
         """Remove a group's rows (if `span`) and set its mark to a tombstone, in one commit; `Flushed(((group, 0),))`
         follows."""
+        ...
+
+    def digest(self, group: int, index: int, first: bytes, last: bytes) -> None:
+        """Compute the digest of a span as it is now, just after `group` was sealed at `index`. `Digested` follows,
+        unless the writer process dies first."""
+        ...
+
+    def verify(self, first: bytes, last: bytes, segments: int) -> tuple[bytes, int]:
+        """Verify the durable rows at the start of a span, in work bounded by `segments`.
+
+        Returns the key at which to continue, and the number of rows. Raises `CorruptionError`, and `Failed` follows.
+        """
+        ...
+
+    def condemn(self, group: int, replica: int) -> None:
+        """Record that a replica differs from its majority. `Failed` follows, and the next start quarantines it."""
+        ...
+
+    def discard_corrupt_files(self) -> None:
+        """Delete the data that was kept for quarantined replicas."""
         ...
 
 

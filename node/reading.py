@@ -5,18 +5,27 @@ from above to below (node/state.py). Iterators are used up within the step that 
 """
 
 from collections.abc import Iterator
-from itertools import chain
+from itertools import chain, islice
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
+from zlib import crc32
 
 from mypy_extensions import mypyc_attr
 
-from node.errors import DiskError
-from node.layout import UNREADABLE, Layout, torn, unpack
+from node.btree import KEYS_END
+from node.errors import CorruptionError, DiskError
+from node.layout import INTACT, UNREADABLE, Layout, corrupt, unpack, wrong_checksum
 from node.overlay import TAIL_END, Overlay
+from node.spans import Span, SpanSet
+from node.suspicion import suspect
+from node.verify import Verifier
 
 _ABSENT: Any = object()
 WALKED_ROWS = 8  # of one head that a descending scan steps over; where there are more, it goes on by a seek
+LARGE_ROW_BYTES: Final = 4 << 10  # A larger row is checked as a neighbour only once per read transaction.
+LARGE_ROWS_MAX: Final = 4096
+DAMAGE: Final = (CorruptionError, *UNREADABLE)
+EVERYTHING: Final = (b"", KEYS_END)
 
 
 @mypyc_attr(allow_interpreted_subclasses=True, weakrefs=True)
@@ -25,6 +34,11 @@ class Reading(Overlay):
 
     1. A read looks at the generations from the newest to the oldest, then at the disk; a deletion shadows.
     2. There is one read transaction, begun by the first read and given up at each commit of the writer (traps 25).
+    3. No answer comes from a segment (node/digests.py) that has not been verified since the start. Damage that
+       happened while the node was stopped is therefore never served, not even as a missing row.
+    4. Every read checks the rows that it returns, and the two rows on either side of where it landed. If these are
+       intact and in order, no altered key can have hidden a row between them.
+    5. After the first damage, every read of the disk raises.
     """
 
     def __init__(self) -> None:
@@ -34,6 +48,11 @@ class Reading(Overlay):
         self._failed = ""
         self._transaction: Any = None
         self._cursor: Any = None
+        self._descriptor = -1  # of the data file
+        self._verified = SpanSet()
+        self._all_verified = False
+        self._large_rows: set[bytes] = set()
+        self.corrupt = False
 
     def _begin(self) -> Any:
         if self._failed:
@@ -47,6 +66,69 @@ class Reading(Overlay):
         if self._transaction is not None:
             self._transaction.abort()
             self._transaction = self._cursor = None
+            self._large_rows.clear()
+
+    # -- integrity ------------------------------------------------------------------------------------------------
+
+    def _damaged(self, error: BaseException) -> CorruptionError:
+        """Refuse all further reads, have the next start inspect the store, and return the error to raise."""
+        found = error if isinstance(error, CorruptionError) else corrupt(self._path, error)
+        self.corrupt, self._failed = True, str(found)
+        self._renew()
+        suspect(self._path)
+        return found
+
+    def _verify_segments(self, first: bytes, last: bytes, count: int) -> tuple[bytes, int]:
+        """Verify up to `count` segments of a span. Returns the end of the last one, and their rows within the span."""
+        if self._transaction is None:
+            self._begin()
+        end, rows = first, 0
+        with Verifier(self._path, self._descriptor) as verifier:
+            for segment in islice(verifier.segments(first), count):
+                rows += sum([first <= key < last for key, _ in verifier.verify(segment)])
+                self._verified.add(segment.start, segment.end)
+                end = segment.end
+                if end >= last:
+                    break
+        self._all_verified = self._verified.around(b"") == EVERYTHING
+        return end, rows
+
+    def _cover(self, first: bytes, last: bytes) -> Span:
+        """Verify the keys from `first` through `last` unless that was done. Returns the verified span around them."""
+        while not self._all_verified:
+            span = self._verified.around(first)
+            if span is not None and (span[1] > last or span[1] == KEYS_END):
+                return span
+            self._verify_segments(first if span is None else span[1], KEYS_END, 1)
+        return EVERYTHING
+
+    def _seek(self, cursor: Any, target: bytes) -> bytes | None:
+        """Move to the first row at or after `target` and return its key, or None. The row before it is checked."""
+        if not self._all_verified:
+            self._cover(target, target)
+        key: bytes | None = cursor.key() if cursor.set_range(target) else None
+        if cursor.last() if key is None else cursor.prev():
+            before = cursor.key()
+            self._check(cursor, before)
+            if before >= target:
+                raise corrupt(self._path, f"the rows before the key {target!r} are out of order")
+            cursor.next()
+        else:
+            cursor.first()
+        if key is not None and key < target:
+            raise corrupt(self._path, f"the rows after the key {target!r} are out of order")
+        return key
+
+    def _check(self, cursor: Any, key: bytes) -> None:
+        """Check the row under a cursor, whose value is not needed."""
+        if key not in self._large_rows:
+            stored = cursor.value()
+            if crc32(stored, crc32(key)) != INTACT:
+                raise wrong_checksum(self._path, key)
+            if len(stored) > LARGE_ROW_BYTES and len(self._large_rows) < LARGE_ROWS_MAX:
+                self._large_rows.add(key)
+
+    # -- reads ----------------------------------------------------------------------------------------------------
 
     def get(self, head: bytes, tail: bytes) -> bytes | None:
         """The value of one row, or None."""
@@ -56,13 +138,16 @@ class Reading(Overlay):
             if found is not _ABSENT:
                 value: bytes | None = found
                 return value
-        if self._transaction is None:
-            self._begin()
         try:
-            stored = self._transaction.get(key)
-        except UNREADABLE as error:
-            raise torn(self._path, error) from error
-        return None if stored is None else unpack(key, stored, self._path)
+            cursor = self._cursor or self._begin()
+            landed = self._seek(cursor, key)
+            if landed == key:
+                return unpack(key, cursor.value(), self._path)
+            if landed is not None:
+                self._check(cursor, landed)
+            return None
+        except DAMAGE as error:
+            raise self._damaged(error) from None
 
     def rows(self, head: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
         """(tail, value) of every row of this head whose tail is at or after `start`, tails ascending."""
@@ -113,27 +198,22 @@ class Reading(Overlay):
         """The first row of a head on disk whose tail is at or after `start`: most callers want no more."""
         try:
             cursor = self._cursor or self._begin()
-            if not cursor.set_range(head + start):
+            key = self._seek(cursor, head + start)
+            if not self._all_verified:
+                self._cover(head + start, min(key or KEYS_END, head + TAIL_END))
+            if key is None:
                 return None
-            key = cursor.key()
-            return (key[len(head) :], unpack(key, cursor.value(), self._path)) if key.startswith(head) else None
-        except UNREADABLE as error:
-            raise torn(self._path, error) from error
+            if key.startswith(head):
+                return key[len(head) :], unpack(key, cursor.value(), self._path)
+            self._check(cursor, key)
+            return None
+        except DAMAGE as error:
+            raise self._damaged(error) from None
 
     def _disk_rest(self, head: bytes, tail: bytes) -> Iterator[tuple[bytes, bytes]]:
-        """The rows that follow the one with this tail, by a cursor of their own."""
-        size = len(head)
-        try:
-            cursor = self._transaction.cursor()
-            cursor.set_key(head + tail)
-            following = cursor.iternext()
-            next(following)
-            for key, stored in following:
-                if not key.startswith(head):
-                    return
-                yield key[size:], unpack(key, stored, self._path)
-        except UNREADABLE as error:
-            raise torn(self._path, error) from error
+        """The rows that follow the one with this tail."""
+        for _, following, value in self._disk_up(head + tail + b"\x00", head + TAIL_END):
+            yield following, value
 
     def _disk_rows(self, head: bytes, start: bytes) -> Iterator[tuple[bytes, bytes]]:
         first = self._disk_row(head, start)
@@ -168,15 +248,19 @@ class Reading(Overlay):
             if self._transaction is None:
                 self._begin()
             cursor = self._transaction.cursor()
-            if not cursor.set_range(first):
-                return
-            for key, stored in cursor.iternext():
-                if key >= last:
-                    return
-                size = len(key) - stored[0]
-                yield key[:size], key[size:], unpack(key, stored, self._path)
-        except UNREADABLE as error:
-            raise torn(self._path, error) from error
+            if self._seek(cursor, first) is not None:
+                bound = min(last, self._cover(first, first)[1])
+                for key, stored in cursor.iternext():
+                    value = unpack(key, stored, self._path)
+                    if key >= bound:
+                        bound = min(last, self._cover(first, min(key, last))[1])
+                        if key >= last:
+                            return
+                    size = len(key) - stored[0]
+                    yield key[:size], key[size:], value
+            self._cover(first, last)
+        except DAMAGE as error:
+            raise self._damaged(error) from None
 
     def _scan_down(self, first: bytes, last: bytes) -> Iterator[tuple[bytes, bytes, bytes]]:
         disk = self._disk_down(first, last)
@@ -201,11 +285,16 @@ class Reading(Overlay):
             if self._transaction is None:
                 self._begin()
             cursor = self._transaction.cursor()
-            if not (cursor.prev() if cursor.set_range(last) else cursor.last()):
-                return
+            following = self._seek(cursor, last)
+            if following is not None:
+                self._check(cursor, following)
             head: bytes | None = None
             rows: list[tuple[bytes, bytes]] = []
-            for key, stored in cursor.iterprev():
+            covered = self._cover(last, last)[0]
+            for key, stored in cursor.iterprev() if (cursor.last() if following is None else cursor.prev()) else ():
+                value = unpack(key, stored, self._path)
+                if key < covered:
+                    covered = self._cover(max(key, first), last)[0]
                 size = len(key) - stored[0]
                 this = key[:size]
                 if this != head:
@@ -216,11 +305,12 @@ class Reading(Overlay):
                         return
                 if len(rows) == WALKED_ROWS:
                     yield this, self._disk_rows(this, b"")
-                    cursor.set_range(this)  # the next one is what stands before its first row
+                    self._seek(cursor, this)  # the next one is what stands before its first row
                     head = None
                     continue
-                rows.append((key[size:], unpack(key, stored, self._path)))
+                rows.append((key[size:], value))
+            self._cover(first, last)
             if head is not None:
                 yield head, reversed(rows)
-        except UNREADABLE as error:
-            raise torn(self._path, error) from error
+        except DAMAGE as error:
+            raise self._damaged(error) from None

@@ -24,6 +24,7 @@ from node.errors import DirectoryError, DiskError
 from node.journal import Journal
 from node.ports import GroupRecord, Record, Recovered, Synced
 from node.raft.messages import Entry, Position
+from node.repair import Affected, open_state
 from node.state import State
 
 
@@ -76,7 +77,7 @@ class Stopped:
 
 
 @contextmanager
-def examined(path: str | Path) -> Iterator[Stopped]:
+def examined(path: str | Path, affected: Affected) -> Iterator[Stopped]:
     """Look at the directory of a stopped node. Raises `DirectoryError` (it runs, or is none) and `DiskError`."""
     directory = open_stopped(path)
     try:
@@ -85,8 +86,8 @@ def examined(path: str | Path) -> Iterator[Stopped]:
                 f"recover was cut short in {path}: run `argosy recover apply` again, with the same plan"
             )
         identity = _identity(directory)
-        logs = _logs(directory)
-        state = State(directory.state_path, lambda _: None)
+        logs = read_logs(directory)
+        state = open_state(directory.state_path, lambda _: None, affected)
         try:
             yield Stopped(identity, logs, state.marks(), state)
         finally:
@@ -176,7 +177,8 @@ def _identity(directory: Directory) -> StoredIdentity:
     return directory.identity
 
 
-def _logs(directory: Directory) -> dict[int, Recovered]:
+def read_logs(directory: Directory) -> dict[int, Recovered]:
+    """Read and check the whole Raft log store of a stopped node."""
     journal = Journal(directory.journal_path, lambda _: None)
     try:
         return journal.recover()

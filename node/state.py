@@ -5,8 +5,10 @@ of `StatePort`. Does not own the overlay's order (node/overlay.py), the pipe (no
 Nothing here blocks but start, `bootstrap` and `close`. Read next: node/writer.py.
 """
 
+import os
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -15,19 +17,22 @@ from mypy_extensions import mypyc_attr
 from node.config import OVERLAY_BYTES_MAX, OVERLAY_ROWS_MAX, SPACE_RETRY_SECONDS
 from node.directory import make_folder
 from node.dump import NOTHING, Dump, copy_small
-from node.errors import DiskError, NodeError
+from node.errors import CorruptionError, DiskError, NodeError
 from node.feed import Feed
 from node.forks import owned
-from node.layout import Layout
+from node.layout import Layout, corrupt
 from node.overlay import NOT_MET, ROW_BYTES
-from node.ports import Dumped, Failed, Flushed, Restored
-from node.reading import Reading
+from node.ports import Digested, Dumped, Failed, Flushed, Restored
+from node.reading import DAMAGE, Reading
 from node.space import Space
-from node.writer import Answer, Order, frame
+from node.suspicion import suspect
+from node.verify import Verifier
+from node.writer import FAILURES, Answer, Order, frame
 
 FLUSH_ROWS = 100_000  # a generation of this many rows is closed if the writer has nothing to commit
 FRAME_ROWS = 1024  # rows gathered before they go into the pipe, unless the writer has none of them yet
 RELEASE_ROWS = 2000  # given back per pump, 0.3 ms
+KEPT_FILES = "corrupt-*.mdb"  # the files that node/repair.py has replaced
 
 
 @mypyc_attr(allow_interpreted_subclasses=True, weakrefs=True)
@@ -73,6 +78,7 @@ class State(Reading):
             self._sequence = self._greet()
             self._layout = Layout(self._path, readonly=True, map_bytes=self._feed.map_bytes)
             self._marks = self._layout.read_marks()
+            self._descriptor = os.open(self._path / "data.mdb", os.O_RDONLY | os.O_CLOEXEC)
         except BaseException:
             self._feed.close()
             raise
@@ -82,7 +88,7 @@ class State(Reading):
         while True:
             for answer in self._feed.pump(wait=True):
                 if answer[0] == Answer.FAILED:
-                    raise DiskError(str(answer[1]))
+                    raise FAILURES[answer[2]](answer[1])
                 return int(answer[1])
 
     # -- View: writing, and batches -----------------------------------------------------------------------------
@@ -165,13 +171,15 @@ class State(Reading):
             if self._dumps:
                 self._look_at_dumps(events)
         except (NodeError, OSError) as error:
-            self._fail(str(error), events)
+            self._fail(error, events)
         self.release(RELEASE_ROWS)
         return events
 
-    def _fail(self, what: str, events: list[Any]) -> None:
-        self._failed = what
-        events.append(Failed(what))
+    def _fail(self, error: Exception, events: list[Any]) -> None:
+        if isinstance(error, CorruptionError):
+            self._damaged(error)
+        self._failed = str(error)
+        events.append(Failed(self._failed))
 
     def _next(self) -> int:
         self._sequence += 1
@@ -218,7 +226,9 @@ class State(Reading):
 
     def _on_answer(self, answer: tuple[Any, ...], events: list[Any]) -> None:
         if answer[0] == Answer.FAILED:
-            self._fail(str(answer[1]), events)
+            self._fail(FAILURES[answer[2]](answer[1]), events)
+        elif answer[0] == Answer.DIGEST:
+            events.append(Digested(answer[1], answer[2], tuple(answer[3])))
         elif answer[0] == Answer.FULL:
             self.space.refused = str(answer[1])
             self._remind_at = self.space.now() + SPACE_RETRY_SECONDS
@@ -288,8 +298,13 @@ class State(Reading):
 
         A small one is copied here and now; of the others one at a time runs.
         """
-        assert self._layout is not None, "the state is open"
-        small = copy_small(self._layout, group, first, last)
+        if self._transaction is None:
+            self._begin()
+        try:
+            with Verifier(self._path, self._descriptor) as verifier:
+                small = copy_small(verifier, group, first, last)
+        except CorruptionError as error:
+            raise self._damaged(error) from None
         if small is not None:
             self._notify(Dumped(ticket, *small))
             return
@@ -321,6 +336,34 @@ class State(Reading):
         events.append(Dumped(dump.ticket, index, mark, chunks))
         self._start_dump()
 
+    # -- integrity ----------------------------------------------------------------------------------------------
+
+    def digest(self, group: int, index: int, first: bytes, last: bytes) -> None:
+        """Have the writer compute the digest of a span, right after it has committed all that is sealed now."""
+        self._close_newest()
+        self._feed.push(self._sequence, frame((Order.DIGEST, self._sequence, group, index, first, last)))
+
+    def verify(self, first: bytes, last: bytes, segments: int) -> tuple[bytes, int]:
+        """Verify up to `segments` segments of a span, even if they were verified before (see `StatePort`)."""
+        try:
+            return self._verify_segments(first, last, segments)
+        except DAMAGE as error:
+            found = self._damaged(error)
+            self._notify(Failed(str(found)))
+            raise found from None
+
+    def condemn(self, group: int, replica: int) -> None:
+        """Stop the node, so that its next start quarantines a replica that differs from its majority."""
+        suspect(self._path, [(group, replica)])
+        error = corrupt(self._path, f"the rows of group {group} differ from those of its other replicas")
+        self._notify(Failed(str(self._damaged(error))))
+
+    def discard_corrupt_files(self) -> None:
+        """Delete the files that a repair has set aside."""
+        for file in self._path.glob(KEPT_FILES):
+            with suppress(OSError):
+                file.unlink()
+
     # -- the end ------------------------------------------------------------------------------------------------
 
     def close(self, flush: bool = True) -> None:
@@ -342,6 +385,9 @@ class State(Reading):
             self._renew()
             if self._layout is not None:
                 self._layout.environment.close()
+            if self._descriptor >= 0:
+                os.close(self._descriptor)
+                self._descriptor = -1
             self._feed.close()
 
     def let_go_in_child(self) -> None:

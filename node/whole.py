@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from node.directory import sync_folder, write_whole
-from node.errors import RECOVER, DiskError
+from node.errors import RECOVER, CorruptionError, DiskError
 from node.pages import Torn, check_pages
 
 ID_BYTES = 16
@@ -30,7 +30,7 @@ def expect_whole(path: Path, leaves: bool) -> bytes:
     Returns the id recorded at the last start, or empty bytes if there is none. `leaves` is passed to `check_pages`.
     """
     file = path / "data.mdb"
-    known = _known(path)
+    known = known_id(path)
     try:
         size = file.stat().st_size if file.exists() else 0
         if size:
@@ -39,7 +39,7 @@ def expect_whole(path: Path, leaves: bool) -> bytes:
             problem = "is empty" if file.exists() else "is missing"
             raise DiskError(f"{file} {problem}, but it held data when the node last ran; {RECOVER}")
     except Torn as error:
-        raise DiskError(f"{file} is corrupt: {error}; {RECOVER}") from error
+        raise CorruptionError(f"{file} is corrupt: {error}; {RECOVER}", str(error)) from error
     except OSError as error:
         raise DiskError(f"{file} cannot be read: {error}") from error
     return known
@@ -71,7 +71,8 @@ def remember(path: Path, name: bytes) -> None:
         raise DiskError(f"{id_path(path)} cannot be written: {error}") from error
 
 
-def _known(path: Path) -> bytes:
+def known_id(path: Path) -> bytes:
+    """Return the id that the environment in `path` had at the last start, or empty bytes if it never started."""
     try:
         found = id_path(path).read_bytes()
     except FileNotFoundError:

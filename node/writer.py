@@ -22,10 +22,12 @@ import lmdb
 
 from node.children import end_with_parent
 from node.codec import encode, reader
+from node.digests import EMPTY, RowWriter, encode_digest
 from node.environment import convert_format, explain
-from node.errors import DiskError, Malformed
-from node.layout import FORMAT, Layout, pack
+from node.errors import CorruptionError, DiskError, Malformed, UpgradeNeeded
+from node.layout import FORMAT, FORMAT_KEY, TREES, Layout, corrupt, index_key, mark_key, pack
 from node.space import Guard, refused
+from node.verify import Verifier
 from node.whole import expect_whole, name_of, remember
 
 ROWS_PER_COMMIT = 100_000
@@ -45,6 +47,7 @@ class Order(IntEnum):
     CHUNK = 4  # bytes
     FORGET = 5  # sequence, group, tombstone, span or None
     AGAIN = 6  # try what was refused, if anything was
+    DIGEST = 7  # sequence of the commit before it, group, index, first, last
 
 
 class Answer(IntEnum):
@@ -53,9 +56,13 @@ class Answer(IntEnum):
     HELLO = 1  # sequence that the environment holds
     COMMITTED = 2  # sequence
     WANTED = 3  # rows have waited long enough
-    FAILED = 4  # text
+    FAILED = 4  # text, and the place of the error's class in FAILURES
     FULL = 5  # text: a commit was refused and waits for AGAIN, and everything after it
     STARTED = 6  # The process runs. This precedes HELLO, which may take long for a large environment.
+    DIGEST = 7  # group, index, digest
+
+
+FAILURES = (CorruptionError, UpgradeNeeded, DiskError)
 
 
 # -- frames and chunks ---------------------------------------------------------------------------------------------
@@ -126,6 +133,9 @@ class Committer:
 
     def __init__(self, path: str | Path, map_bytes: int = 0) -> None:
         known = expect_whole(Path(path), leaves=False)
+        if known:
+            with open(Path(path) / "data.mdb", "rb") as file, Verifier(path, file.fileno()) as verifier:
+                verifier.marks()
         self._layout = Layout(path, readonly=False, map_bytes=map_bytes)
         self._environment = self._layout.environment
         flags = self._environment.flags()
@@ -144,7 +154,8 @@ class Committer:
         try:
             if self._layout.fresh:
                 with self._environment.begin(write=True) as transaction:
-                    transaction.put(b"f", FORMAT, db=self._layout.marks)
+                    transaction.put(FORMAT_KEY, FORMAT, db=self._layout.marks)
+                    transaction.put(*encode_digest(b"", EMPTY), db=self._layout.digests)
             name = name_of(Path(path), known, self._environment, self._layout.marks)
             if not known:
                 remember(Path(path), name)
@@ -186,6 +197,8 @@ class Committer:
         path = self._environment.path()
         try:
             return act()
+        except (lmdb.CorruptedError, lmdb.PageNotFoundError) as error:
+            raise corrupt(path, error) from error
         except (lmdb.Error, OSError) as error:
             if not self._guard.harmless(error):
                 raise DiskError(f"the state environment {path} refused a commit: {explain(error)}") from error
@@ -215,14 +228,7 @@ class Committer:
 
     def _put_rows(self, transaction: Any) -> None:
         rows = self._rows
-        order = sorted(rows)
-        cursor = transaction.cursor(db=self._layout.rows)
-        puts = [(key, value) for key in order if (value := rows[key]) is not None]
-        if len(puts) < len(order):
-            for key in order:
-                if rows[key] is None and cursor.set_key(key):
-                    cursor.delete()
-        cursor.putmulti(puts)
+        RowWriter(self._layout, transaction).write([(key, rows[key]) for key in sorted(rows)])
 
     def _put_marks(
         self,
@@ -233,10 +239,10 @@ class Committer:
     ) -> None:
         table = self._layout.marks
         for group, index in indexes.items():
-            key = b"i" + _number(group)
+            key = index_key(group)
             transaction.put(key, pack(key, 0, _number(index)), db=table)
         for group, mark in marks.items():
-            key = b"m" + _number(group)
+            key = mark_key(group)
             transaction.put(key, pack(key, 0, mark), db=table)
         transaction.put(b"s", pack(b"s", 0, _number(sequence)), db=table)
 
@@ -259,12 +265,12 @@ class Committer:
     def _restore(self) -> list[tuple[Any, ...]]:
         (sequence, group, index, mark, first, last, gone, _), chunks = self._restoring
         with self._environment.begin(write=True) as transaction:
-            cursor = transaction.cursor(db=self._layout.rows)
-            _clear(cursor, first, last)
+            writer = RowWriter(self._layout, transaction)
+            writer.clear(first, last)
             for chunk in chunks:
                 lengths, keys, values = decode_chunk(chunk, first, last)
                 columns = zip(keys, lengths, values, strict=True)
-                cursor.putmulti([(key, pack(key, length, value)) for key, length, value in columns])
+                writer.write(sorted((key, pack(key, length, value)) for key, length, value in columns))
             marks = dict(gone)
             self._put_marks(transaction, sequence, {group: index, **dict.fromkeys(marks, 0)}, {group: mark, **marks})
         self._restoring = []
@@ -279,9 +285,19 @@ class Committer:
     ) -> list[tuple[Any, ...]]:
         with self._environment.begin(write=True) as transaction:
             if span is not None:
-                _clear(transaction.cursor(db=self._layout.rows), *span)
+                RowWriter(self._layout, transaction).clear(*span)
             self._put_marks(transaction, sequence, {group: 0}, {group: tombstone})
         return self._committed(sequence)
+
+    def _on_digest(self, sequence: int, group: int, index: int, first: bytes, last: bytes) -> list[tuple[Any, ...]]:
+        assert not self.waiting, "the node closes the generation before it asks for a digest"
+        try:
+            with self._environment.begin() as transaction:
+                return [
+                    (Answer.DIGEST, group, index, tuple(RowWriter(self._layout, transaction).span_digest(first, last)))
+                ]
+        except lmdb.Error as error:
+            raise corrupt(self._layout.path, error) from error
 
     _ORDERS: dict[int, Callable[..., list[tuple[Any, ...]]]] = {  # noqa: RUF012 - never changed
         Order.ROWS: _on_rows,
@@ -289,13 +305,8 @@ class Committer:
         Order.RESTORE: _on_restore,
         Order.CHUNK: _on_chunk,
         Order.FORGET: _on_forget,
+        Order.DIGEST: _on_digest,
     }
-
-
-def _clear(cursor: Any, first: bytes, last: bytes) -> None:
-    found = cursor.set_range(first)
-    while found and cursor.key() < last:
-        found = cursor.delete() and bool(cursor.key())
 
 
 # -- the process ---------------------------------------------------------------------------------------------------
@@ -330,7 +341,7 @@ def main(arguments: Sequence[str]) -> int:
     gc.disable()  # no cycles here, and rows by the hundred thousand
     try:
         _say(answers, [(Answer.STARTED,)])
-        convert_format(Path(path), (b"rows", b"marks"))
+        convert_format(Path(path), TREES)
         committer = Committer(path, map_bytes)
         _say(answers, [(Answer.HELLO, committer.sequence)])
         _serve(committer, orders, answers)
@@ -338,7 +349,8 @@ def main(arguments: Sequence[str]) -> int:
     except BrokenPipeError:
         return 1  # the node is gone
     except (DiskError, Malformed) as error:
-        _say(answers, [(Answer.FAILED, str(error))])
+        kind = FAILURES.index(type(error) if type(error) in FAILURES else DiskError)
+        _say(answers, [(Answer.FAILED, str(error), kind)])
         return 1
     return 0
 

@@ -91,9 +91,10 @@ def apply_plan(data: str, file: str, sure: bool) -> None:
 def _look(data: str) -> Any:
     import argosy.assembly  # noqa: F401  (registers what logs hold)
     from node.recovery import examined
+    from ranges.placement.damage import affected_groups
     from ranges.placement.held import hold
 
-    with examined(data) as stopped:
+    with examined(data, affected_groups) as stopped:
         return hold(stopped)
 
 

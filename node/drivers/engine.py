@@ -15,7 +15,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, Protocol
 
 from node.clock import ClockPort
-from node.errors import NodeError
+from node.errors import CorruptionError, NodeError
 from node.flow import Done, Flow, Send
 from node.link import Links
 from node.ports import Effects, Failed, JournalPort, NodePort, Record, StatePort, Synced
@@ -176,7 +176,8 @@ class Engine:
             raise
 
     def _broke(self, error: BaseException) -> None:
-        self.stopped = self.stopped or f"the node stopped within a turn: {error!r}"
+        why = str(error) if isinstance(error, CorruptionError) else f"the node stopped within a turn: {error!r}"
+        self.stopped = self.stopped or why
 
     def _step(self, events: list[Any], now: float) -> bool:
         host, journal, state = self._host, self._journal, self._state

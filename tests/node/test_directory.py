@@ -147,12 +147,12 @@ def test_a_node_that_joins_gets_its_cluster_and_number_later(place: Path) -> Non
     directory.close()
 
 
-@pytest.mark.parametrize(("version", "use"), [(1, "the one that made it"), (6, "a newer one")])
+@pytest.mark.parametrize(("version", "use"), [(1, "the one that made it"), (7, "a newer one")])
 def test_another_version(place: Path, monkeypatch: pytest.MonkeyPatch, version: int, use: str) -> None:
     with monkeypatch.context() as other:
         other.setattr(directory_module, "FORMAT_VERSION", version)
         made(place, IDENTITY)
-    with pytest.raises(DirectoryError, match=f"format version {version}; this version of Argosy knows 5: use {use}"):
+    with pytest.raises(DirectoryError, match=f"format version {version}; this version of Argosy knows 6: use {use}"):
         open_directory(place)
     monkeypatch.setattr(directory_module, "FORMAT_VERSION", version)
     open_directory(place).close()

@@ -35,8 +35,8 @@ def test_the_environment_variable_does_not_change_the_file_format(tmp_path: Path
 def rewrite_in_format_3(folder: Path, names: tuple[bytes | None, ...]) -> None:
     other = folder.with_name("other")
     with (
-        lmdb.open(str(folder), max_dbs=2) as source,
-        lmdb.open(str(other), max_dbs=2, map_size=1 << 30, lib_version=1) as target,
+        lmdb.open(str(folder), max_dbs=3) as source,
+        lmdb.open(str(other), max_dbs=3, map_size=1 << 30, lib_version=1) as target,
     ):
         for name in names:
             with source.begin(db=source.open_db(name)) as reading:
@@ -53,7 +53,7 @@ def format_3(tmp_path: Path) -> Path:
     with argosy.open(tmp_path) as db:
         db.batch(ROWS.items())
     rewrite_in_format_3(tmp_path / "journal", (None,))
-    rewrite_in_format_3(tmp_path / "state", (b"rows", b"marks"))
+    rewrite_in_format_3(tmp_path / "state", (b"rows", b"marks", b"digests"))
     return tmp_path
 
 

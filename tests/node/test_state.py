@@ -130,7 +130,7 @@ def test_a_disk_error_of_the_writer_stops_the_node(place: Path) -> None:
 
 @pytest.mark.parametrize(
     ("table", "key", "value", "message"),
-    [(b"marks", b"f", b"argosy state 4", "argosy state 4"), (b"rows", b"key", b"value", "without a name")],
+    [(b"marks", b"f", b"argosy state 5", "argosy state 5"), (b"rows", b"key", b"value", "without a name")],
 )
 def test_a_state_of_another_form_is_not_opened(
     place: Path, table: bytes, key: bytes, value: bytes, message: str
@@ -313,6 +313,7 @@ def test_a_descending_scan_does_not_go_through_all_rows_of_a_head(state: State) 
             state.put(head, b"%4d" % number, b"")
         state.seal(1, count, b"m")
         state.wait_flushed()
+        state.verify(*ALL, 1000)  # The first read after a start verifies whole segments, once.
         return lines_of(lambda: next(state.scan(head, head + b"\xff", reverse=True)))
 
     assert cost(b"b", 1000) < cost(b"a", 10) * 1.5

@@ -13,7 +13,8 @@ import lmdb
 import pytest
 
 from node.directory import StoredIdentity, open_directory
-from node.errors import DirectoryError, DiskError, NodeError
+from node.errors import CorruptionError, DirectoryError, DiskError, NodeError
+from node.inspection import inspect
 from node.journal import Journal
 from node.pages import BRANCH, HEADER_BYTES, LEAF, Torn, check_pages
 from node.ports import GroupRecord, Recovered
@@ -154,31 +155,6 @@ def test_an_id_that_is_torn(place: Path) -> None:
         read(place)
 
 
-def test_a_row_with_a_changed_bit_is_found_and_never_answered(tmp_path: Path) -> None:
-    make_state(tmp_path / "state")
-    file = tmp_path / "state" / "data.mdb"
-    stored = bytearray(file.read_bytes())
-    places = [at for at in range(len(stored)) if stored.startswith(b"value 2 value 2", at)]
-    for at in places:
-        stored[at] ^= 4
-    assert places
-    file.write_bytes(stored)
-    state = State(tmp_path / "state", print)
-    try:
-        assert state.get(b"head1", b"\1") == b"value 1 " * 60
-        for reading in (
-            lambda: state.get(b"head2", b"\1"),
-            lambda: list(state.rows(b"head2")),
-            lambda: list(state.scan(b"", b"\xff")),
-            lambda: list(state.scan(b"", b"\xff", reverse=True)),
-            lambda: state.dump(1, 1, b"", b"\xff"),
-        ):
-            with pytest.raises(DiskError, match=f"{tmp_path}/state is torn: the checksum of b'head2"):
-                reading()
-    finally:
-        state.close()
-
-
 def test_a_mark_with_a_changed_bit_is_found_at_the_start(tmp_path: Path) -> None:
     make_state(tmp_path / "state")
     file = tmp_path / "state" / "data.mdb"
@@ -187,7 +163,11 @@ def test_a_mark_with_a_changed_bit_is_found_at_the_start(tmp_path: Path) -> None
         if stored.startswith(b"m3", at):
             stored[at + 1] ^= 1
     file.write_bytes(stored)
-    refused(tmp_path / "state", "checksum")
+    with pytest.raises(CorruptionError, match="wrong checksum"):
+        read_state(tmp_path / "state")
+    with pytest.raises(DiskError, match=r"beyond local repair: .* wrong checksum; keep this data directory"):
+        inspect(tmp_path / "state")
+    assert file.read_bytes() == stored
 
 
 @pytest.mark.parametrize("seed", range(3))

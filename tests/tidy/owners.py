@@ -9,13 +9,22 @@ SHELL = "sql_lite_frontend/shell/*"
 
 OWNERS: dict[str, tuple[str, ...]] = {
     # third party
-    "lmdb": ("node/journal.py", "node/layout.py", "node/writer.py", "argosy/testing/files.py", "bench/embedded.py"),
+    "lmdb": (
+        "node/environment.py",
+        "node/repair.py",
+        "node/journal.py",
+        "node/layout.py",
+        "node/writer.py",
+        "argosy/testing/files.py",
+        "bench/embedded.py",
+    ),
     "cbor2": ("node/codec.py",),
     "msgspec": ("node/codec.py",),
     "trio": (
         "node/drivers/*",
         "argosy/tasks.py",
         "argosy/parking.py",
+        "argosy/join_trio.py",
         "argosy/testing/virtual.py",
         *COMMAND_LINE,
     ),
@@ -34,7 +43,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "pytest": ("argosy/plugin.py",),
     # sockets
     "socket": ("node/link.py", "node/sockets.py", "bench/*"),
-    "select": ("bench/generator.py",),
+    "select": ("node/feed.py", "bench/generator.py"),
     "selectors": ("node/link.py", "node/sockets.py", "bench/*"),
     "ssl": ("node/tls.py",),
     # threads and processes

@@ -1,0 +1,181 @@
+"""Reads the B+trees of an LMDB file without LMDB.
+
+LMDB trusts its pages, so a damaged one can hide rows or crash the process. This reader checks every page that it uses
+and can be pointed at any bytes. It reads the newest commit. While a writer runs, the caller must hold a read
+transaction that began before the reader was opened, which stops LMDB from reusing the pages of that commit.
+"""
+
+import os
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterator
+from itertools import islice
+from operator import lt
+from struct import Struct, unpack_from
+from typing import Final
+
+from node.pages import (
+    BIG_DATA,
+    BRANCH,
+    DEPTH_MAX,
+    HEADER_BYTES,
+    LEAF,
+    NO_PAGE,
+    OVERFLOW,
+    SUB_DATA,
+    Page,
+    Torn,
+    Tree,
+    parse_page,
+    parse_tree,
+    read_metas,
+)
+
+KEYS_END: Final = b"\xff" * 512  # This sorts after every key, because LMDB's keys have at most 511 bytes.
+CACHED_PAGES_MAX: Final = 64
+
+_overflow_header: Final = Struct("=QHHI")  # page number, padding, flags, number of pages
+
+
+class TreeReader:
+    """The named trees of one commit. Methods raise `Torn` for damage and `OSError` for a failed read."""
+
+    def __init__(self, descriptor: int) -> None:
+        self._descriptor = descriptor
+        self._pages: dict[tuple[int, int], Page] = {}
+        meta = read_metas(descriptor)[0]
+        self._page_bytes, self._last_page = meta.free_list.padding, meta.last_page
+        self.trees: dict[bytes, Tree] = dict(self._named_trees(meta.main))
+
+    def tree(self, name: bytes) -> Tree:
+        """Return a named tree that must exist."""
+        tree = self.trees.get(name)
+        if tree is None or tree.flags:
+            raise Torn(f"the tree {name.decode()!r} is missing or has unexpected flags")
+        return tree
+
+    def _named_trees(self, main: Tree) -> Iterator[tuple[bytes, Tree]]:
+        for page in self.leaves(main, b"", KEYS_END):
+            for name, (offset, size, flags) in zip(page.keys, page.nodes, strict=True):
+                if flags == SUB_DATA:
+                    yield name, parse_tree(page.data[offset : offset + size])
+
+    # -- strict reading ------------------------------------------------------------------------------------------
+
+    def rows(self, tree: Tree, first: bytes, last: bytes) -> Iterator[tuple[bytes, bytes]]:
+        """Yield the keys and values with `first <= key < last`, in order."""
+        for page in self.leaves(tree, first, last):
+            for place in range(bisect_left(page.keys, first), bisect_left(page.keys, last)):
+                yield page.keys[place], self.value(page, place)
+
+    def leaves(self, tree: Tree, first: bytes, last: bytes) -> Iterator[Page]:
+        """Yield the leaves that cover a span, and at least one more on each side, where a cursor may also land."""
+        if tree.root == NO_PAGE:
+            return iter(())
+        if not 0 < tree.depth <= DEPTH_MAX:
+            raise Torn(f"the tree at page {tree.root} has the depth {tree.depth}")
+        return self._leaves(tree.root, tree.depth, (b"", KEYS_END), first, last)
+
+    def _leaves(
+        self, number: int, depth: int, bounds: tuple[bytes, bytes], first: bytes, last: bytes
+    ) -> Iterator[Page]:
+        page = self._page(number, LEAF if depth == 1 else BRANCH)
+        keys, (low, high) = page.keys, bounds
+        if page.flaw:
+            raise Torn(page.flaw)
+        lowest = 0 if depth == 1 else 1  # The first key of a branch page is not used.
+        if not _is_ascending(keys, lowest):
+            raise Torn(f"the keys of page {number} are out of order")
+        if len(keys) > lowest and not (low <= keys[lowest] and keys[-1] < high):
+            raise Torn(f"page {number} holds keys that belong to another part of the tree")
+        if depth == 1:
+            yield page
+            return
+        begin, end = bisect_right(keys, first, 1) - 1, bisect_left(keys, last, 1)
+        for place in range(max(begin - 1, 0), min(end + 1, len(keys))):
+            inner = keys[place] if place else low, keys[place + 1] if place + 1 < len(keys) else high
+            yield from self._leaves(_child(page, place), depth - 1, inner, first, last)
+
+    def value(self, page: Page, place: int) -> bytes:
+        """Return the value of one node of a leaf."""
+        offset, size, flags = page.nodes[place]
+        if not flags:
+            return page.data[offset : offset + size]
+        if flags != BIG_DATA:
+            raise Torn(f"page {page.number} has a row with the flags {flags:#x}")
+        number, stored = self._overflow(page, place)
+        # A run has spare pages only if one transaction wrote its key twice, which no writer of these trees does.
+        pages = (HEADER_BYTES + size + self._page_bytes - 1) // self._page_bytes
+        own, _, kind, count = _overflow_header.unpack_from(stored)
+        if (own, kind, count) != (number, OVERFLOW, pages):
+            raise Torn(f"overflow page {number} has a wrong header")
+        return stored[HEADER_BYTES:]
+
+    # -- reading what is left ------------------------------------------------------------------------------------
+
+    def remains(self, tree: Tree) -> Iterator[tuple[bytes, bytes] | None]:
+        """Yield every row that can be reached, unchecked, and None wherever rows may be missing."""
+        if tree.root == NO_PAGE:
+            return iter(())
+        return self._remains(tree.root, min(tree.depth, DEPTH_MAX), set())
+
+    def _remains(self, number: int, depth: int, seen: set[int]) -> Iterator[tuple[bytes, bytes] | None]:
+        try:
+            page = None if number in seen or depth < 1 else self._page(number, LEAF if depth == 1 else BRANCH)
+        except (Torn, OSError):
+            page = None
+        if page is None:
+            yield None
+            return
+        seen.add(number)
+        for place in range(len(page.keys)):
+            if page.flaw:
+                yield None
+            if depth > 1:
+                yield from self._remains(_child(page, place), depth - 1, seen)
+            else:
+                yield self._unchecked_row(page, place)
+        if page.flaw:
+            yield None
+
+    def _unchecked_row(self, page: Page, place: int) -> tuple[bytes, bytes] | None:
+        offset, size, flags = page.nodes[place]
+        if not flags & BIG_DATA:
+            return page.keys[place], page.data[offset : offset + size]
+        try:
+            return page.keys[place], self._overflow(page, place)[1][HEADER_BYTES:]
+        except (Torn, OSError):
+            return None
+
+    # -- pages ---------------------------------------------------------------------------------------------------
+
+    def _overflow(self, page: Page, place: int) -> tuple[int, bytes]:
+        """Return the number of a value's first overflow page, and its header followed by the value."""
+        offset, size, _ = page.nodes[place]
+        number: int = unpack_from("=Q", page.data, offset)[0]
+        return number, self._read(number, HEADER_BYTES + size)
+
+    def _read(self, number: int, size: int) -> bytes:
+        offset = number * self._page_bytes
+        if number < 2 or offset + size > (self._last_page + 1) * self._page_bytes or offset + size >= 1 << 63:
+            raise Torn(f"a pointer leads to page {number}, which is outside the file")
+        data = os.pread(self._descriptor, size, offset)
+        if len(data) < size:
+            raise Torn(f"the file ends before page {number} does")
+        return data
+
+    def _page(self, number: int, kind: int) -> Page:
+        page = self._pages.get((number, kind))
+        if page is None:
+            if len(self._pages) >= CACHED_PAGES_MAX:
+                self._pages.clear()
+            page = self._pages[number, kind] = parse_page(number, kind, self._read(number, self._page_bytes))
+        return page
+
+
+def _child(page: Page, place: int) -> int:
+    _, low, high = page.nodes[place]
+    return low | high << 32
+
+
+def _is_ascending(keys: list[bytes], begin: int) -> bool:
+    return all(map(lt, islice(keys, begin, None), islice(keys, begin + 1, None)))

@@ -1,0 +1,33 @@
+"""Sets of keys, stored as spans."""
+
+from bisect import bisect_left, bisect_right
+
+Span = tuple[bytes, bytes]  # The keys from the first up to, but not including, the second.
+
+
+class SpanSet:
+    """A set of keys, stored as sorted and disjoint spans."""
+
+    def __init__(self) -> None:
+        self._bounds: list[bytes] = []  # Starts are at even places, and ends at odd places.
+
+    def add(self, start: bytes, end: bytes) -> None:
+        """Add the keys with `start <= key < end`."""
+        if start < end:
+            low, high = bisect_left(self._bounds, start), bisect_right(self._bounds, end)
+            self._bounds[low:high] = ([] if low & 1 else [start]) + ([] if high & 1 else [end])
+
+    def around(self, key: bytes) -> Span | None:
+        """Return the span that contains a key, or None."""
+        place = bisect_right(self._bounds, key)
+        return (self._bounds[place - 1], self._bounds[place]) if place & 1 else None
+
+    def within(self, start: bytes, end: bytes) -> list[Span]:
+        """Return the parts of the set with `start <= key < end`."""
+        low, high = bisect_right(self._bounds, start), bisect_left(self._bounds, end)
+        bounds = ([start] if low & 1 else []) + self._bounds[low:high] + ([end] if high & 1 else [])
+        return list(zip(bounds[::2], bounds[1::2], strict=True))
+
+    def spans(self) -> list[Span]:
+        """Return all spans in order."""
+        return list(zip(self._bounds[::2], self._bounds[1::2], strict=True))

@@ -1,0 +1,181 @@
+"""A damaged state store never gives a wrong answer, and an inspection finds the lost keys."""
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+from node.btree import KEYS_END
+from node.errors import CorruptionError, DiskError
+from node.inspection import inspect
+from node.layout import DIGESTS
+from node.ports import Digested, Failed
+from node.state import State
+from node.suspicion import diverged_replicas, is_suspect
+from tests.node import damage
+from tests.node.applied import ALL, no_small_copy, wait_for
+
+COUNT = 1500
+TAIL = b"\1"
+VALUE = b"value" * 8
+
+
+def head(number: int) -> bytes:
+    return b"k%04d" % number
+
+
+VICTIM = head(700)
+DAMAGE = [damage.flip_value, damage.flip_key, damage.drop_rows, damage.zero_page, damage.lose_row]
+READS = {
+    "get": lambda state: state.get(VICTIM, TAIL),
+    "first": lambda state: state.first(VICTIM),
+    "rows": lambda state: list(state.rows(VICTIM)),
+    "scan": lambda state: list(state.scan(head(2), head(COUNT))),
+    "scan of one key": lambda state: list(state.scan(VICTIM, head(701))),
+    "reverse scan": lambda state: list(state.scan(head(2), head(COUNT - 2), reverse=True)),
+    "reverse scan of one key": lambda state: list(state.scan(VICTIM, head(701), reverse=True)),
+    "snapshot": lambda state: state.dump(1, 1, VICTIM, head(701)),
+}
+
+
+@pytest.fixture(scope="module")
+def template(tmp_path_factory) -> Path:
+    path = tmp_path_factory.mktemp("template") / "state"
+    state = State(path, print)
+    state.bootstrap([(head(number), TAIL, VALUE) for number in range(0, COUNT, 2)], {1: (1, b"mark")})
+    state.close()
+    return path
+
+
+@pytest.fixture
+def path(template, tmp_path) -> Path:
+    return Path(shutil.copytree(template.parent, tmp_path / "data")) / "state"
+
+
+@pytest.fixture
+def opened(path):
+    states, events = [], []
+
+    def open_state() -> State:
+        states.append(State(path, events.append))
+        return states[-1]
+
+    open_state.events = events
+    yield open_state
+    for each in states:
+        each.close()
+
+
+def read_again(state: State) -> State:
+    """Undo the failure of a read, so that one writer process serves many cases."""
+    state._failed = ""
+    return state
+
+
+@pytest.mark.parametrize("harm", DAMAGE)
+def test_damage_from_before_the_start_is_never_served(path, opened, harm):
+    harm(path, VICTIM)
+    state = opened()
+    assert state.get(head(2), TAIL) == VALUE
+    assert not is_suspect(path)
+    for read in READS.values():
+        with pytest.raises(CorruptionError, match=r"is corrupt: .* `argosy check --data"):
+            read(read_again(state))
+    assert is_suspect(path)
+    with pytest.raises(DiskError):
+        state.get(head(2), TAIL)
+
+
+@pytest.mark.parametrize("mask", [1, 2, 4, 0x10, 0x40])
+def test_a_key_that_changes_while_the_node_runs_hides_no_row(path, opened, mask):
+    state = opened()
+    assert state.verify(b"", KEYS_END, 1000) == (KEYS_END, COUNT // 2)
+    damage.flip_key(path, VICTIM, mask)
+    for read in READS.values():
+        with pytest.raises(CorruptionError):
+            read(read_again(state))
+
+
+@pytest.mark.parametrize("mask", [1, 2, 4, 8])
+def test_a_changed_separator_hides_no_row(path, opened, mask):
+    state = opened()
+    state.verify(b"", KEYS_END, 1000)
+    middle = int(damage.flip_separator(path, mask)[1:5])
+    for number in range(middle - 20, middle + 20, 2):
+        try:
+            assert read_again(state).get(head(number), TAIL) == VALUE
+            assert state.first(head(number)) == (TAIL, VALUE)
+        except CorruptionError:
+            assert state.corrupt
+    assert inspect(path).lost.spans() == []
+
+
+@pytest.mark.parametrize("harm", DAMAGE)
+def test_the_scrub_finds_damage_in_rows_that_were_verified_before(path, opened, harm):
+    state = opened()
+    state.verify(b"", KEYS_END, 1000)
+    if harm is damage.lose_row:  # LMDB opens an environment only once in a process.
+        harm = damage.drop_rows
+    harm(path, VICTIM)
+    with pytest.raises(CorruptionError):
+        state.verify(b"", KEYS_END, 1000)
+    assert [type(each) for each in opened.events] == [Failed]
+
+
+def test_a_large_snapshot_with_a_lost_row_is_not_exported(path, opened, monkeypatch):
+    monkeypatch.setattr("node.state.copy_small", no_small_copy)
+    damage.lose_row(path, VICTIM)
+    state = opened()
+    state.dump(1, 1, *ALL)
+    with pytest.raises(AssertionError, match="snapshot failed verification"):
+        wait_for(state, Digested)
+    assert state.corrupt
+
+
+def test_a_digest_describes_the_rows_at_its_index(opened):
+    state = opened()
+    for index, value in enumerate((VALUE, b"other", VALUE), 2):
+        state.put(VICTIM, TAIL, value)
+        state.seal(1, index, None)
+        state.digest(1, index, head(100), head(1100))
+    first, second, third = [each for each in wait_for(state, Digested, 3) if type(each) is Digested]
+    assert [each.applied for each in (first, second, third)] == [2, 3, 4]
+    assert first.digest == third.digest != second.digest
+    assert first.digest[0] == 500
+
+
+def test_a_condemned_replica_is_remembered(path, opened):
+    opened().condemn(1, 3)
+    assert diverged_replicas(path) == [(1, 3)]
+    assert [type(each) for each in opened.events] == [Failed]
+
+
+def test_a_sound_store_passes_the_inspection(path):
+    found = inspect(path)
+    assert (found.problem, found.rows, found.lost.spans()) == ("", COUNT // 2, [])
+
+
+@pytest.mark.parametrize(
+    ("harm", "keys_max"),
+    [
+        (damage.flip_value, 1),
+        (damage.flip_key, 4),
+        (damage.drop_rows, 140),
+        (damage.zero_page, 140),
+        (damage.lose_row, 256),
+    ],
+)
+def test_an_inspection_finds_the_lost_keys_and_few_others(path, harm, keys_max):
+    harm(path, VICTIM)
+    found = inspect(path)
+    lost = [number for number in range(COUNT) if found.lost.around(head(number) + TAIL)]
+    assert found.problem
+    assert 700 in lost
+    assert len(lost) <= keys_max
+
+
+def test_a_damaged_digest_loses_no_key(path):
+    damage.flip_value(path, b"sk", DIGESTS)
+    found = inspect(path)
+    assert "wrong checksum" in found.problem
+    assert found.lost.spans() == []

@@ -92,7 +92,8 @@ def _append(row: GroupRecord, more: GroupRecord) -> None:
     if not row.entries or kept <= 0:
         row.first, row.entries = more.first, more.entries
         return
-    assert kept <= len(row.entries), f"entries of group {row.group} do not follow its log at {more.first}"
+    if kept > len(row.entries):
+        raise Malformed(f"entries of group {row.group} do not follow its log at {more.first}")
     row.entries[kept:] = more.entries
 
 

@@ -105,8 +105,14 @@ def assemble(
             control = routes
             learned(routes)
 
-    host.start(Reporter(Holdings(host, learn, silent), router.control).run())
+    _start_tasks(host, Reporter(Holdings(host, learn, silent), router.control))
     return host
+
+
+def _start_tasks(host: Host, reporter: Reporter) -> None:
+    """Start the background tasks that every node runs."""
+    for task in (reporter.run(), host.scrubber.verify_forever(), host.scrubber.compare_forever()):
+        host.start(task)
 
 
 def _known(identity: Identity, control: Sequence[tuple[int, str]]) -> Directory:

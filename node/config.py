@@ -60,6 +60,7 @@ class Settings:
     apply_later_bytes: int = 2048  # applying more takes a millisecond: what a step persists leaves before that
     entries_per_append_max: int = ENTRIES_PER_APPEND_MAX
     log_kept_entries: int = LOG_KEPT_ENTRIES
+    scrub_seconds: float = 3600.0  # between two passes of the background scrub (node/scrub.py)
 
 
 assert ENTRY_BYTES_MAX < FRAME_BYTES_MAX

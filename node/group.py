@@ -18,7 +18,18 @@ from node.messages import Busy, Done, NotLeader, Permitted
 from node.ports import GroupRecord
 from node.raft.core import Raft
 from node.raft.membership import decode_configuration, members, node_of
-from node.raft.messages import COMMAND, Configuration, Entry, Kind, Propose, ReadRound, Ready, Transfer, Wake
+from node.raft.messages import (
+    CHECKPOINT,
+    COMMAND,
+    Configuration,
+    Entry,
+    Kind,
+    Propose,
+    ReadRound,
+    Ready,
+    Transfer,
+    Wake,
+)
 from node.space import refusal
 
 if TYPE_CHECKING:
@@ -360,6 +371,9 @@ class Group:
             elif kind == Kind.CONFIGURATION:
                 self.configuration = machine.configuration = decode_configuration(body)
                 configured = True
+            elif body == CHECKPOINT:
+                self._seal(index)
+                self.host.state.digest(self.number, index, *machine.span())
             index += 1
         self._seal(index - 1)
         self.raft.applied_to(index - 1)

@@ -23,6 +23,7 @@ from node.messages import Busy, NotLeader
 from node.outbox import Outbox
 from node.ports import (
     Assembly,
+    Digested,
     Dumped,
     Effects,
     Failed,
@@ -41,6 +42,7 @@ from node.ports import (
 from node.raft.messages import Message, Tick
 from node.records import Records
 from node.replicas import Replicas
+from node.scrub import Scrubber
 from node.snapshots import Snapshots
 from node.timers import Timers
 from node.wire import pack_row
@@ -87,7 +89,8 @@ class Host:
         self._inbox: list[Request] = []
         self._moves: list[Move] = []  # of flows: they never run inside of a group's cycle
         self._due = False  # a flow has sent something since the last step ended
-        self.intake = Intake(self, assembly.services, assembly.ticks)
+        self.scrubber = Scrubber(self)
+        self.intake = Intake(self, {**self.scrubber.services(), **assembly.services}, assembly.ticks)
         self._touched: dict[Group, None] = {}
         self.cycled: list[Group] = []  # in the last step, or told something
         self._stirred: dict[int, None] = {}
@@ -289,6 +292,9 @@ class Host:
     def _on_dumped(self, event: Dumped) -> None:
         self.snapshots.dumped(event)
 
+    def _on_digested(self, event: Digested) -> None:
+        self.scrubber.digested(event)
+
     def _on_restored(self, event: Restored) -> None:
         self.snapshots.restored(event.group)
 
@@ -343,6 +349,7 @@ _HANDLERS: dict[type, Callable[[Host, Any], None]] = {
     Synced: Host._on_synced,
     Flushed: Host._on_flushed,
     Dumped: Host._on_dumped,
+    Digested: Host._on_digested,
     Restored: Host._on_restored,
     Failed: Host._on_failed,
 }

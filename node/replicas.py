@@ -21,7 +21,7 @@ from node.errors import RECOVER, DiskError
 from node.flow import Flow, Sleep
 from node.group import Group
 from node.machine import Machine, StartGroup, StopGroup
-from node.mark import decode_mark, encode_mark, encode_tombstone, read_tombstone
+from node.mark import decode_mark, encode_mark, encode_quarantine, encode_tombstone, read_quarantine, read_tombstone
 from node.ports import GroupRecord, JournalPort, Recovered, StatePort
 from node.raft.core import Raft
 from node.raft.membership import NOBODY, decode_configuration, members
@@ -58,6 +58,9 @@ class Replicas:
     3. A log is forgotten only after the tombstone is durable, and until that is durable too its group is not made again
        (`_going`: group -> the record of the journal that forgets it, 0 before there is one): a new replica's mark
        beside the log of the old one would not belong together.
+    4. `quarantined` maps a group to the id of its damaged replica here (node/repair.py). That replica takes no part in
+       its group, as if its node were down, and the group gets no other replica here until `drop` confirms that the
+       remaining members have removed it. Its log stays in the journal until then.
     """
 
     def __init__(self, host: "Host", journal: JournalPort, state: StatePort, chance: Callable[[], float]) -> None:
@@ -71,6 +74,8 @@ class Replicas:
         )
         self.groups: dict[int, Group] = {}
         self.gone: dict[int, int] = {}
+        self.quarantined: dict[int, int] = {}
+        self._replayed: dict[int, int] = {}  # the commit index of each log at the start, if a split is to be replayed
         self._spaces: tuple[Space, ...] = ()
         self._going: dict[int, int] = {}
         self._unmarked: dict[int, Recovered] = {}
@@ -92,7 +97,10 @@ class Replicas:
             gone = read_tombstone(mark)
             if gone:
                 self.gone[number] = gone
-                if logs.pop(number, None) is not None:
+                log_is_there = logs.pop(number, None) is not None
+                if read_quarantine(mark):
+                    self.quarantined[number] = read_quarantine(mark)
+                elif log_is_there:
                     self._going[number] = self._host.records.forget(number)
                 continue
             log = logs.pop(number, Recovered())
@@ -101,6 +109,11 @@ class Replicas:
             else:
                 self._revive(number, applied, mark, log)
         self._unmarked = logs | unmarked
+        if any(log.base == FIRST for log in self._unmarked.values()):
+            self._replayed = {number: log.hard[2] for number, log in self._unmarked.items()}
+            self._replayed.update((number, group.raft.commit) for number, group in self.groups.items())
+        if not self.quarantined:
+            self._state.discard_corrupt_files()
         self._bury()
         self._spaces = tuple(each for each in map(space_of, (self._journal, self._state)) if each is not None)
         for space in self._spaces:
@@ -172,6 +185,7 @@ class Replicas:
             not replica
             or self.gone.get(number, 0) > replica
             or number in self._going
+            or number in self.quarantined
             or (present is not None and present.machine is not None)
         ):
             return
@@ -205,15 +219,29 @@ class Replicas:
         group = self.groups.get(number)
         if group is not None:
             return group if group.replica == replica and not group.restoring else None
-        if self.gone.get(number, 0) > replica or number in self._going:
+        if self.gone.get(number, 0) > replica or number in self._going or number in self.quarantined:
             return None
         log = self._unmarked.get(number, Recovered())
         if log.base != (0, 0):
+            self._quarantine_orphan(number, replica)
             return None  # a right side: its split is about to be applied again, and makes it what it was
         self._unmarked.pop(number, None)
         term, vote, _ = log.hard
         self._state.seal(number, 0, encode_mark(replica, NOBODY, b""))
         return self._add(number, replica, NOBODY, Recovered((term, vote, 0)), 0, None)
+
+    def _quarantine_orphan(self, number: int, replica: int) -> None:
+        """Quarantine the right side of a split if all logs have been replayed and none has made it again.
+
+        Its left side was quarantined before the split was durable. It has acknowledged entries, so it must not start
+        again empty under the same id, which is known only from the messages for it.
+        """
+        for each in self.groups.values():
+            if each.machine is not None and each.raft.applied < self._replayed.get(each.number, 0):
+                return
+        del self._unmarked[number]
+        self.gone[number], self.quarantined[number] = replica + 1, replica
+        self._state.forget(number, encode_quarantine(replica), None)
 
     def has_left(self, number: int, replica: int) -> bool:
         """Whether that replica was here, and is no more or is about to go."""
@@ -225,9 +253,18 @@ class Replicas:
     def drop(self, number: int, replica: int) -> None:
         """This replica is removed: its rows go, a tombstone stays."""
         group = self.groups.get(number)
-        if group is None or group.replica > replica:
-            return
-        self._end(group, replica, None if group.machine is None else group.machine.span())
+        if 0 < self.quarantined.get(number, 0) <= replica:
+            self._release(number, replica)
+        elif group is not None and group.replica <= replica:
+            self._end(group, replica, None if group.machine is None else group.machine.span())
+
+    def _release(self, number: int, replica: int) -> None:
+        """End a quarantine: a sound quorum has removed the replica, so its log and its old rows are not needed."""
+        del self.quarantined[number]
+        self.gone[number], self._going[number] = replica + 1, 0
+        self._state.forget(number, encode_tombstone(replica + 1), None)
+        if not self.quarantined:
+            self._state.discard_corrupt_files()
 
     def absorb(self, parent: Group, effect: StopGroup) -> None:
         """A merge: the parent has the rows now, so they stay; its mark is sealed before the tombstone (in order).

@@ -156,6 +156,30 @@ def status(session: "Session") -> None:
     sys.exit(0 if healthy else 1)
 
 
+@main.command(short_help="Look for corrupt data. Exit code 1 if there is any.")
+@click.option("--data", type=click.Path(exists=True, file_okay=False), help="Check this stopped node, not a cluster.")
+@click.option("--salvage-to", type=click.Path(), help="With --data: copy all readable rows to this new directory.")
+@asks
+def check(session: "Session", data: str | None, salvage_to: str | None) -> None:
+    """Verify all stored data, and name the ranges that are damaged.
+
+    In a running cluster, every replica verifies its rows, and the replicas of each range are compared. With --data, the
+    files of a stopped node are verified. The exit code is 1 if something is damaged or could not be checked.
+    """
+    from pathlib import Path
+
+    from argosy.cli.check import check_cluster, check_directory
+
+    if data is not None:
+        report = check_directory(Path(data), None if salvage_to is None else Path(salvage_to))
+    elif salvage_to is not None:
+        raise click.UsageError("--salvage-to needs --data")
+    else:
+        report = check_cluster(session)
+    report.print(session.as_json)
+    sys.exit(0 if report.sound else 1)
+
+
 @main.command()
 @asks
 def nodes(session: "Session") -> None:

@@ -15,7 +15,7 @@ from argosy import remote
 from argosy.cli import shown
 from node.flow import Flow, Sleep
 from node.messages import Refused
-from node.terminal import harmless
+from node.terminal import group_names, harmless
 from ranges.config import KEY_BYTES_MAX
 from ranges.descriptor import holders
 from ranges.keys import FIRST_KEY, USER, is_key, range_key_text
@@ -106,6 +106,8 @@ def status(session: Session) -> bool:
             | {"leaving": [{"node": node, "replicas": left} for node, left in found.leaving]}
             | {"splitting": [{"range": group, "by_load": busy} for group, busy in found.splitting]}
             | {"merging": [{"range": right, "into": left} for left, right in found.merging]}
+            | {"quarantined": [{"range": group, "node": node} for group, node in found.quarantined]}
+            | {"replaced": [{"range": group, "node": node} for group, node in found.replaced]}
             | {"rules": found.rules.as_dict()}
             | {"certificates": [] if seen is None else seen.rows()}
         )
@@ -122,6 +124,7 @@ def status(session: Session) -> bool:
         ),
         *((1, f"node {node} is leaving: {count(left, 'replica')} left there") for node, left in found.leaving),
         *((1, text) for text in found.full),
+        *((1, text) for text in _damage(found)),
         (
             found.stopped,
             f"{found.stopped} {groups} have no live majority; if it never comes back, see `argosy recover`",
@@ -138,6 +141,19 @@ def status(session: Session) -> bool:
         if number:
             click.echo(text)
     return found.healthy
+
+
+def _damage(found: StatusIs) -> Iterator[str]:
+    """Describe corrupt replicas."""
+    for group, node in found.quarantined:
+        yield (
+            f"the replica of {group_names([group])} on node {node} is corrupt and quarantined; it is replaced once a "
+            "majority of the replicas has been verified"
+        )
+    for group in found.inconsistent:
+        yield f"the replicas of {group_names([group])} differ and no majority agrees; nothing is replaced automatically"
+    for group, node in found.replaced:
+        yield f"a corrupt replica of {group_names([group])} was removed from node {node}; check that node's disk"
 
 
 def _changes(found: StatusIs) -> Iterator[str]:

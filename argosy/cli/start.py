@@ -32,6 +32,8 @@ if TYPE_CHECKING:
     from argosy.cli.renewal import Renewal
 
 FIND_SECONDS = 2.0  # between two looks for other nodes
+REPAIRS_MAX = 5  # The node ends if it finds corruption more often than this within the window.
+REPAIR_WINDOW_SECONDS = 3600.0
 ANYBODY = 0  # as the node of a dial
 
 
@@ -66,8 +68,24 @@ def _run_node(place: Place, others: list[str], log: Any) -> None:
     _take_descriptors()
     reach = Reach(log)
     node = _open_node(place, reach, log)
-    if node is None:
-        return
+    restarts: list[float] = []
+    while node is not None:
+        try:
+            _serve_and_close(node, others, log, reach, renewal)
+            return
+        except Exception:
+            if not node.corrupt:
+                raise
+        now = node.engine.clock.now()
+        restarts = [each for each in restarts if now - each < REPAIR_WINDOW_SECONDS]
+        if len(restarts) >= REPAIRS_MAX:
+            raise NodeError(f"{node.engine.stopped}. This keeps happening, so check this machine's disk and memory")
+        restarts.append(now)
+        log.error("found corrupt data; restarting to inspect the data directory", reason=node.engine.stopped)
+        node = _open_node(place, reach, log, inspect_first=True)
+
+
+def _serve_and_close(node: LocalNode, others: list[str], log: Any, reach: Reach, renewal: "Renewal | None") -> None:
     collector = Collector(node.engine.clock)
     try:
         collector.settle()
@@ -92,7 +110,7 @@ class _Terminated(BaseException):
     """SIGTERM arrived before the node was serving."""
 
 
-def _open_node(place: Place, reach: Reach, log: Any) -> LocalNode | None:
+def _open_node(place: Place, reach: Reach, log: Any, inspect_first: bool = False) -> LocalNode | None:
     """Open the node, which may wait for its cluster indefinitely. Returns None if SIGTERM arrives first."""
 
     def terminate(*_: object) -> None:
@@ -101,7 +119,7 @@ def _open_node(place: Place, reach: Reach, log: Any) -> LocalNode | None:
     previous = signal.signal(signal.SIGTERM, terminate)
     try:
         hold()
-        return LocalNode(place, Settings(), reach.note)
+        return LocalNode(place, Settings(), reach.note, inspect_first)
     except _Terminated:
         log.info("stopped", signal="SIGTERM")
         return None

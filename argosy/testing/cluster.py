@@ -9,15 +9,19 @@ from pathlib import Path
 from random import Random
 from typing import TYPE_CHECKING, Any
 
-from argosy.testing.disk import ROOM_BYTES, Disk
+from argosy.testing.disk import ROOM_BYTES, Disk, Torn
 from argosy.testing.linear import Violation
 from argosy.testing.safety import Safety, WatchedJournal, WatchedState
 from argosy.testing.world import Station, World
 from node.errors import DiskError
+from node.mark import decode_mark, encode_quarantine
 from node.ports import Effects, Hello
 from node.raft.membership import members
+from node.repair import classify
 from node.space import Space
+from node.terminal import group_names
 from node.writer import COMMIT_WANTED_SECONDS
+from ranges.placement.damage import affected_groups
 
 if TYPE_CHECKING:
     from argosy.testing.files import Files
@@ -49,6 +53,7 @@ class NodeStation(Station):
         self.life = 0
         self.dead = False
         self.doomed = False
+        self.was_damaged = False  # whether a start has ever repaired its disk
         self.disk_factor = 1.0
         self.unflushed_until = 0.0  # no commit of its state that begins ends before then
         self.stall_seconds = 0.0  # of the next sync of its journal, beside what it takes anyway
@@ -117,8 +122,28 @@ class NodeStation(Station):
         if self.cluster.files is not None:
             return self.cluster.files.open(self, self._sync_delay, self._flush_delay)
         watched = self.node, self.cluster.safety, self.disk, self.later
+        self._repair()
         state = WatchedState(*watched, self._flush_delay, self.cluster.gather_seconds)
         return WatchedJournal(*watched, self._sync_delay), state
+
+    def _repair(self) -> None:
+        """Quarantine the replicas with corrupt rows, as node/repair.py does. Raises `DiskError` for an only copy."""
+        disk, lost = self.disk, self.disk.lost_keys()
+        if not lost.spans() and not disk.diverged:
+            return
+        if disk.diverged and not self.doomed:
+            raise Violation(f"the sound replicas {disk.diverged} of {self.name} were found to differ from the others")
+        self.was_damaged = True
+        damage = classify(disk.marks, lost, disk.diverged, affected_groups)
+        if damage.irreplaceable:
+            raise DiskError(f"the only copy of {group_names(damage.irreplaceable)} is corrupt")
+        for group, span in damage.replaceable.items():
+            self.cluster.note(f"{self.name} quarantines its replica of group {group}")
+            disk.clear(*span)
+            disk.marks[group] = 0, encode_quarantine(decode_mark(disk.marks[group][1])[0])
+        for head in [head for head, rows in disk.rows.items() if any(type(row[2]) is Torn for row in rows)]:
+            del disk.rows[head]  # No replica owns it.
+        disk.diverged.clear()
 
     def _require_rot(self, found: bool) -> None:
         """A disk that is torn has a changed bit; of real files, one that has is found torn."""
@@ -188,6 +213,8 @@ class NodeStation(Station):
             self.journal.submit(effects.record)
         if effects.stop is not None:
             self._end(effects.stop)
+        elif host.replicas.quarantined and not self.was_damaged:
+            raise Violation(f"{self.name} quarantines {host.replicas.quarantined}, though its disk was never damaged")
 
     def _end(self, why: str) -> None:
         """Its host goes no further."""
@@ -277,7 +304,7 @@ class Cluster:
         may be ordered to in this very moment.
         """
         left = [each for each in self.nodes if each is not node and not each.dead]
-        if len(left) < left_min or not all(each.up and not each.doomed for each in left):
+        if len(left) < left_min or not all(each.up and not each.doomed for each in left) or self.awaits_repair():
             return False
         alive = {each.node for each in left}
         return all(
@@ -288,6 +315,11 @@ class Cluster:
             for half in (group.raft.configuration.voters, group.raft.configuration.outgoing)
             if half
         )
+
+    def awaits_repair(self) -> bool:
+        """Return whether a running node has a quarantined replica, or a log that may turn out to belong to one."""
+        running = [each.host.replicas for each in self.nodes if each.up]
+        return any(each.quarantined or any(log.base != (0, 0) for log in each._unmarked.values()) for each in running)
 
     def counts_the_dead(self) -> bool:
         """Whether a node that never comes back is a member of a group, by the word of any replica that runs."""

@@ -12,9 +12,10 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from node.config import SPACE_RETRY_SECONDS
-from node.errors import DiskError
+from node.errors import CorruptionError, DiskError
 from node.ports import Failed, GroupRecord, Record, Recovered, Synced
 from node.raft.messages import Entry
+from node.spans import SpanSet
 
 ROOM_BYTES = 1 << 40
 
@@ -56,6 +57,7 @@ class Disk:
     logs: dict[int, Recovered] = field(default_factory=dict)
     rows: Rows = field(default_factory=dict)
     marks: dict[int, tuple[int, bytes]] = field(default_factory=dict)
+    diverged: set[tuple[int, int]] = field(default_factory=set)  # group and replica id, as in node/suspicion.py
     _flipped: list[bytes] = field(default_factory=list)
 
     def take_record(self, record: Record) -> None:
@@ -128,11 +130,19 @@ class Disk:
                 raise DiskError(f"the log of group {group} is torn: a checksum is wrong")
         return {group: replace(log, entries=list(log.entries)) for group, log in sorted(self.logs.items())}
 
+    def lost_keys(self) -> SpanSet:
+        """Return the keys of the corrupt rows."""
+        lost = SpanSet()
+        for head, tail, value in (row for each in self._flipped for row in self.rows.get(each, ())):
+            if type(value) is Torn:
+                lost.add(head + tail, head + tail + b"\x00")
+        return lost
+
     def check_rows(self, first: bytes, last: bytes) -> None:
         """For who reads the rows of the heads first <= head < last. Raises `DiskError` for a torn one."""
         for head, tail, value in sorted(row for each in self._flipped for row in self.rows.get(each, ())):
             if first <= head < last and type(value) is Torn:
-                raise DiskError(f"the row {head!r}, {tail!r} is torn: its checksum is wrong")
+                raise CorruptionError(f"the row {head!r}, {tail!r} is torn: its checksum is wrong")
 
 
 def _is_torn(entry: Entry) -> bool:

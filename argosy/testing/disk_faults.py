@@ -52,7 +52,9 @@ def broken_disk(strike: Strike) -> str:
 
 
 def rotten_disk(strike: Strike) -> str:
-    """A bit of what is stored changes. Whoever reads it next finds it: the node ends, does not start again, is lost.
+    """A bit of what is stored changes. The node stops when it finds that.
+
+    With a corrupt row it starts again and quarantines the replica. With a corrupt log, or with real files, it is lost.
 
     Until then it may become a voter of any group: so not while one of them still counts a node that is dead.
     """

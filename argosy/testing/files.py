@@ -99,7 +99,7 @@ class Files:
 
 def _stored(path: Path, name: bytes | None) -> Iterator[tuple[bytes, bytes]]:
     """What an environment holds under each key; a journal's id apart."""
-    with open_environment(path, map_size(path, STATE_MAP_DIVISOR), max_dbs=2, readonly=True, lock=False) as environment:
+    with open_environment(path, map_size(path, STATE_MAP_DIVISOR), max_dbs=3, readonly=True, lock=False) as environment:
         database = environment.open_db(name, create=False) if name else None
         with environment.begin(db=database) as transaction:
             yield from ((key, value) for key, value in transaction.cursor() if len(key) > 1)

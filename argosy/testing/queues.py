@@ -59,6 +59,9 @@ KEPT = {
     **dict.fromkeys(("LeaderMemory._silent", "Catalog.silent"), "nodes that do not report"),
     **dict.fromkeys(("LeaderMemory._recent", "LeaderMemory._older", "Log.entries"), "bounded, above"),
     "Replicas._unmarked": "term and vote of who may still be a member, and no log (`waiting`)",
+    "Replicas._replayed": "a number for each group",
+    "Scrubber._digests": "the latest ones",
+    "LeaderMemory.replaced": "the latest ones",
     "Replicas._lagging": "groups, until they cycle",
     "Flows._sleeping": "what runs behind on every node",
     "Flows._timers": "of the same",
@@ -119,7 +122,7 @@ def waiting(node: Any) -> dict[str, int]:
 def _parts(node: Any) -> Iterator[Any]:
     host = node.host
     yield from (host, host.outbox, host.intake, host.flows, host.liveness, host.replicas, host.snapshots, host.timers)
-    yield from (node.journal, node.state, host.records, host.liveness._support)
+    yield from (node.journal, node.state, host.records, host.liveness._support, host.scrubber)
     for group in host.replicas.groups.values():
         machine = group.machine
         yield from (group, group._desk, group.raft, group.raft.log, group.raft.leadership)

@@ -22,7 +22,8 @@ from argosy.testing.rows import HEADS_END, Batch
 from argosy.testing.safety import Safety, WatchedState
 from node.codec import encode
 from node.feed import Feed
-from node.ports import Dumped, Flushed
+from node.ports import Digested, Dumped, Flushed
+from node.scrub import DIGESTS_KEPT_MAX
 from node.state import State
 from node.writer import FRAME_HEADER_BYTES, Answer, Order, decode_chunk
 
@@ -45,13 +46,13 @@ class Gate(Feed):
             return
         self._held.append((sequence, sent))
         if len(self._held) == 1:
-            self._let_pass((Order.ROWS,))
+            self._let_pass((Order.ROWS, Order.DIGEST))
 
     def open(self) -> None:
         """Let one commit through, and the rows after it."""
         super().push(*self._held.popleft())
         self._let_pass((Order.CHUNK,))
-        self._let_pass((Order.ROWS,))
+        self._let_pass((Order.ROWS, Order.DIGEST))
 
     def _let_pass(self, orders: tuple[Order, ...]) -> None:
         while self._held and self._held[0][1][FRAME_HEADER_BYTES + 1] in orders:  # an array's head, then a small number
@@ -64,6 +65,7 @@ class GatedState(State):
     def __init__(self, path: Path, first: Disk) -> None:
         """If the folder is new, it begins with what the disk `first` holds."""
         self._told: list[Any] = []
+        self.digests: deque[Digested] = deque(maxlen=DIGESTS_KEPT_MAX)  # the answers that the writer may give
         fresh = not path.exists()
         super().__init__(path, self._told.append, Gate)
         if fresh and first.marks:
@@ -73,7 +75,11 @@ class GatedState(State):
         self._gate.shut = True
 
     def _on_answer(self, answer: tuple[Any, ...], events: list[Any]) -> None:
-        if answer[0] != Answer.WANTED:
+        if answer[0] == Answer.DIGEST:
+            found = Digested(answer[1], answer[2], tuple(answer[3]))
+            if found not in self.digests:
+                raise Violation(f"the state {self._path} says {found}, not one of {list(self.digests)}")
+        elif answer[0] != Answer.WANTED:
             super()._on_answer(answer, events)
 
     def move(self) -> None:
@@ -247,6 +253,17 @@ class RealState(WatchedState):
         """A commit of its own."""
         super().forget(group, tombstone, span)
         self._real.forget(group, tombstone, span)
+
+    def digest(self, group: int, index: int, first: bytes, last: bytes) -> None:
+        """Have the real writer compute the digest too, which must be the same."""
+        self.flush()
+        self._real.digests.append(self._digested(group, index, first, last))
+        self._real.digest(group, index, first, last)
+        super().digest(group, index, first, last)
+
+    def verify(self, first: bytes, last: bytes, segments: int) -> tuple[bytes, int]:
+        """Verify the real file."""
+        return self._real.verify(first, last, segments)
 
     def crash(self, survive: Callable[[int], int]) -> None:
         """The first of the commits that wait may still be made; then the writer is killed."""

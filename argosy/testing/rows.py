@@ -18,8 +18,10 @@ from sortedcontainers import SortedList
 from argosy.testing.disk import Delay, Disk, Kept, Later, delete_row, place_of, put_row
 from node.codec import Value, encode, reader
 from node.config import OVERLAY_ROWS_MAX, SPACE_RETRY_SECONDS
-from node.errors import DiskError
-from node.ports import Dumped, Failed, Flushed, Restored
+from node.digests import digest_of
+from node.errors import CorruptionError, DiskError
+from node.layout import pack
+from node.ports import Digested, Dumped, Failed, Flushed, Restored
 from node.space import Space
 
 ROWS_PER_CHUNK = 16  # few, so that snapshots have several
@@ -182,6 +184,32 @@ class MemoryState:
             self._replace(span, [])
         self.flush()
         self._enqueue([Batch(group, 0, tombstone, clear=span)])
+
+    def digest(self, group: int, index: int, first: bytes, last: bytes) -> None:
+        """Compute the digest that the real state store would; `Digested` follows."""
+        event = self._digested(group, index, first, last)
+        self._later(self._delay(), lambda: event)
+
+    def _digested(self, group: int, index: int, first: bytes, last: bytes) -> Digested:
+        rows = [(head + tail, pack(head + tail, len(tail), value)) for head, tail, value in self.scan(first, last)]
+        return Digested(group, index, tuple(digest_of(rows, "")))
+
+    def verify(self, first: bytes, last: bytes, segments: int) -> tuple[bytes, int]:
+        """Verify the durable rows of a whole span at once."""
+        try:
+            self._disk.check_rows(first, last)
+        except CorruptionError as error:
+            self._fail(error)
+            raise
+        return last, sum(len(rows) for head, rows in self._disk.rows.items() if first <= head < last)
+
+    def condemn(self, group: int, replica: int) -> None:
+        """Note on the disk that a replica differs from its majority; `Failed` follows."""
+        self._disk.diverged.add((group, replica))
+        self._fail(CorruptionError(f"the rows of group {group} differ from those of its other replicas"))
+
+    def discard_corrupt_files(self) -> None:
+        """Do nothing, because a simulated repair keeps no old file."""
 
     def crash(self, survive: Callable[[int], int]) -> None:
         """Lose what is not durable, but for the first `survive(count)` of the `count` batches on their way."""

@@ -58,6 +58,7 @@ WANDERING_SHARE = 0.2  # of the runs, in which nodes come back at other addresse
 FORGETFUL_SHARE = 0.25  # of the runs, in which who thinks for long comes too late
 FORGETFUL = Retention(0.3, 0.25)
 ENTRIES_PER_APPEND = (ENTRIES_PER_APPEND_MAX, ENTRIES_PER_APPEND_MAX, 2)  # with few, one catches up in many steps
+SCRUB_SECONDS = (3600.0, 3600.0, 7.0)  # With the short period, replicas are compared while faults happen.
 ELECTION_SECONDS = (0.25, 0.6)  # the least election timeout: a short one has promises put to the test
 FORM_SECONDS = 60.0  # until all nodes are members, at most
 CALM_SECONDS = 90.0  # until everybody has been answered and the last look has been taken, at most
@@ -310,4 +311,5 @@ def _settings(chance: Random, clock_rate_error: float, seed: int, leases: bool) 
         apply_later_bytes=APPLY_LATER_BYTES[seed % 2],
         entries_per_append_max=limits.choice(ENTRIES_PER_APPEND),
         log_kept_entries=limits.choice(LOG_KEPT),
+        scrub_seconds=limits.choice(SCRUB_SECONDS),
     )

@@ -302,6 +302,7 @@ class Raft:
 INPUTS: dict[type, Callable[[Raft, Any], str | None]] = {
     m.Tick: Raft.on_tick,
     m.Propose: orders.on_propose,
+    m.Checkpoint: orders.on_checkpoint,
     m.Change: orders.on_change,
     m.ReadRound: orders.on_read_round,
     m.Transfer: orders.on_transfer,

@@ -21,6 +21,7 @@ class Kind(IntEnum):
 
 
 COMMAND: Final = int(Kind.COMMAND)  # for what looks at each entry: a member of an enumeration is slow to find
+CHECKPOINT: Final = b"checkpoint"  # the body of a NOOP entry that `Checkpoint` appended
 
 
 class Entry(NamedTuple):
@@ -301,9 +302,14 @@ class Campaign:
     """Hold an election now, if no leader is known and no promise forbids it (a split's new group; a repair)."""
 
 
+@dataclass(frozen=True, slots=True)
+class Checkpoint:
+    """Append an entry at which every replica computes a digest of its rows. Only while `accepts_proposals`."""
+
+
 Input = (
     Tick | Propose | Change | ReadRound | Transfer | Supported | Lapsed | SnapshotSent | Restored | NotRestored
-    | Compact | Wake | Campaign
+    | Compact | Wake | Campaign | Checkpoint
 )  # fmt: skip
 
 

@@ -7,7 +7,18 @@ from typing import TYPE_CHECKING, Any, Final
 
 from node.raft.leader import configure, confirm, hand_over
 from node.raft.membership import changed
-from node.raft.messages import COMMAND, Change, Entry, Member, Propose, ReadRound, Transfer
+from node.raft.messages import (
+    CHECKPOINT,
+    COMMAND,
+    Change,
+    Checkpoint,
+    Entry,
+    Kind,
+    Member,
+    Propose,
+    ReadRound,
+    Transfer,
+)
 from node.raft.progress import Leadership
 from node.raft.quorum import agreed
 from node.raft.sending import greet_all
@@ -27,6 +38,15 @@ def on_propose(raft: "Raft", event: Propose) -> None:
     for body in event.bodies:
         entries.append(_new(Entry, (raft.term, COMMAND, body)))
     raft.log.extend(entries)
+    lead.pump = True
+    rouse(raft, lead, appends=True)
+
+
+def on_checkpoint(raft: "Raft", _: Checkpoint) -> None:
+    """Append a checkpoint entry. It is a no-op for the state machine."""
+    lead = raft.leadership
+    assert lead is not None and not lead.target, "only a leader that accepts proposals is proposed to"
+    raft.log.extend((Entry(raft.term, int(Kind.NOOP), CHECKPOINT),))
     lead.pump = True
     rouse(raft, lead, appends=True)
 

@@ -15,7 +15,7 @@ from node.codec import decode
 from node.config import CONTROL_GROUP
 from node.flow import HERE, Flow, Send, Sleep
 from node.machine import Answer, Applied, Machine, Proposal, Request, View, Wait
-from node.messages import Done, Refused
+from node.messages import Done, DropReplica, Refused
 from node.raft.membership import NOBODY, members
 from node.raft.messages import Configuration
 from ranges.placement.config import ASK_SECONDS, EXTEND_SECONDS, WINDOW_TICKS_MAX
@@ -177,7 +177,19 @@ class Catalog:
         assert self.memory is not None, "only the leader knows who is alive"
         nodes = {row.node: self.memory.view(row, self.now, self.linked(row.node)) for row in self.nodes.values()}
         self.picture.see(nodes, self.now)
+        self.picture.quarantined = self._quarantined(self.memory)
+        self.picture.inconsistent = {group for groups in self.memory.inconsistent.values() for group in groups}
         return self.picture
+
+    def _quarantined(self, memory: LeaderMemory) -> dict[int, set[int]]:
+        """Map each group to the nodes on which one of its current members is damaged."""
+        found: dict[int, set[int]] = {}
+        for node, replicas in sorted(memory.quarantined.items()):
+            for group, replica in replicas:
+                cell = self.picture.cell(group)
+                if cell is not None and node in cell.nodes and not self.is_removed(group, node, replica):
+                    found.setdefault(group, set()).add(node)
+        return found
 
     def is_removed(self, group: int, node: int, replica: int) -> bool:
         """The catalog knows for certain that this replica is no member of the group any more.
@@ -329,7 +341,9 @@ class Catalog:
         return Answer(ranges_are(self.picture, self.routes, message))
 
     def _cluster_status(self, _: ClusterStatus) -> Answer:
-        return Answer(cluster_status(self.look(), self.merges.under_way.values(), self.kept))
+        assert self.memory is not None, "only a leader is asked"
+        replaced = tuple([(group, node) for group, node, _ in self.memory.replaced])
+        return Answer(cluster_status(self.look(), self.merges.under_way.values(), self.kept).but(replaced=replaced))
 
     def _ask_left(self, message: AskLeft) -> Answer:
         row = self.nodes.get(message.node)
@@ -353,10 +367,14 @@ class Catalog:
                 return Wait(("report", report.node), propose(changes))
             take_report(report, self.routes, self.picture, self.now)
             memory.take_holdings(report, self.is_removed)
+            memory.take_damage(report, self.is_removed)
         is_current = report.generation == memory.term and report.seen == memory.seen
         living = [row for row in self.nodes.values() if row.state != "removed"]
         addresses = () if is_current else tuple(sorted((row.node, row.address) for row in living))
         drops, silent = memory.drops(report.node), memory.silences(living, self.now)
+        drops += tuple(
+            [DropReplica(*each) for each in report.quarantined if self.is_removed(each[0], report.node, each[1])]
+        )
         return Answer(ReportTaken(memory.term, memory.seen, addresses, self._control_routes(), drops, silent))
 
     def _control_routes(self) -> tuple[tuple[int, str], ...]:

@@ -27,6 +27,7 @@ REPORT_WAIT_SECONDS = 2.0  # for an answer, before the same changes are told aga
 TOLD_SHARE = 0.125  # a size or load is told again when it has moved by this share
 TOLD_LOAD_LEAST = 20  # requests a second; a load is told when it moves by more, and counts as none up to it
 LOAD_SECONDS = 5.0  # a load is a mean over about so long, the later seconds counting for more
+REPLACED_SHOWN_MAX = 20  # damaged replicas that the status still names after their removal
 PAUSE_SECONDS = 2.0  # a leader that was not stepped for so long cannot tell who was silent
 
 # Policy

@@ -32,7 +32,7 @@ class Draft:
 
     def __init__(self, picture: Picture) -> None:
         self.picture = picture
-        self.taken: set[int] = set()
+        self.taken: set[int] = set(picture.quarantined)
         self.goals: dict[int, Cell] = {}  # how the groups that move will be placed
         views = [picture.nodes[node] for node in sorted(picture.nodes)]
         self._nodes = picture.members

@@ -18,6 +18,7 @@ from ranges.admin import FindLoadKey, FindSplitKey, Split, SplitDone, SplitKeyIs
 from ranges.placement import merger
 from ranges.placement.catalog import Catalog
 from ranges.placement.cells import Cell
+from ranges.placement.checking import check_group
 from ranges.placement.config import (
     ASK_SECONDS,
     CATCH_UP_ENTRIES,
@@ -41,7 +42,7 @@ from ranges.placement.messages import (
     PutDescriptors,
     SplitRange,
 )
-from ranges.placement.moves import ChangeReplicas, MergeRanges, Move, SplitBusy, SplitLarge, groups_of
+from ranges.placement.moves import ChangeReplicas, MergeRanges, Move, RemoveDamaged, SplitBusy, SplitLarge, groups_of
 from ranges.placement.orders import checked
 from ranges.placement.policy import decide
 from ranges.placement.routes import least_next_replica
@@ -137,6 +138,8 @@ class Driver:
         match move:
             case ChangeReplicas(group, voters):
                 return (yield from self._change(leadership, group, voters))
+            case RemoveDamaged(group, voters):
+                return (yield from self._remove_damaged(leadership, group, voters))
             case MoveLeader(group, node):
                 return (yield from self._transfer(leadership, group, node))
             case SplitLarge(group, at):
@@ -157,6 +160,17 @@ class Driver:
             return False
         before = yield from self._make_way(leadership, group, cell, voters)
         return bool(before) and (yield from self._members(leadership, group, before, voters, ()))
+
+    def _remove_damaged(self, leadership: Leadership, group: int, voters: tuple[int, ...]) -> Flow[bool]:
+        """Remove damaged replicas once a majority has verified and equal rows, because their nodes then delete them."""
+        cell, heard = leadership.cell(group), alive_nodes(leadership.catalog.look())
+        if cell is None:
+            return False
+        asked = [node for node in voters if node in heard]
+        found = yield from check_group(group, asked, lambda message: leadership.tell(group, message))
+        if found.damaged or found.unchecked or not found.compared:
+            return False
+        return (yield from self._members(leadership, group, cell.voters, voters, ()))
 
     def _learn(self, leadership: Leadership, group: int, cell: Cell, added: tuple[int, ...]) -> Flow[bool]:
         """New members learn first, so that they never count before they can follow (thesis 4.2.1).
@@ -309,7 +323,7 @@ def _goals(leadership: Leadership, move: Move) -> dict[int, Cell | None]:
     """How the groups of a move will be placed when it is done; None: as they are."""
     cell = leadership.cell(move.group)
     match move:
-        case ChangeReplicas(group, voters) if cell is not None:
+        case ChangeReplicas(group, voters) | RemoveDamaged(group, voters) if cell is not None:
             return {group: cell.moved(voters)}
         case MoveLeader(group, node) if cell is not None:
             return {group: cell._replace(leader=node)}

@@ -68,6 +68,14 @@ class Holdings:
         """Why the node takes no writes; empty if it does."""
         return self._host.short()
 
+    def quarantined(self) -> list[tuple[int, int]]:
+        """Return the group and replica id of each damaged replica."""
+        return sorted(self._host.replicas.quarantined.items())
+
+    def inconsistent(self) -> list[int]:
+        """Return the groups whose replicas differ without a majority."""
+        return self._host.scrubber.inconsistent()
+
     def changed(self) -> Iterable[int]:
         """Groups that were stepped, have come or gone since the last call (all at first); who sleeps costs nothing."""
         return self._host.take_stirred()

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 
 from node.messages import DropReplica
 from node.shared import Shared
-from ranges.placement.config import PAUSE_SECONDS, TARGET_SILENT_SECONDS
+from ranges.placement.config import PAUSE_SECONDS, REPLACED_SHOWN_MAX, TARGET_SILENT_SECONDS
 from ranges.placement.messages import Report
 from ranges.placement.moments import Moments
 from ranges.placement.oracle import Window
@@ -48,6 +48,9 @@ class LeaderMemory:
         self._holders: dict[int, tuple[tuple[int, int], ...]] = {}  # by group: nodes, and the replica of each
         self._shared = Shared[tuple[tuple[int, int], ...]]()
         self._drops: dict[int, dict[int, int]] = {}
+        self.quarantined: dict[int, tuple[tuple[int, int], ...]] = {}  # by node: group and replica id
+        self.inconsistent: dict[int, tuple[int, ...]] = {}  # by node: groups
+        self.replaced: dict[tuple[int, int, int], None] = {}  # the latest group, node and replica id
 
     def hear(self, node: int, now: float, short: str) -> None:
         """The node has sent something, and why it takes no writes, if it does not."""
@@ -63,7 +66,7 @@ class LeaderMemory:
         """The list of nodes has changed. What one said that is removed for ever is of no use any more."""
         self.seen += 1
         if row.state == "removed":
-            for said in (self._heard, self._latest, self.short, self._drops):
+            for said in (self._heard, self._latest, self.short, self._drops, self.quarantined, self.inconsistent):
                 said.pop(row.node, None)
             self._empty(row.node)
         elif not row.life:
@@ -125,6 +128,21 @@ class LeaderMemory:
             drops.pop(group, None)
             if is_removed(group, node, replica):
                 drops[group] = replica
+
+    def take_damage(self, report: Report, is_removed: IsRemoved) -> None:
+        """Note a node's damaged replicas, and remember those that their groups have removed."""
+        node = report.node
+        self.quarantined.pop(node, None)
+        self.inconsistent.pop(node, None)
+        if report.quarantined:
+            self.quarantined[node] = report.quarantined
+        if report.inconsistent:
+            self.inconsistent[node] = report.inconsistent
+        for group, replica in report.quarantined:
+            if is_removed(group, node, replica):
+                self.replaced[group, node, replica] = None
+                if len(self.replaced) > REPLACED_SHOWN_MAX:
+                    del self.replaced[next(iter(self.replaced))]
 
     def check_holdings(self, group: int, is_removed: IsRemoved) -> None:
         """The group is known to have other members: whoever holds a replica of it may hold one that is none any more.

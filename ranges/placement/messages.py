@@ -120,7 +120,8 @@ class Report(Query, Message, frozen=True, tag=106):
     `leading` are ranges it leads, `beside` the right sides of their last splits; `holding` are (group, replica) it has,
     `gone` are groups it has no more. `whole`: the first of a series that tells everything. `short` is why the node
     takes no writes, for want of room; empty if it does. `number` rises with each report of a life: one that was given
-    up may still come, behind those that took its place.
+    up may still come, behind those that took its place. `quarantined` are the node's damaged replicas as (group,
+    replica id), and `inconsistent` its groups whose replicas differ without a majority; every report repeats both.
     """
 
     node: int
@@ -136,6 +137,8 @@ class Report(Query, Message, frozen=True, tag=106):
     short: str = ""
     labels: tuple[tuple[str, str], ...] = ()
     number: int = 0
+    quarantined: tuple[tuple[int, int], ...] = ()
+    inconsistent: tuple[int, ...] = ()
 
     def check(self) -> None:
         """Its limits."""
@@ -143,7 +146,7 @@ class Report(Query, Message, frozen=True, tag=106):
         require_address(self.address)
         require_labels(self.labels)
         require(len(self.short) <= REASON_CHARACTERS_MAX, "a report's reason is too long")
-        require_few(self.leading, self.beside, self.holding, self.gone)
+        require_few(self.leading, self.beside, self.holding, self.gone, self.quarantined, self.inconsistent)
         for each in self.leading:
             each.check()
 
@@ -345,7 +348,9 @@ class StatusIs(Message, frozen=True, tag=127):
     live majority, `leaderless` the ranges that nobody has said to lead. `leaving` are (node, replicas left there);
     `full` says of each node without room for writes why. `moving` counts the groups that are being changed;
     `splitting` are (group, whether by load) of those that are being split; `merging` are (left, right) of the merges
-    that have begun and not ended. `kept_seconds` is how far back a snapshot can surely be read.
+    that have begun and not ended. `kept_seconds` is how far back a snapshot can surely be read. `quarantined` are
+    the damaged replicas as (group, node), and `replaced` the latest ones that this leader has seen removed.
+    `inconsistent` are the groups whose replicas differ without a majority.
     """
 
     healthy: bool
@@ -364,3 +369,6 @@ class StatusIs(Message, frozen=True, tag=127):
     merging: tuple[tuple[int, int], ...]
     kept_seconds: float
     rules: Rules
+    quarantined: tuple[tuple[int, int], ...] = ()
+    replaced: tuple[tuple[int, int], ...] = ()
+    inconsistent: tuple[int, ...] = ()

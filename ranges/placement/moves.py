@@ -20,6 +20,17 @@ class ChangeReplicas:
 
 
 @dataclass(frozen=True, slots=True)
+class RemoveDamaged:
+    """Move: check the replicas on `voters`, then remove all others. A later move adds their replacements."""
+
+    group: int
+    voters: tuple[int, ...]
+
+    def __str__(self) -> str:
+        return f"g{self.group} keeps only " + " ".join(f"n{node}" for node in self.voters)
+
+
+@dataclass(frozen=True, slots=True)
 class SplitLarge:
     """Move: split the group's range about its middle, or at `at`."""
 
@@ -51,7 +62,7 @@ class MergeRanges:
         return f"g{self.group} joins g{self.left}"
 
 
-Move = ChangeReplicas | SplitLarge | SplitBusy | MoveLeader | MergeRanges
+Move = ChangeReplicas | RemoveDamaged | SplitLarge | SplitBusy | MoveLeader | MergeRanges
 
 
 def groups_of(move: Move) -> tuple[int, ...]:

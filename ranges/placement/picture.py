@@ -73,6 +73,8 @@ class Picture:
         self.goals: dict[int, Cell] = {}
         self.under_way: dict[int, int] = {}  # the groups that are being changed, and their weights
         self.moves: dict[int, Move] = {}  # what is being done to them, for people
+        self.quarantined: dict[int, set[int]] = {}  # the nodes on which a member of each group is damaged
+        self.inconsistent: set[int] = set()  # the groups whose replicas differ without a majority
         self._shared = Shared[Any]()  # places, cells and facts
         self._whole: dict[int, int] = {}  # the groups that no key divides, and their sizes when that was found
         self._quick: dict[int, float] = {}  # nodes that took a replica at once, and when
@@ -109,6 +111,14 @@ class Picture:
             return None
         (voters, learners), leader = known.place, known.facts.leader
         return Cell(voters, learners, leader if leader in voters else 0)
+
+    def sound_cell(self, group: int) -> Cell | None:
+        """Like `cell`, but a damaged voter is on the negated node id, so it counts as a voter that is never alive."""
+        cell, damaged = self.cell(group), self.quarantined.get(group)
+        if cell is None or not damaged:
+            return cell
+        voters = tuple([-node if node in damaged else node for node in cell.voters])
+        return Cell(voters, cell.learners, 0 if cell.leader in damaged else cell.leader)
 
     def is_small(self, group: int) -> bool:
         """Whether it may merge: it holds little, nobody asks it for anything, and no order holds it."""
@@ -247,6 +257,7 @@ class Picture:
             known.facts = known.facts._replace(leader=goal.leader)
             made.place(group, goal.voters, goal.learners)
         made.see(nodes, self.now)
+        made.quarantined = self.quarantined
         return made
 
     # -- what is under way -----------------------------------------------------------------------------------------

@@ -100,6 +100,12 @@ def _stuck(draft: Draft, node: int, order: str) -> dict[str, list[int]]:
     found: dict[str, list[int]] = {}
     for cell in draft.index.on.get(node, ()):
         members = draft.picture.cells[cell]
+        damaged = members & draft.picture.quarantined.keys()
+        if damaged:
+            found.setdefault("it has a damaged replica: wait until `argosy status` shows it replaced", []).extend(
+                damaged
+            )
+            members = members - damaged
         left = members - draft.goals.keys()
         if order == "drain":
             why = _why_needed(draft, cell, node)

@@ -22,7 +22,7 @@ from ranges.placement.config import (
     ROOM,
 )
 from ranges.placement.draft import Draft, is_dead
-from ranges.placement.moves import Move
+from ranges.placement.moves import Move, RemoveDamaged
 from ranges.placement.picture import Picture
 
 
@@ -36,11 +36,22 @@ def decide(picture: Picture) -> tuple[Move, ...]:
         while room > left and (move := next(found, None)) is not None:
             moves.append(move)
             room -= picture.weight(move.group)
+        if rule is repair:  # Moving a replica of an inconsistent group would destroy one of the differing copies.
+            draft.taken |= picture.inconsistent
     moves += islice(chain(hand_on(draft), spread_leaders(draft)), LEADERS_MOVED_AT_ONCE)
     return tuple(moves)
 
 
 # -- rules ---------------------------------------------------------------------------------------------------------
+
+
+def remove_damaged(draft: Draft) -> Iterator[Move]:
+    """Remove quarantined replicas where the sound ones are a live majority. No other rule touches their groups."""
+    picture = draft.picture
+    for group in sorted(picture.quarantined):
+        cell = picture.sound_cell(group)
+        if cell is not None and group not in picture.goals and draft.has_majority(cell.voters):
+            yield RemoveDamaged(group, tuple([node for node in cell.voters if node > 0]))
 
 
 def repair(draft: Draft) -> Iterator[Move]:
@@ -119,6 +130,7 @@ def spread_leaders(draft: Draft) -> Iterator[Move]:
 # all, so these never take all of the room; hosts are about safety, evenness only about speed. Leaders, who go where
 # replicas are, come last and cost nothing, so they have a room of their own. Merges wait until all else is well.
 RULES: tuple[tuple[Callable[[Draft], Iterator[Move]], int], ...] = (
+    (remove_damaged, ROOM),
     (repair, ROOM),
     (split, ROOM),
     (divide, DIVISIONS_ROOM),

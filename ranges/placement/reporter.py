@@ -148,6 +148,8 @@ class Reporter:
             self._holdings.short()[:REASON_CHARACTERS_MAX],
             who.labels,
             self._number,
+            tuple(self._holdings.quarantined()[:RANGES_PER_REPORT_MAX]),
+            tuple(self._holdings.inconsistent()[:RANGES_PER_REPORT_MAX]),
         )
 
     def _take(self, reply: ReportTaken, batch: dict[int, Held | None]) -> bool:

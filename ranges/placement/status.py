@@ -30,8 +30,9 @@ from ranges.placement.rows import Merge, NodeRow
 
 def placements(picture: Picture) -> list[tuple[Cell, set[int]]]:
     """How groups are placed in truth, and which: an order that is under way has moved nothing yet."""
-    found = [(cell, members - picture.goals.keys()) for cell, members in picture.cells.items()]
-    found += [(truth, {group}) for group in picture.goals if (truth := picture.cell(group)) is not None]
+    apart = {*picture.goals, *picture.quarantined}
+    found = [(cell, members - apart) for cell, members in picture.cells.items()]
+    found += [(truth, {group}) for group in sorted(apart) if (truth := picture.sound_cell(group)) is not None]
     return [(cell, members) for cell, members in found if members]
 
 
@@ -130,7 +131,7 @@ def cluster_status(picture: Picture, merges: Iterable[Merge], kept_seconds: floa
     full = tuple(view.short for _, view in sorted(picture.nodes.items()) if view.short and view.node in alive)
     splits = [move for move in picture.moves.values() if isinstance(move, SplitLarge | SplitBusy)]
     return StatusIs(
-        healthy=not (silent or full or short or stopped or leaderless),
+        healthy=not (silent or full or short or stopped or leaderless or picture.quarantined or picture.inconsistent),
         failures=failures(picture),
         nodes=len(alive) + len(silent),
         ranges=len(picture) - 1,
@@ -146,6 +147,8 @@ def cluster_status(picture: Picture, merges: Iterable[Merge], kept_seconds: floa
         merging=tuple(sorted((merge.left, merge.right) for merge in merges)),
         kept_seconds=kept_seconds,
         rules=picture.rules,
+        quarantined=tuple(sorted((group, node) for group, nodes in picture.quarantined.items() for node in nodes)),
+        inconsistent=tuple(sorted(picture.inconsistent)),
     )
 
 

@@ -97,7 +97,7 @@ class Node:
     """Node 2, with the leader's node at the other end of `LINK`. Time stands still unless `now` is moved."""
 
     def __init__(
-        self, leases: bool = False, settings: Settings | None = None, mark: Any = None, **logs: Recovered
+        self, leases: bool = False, settings: Settings | None = None, mark: Any = None, frames=(), **logs: Recovered
     ) -> None:
         disk = Disk()
         disk.logs.update({int(number[1:]): log for number, log in logs.items()})
@@ -108,7 +108,7 @@ class Node:
         journal = MemoryJournal(disk, later, lambda: 0.0)
         identity = Identity(b"c" * 16, 2, 1, "n2:1")
         self.host = Host(identity, journal, self.state, assembly, lambda: 0.5, settings or Settings(leases=leases), 0.0)
-        self.first = self.step(LinkUp(LINK, Hello(Role.NODE, b"c" * 16, 1, 1, "n1:1", ())))
+        self.first = self.step(LinkUp(LINK, Hello(Role.NODE, b"c" * 16, 1, 1, "n1:1", ())), *frames)
 
     def step(self, *events: Any) -> Any:
         return self.host.step(0.0, events)
@@ -267,8 +267,9 @@ def test_a_vote_stands_though_the_mark_of_its_replica_was_not_durable():
 
 @pytest.mark.parametrize(("entries", "last"), [([], FIRST), ([Entry(4, EntryKind.COMMAND, b"x")], Position(2, 4))])
 def test_a_right_side_is_made_again_as_it_was_when_its_split_is_applied_again(entries, last):
-    node = Node(g7=Recovered((4, 1, 1), FIRST, entries))
-    node.step(Frame(LINK, Kind.RAFT, (pack_row(7, 1, 2, Append(4, Position(1, 1), (), 1)),)))
+    left = Recovered((1, 0, 2), FIRST, [Entry(1, EntryKind.COMMAND, b"split")])
+    early = Frame(LINK, Kind.RAFT, (pack_row(7, 1, 2, Append(4, Position(1, 1), (), 1)),))
+    node = Node(frames=[early], g7=Recovered((4, 1, 1), FIRST, entries), **{f"g{GROUP}": left})
     assert 7 not in node.host.replicas.groups, "only its split knows what it is"
     parent = node.host.replicas.groups[GROUP]
     node.host.replicas.split_off(parent, StartGroup(7, 0, encode_configuration(TWO), b"echo"))

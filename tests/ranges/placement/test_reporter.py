@@ -56,6 +56,12 @@ class FakeHoldings:
     def short(self) -> str:
         return self.full
 
+    def quarantined(self) -> list[tuple[int, int]]:
+        return []
+
+    def inconsistent(self) -> list[int]:
+        return []
+
     def changed(self) -> list[int]:
         touched, self.touched = sorted(self.touched), set()
         return touched

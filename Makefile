@@ -7,13 +7,15 @@ BIN := $(VENV)/bin
 READY := $(VENV)/.ready
 SOURCES := argosy bench sql_lite_frontend txn ranges node
 
-.PHONY: help demo test soak compiled test-compiled check check-format check-lint check-types check-floors check-tidy fix bench mutants clean
+.PHONY: help demo test soak fuzz chaos compiled test-compiled check check-format check-lint check-types check-floors check-tidy fix bench mutants clean
 .DEFAULT_GOAL := help
 
 help:
 	@echo "make demo    three nodes, a loaded table, a killed node, a joined one: under two minutes"
 	@echo "make test    all tests; warnings are errors"
 	@echo "make soak    fresh seeds of the simulator, all cores, MINUTES=10; SEED= repeats them"
+	@echo "make fuzz    feeds damaged input to the decoders for two minutes; SEED= repeats a run"
+	@echo "make chaos   runs real processes under faults for five minutes; SEED=, FAULTS=, DURATION="
 	@echo "make check   format, lint, types, floors, dead code, tidiness; changes nothing"
 	@echo "make mutants planted bugs, each found by the simulated world; half an hour, or PART=raft in less"
 	@echo "make fix     what of it can be mended by itself"
@@ -36,6 +38,13 @@ test: $(READY)
 MINUTES ?= 10
 soak: $(READY)
 	$(BIN)/python -m tests.simulator.soak --minutes $(MINUTES) $(if $(SEED),--seed $(SEED))
+
+fuzz: $(READY)
+	$(BIN)/python -m tests.fuzz $(if $(SEED),--seed $(SEED))
+
+chaos: $(READY)
+	$(BIN)/python -m tests.chaos $(if $(SEED),--seed $(SEED)) $(if $(FAULTS),--faults $(FAULTS)) \
+		$(if $(DURATION),--seconds $(DURATION))
 
 # `make -k check` goes on after the first finding.
 CHECKS := format lint types floors tidy

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from node.config import CONTROL_GROUP, FOLLOWER_LOAD_MAX
-from node.errors import Malformed
+from node.errors import RECOVER, Malformed
 from node.inbox import read_raft, read_replies, read_requests, read_support
 from node.ports import RAFT, REPLIES, REQUESTS, SUPPORT, Frame, Kind
 from node.raft.messages import Append, AppendReply, AskLeader, GoToSleep, Heartbeat, HeartbeatReply, Message, Stopped
@@ -76,7 +76,7 @@ def _stop_as_outdated(host: "Host", group: "Group") -> None:
     may not vote any more: a majority may have counted it."""
     host.stopped = (
         f"node {host.identity.node} stops: it lacks what it has acknowledged in group {group.number}. Its directory is "
-        "an older copy, or its disk lost something: remove the directory and join again, under a new id"
+        f"an older copy, or its disk lost something; {RECOVER}"
     )
 
 

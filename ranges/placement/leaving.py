@@ -94,5 +94,6 @@ def twice(node: int, address: str) -> str:
     """What people are told of two processes that run as one node."""
     return (
         f"node {node} runs at {address} already: one of the two directories is a copy, and only one may be used. "
-        "Remove this one; to have another node here, start on an empty one with --join"
+        "Do not start this one, and keep it until you know which copy is current. To add a node here, start on an "
+        "empty directory with --join"
     )

@@ -13,6 +13,7 @@ from zlib import crc32
 
 from mypy_extensions import mypyc_attr
 
+from node.ballast import Ballast
 from node.codec import decode_plain, encode_plain
 from node.durability import sync_file
 from node.errors import RECOVER, DirectoryError, DirectoryInUse, Malformed
@@ -83,10 +84,11 @@ class Directory:
             if old.node and old.node != identity.node:
                 raise DirectoryError(f"{self.path} belongs to node {old.node}, not to node {identity.node}")
             assert identity.life >= old.life, "lives never go backwards"
+        needed = old is None or replace(old, routes=identity.routes) != identity
         try:
-            write_whole(self.path, "identity", _pack(identity, self.format))
+            self._store_identity(identity, needed)
         except OSError as error:
-            if old is None or replace(old, routes=identity.routes) != identity:
+            if needed:
                 advice = "; make room there and start again" if error.errno in FULL else ""
                 raise DirectoryError(f"the identity in {self.path} cannot be written: {error}{advice}") from error
             # Routes help the next start to find the others; the old ones do too, so a full disk is no reason to stop.
@@ -97,6 +99,28 @@ class Directory:
         if self.format != FORMAT_VERSION and self.identity is not None:
             self.format = FORMAT_VERSION
             self.write_identity(self.identity)
+
+    def _store_identity(self, identity: StoredIdentity, needed: bool) -> None:
+        """Write the identity file. If it is `needed` and the disk is full, free space for it first. Raises `OSError`.
+
+        The lock file's block is tried first, because the replaced identity file gives one block back.
+        """
+        sources = [self._empty_lock, Ballast(self.state_path).release, Ballast(self.journal_path).release]
+        while True:
+            try:
+                write_whole(self.path, "identity", _pack(identity, self.format))
+                break
+            except OSError as error:
+                if error.errno not in FULL or not (needed and sources):
+                    raise
+                sources.pop(0)()
+        if not os.fstat(self._lock).st_size:
+            _sign(self._lock)
+
+    def _empty_lock(self) -> bool:
+        os.ftruncate(self._lock, 0)
+        sync_file(self._lock)
+        return True
 
     def expect_cluster(self, cluster: bytes) -> None:
         """Raises `DirectoryError` if the folder belongs to another cluster than this."""
@@ -221,9 +245,13 @@ def _take(place: Path, lock: int) -> None:
         ours = owner == str(os.getpid())
         hint = "this one; any of its threads may use what it has opened" if ours else "one process at a time"
         raise DirectoryInUse(f"{place} is in use by process {owner or 'unknown'}: {hint}") from error
+    _sign(lock)
+
+
+def _sign(lock: int) -> None:
+    """Write this process's id into the lock file, keeping the file's disk block."""
     try:
-        os.ftruncate(lock, 0)
-        os.pwrite(lock, b"%d\n" % os.getpid(), 0)
+        os.ftruncate(lock, os.pwrite(lock, b"%d\n" % os.getpid(), 0))
     except OSError:
         pass  # the disk is full; the lock holds without the name of its owner
 

@@ -20,6 +20,7 @@ import lmdb
 
 from node.directory import sync_folder
 from node.errors import RECOVER, DiskError
+from node.space import Usage
 
 LIB_VERSION: Final = 0
 FORMAT_3_LIB_VERSION: Final = 1
@@ -30,6 +31,7 @@ MAP_BYTES: Final = 1 << 40  # The map is sparse: it costs address space, but nei
 GROWTH_BYTES_MIN: Final = 16 << 20  # Every map exceeds its file by at least this much.
 STATE_MAP_DIVISOR: Final = 3
 JOURNAL_MAP_DIVISOR: Final = 4
+META_PAGES: Final = 2
 CONVERTED_BYTES_PER_COMMIT: Final = 16 << 20
 
 _log = logging.getLogger("argosy")
@@ -69,6 +71,20 @@ def open_environment(folder: str | Path, map_bytes: int, **options: Any) -> Any:
     return lmdb.open(
         str(folder), map_size=map_bytes, mode=0o600, create=False, readahead=False, max_spare_txns=0, **options
     )
+
+
+def usage_of(environment: Any, databases: Sequence[Any]) -> Usage:
+    """Return how much of an environment's file its `databases` occupy, or zeros if that cannot be read."""
+    try:
+        info = environment.info()
+        with environment.begin() as transaction:
+            stats = [transaction.stat(each) for each in databases] or [environment.stat()]
+        file_bytes = os.stat(Path(environment.path()) / DATA_FILE).st_size
+    except (lmdb.Error, OSError):
+        return Usage()
+    pages = META_PAGES + sum([each["branch_pages"] + each["leaf_pages"] + each["overflow_pages"] for each in stats])
+    page_bytes = stats[0]["psize"]
+    return Usage(info["last_txnid"], (info["last_pgno"] + 1) * page_bytes, max(0, file_bytes - pages * page_bytes))
 
 
 def explain(error: Exception) -> str:

@@ -20,14 +20,14 @@ from mypy_extensions import mypyc_attr
 from node.changes import Changes, encode_changes
 from node.config import SPACE_RETRY_SECONDS
 from node.directory import make_folder
-from node.environment import JOURNAL_MAP_DIVISOR, convert_format, explain, map_size, open_environment
+from node.environment import JOURNAL_MAP_DIVISOR, convert_format, explain, map_size, open_environment, usage_of
 from node.errors import RECOVER, DiskError
 from node.forks import owned
 from node.front import FRONT_BYTES, Front
 from node.journal_index import GARBAGE_BYTES_MIN, Copy, Index, Part
 from node.journal_rows import Piece, decode_record, encode_record, record_key
 from node.ports import Failed, Record, Recovered, Synced
-from node.space import Guard, Space, refused
+from node.space import JOURNAL_RESERVE_DIVISOR, Guard, Space, Usage, refused
 from node.whole import ID_KEY, expect_whole, name_of, remember
 
 MOVED_SHARE = 8  # of the front's bytes, one part in so many may have to move when it is full
@@ -85,7 +85,7 @@ class Journal:
         self._written = 0  # number of the last record that the thread has written
         self._given = 0  # likewise, that it was given
         self._closing = threading.Event()
-        self.space = Space(self._path)
+        self.space = Space(self._path, store=self, reserve_divisor=JOURNAL_RESERVE_DIVISOR)
         try:
             make_folder(self._path)
             convert_format(self._path, (None,))
@@ -97,6 +97,7 @@ class Journal:
         assert flags["sync"] and flags["metasync"] and not flags["writemap"], "each commit is synced (traps 22, 24)"
         self._environment.reader_check()
         self._guard, self._front = self._bind(known, front_bytes)
+        self._usage = usage_of(self._environment, ())
         owned.add(self)
         self._thread = threading.Thread(target=self._run, name="argosy-journal", daemon=True)
         self._thread.start()
@@ -203,6 +204,13 @@ class Journal:
         """The group needs no entry at or below `index` any more."""
         self._cuts[group] = index
 
+    def usage(self) -> Usage:
+        """Return the use of the LMDB file as of the last move."""
+        return self._usage
+
+    def commit_soon(self) -> None:
+        """Do nothing: the journal commits every record at once."""
+
     def let_go_in_child(self) -> None:
         """A forked child must not write through its parent's environment (traps 26), nor close it, which waits for a
         thread that it lacks."""
@@ -246,6 +254,8 @@ class Journal:
                 if not self._guard.harmless(error):
                     self._notify(self._failure(error))
                     return False
+                if self.space.release_ballast():
+                    continue
                 self.space.refused = refused("journal", self._path, error)
                 if self._closing.wait(SPACE_RETRY_SECONDS):
                     return False  # nobody was told that it is durable
@@ -293,7 +303,8 @@ class Journal:
         self._parts = []
         self._front.checkpoint(self._moved)
         self._front.clear()
-        if size > self._front.size // MOVED_SHARE:
+        self._usage = usage_of(self._environment, ())
+        if size > self._front.size // MOVED_SHARE and self.space.can_spare(self._front.size):
             self._front.grow()  # what stays there for longer is mostly not needed any more when it moves
 
     def _changes(self, cuts: Mapping[int, int], works: Sequence[Work]) -> tuple[Changes, int]:

@@ -1,11 +1,11 @@
 """Handing groups on while the own disk has no room, or before the node stops: their writes then go on elsewhere.
 
-Owns when a leader is told to hand on, and to whom. Nobody knows whether there is room at the other end: so a group is
-handed on once in RELIEF_SECONDS, and stays where it is if every disk is full. Does not own the room (node/space.py)
+Owns when a leader is told to hand on, and to whom. A group stays where it is if every disk is reported full. Reports
+can be late, so a group is handed on at most once in RELIEF_SECONDS. Does not own the room (node/space.py)
 nor the transfer (node/raft/orders.py). Read next: node/space.py.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from itertools import islice
 from typing import TYPE_CHECKING
 
@@ -33,7 +33,9 @@ def relieve(host: "Host", spaces: Sequence[Space]) -> Flow[None]:
         if any(space.refused for space in spaces):  # the journal may wait: so does who waits for it
             host.intake.refuse_held(why)
         due = (
-            each for each in _successors(host) if host.now - tried.get(each[0].number, float("-inf")) >= RELIEF_SECONDS
+            each
+            for each in _successors(host, spaces[0].full_nodes)
+            if host.now - tried.get(each[0].number, float("-inf")) >= RELIEF_SECONDS
         )
         for group, target in islice(due, GROUPS_PER_LOOK_MAX):
             tried[group.number] = host.now
@@ -51,23 +53,25 @@ def retire(host: "Host") -> Flow[int]:
     return len(told)
 
 
-def _successors(host: "Host") -> "Iterator[tuple[Group, int]]":
+def _successors(host: "Host", full: Collection[int] = ()) -> "Iterator[tuple[Group, int]]":
     """The groups that are led here and could be led elsewhere, each with the replica that would take it."""
     for group in list(host.replicas.groups.values()):
-        target = _successor(host, group)
+        target = _successor(host, group, full)
         if target:
             yield group, target
 
 
-def _successor(host: "Host", group: "Group") -> int:
-    """The voter that is furthest, on a node with a link; 0 if there is none, or nothing to hand on.
+def _successor(host: "Host", group: "Group", full: Collection[int]) -> int:
+    """The voter that is furthest, on a linked node that is not `full`; 0 if there is none, or nothing to hand on.
 
     A node that has just started may not lead yet, and gives no support either (P6).
     """
     if group.raft.role != Role.LEADER or not group.leading:
         return 0
     match = {each.replica: each.match for each in group.raft.status().progress}
-    others = [each for each in group.raft.configuration.voters if each.replica != group.replica]
+    others = [
+        each for each in group.raft.configuration.voters if each.replica != group.replica and each.node not in full
+    ]
     linked = [each for each in others if each.node in host.outbox.link_of]
     able = [each.replica for each in linked if not host.settings.leases or group.raft.support.runs(each.node, host.now)]
     return max(able, key=lambda replica: match.get(replica, 0), default=0)

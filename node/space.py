@@ -1,8 +1,8 @@
 """Room on a node's disk: how much is left, and whether a write that was refused for want of it may be tried again.
 
 Owns the watch (`Space`), the only look at free bytes, and the judgement of a refused commit (`Guard`). Does not own
-what a node does without room: it takes no commands (node/group.py), gives leadership away (node/relief.py), and its
-journal and writer wait (node/journal.py, node/writer.py).
+what a node does without room: it refuses writes (node/disk_admission.py), gives leadership away (node/relief.py),
+and its journal and writer wait (node/journal.py, node/writer.py).
 
 Why a refused commit may be tried again. LMDB first writes a transaction's pages, into places that the last durable
 tree does not use; then it syncs; then it writes the page that makes them count. What fails before the sync has
@@ -14,35 +14,85 @@ ever synced stands. If it hears of one, or cannot be asked, the first error is f
 import errno
 import os
 import sys
+from collections import deque
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple, Protocol
 
+from node.ballast import Ballast
 from node.clock import Clock, ClockPort
 from node.config import SPACE_BYTES_MIN, SPACE_LOOK_SECONDS
 from node.durability import extend, sync_data
 
 SPACE_PART_MIN = 8  # of a small disk, one part in so many is kept free
+JOURNAL_RESERVE_DIVISOR = 4  # The journal needs less: it keeps only entries that the state has not committed.
+RESUME_DIVISOR = 8  # Writes resume only when this fraction of the reserve is available on top of it.
+BALLAST_BYTES_MIN = 1 << 20
+BALLAST_FILE_DIVISOR = 4  # The ballast grows with the LMDB file, up to half of the reserve.
+UNLIMITED_BYTES = 1 << 60
+PAGE_BYTES = 4096
+REUSE_LAG_COMMITS = 5  # A freed page is reusable after this many commits, allowing for the node's own reader.
 PROBE_BYTES = 1 << 20
 FULL = frozenset((errno.ENOSPC, errno.EDQUOT, errno.EFBIG))
+ADVICE = (
+    "make room there, or delete data and wait for the retention period (--retention-seconds, one hour by default); "
+    "writes then resume automatically"
+)
 
 Measure = Callable[[], tuple[int, int]]  # (bytes free, bytes in all)
 
 
-class Space:
-    """The room that one node has.
+class Usage(NamedTuple):
+    """The use of one LMDB file as of its last commit. Sizes are in bytes."""
 
-    1. The disk is asked at most once every SPACE_LOOK_SECONDS, and only when somebody wants to know.
+    commit: int = 0  # LMDB's transaction number
+    high_water: int = 0  # The end of the last page that was ever allocated.
+    reusable: int = 0  # The part of the file that holds no data.
+    uncommitted: int = 0  # An upper estimate of the space that the next commits need.
+
+
+class Store(Protocol):
+    """The owner of an LMDB file, as `Space` sees it."""
+
+    def usage(self) -> Usage:
+        """Return the current use of the file."""
+        ...
+
+    def commit_soon(self) -> None:
+        """Commit pending rows without waiting for more."""
+        ...
+
+
+class Space:
+    """The disk space that is available to the journal or to the state.
+
+    An LMDB file never shrinks, so its reusable pages count as available. A *reserve* of that space is closed to new
+    data, so that deletes and garbage collection can still commit.
+
+    1. `short` asks the disk at most once every SPACE_LOOK_SECONDS.
     2. `refused` is what a write was told last; while it is not empty, there is no room, whatever the disk says.
+    3. `free`, `write_room`, `delete_room` and `uncommitted` are the results of the last `look`, as in `DiskReport`.
     """
 
-    def __init__(self, path: Path, clock: ClockPort | None = None, measure: Measure | None = None) -> None:
+    def __init__(
+        self, path: Path, clock: ClockPort | None = None, measure: Measure | None = None, store: Store | None = None,
+        reserve_divisor: int = 1,
+    ) -> None:  # fmt: skip
+        """Watch the disk of the folder `path`. Without a `store`, there are neither reusable pages nor a ballast."""
         self._path = path
         self._clock = clock or Clock()
         self._measure = measure
+        self._store = store
+        self._reserve_divisor = reserve_divisor
+        self._ballast = None if store is None else Ballast(path)
+        self._ballast_missing = 0
+        self._fragments = Fragments()
         self._look_at = float("-inf")
         self._found = ""
+        self._reserve = self._available = 0
+        self.free = self.write_room = self.delete_room = self.uncommitted = 0
         self.node = 0
+        self.full_nodes: set[int] = set()  # The nodes that are known to take no writes.
         self.refused = ""
 
     def now(self) -> float:
@@ -51,28 +101,100 @@ class Space:
 
     def short(self) -> str:
         """Why no commands can be taken, and what to do; empty while there is room."""
-        now = self._clock.now()
-        if now >= self._look_at:
-            self._look_at = now + SPACE_LOOK_SECONDS
-            self._found = self._look()
+        if self._clock.now() >= self._look_at:
+            self.look()
         what = self.refused or self._found
         return f"node {self.node} takes no writes: {what}" if what else ""
 
-    def _look(self) -> str:
-        what = shortage(self._path, self._measure)
-        return f"{what}; make room there and it goes on by itself" if what else ""
+    def look(self) -> None:
+        """Measure the disk and the LMDB file."""
+        self._look_at = self._clock.now() + SPACE_LOOK_SECONDS
+        self.free, total = _free_and_total(self._path, self._measure)
+        usage = Usage() if self._store is None else self._store.usage()
+        self._reserve = reserve = _reserve(total) // self._reserve_divisor
+        self._available = self.free + usage.reusable
+        self.uncommitted = usage.uncommitted
+        usable = self._available - self._fragments.unusable(usage, self.free, reserve)
+        needed = reserve + (reserve // RESUME_DIVISOR if self._found else 0)
+        self.write_room = usable - reserve
+        self._found = f"{_almost_full(self._path, usable, needed)}; {ADVICE}" if usable < needed else ""
+        ballast = 0 if self._ballast is None else self._ballast.size()
+        wanted = min(reserve // 2, max(BALLAST_BYTES_MIN, usage.high_water // BALLAST_FILE_DIVISOR))
+        self._ballast_missing = wanted - ballast
+        self.delete_room = self._available + ballast - wanted // 2  # The rest is kept for garbage collection.
+
+    def commit_soon(self) -> None:
+        """Have the store commit its pending rows."""
+        if self._store is not None:
+            self._store.commit_soon()
+
+    def adjust_ballast(self) -> None:
+        """Release the ballast if the next commit may need its space, or grow it if the disk has space to spare.
+
+        It is kept for as long as possible, because the program that has filled the disk may take that space too.
+        """
+        spare = self.free - self.uncommitted - 2 * self._reserve * self._reserve_divisor
+        if self.uncommitted > self._available:
+            self.release_ballast()
+        elif self._ballast is not None and 0 < self._ballast_missing <= spare:
+            self._ballast.grow(self._ballast_missing)
+
+    def release_ballast(self) -> bool:
+        """Release the ballast, from any thread. Returns False if there was none."""
+        return self._ballast is not None and self._ballast.release()
+
+    def can_spare(self, count: int) -> bool:
+        """Return whether `count` bytes are a small part of the free space above the reserve. Safe in any thread."""
+        free, total = _free_and_total(self._path, self._measure)
+        return count <= (free - _reserve(total)) // 16
 
 
-def shortage(path: Path, measure: Measure | None = None) -> str:
-    """What people are told of a disk with too little room for writes; empty if there is enough."""
+class Fragments:
+    """An estimate of the free pages of an LMDB file that new data cannot use.
+
+    A large value needs consecutive pages, and LMDB extends the file if its free pages are scattered. So when the file
+    grows into the reserve although free pages were reusable, those pages stop counting. They count again when much more
+    has been freed, which joins the gaps.
+    """
+
+    def __init__(self) -> None:
+        self._recent: deque[Usage] = deque(maxlen=REUSE_LAG_COMMITS)
+        self._unusable = 0
+
+    def unusable(self, usage: Usage, free: int, reserve: int) -> int:
+        """Take a new measurement into account, and return the estimate in bytes."""
+        recent = self._recent
+        if free >= reserve or usage.reusable > self._unusable + reserve:
+            self._unusable = 0
+        if not recent or recent[-1].commit != usage.commit:
+            if free < reserve and len(recent) == REUSE_LAG_COMMITS and usage.high_water > recent[-1].high_water:
+                self._unusable = min([each.reusable for each in recent])
+            recent.append(usage)
+        self._unusable = min(self._unusable, usage.reusable)
+        return self._unusable
+
+
+def shortage(path: Path) -> str:
+    """What people are told of a disk with too little room for a new node; empty if there is enough."""
+    free, total = _free_and_total(path, None)
+    return _almost_full(path, free, _reserve(total)) if free < _reserve(total) else ""
+
+
+def _reserve(total: int) -> int:
+    return min(SPACE_BYTES_MIN, total // SPACE_PART_MIN)
+
+
+def _almost_full(path: Path, left: int, needed: int) -> str:
+    return f"the disk of {path} is almost full ({_mib(left)} MiB left, at least {_mib(needed)} MiB are needed)"
+
+
+def _free_and_total(path: Path, measure: Measure | None) -> tuple[int, int]:
+    """Return the free and the total bytes of a disk. A disk that reports no size is not full until a write fails."""
     try:
         free, total = measure() if measure else _measure(path)
     except OSError:
-        return ""  # who cannot say how much is left does not say that it is full; writes will tell
-    least = min(SPACE_BYTES_MIN, total // SPACE_PART_MIN)
-    if free >= least:
-        return ""
-    return f"the disk of {path} is almost full ({_mib(free)} MiB left, at least {_mib(least)} MiB are needed)"
+        return UNLIMITED_BYTES, UNLIMITED_BYTES
+    return (free, total) if total else (UNLIMITED_BYTES, UNLIMITED_BYTES)
 
 
 def _mib(count: int) -> str:
@@ -93,10 +215,11 @@ def refusal(state: object, group: int, message: object) -> str:
     """Why a leader does not take a command; empty where there is no disk, or room enough.
 
     Group 0 is small, and everybody waits for what it does. A message that `ends` something lets others go on, readers
-    too, and brings next to nothing.
+    too, and brings next to nothing. A message that `only_deletes` leads to free space.
     """
     space = space_of(state)
-    return "" if space is None or not group or getattr(message, "ends", False) else space.short()
+    why = space.short() if space is not None and group else ""
+    return "" if not why or getattr(message, "ends", False) or getattr(message, "only_deletes", False) else why
 
 
 class Guard:

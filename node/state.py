@@ -17,6 +17,7 @@ from mypy_extensions import mypyc_attr
 from node.config import OVERLAY_BYTES_MAX, OVERLAY_ROWS_MAX, SPACE_RETRY_SECONDS
 from node.directory import make_folder
 from node.dump import NOTHING, Dump, copy_small
+from node.environment import usage_of
 from node.errors import CorruptionError, DiskError, NodeError
 from node.feed import Feed
 from node.forks import owned
@@ -24,7 +25,7 @@ from node.layout import Layout, corrupt
 from node.overlay import NOT_MET, ROW_BYTES
 from node.ports import Digested, Dumped, Failed, Flushed, Restored
 from node.reading import DAMAGE, Reading
-from node.space import Space
+from node.space import PAGE_BYTES, Space, Usage
 from node.suspicion import suspect
 from node.verify import Verifier
 from node.writer import FAILURES, Answer, Order, frame
@@ -53,7 +54,7 @@ class State(Reading):
         super().__init__()
         self._notify = notify
         self._path = Path(path)
-        self.space = Space(self._path)
+        self.space = Space(self._path, store=self)
         self._remind_at = float("inf")
         self._wanted = False
         self._keys: list[bytes] = []
@@ -122,6 +123,19 @@ class State(Reading):
         # The frames that are kept hold keys and values once more.
         size = 2 * self._feed.kept_bytes + ROW_BYTES * rows
         self._load = max(rows / OVERLAY_ROWS_MAX, size / OVERLAY_BYTES_MAX)
+
+    def usage(self) -> Usage:
+        """Return the use of the LMDB file. Each uncommitted row is assumed to copy one page."""
+        layout = self._layout
+        if layout is None:
+            return Usage()
+        values = self._feed.kept_bytes + sum([len(value) for value in self._values if value is not None])
+        committed = usage_of(layout.environment, (layout.rows, layout.marks))
+        return Usage(*committed[:3], 2 * values + PAGE_BYTES * self.row_count())
+
+    def commit_soon(self) -> None:
+        """Commit the sealed rows as soon as the writer has finished its previous commit."""
+        self._wanted = True
 
     def marks(self) -> dict[int, tuple[int, bytes]]:
         """As they were when this was opened: group -> (durable applied index, mark)."""

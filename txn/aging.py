@@ -12,12 +12,13 @@ from functools import partial
 from typing import NamedTuple
 
 from node.codec import decode_plain, encode_plain
-from node.flow import Flow, Sleep
-from ranges.keys import SYSTEM
+from node.flow import Behind, Flow, Sleep
+from ranges.keys import SQL, SYSTEM
 from ranges.router import Router
 from txn.collection import BEGINNING, Collection, Place
 from txn.config import Retention
 from txn.database import Database
+from txn.dropped import DroppedRows
 from txn.errors import ArgosyError
 
 SAMPLES = b"samples"  # their key
@@ -74,6 +75,7 @@ class Aging:
         self._calendar = calendar
         self._cluster = cluster
         self._rows = Database(router, SYSTEM)
+        self._dropped = DroppedRows(self._rows.within(SQL))
 
     def run(self, here: Callable[[], bool]) -> Flow[None]:
         """Collect from now on, while `here()` says that this node is the one to do it."""
@@ -93,6 +95,7 @@ class Aging:
         look = _Look(samples, old, young, self._router.now() + KEEP_SECONDS)
         if old and (yield from self._collection.collect(old[0].tick, old[0][3:], partial(self._keep, look))):
             look.old = []
+            yield Behind(self._dropped.resume())
         if not young or young[-1].time + seconds / SAMPLES_KEPT <= now:
             tick = yield from self._router.ticks()
             young += [] if tick is None else [Sample(self._calendar(), tick)]

@@ -21,6 +21,7 @@ class Collecting(Whole, Command):
     """What F5's commands have in common."""
 
     __slots__ = ()
+    ends = True  # A full disk accepts these commands, because they are how space is recovered.
 
     def admit(self, machine: RangeMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Nothing to choose."""
@@ -70,6 +71,11 @@ class Collect(Collecting, Message, frozen=True, tag=136):
         """Its limits."""
         require(self.start == b"" or is_bound(self.start), "a collection starts at a key")
         require(0 < self.limit <= COLLECT_ROWS, f"a limit is 1 to {COLLECT_ROWS} rows")
+
+    @property
+    def row_count(self) -> int:
+        """The number of rows that it may change (node/disk_admission.py)."""
+        return self.limit
 
     def apply(self, machine: RangeMachine, commit: int, tick: int, commits: Sequence[int]) -> Applied:
         """Key by key."""

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
+from node.disk_messages import DiskFull
 from node.flow import Flow, Gather, Sleep
 from node.messages import Done
 from ranges.keys import FIRST_KEY, LAST_KEY
@@ -119,8 +120,12 @@ class Collection:
 
     def _remove(self, key: bytes, until: int, rest: Rest) -> Flow[bool]:
         start: bytes | None = key
+        limit = COLLECT_ROWS
         while start is not None:
-            reply = yield from self._ask(key, Collect(start, COLLECT_ROWS))
+            reply = yield from self._ask(key, Collect(start, limit))
+            if type(reply) is DiskFull and limit > 1:
+                limit //= 2
+                continue
             if type(reply) is not Collected:
                 return False
             yield from rest(start)

@@ -23,6 +23,7 @@ from ranges.mvcc import Changes, intent_from
 from ranges.sampler import Keyed
 from txn import intents
 from txn.intents import locked
+from txn.reclaiming import only_deletes
 from txn.replies import Above, Committed, Conflict, IsAborted, Prewritten, Pushed, TooOld
 from txn.valid import are_keys, are_numbers, are_spans, are_writes, is_id, require
 
@@ -49,6 +50,16 @@ class Write(Command, Keyed, Message, frozen=True, tag=129):
         require(are_keys(self.reads) and are_spans(self.spans), "a write's reads or spans are wrong")
         whole = bool(self.writes) and are_writes(self.writes)
         require(whole, "a write needs keys and values within the limits, in the order of the keys")
+
+    @property
+    def row_count(self) -> int:
+        """The number of rows that it may change (node/disk_admission.py)."""
+        return len(self.writes)
+
+    @property
+    def only_deletes(self) -> bool:
+        """Whether a full disk accepts it, because it leads to free space."""
+        return only_deletes(self.writes, complete=True)
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Is all of W here? V need not be."""
@@ -189,6 +200,16 @@ class Prewrite(Command, Keyed, Message, frozen=True, tag=130):
         keys = [key for key, _, _ in self.writes]
         whole = not self.keys or (self.keys[0] == self.primary == keys[0])
         require(whole and bool(self.keys) == (self.primary in keys), "the primary, and only it, carries all keys")
+
+    @property
+    def row_count(self) -> int:
+        """The number of rows that it may change (node/disk_admission.py)."""
+        return len(self.writes)
+
+    @property
+    def only_deletes(self) -> bool:
+        """Whether a full disk accepts it, because it leads to free space."""
+        return only_deletes(self.writes, complete=False)
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Are its keys here?"""

@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from node.disk_messages import DiskFull
 from node.flow import Flow, Send, Sleep
 from node.messages import Busy, Done, NoGroup, NotLeader, Refused
 from ranges.descriptor import Descriptor
@@ -150,7 +151,7 @@ class Committing:
                     least = (yield from router.ticks()) or least  # where the oracle is away it costs only time (C1)
                 case Locked():
                     refused = True
-                case Above():
+                case Above() | DiskFull(_, True):  # C3 sends the writes in pieces of any size.
                     if not call.open:
                         return name, 0
                     commit = yield from self.bar(first, name, load.S)
@@ -268,6 +269,8 @@ class Committing:
         """What an answer that is not Committed, or silence, comes to."""
         if type(reply) in (Conflict, IsAborted, TooOld):
             raise _aborted(reply)
+        if type(reply) is DiskFull:
+            raise Unavailable(f"{reply.why}; nothing was written")
         left = max(until - self._router.now(), TRY_SECONDS)
         patience = min(patience, max(left - FATE_SECONDS, left / 2))
         fate = yield from self._settling.decide(load.writes[0][0], name, load.S, patience, left)
@@ -332,7 +335,11 @@ def _aborted(reply: Any) -> Aborted:
 
 
 def out_of_time(call: Call, refused: bool) -> Exception:
-    """F2 and F3 at the deadline."""
+    """F2 and F3 at the deadline, or when full disks have refused the last copy."""
+    if type(call.reply) is DiskFull:
+        if call.open:
+            return OutcomeUnknown(f"an earlier try got no answer and may still be applied; {call.reply.why}")
+        return Unavailable(f"{call.reply.why}; nothing was written")
     if call.open:
         return OutcomeUnknown(f"nobody answered in time: it may have happened{call.why and '; '}{call.why}")
     if call.why:

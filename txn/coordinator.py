@@ -14,6 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any
 
+from node.disk_messages import DiskFull
 from node.flow import Behind, Flow, Gather, Sleep
 from node.machine import Request
 from node.messages import Done
@@ -41,8 +42,8 @@ class Coordinator:
     """The coordinator of every attempt that was handed to this node.
 
     1. An attempt's Prewrites all carry the same id, S and W, and are sent by nobody else.
-    2. Aborted is told only after a verdict aborted, or a reply Conflict or IsAborted; Committed only after every key
-       answered Prewritten (C4), or after a verdict committed.
+    2. Aborted is told only after a verdict aborted, a reply Conflict or IsAborted, or the refusal of every copy of
+       one Prewrite; Committed only after every key answered Prewritten (C4), or after a verdict committed.
     3. After F3's verdict was sent, only its reply counts.
     """
 
@@ -79,7 +80,10 @@ class Coordinator:
             yield from in_pieces(self._router, attempt.writes, key_of, size_of, partial(self._prewrite_some, attempt))
         if attempt.over is not None:
             kind = type(attempt.over)
-            if kind in (Conflict, IsAborted) or (kind is TooOld and not attempt.unsure):  # a key is never written
+            if kind is DiskFull and not attempt.unsure and not attempt.commits:
+                return attempt.over  # No intent exists, and a transaction record would only use up the reserve.
+            refused = kind in (TooOld, DiskFull) and not attempt.unsure
+            if kind in (Conflict, IsAborted) or refused:  # a key is never written
                 yield Behind(self._clear(attempt))
                 return attempt.over
             return (yield from self._give_up(attempt))
@@ -134,10 +138,14 @@ class Coordinator:
                 case Locked(intent):
                     if (yield from self._gives_way(attempt, intent)):
                         attempt.end(reply)
+                case DiskFull(_, True) if len(writes) > 1:
+                    yield from self._prewrite_some(attempt, writes[: len(writes) // 2])
+                    yield from self._prewrite_some(attempt, writes[len(writes) // 2 :])
+                    return
                 case _ if reply is MOVED:
                     yield from in_pieces(router, writes, key_of, size_of, partial(self._prewrite_some, attempt))
                     return
-                case _:  # Conflict, IsAborted, TooOld, or silence
+                case _:  # Conflict, IsAborted, TooOld, DiskFull, or silence
                     attempt.end(reply)
             reply = None
 

@@ -12,6 +12,7 @@ from typing import Any, TypeVar
 
 from mypy_extensions import mypyc_attr
 
+from node.disk_messages import DiskFull
 from node.flow import Flow, Gather, Send, Sleep
 from ranges.keys import USER
 from ranges.router import LOOKUP_RANGES, TRY_SECONDS, Call, Router
@@ -205,7 +206,7 @@ class Database:
                         return stands
                     router.hear(tick)
                     message, call = Put(self._names.next(), router.told, message.key, message.value), Call()
-                case None:
+                case None | DiskFull():
                     raise out_of_time(call, refused)
                 case _:
                     refused = True  # Locked or Pushed: the same again (F1)

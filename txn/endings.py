@@ -126,6 +126,11 @@ class Settle(Ending, Message, frozen=True, tag=133):
         require(len(self.ids) == count * ID_BYTES == len(self.commits) * ID_BYTES, "a settling's columns differ")
         require(are_numbers(self.S, *self.commits), "a settling's times are wrong")
 
+    @property
+    def row_count(self) -> int:
+        """The number of rows that it may change (node/disk_admission.py)."""
+        return len(self.keys)
+
     def within(self, start: bytes, end: bytes) -> bool:
         """Are its keys here?"""
         return start <= min(self.keys) and max(self.keys) < end

@@ -32,7 +32,7 @@ class OutcomeUnknown(ArgosyError):
 
 
 class Unavailable(ArgosyError):
-    """Nobody who could do it answered in time. Nothing was written."""
+    """No leader answered in time, or the disks are full. Nothing was written."""
 
 
 class BadInput(ArgosyError, ValueError):

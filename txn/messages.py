@@ -25,7 +25,7 @@ class Commit(Message, frozen=True, tag=176):
 
     The reads, spans and writes of `parts` earlier messages come before those given here; all writes together are in
     key order. The coordinator gives up after `seconds`, by F3.
-    -> Committed, IsAborted, Conflict, OutcomeIsUnknown; Refused or Busy, when nothing was begun.
+    -> Committed, IsAborted, Conflict, DiskFull, OutcomeIsUnknown; Refused or Busy, when nothing was begun.
     """
 
     id: bytes

@@ -12,7 +12,7 @@ from node.machine import Answer, Applied, Proposal, Request, Wait
 from ranges.asked import Command
 from ranges.config import ID_BYTES, VALUE_BYTES_MAX
 from ranges.floors import LeaderMemory
-from ranges.keys import SHORT_BYTES_MAX, is_key
+from ranges.keys import SHORT_BYTES_MAX, SYSTEM, is_key
 from ranges.machine import RangeMachine, stamp
 from ranges.sampler import Keyed
 from txn import putting
@@ -32,6 +32,7 @@ class Put(Command, Keyed, Message, frozen=True, tag=128):
     value: bytes | None
     returns: ClassVar[bool] = True  # who puts one after the other comes again (node/joining.py)
     wants_tick: ClassVar[bool] = True
+    row_count: ClassVar[int] = 1
 
     def check(self) -> None:
         """Its limits."""
@@ -44,6 +45,16 @@ class Put(Command, Keyed, Message, frozen=True, tag=128):
             or (value is not None and len(value) > VALUE_BYTES_MAX)
         ):
             raise ValueError("a put needs an id of 16 bytes, its born, and a key and value within their limits")
+
+    @property
+    def only_deletes(self) -> bool:
+        """Whether a full disk accepts it, because it leads to free space."""
+        return self.value is None
+
+    @property
+    def ends(self) -> bool:
+        """Whether it is never refused: garbage collection records its progress in the system key space."""
+        return self.key.startswith(SYSTEM)
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Is its key here?"""

@@ -18,6 +18,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
+from node.disk_messages import DiskFull
 from node.flow import Flow, Gather, Sleep
 from node.messages import Done
 from ranges.messages import Intent
@@ -195,6 +196,9 @@ class Settling:
         call = yield from self._router.call(rows[0][0], message, seconds, follow=alone, try_seconds=patience)
         if type(call.reply) is Done:
             return []
+        if type(call.reply) is DiskFull and not alone:
+            first = yield from self._settle_some(rows[: len(rows) // 2], patience)
+            return first + (yield from self._settle_some(rows[len(rows) // 2 :], patience))
         if call.reply is MOVED or (type(call.reply) is TooOld and max(starts) > min(starts)):
             halves = rows[: len(rows) // 2], rows[len(rows) // 2 :]
             failed = yield from Gather(tuple(self._settle_some(each, patience) for each in halves))

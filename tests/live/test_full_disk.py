@@ -10,6 +10,8 @@ import pytest
 import argosy
 from bench.cluster import Cluster, wait_for
 from bench.processes import children
+from node.children import ROOT
+from tests.live.small_disks import SCENARIOS
 from tests.node.full import limit_files
 
 VALUE = bytes(20_000)
@@ -127,14 +129,19 @@ with argosy.open(data) as db:
         time.sleep(1.5)
         write(db, 200)
     leave(0)
-with argosy.open(data + "/../data") as db:  # a start finds no room for its next life, and says so
-    raise AssertionError("it started")
+with argosy.open(data) as db:
+    assert dict(db.scan()) == acknowledged
+    print(refused(db))
 """
 
 
-def test_a_node_on_a_small_disk_refuses_writes_in_time_and_takes_them_again(tmp_path):
+def require_mount_namespace() -> None:
     if shutil.which("unshare") is None or subprocess.run(["unshare", "-rm", "true"], check=False).returncode:
         pytest.skip("needs a namespace in which a small disk may be mounted")
+
+
+def test_a_node_on_a_small_disk_refuses_writes_in_time_and_takes_them_again(tmp_path):
+    require_mount_namespace()
     script = tmp_path / "small_disk.py"
     script.write_text(textwrap.dedent(SMALL_DISK))
     place = tmp_path / "disk"
@@ -142,8 +149,13 @@ def test_a_node_on_a_small_disk_refuses_writes_in_time_and_takes_them_again(tmp_
     shell = 'mount -t tmpfs -o size=40m none "$1" && exec "$2" "$3" "$1"'
     command = ["unshare", "-rm", "sh", "-c", shell, "sh", str(place), sys.executable, str(script)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=SECONDS, check=False)
-    last = done.stderr.splitlines()[-1] if done.stderr else ""
-    assert "DirectoryError" in last, done.stderr
-    assert "No space left on device" in last
-    assert "make room there and start again" in last
-    assert len(done.stdout.splitlines()) == 2
+    assert done.returncode == 0, done.stderr
+    assert [str(place) in line for line in done.stdout.splitlines()] == [True] * 3
+
+
+@pytest.mark.parametrize("scenario", SCENARIOS)
+def test_deletes_recover_a_full_disk(tmp_path, scenario):
+    require_mount_namespace()
+    command = ["unshare", "-rm", sys.executable, "-m", "tests.live.small_disks", scenario, str(tmp_path)]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=3 * SECONDS, check=False)
+    assert done.returncode == 0, done.stderr

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from node.config import SPACE_BYTES_MIN, SPACE_LOOK_SECONDS
-from node.space import Guard, Space, refusal
+from node.space import Guard, Space, Usage, refusal
 from tests.node.full import no_room
 from tests.node.test_host import Node
 
@@ -104,6 +104,44 @@ def test_a_leader_short_of_room_takes_group_0_s_commands_and_what_ends_something
     assert refusal(State(space), 0, object()) == ""
     assert refusal(State(space), 1, Ending()) == ""
     assert refusal(object(), 1, object()) == "", "no disk, no shortage"
+
+
+class Store:
+    def __init__(self) -> None:
+        self.now = Usage()
+
+    def usage(self) -> Usage:
+        return self.now
+
+
+def test_reusable_pages_count_until_the_file_grows_in_spite_of_them(disk: Disk, tmp_path: Path) -> None:
+    store, reusable = Store(), 2 * SPACE_BYTES_MIN
+    space = Space(tmp_path, disk, disk.measure, store)
+    disk.free = 1 << 20
+
+    def takes_writes(high_water: int, reusable: int) -> bool:
+        store.now = Usage(store.now.commit + 1, high_water, reusable)
+        space.look()
+        return not space.short()
+
+    assert not takes_writes(1000, 0)
+    assert takes_writes(1000, reusable)
+    assert takes_writes(2000, reusable), "pages that were just freed cannot be reused yet"
+    assert all(takes_writes(2000, reusable) for _ in range(5))
+    assert not takes_writes(3000, reusable)
+    assert takes_writes(3000, 2 * reusable)
+
+
+def test_the_ballast_is_kept_on_a_full_disk_until_a_commit_needs_it(disk: Disk, tmp_path: Path) -> None:
+    store = Store()
+    space = Space(tmp_path, disk, disk.measure, store)
+    sizes = []
+    for disk.free, uncommitted in ((1 << 30, 0), (0, 0), (0, 4096), (1 << 20, 0)):
+        store.now = Usage(uncommitted=uncommitted)
+        space.look()
+        space.adjust_ballast()
+        sizes.append((tmp_path / "ballast").stat().st_size)
+    assert sizes == [1 << 20, 1 << 20, 0, 0]
 
 
 # -- refusals ----------------------------------------------------------------------------------------------------

@@ -10,6 +10,7 @@ from node.config import RELIEF_SECONDS, SPACE_BYTES_MIN
 from node.errors import DiskError
 from node.ports import GroupRecord, Record
 from node.raft.messages import Entry
+from ranges.keys import USER
 from tests.simulator.formed import RANGE, Formed
 from txn.endings import Bar, Settle, Verdict
 from txn.errors import Unavailable
@@ -118,7 +119,7 @@ def test_a_flipped_bit_is_found_before_anything_is_answered(formed: Formed, seed
 
 def test_what_ends_an_attempt_is_taken_without_room_and_what_begins_one_is_not() -> None:
     assert all(each.ends for each in (Bar, Settle, Verdict))
-    assert not hasattr(Put, "ends")
+    assert not Put(bytes(16), 0, USER + b"key", b"value").ends
 
 
 def test_a_flipped_bit_of_an_entry_is_found_by_its_checksum() -> None:

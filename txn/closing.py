@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from node.codec import Message
 from node.machine import Answer, Applied, Proposal, Request, Wait
 from node.messages import Done
-from ranges.asked import Command, Whole
+from ranges.asked import Command, Query, Whole
 from ranges.keys import head, is_bound, unhead
 from ranges.machine import RangeMachine
 from txn.config import COLLECT_ROWS
@@ -89,3 +89,22 @@ class Collect(Collecting, Message, frozen=True, tag=136):
             if not done or removed >= self.limit:
                 return Applied(Collected(unhead(each), removed))
         return Applied(Collected(None if following is None else unhead(following), removed))
+
+
+class FindGarbage(Whole, Query, Message, frozen=True, tag=166):
+    """Query for the next key, from `start` on, that may have rows to collect. The reply is a `Collected`.
+
+    A nearly full disk accepts only small `Collect` commands, and this query skips the keys that need none.
+    """
+
+    start: bytes
+
+    def check(self) -> None:
+        """Validate the key."""
+        require(is_bound(self.start), "a search for garbage starts at a key")
+
+    def read(self, machine: RangeMachine, request: Request, now: float) -> Answer:
+        """Look at a bounded number of keys."""
+        heads, following = machine.rows.worn(head(max(self.start, machine.start)), head(machine.end), COLLECT_ROWS)
+        found = heads[0] if heads else following
+        return Answer(Collected(None if found is None else unhead(found), 0))

@@ -14,7 +14,7 @@ from node.flow import Flow, Gather, Sleep
 from node.messages import Done
 from ranges.keys import FIRST_KEY, LAST_KEY
 from ranges.router import Router
-from txn.closing import Close, Collect, RaiseSafe
+from txn.closing import Close, Collect, FindGarbage, RaiseSafe
 from txn.config import COLLECT_ROWS
 from txn.queries import Intents
 from txn.replies import Collected, IntentsAre
@@ -126,6 +126,8 @@ class Collection:
             if type(reply) is DiskFull and limit > 1:
                 limit //= 2
                 continue
+            if limit < COLLECT_ROWS and type(reply) is Collected and reply.next is not None:
+                reply = yield from self._ask(key, FindGarbage(reply.next))
             if type(reply) is not Collected:
                 return False
             yield from rest(start)

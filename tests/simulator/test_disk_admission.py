@@ -9,10 +9,12 @@ from node.config import SPACE_BYTES_MIN
 from ranges.keys import SQL, USER
 from ranges.placement.messages import SplitRange
 from sql_lite_frontend.keys import DROPPED_PREFIX, VERSION_KEY, dropped_key, table_key, table_prefix
-from tests.simulator.formed import Formed
+from tests.simulator.formed import RANGE, Formed
+from txn.collection import Collection
 from txn.dropped import MARKERS, DroppedRows
 from txn.errors import Unavailable
 from txn.reclaiming import only_deletes
+from txn.settling import Settling
 
 LOW = SPACE_BYTES_MIN - 1
 KEYS = [b"%c%03d" % (letter, number) for letter in b"az" for number in range(150)]
@@ -136,6 +138,20 @@ def test_an_unfinished_drop_is_completed_on_full_disks(formed: Formed):
     formed.do(removal.resume())
     assert formed.do(database.scan()) == [(kept, b"row")]
     assert MARKERS == DROPPED_PREFIX
+
+
+def test_garbage_is_collected_in_small_commands_that_skip_live_keys(formed: Formed):
+    router = formed.operator.client.router
+    formed.do(write(formed, [b"b%04d" % number for number in range(3000)], b"row"))
+    limit(formed, formed.cluster.nodes, 3 << 19)
+    formed.do(write(formed, [*KEYS[:150], b"b2999", b"first"], None))
+    log = formed.leader().host.replicas.groups[RANGE].raft.log
+    before = log.last_index
+    assert formed.do(Collection(router, Settling(router)).collect(formed.do(router.ticks())))
+    assert 5 < log.last_index - before < 20
+    formed.world.run(5.0)
+    for node in formed.cluster.nodes:
+        assert not [head for head in node.disk.rows if head.startswith((USER + b"a", USER + b"b2999", USER + b"f"))]
 
 
 def test_only_the_sql_catalog_may_be_written_along_with_deletes():

@@ -21,7 +21,7 @@ from node.disk_messages import DiskFull, DiskReport
 from node.flow import Flow, Send, Sleep
 from node.group import Group
 from node.machine import Request
-from node.messages import Busy
+from node.messages import Busy, Done
 from node.raft.membership import members
 from node.raft.quorum import agreed
 from node.space import PAGE_BYTES, Space, space_of
@@ -126,12 +126,13 @@ class DiskAdmission:
             pause = TIGHT_LOOK_SECONDS if tight else SPACE_LOOK_SECONDS
             yield Sleep(BUSY_LOOK_SECONDS if host.now < self._busy_until else pause)
 
-    def on_report(self, request: Request) -> Flow[None]:
+    def on_report(self, request: Request) -> Flow[Done]:
         """Serve a `DiskReport`."""
         report: DiskReport = request.message
         if report.node in self._host.outbox.link_of:
             self._set_budget(report.node, report if _is_tight(report) else None)
         yield from ()
+        return Done()
 
     def _set_budget(self, node: int, budget: DiskReport | None) -> None:
         if budget is None:
@@ -275,4 +276,4 @@ def _is_tight(budget: DiskReport) -> bool:
 
 
 def _send(node: int, report: DiskReport) -> Flow[None]:
-    yield Send(node, 0, 0, report, TIGHT_LOOK_SECONDS)
+    yield Send(node, 0, 0, report, SPACE_LOOK_SECONDS)

@@ -18,7 +18,7 @@ class DiskFull(Message, frozen=True, tag=44):
 
 
 class DiskReport(Message, frozen=True, tag=45):
-    """Service: a node's disk budget, which it sends to its peers while it is low on space. There is no reply.
+    """Service: a node's disk budget, which it sends to its peers while it is low on space. The reply is `Done`.
 
     All sizes are in bytes, and the first two may be negative.
     """

@@ -86,7 +86,7 @@ def test_a_node_that_is_killed_without_room_has_everything_when_there_is_some(cl
 
 
 SMALL_DISK = """
-import os, sys, time
+import contextlib, os, sys, time
 import argosy
 
 place, data = sys.argv[1], sys.argv[1] + "/data"
@@ -95,8 +95,9 @@ ballast = place + "/ballast"
 
 def leave(free):
     with open(ballast, "wb") as file:
-        rest = os.statvfs(place).f_bavail * os.statvfs(place).f_frsize - free
-        os.posix_fallocate(file.fileno(), 0, rest)
+        while os.statvfs(place).f_bavail * os.statvfs(place).f_frsize > free:
+            with contextlib.suppress(OSError):  # The node may take the last block first.
+                os.write(file.fileno(), bytes(4096))
     time.sleep(1.5)
 
 

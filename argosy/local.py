@@ -204,7 +204,7 @@ class LocalNode:
         stored = directory.identity
         if place.join is None:
             raise DirectoryError(
-                f"{directory.path} has begun to join a cluster and not finished: give --join again, or remove it"
+                f"{directory.path} has begun to join a cluster and not finished: give --join again, or use another directory"
             )
         seeds = [each for each in several(place.join) if each not in (self.address, place.listen)]
         if not seeds:

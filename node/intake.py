@@ -10,6 +10,8 @@ from math import inf
 from typing import TYPE_CHECKING, Any
 
 from node.config import INBOX_REQUESTS_MAX, POSTPONED_MAX, REQUEST_SECONDS
+from node.disk_admission import DiskAdmission
+from node.disk_messages import DiskReport
 from node.flow import Flow
 from node.following import Following
 from node.group import Group
@@ -41,6 +43,8 @@ class Intake:
     ) -> None:
         self._host = host
         self._services = {PassOn: lambda request: pass_on(request, host.outbox.link_of), **services}
+        self.disk = DiskAdmission(host)
+        self._services[DiskReport] = self.disk.on_report
         self._ticks = ticks
         self.ticking: list[tuple[Group, Request]] = []
         self.postponed: list[Request] = []
@@ -115,6 +119,8 @@ class Intake:
         sort = getattr(request.message, "sort", None)
         if sort == "service":
             self._serve(request)
+        elif self.disk.active and sort == "command" and self.disk.intercept(request):
+            return
         elif sort == "command" and (
             self._host.records.busy or request.group in self.held or self._gathers(request.group, 1)
         ):

@@ -119,6 +119,7 @@ class Replicas:
         for space in self._spaces:
             space.node = self._host.identity.node
         if self._spaces:
+            self._host.start(self._host.intake.disk.run(self._spaces))
             self._host.start(relieve(self._host, self._spaces))
 
     def short(self) -> str:

@@ -130,7 +130,7 @@ class State(Reading):
         if layout is None:
             return Usage()
         values = self._feed.kept_bytes + sum([len(value) for value in self._values if value is not None])
-        committed = usage_of(layout.environment, (layout.rows, layout.marks))
+        committed = usage_of(layout.environment, (layout.rows, layout.marks, layout.digests))
         return Usage(*committed[:3], 2 * values + PAGE_BYTES * self.row_count())
 
     def commit_soon(self) -> None:

@@ -14,6 +14,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, TextIO
 
+from node.durability import sync_file
 from sql_lite_frontend import tree
 from sql_lite_frontend.results import Result
 from sql_lite_frontend.shell.arguments import NAME, name, quoted, word
@@ -87,7 +88,7 @@ def _replaced(path: Path) -> Iterator[TextIO]:
         with beside.open("x", encoding="utf-8", newline="") as lines:
             yield lines
             lines.flush()
-            os.fsync(lines.fileno())
+            sync_file(lines.fileno())
         if target.exists():
             shutil.copymode(target, beside)
         beside.replace(target)

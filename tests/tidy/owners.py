@@ -15,7 +15,6 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "node/journal.py",
         "node/layout.py",
         "node/writer.py",
-        "argosy/testing/files.py",
         "bench/embedded.py",
     ),
     "cbor2": ("node/codec.py",),
@@ -60,7 +59,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "multiprocessing": (),
     "concurrent": (),
     "asyncio": (),
-    "subprocess": ("node/children.py", "node/feed.py", "node/dump.py", SHELL, "bench/*"),
+    "subprocess": ("node/children.py", SHELL, "bench/*"),
     "signal": (
         "node/children.py",
         "node/writer.py",

@@ -203,9 +203,7 @@ class LocalNode:
         """Ask a node of the cluster for an id; the token, durable beforehand, makes it the same one if asked again."""
         stored = directory.identity
         if place.join is None:
-            raise DirectoryError(
-                f"{directory.path} has begun to join a cluster and not finished: give --join again, or use another directory"
-            )
+            raise DirectoryError(f"{directory.path} has begun to join a cluster and not finished: give --join again")
         seeds = [each for each in several(place.join) if each not in (self.address, place.listen)]
         if not seeds:
             raise AddressError(f"{place.join} is this node's own address: --join names another node, of the cluster")

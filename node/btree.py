@@ -8,7 +8,6 @@ transaction that began before the reader was opened, which stops LMDB from reusi
 import os
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
-from itertools import islice
 from operator import lt
 from struct import Struct, unpack_from
 from typing import Final
@@ -31,7 +30,7 @@ from node.pages import (
 )
 
 KEYS_END: Final = b"\xff" * 512  # This sorts after every key, because LMDB's keys have at most 511 bytes.
-CACHED_PAGES_MAX: Final = 64
+CACHED_PAGES_MAX: Final = 128  # of each kind; a parsed page takes about 20 KiB
 
 _overflow_header: Final = Struct("=QHHI")  # page number, padding, flags, number of pages
 
@@ -41,7 +40,8 @@ class TreeReader:
 
     def __init__(self, descriptor: int) -> None:
         self._descriptor = descriptor
-        self._pages: dict[tuple[int, int], Page] = {}
+        self._branches: dict[int, Page] = {}
+        self._leaves: dict[int, Page] = {}
         meta = read_metas(descriptor)[0]
         self._page_bytes, self._last_page = meta.free_list.padding, meta.last_page
         self.trees: dict[bytes, Tree] = dict(self._named_trees(meta.main))
@@ -68,32 +68,46 @@ class TreeReader:
                 yield page.keys[place], self.value(page, place)
 
     def leaves(self, tree: Tree, first: bytes, last: bytes) -> Iterator[Page]:
-        """Yield the leaves that cover a span, and at least one more on each side, where a cursor may also land."""
+        """Yield the leaves that cover a span, and one more on each side, where a cursor may also land."""
         if tree.root == NO_PAGE:
-            return iter(())
+            return
+        page, low, high = self._descend(tree, first)
+        if low:
+            yield self._descend(tree, low, before=True)[0]
+        yield page
+        covered = False
+        while high < KEYS_END and not covered:
+            covered = high >= last
+            page, _, high = self._descend(tree, high)
+            yield page
+
+    def _descend(self, tree: Tree, key: bytes, before: bool = False) -> tuple[Page, bytes, bytes]:
+        """Return the leaf for a key, or for the keys just `before` it, with the bounds that its parents give it."""
         if not 0 < tree.depth <= DEPTH_MAX:
             raise Torn(f"the tree at page {tree.root} has the depth {tree.depth}")
-        return self._leaves(tree.root, tree.depth, (b"", KEYS_END), first, last)
+        number, low, high = tree.root, b"", KEYS_END
+        for _ in range(tree.depth - 1):
+            page = self._checked(number, BRANCH, low, high)
+            keys = page.keys
+            place = (bisect_left if before else bisect_right)(keys, key, 1) - 1
+            number = _child(page, place)
+            low, high = keys[place] if place else low, keys[place + 1] if place + 1 < len(keys) else high
+        return self._checked(number, LEAF, low, high), low, high
 
-    def _leaves(
-        self, number: int, depth: int, bounds: tuple[bytes, bytes], first: bytes, last: bytes
-    ) -> Iterator[Page]:
-        page = self._page(number, LEAF if depth == 1 else BRANCH)
-        keys, (low, high) = page.keys, bounds
-        if page.flaw:
-            raise Torn(page.flaw)
-        lowest = 0 if depth == 1 else 1  # The first key of a branch page is not used.
-        if not _is_ascending(keys, lowest):
-            raise Torn(f"the keys of page {number} are out of order")
-        if len(keys) > lowest and not (low <= keys[lowest] and keys[-1] < high):
+    def _checked(self, number: int, kind: int, low: bytes, high: bytes) -> Page:
+        """Return a page whose layout is sound, and whose keys ascend within the given bounds."""
+        cache, lowest = (self._leaves, 0) if kind == LEAF else (self._branches, 1)  # A branch's first key is unused.
+        page = cache.get(number)
+        if page is None:
+            page = self._page(number, kind)
+            if page.flaw or not all(map(lt, page.keys[lowest:], page.keys[lowest + 1 :])):
+                raise Torn(page.flaw or f"the keys of page {number} are out of order")
+            if len(cache) >= CACHED_PAGES_MAX:
+                del cache[next(iter(cache))]
+            cache[number] = page
+        if len(page.keys) > lowest and not (low <= page.keys[lowest] and page.keys[-1] < high):
             raise Torn(f"page {number} holds keys that belong to another part of the tree")
-        if depth == 1:
-            yield page
-            return
-        begin, end = bisect_right(keys, first, 1) - 1, bisect_left(keys, last, 1)
-        for place in range(max(begin - 1, 0), min(end + 1, len(keys))):
-            inner = keys[place] if place else low, keys[place + 1] if place + 1 < len(keys) else high
-            yield from self._leaves(_child(page, place), depth - 1, inner, first, last)
+        return page
 
     def value(self, page: Page, place: int) -> bytes:
         """Return the value of one node of a leaf."""
@@ -164,18 +178,9 @@ class TreeReader:
         return data
 
     def _page(self, number: int, kind: int) -> Page:
-        page = self._pages.get((number, kind))
-        if page is None:
-            if len(self._pages) >= CACHED_PAGES_MAX:
-                self._pages.clear()
-            page = self._pages[number, kind] = parse_page(number, kind, self._read(number, self._page_bytes))
-        return page
+        return parse_page(number, kind, self._read(number, self._page_bytes))
 
 
 def _child(page: Page, place: int) -> int:
     _, low, high = page.nodes[place]
     return low | high << 32
-
-
-def _is_ascending(keys: list[bytes], begin: int) -> bool:
-    return all(map(lt, islice(keys, begin, None), islice(keys, begin + 1, None)))

@@ -18,7 +18,7 @@ from zlib import crc32
 from node.btree import KEYS_END
 from node.layout import CHECKSUM_BYTES, INTACT, Layout, corrupt, pack, unpack, wrong_checksum
 
-# Verifying a segment of this size takes about half a millisecond. A single row may be larger.
+# Verifying a segment of this size takes about a millisecond. A single row may be larger.
 SEGMENT_ROWS_MAX: Final = 256
 SEGMENT_BYTES_MAX: Final = 256 << 10
 CLEARED_ROWS_AT_ONCE: Final = 1024

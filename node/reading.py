@@ -51,6 +51,7 @@ class Reading(Overlay):
         self._descriptor = -1  # of the data file
         self._verified = SpanSet()
         self._all_verified = False
+        self._verifier: Verifier | None = None  # It keeps branch pages for as long as the read transaction lasts.
         self._large_rows: set[bytes] = set()
         self.corrupt = False
 
@@ -67,6 +68,7 @@ class Reading(Overlay):
             self._transaction.abort()
             self._transaction = self._cursor = None
             self._large_rows.clear()
+            self._verifier = None
 
     # -- integrity ------------------------------------------------------------------------------------------------
 
@@ -83,7 +85,8 @@ class Reading(Overlay):
         if self._transaction is None:
             self._begin()
         end, rows = first, 0
-        with Verifier(self._path, self._descriptor) as verifier:
+        self._verifier = self._verifier or Verifier(self._path, self._descriptor)
+        with self._verifier as verifier:
             for segment in islice(verifier.segments(first), count):
                 rows += sum([first <= key < last for key, _ in verifier.verify(segment)])
                 self._verified.add(segment.start, segment.end)
@@ -91,6 +94,8 @@ class Reading(Overlay):
                 if end >= last:
                     break
         self._all_verified = self._verified.around(b"") == EVERYTHING
+        if self._all_verified:
+            self._verifier = None
         return end, rows
 
     def _cover(self, first: bytes, last: bytes) -> Span:

@@ -359,6 +359,7 @@ class State(Reading):
 
     def verify(self, first: bytes, last: bytes, segments: int) -> tuple[bytes, int]:
         """Verify up to `segments` segments of a span, even if they were verified before (see `StatePort`)."""
+        self._verifier = None  # Its cached pages would hide new damage.
         try:
             return self._verify_segments(first, last, segments)
         except DAMAGE as error:

@@ -11,7 +11,7 @@ from node.digests import RowWriter
 from node.inspection import data_file
 from node.layout import ROWS, TREES, Layout
 from node.layout import pack as pack_row
-from node.pages import NODE_BYTES
+from node.pages import BRANCH
 
 
 def locate(state: Path, prefix: bytes, tree: bytes = ROWS):
@@ -67,15 +67,15 @@ def lose_row(state: Path, prefix: bytes) -> None:
         assert transaction.delete(page.keys[place])
 
 
-def flip_separator(state: Path, mask: int) -> bytes:
-    """Change the last byte of a key in the root page, and return the key as it was."""
+def move_separator(state: Path, change) -> bytes:
+    """Replace a key in the root page by `change(key)`, which has the same length. Returns the key as it was."""
     with data_file(state) as descriptor:
         reader = TreeReader(descriptor)
-        root = reader._page(reader.tree(ROWS).root, 1)
+        root = reader._page(reader.tree(ROWS).root, BRANCH)
     place = len(root.keys) // 2
-    assert root.nodes[place][0] - len(root.keys[place]) >= NODE_BYTES
-    flip(state, root, root.nodes[place][0] - 2, mask)
-    return root.keys[place]
+    key = root.keys[place]
+    overwrite(state, root.number * len(root.data) + root.nodes[place][0] - len(key), change(key))
+    return key
 
 
 def falsify(state: Path, prefix: bytes) -> None:

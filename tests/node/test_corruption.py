@@ -96,17 +96,13 @@ def test_a_key_that_changes_while_the_node_runs_hides_no_row(path, opened, mask)
             read(read_again(state))
 
 
-@pytest.mark.parametrize("mask", [1, 2, 4, 8])
-def test_a_changed_separator_hides_no_row(path, opened, mask):
+@pytest.mark.parametrize("shift", [-6, 6])
+def test_a_changed_separator_hides_no_row(path, opened, shift):
     state = opened()
     state.verify(b"", KEYS_END, 1000)
-    middle = int(damage.flip_separator(path, mask)[1:5])
-    for number in range(middle - 20, middle + 20, 2):
-        try:
-            assert read_again(state).get(head(number), TAIL) == VALUE
-            assert state.first(head(number)) == (TAIL, VALUE)
-        except CorruptionError:
-            assert state.corrupt
+    middle = int(damage.move_separator(path, lambda key: head(int(key[1:5]) + shift) + TAIL)[1:5])
+    with pytest.raises(CorruptionError, match="out of order"):
+        state.get(head(middle + shift // 3), TAIL)
     assert inspect(path).lost.spans() == []
 
 

@@ -96,7 +96,8 @@ class Grounds:
             if group.restoring:
                 self._check_snapshot(station, group)
         host: Any = station.port
-        if host.replicas._unmarked and not host._behind:  # all is applied again that its journal calls committed
+        # Without `_behind`, all that the journal calls committed is applied again, unless its replica was quarantined.
+        if host.replicas._unmarked and not host._behind and not station.was_damaged:
             for number, log in host.replicas._unmarked.items():
                 if log.base != (0, 0) or log.entries:
                     raise Violation(f"{station} holds a log of group {number}, and does not know of its split")

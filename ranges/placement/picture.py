@@ -166,6 +166,8 @@ class Picture:
         views = [self.nodes[node] for node in nodes if node in self.nodes]
         if len(views) < len(nodes) or any(view.silent > LEARNER_SILENT_SECONDS for view in views):
             return False
+        if not self.quarantined.get(group, set()).isdisjoint(nodes):
+            return False
         size = 0 if any(view.short for view in views) else self.facts(group).size
         blamed = [node for node in nodes if self.now - self._quick.get(node, float("-inf")) > BLAMELESS_SECONDS]
         if seconds < (patience if blamed else CATCH_UP_SECONDS) + size / CATCH_UP_BYTES_PER_SECOND:

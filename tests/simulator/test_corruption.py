@@ -112,6 +112,13 @@ def test_a_damaged_replica_is_kept_while_another_one_is_corrupt_too(formed):
     assert len(formed.leader().host.replicas.groups[RANGE].raft.configuration.voters) == 3
 
 
+def test_a_learner_that_turns_out_corrupt_is_not_waited_for(formed):
+    picture = formed.leader(0).host.replicas.groups[0].machine.look()
+    assert picture.may_learn(RANGE, [3], 1.0)
+    picture.quarantined = {RANGE: {3}}
+    assert not picture.may_learn(RANGE, [3], 1.0)
+
+
 def test_a_node_is_not_drained_beside_a_damaged_replica(formed):
     node = next(each for each in formed.cluster.nodes if each not in (formed.leader(), formed.leader(0)))
     formed.leader(0).host.replicas.groups[0].machine.picture.begin(RANGE, None)  # This holds the repair back.

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from bench.keys import key_of
-from bench.wire import Connection, Cut, Route, is_refusal
+from bench.wire import OVERLOADED_BODY, Connection, Cut, Route, is_refusal
 from node.codec import decode, encode
 
 VALUE_BYTES = 100
@@ -129,6 +129,8 @@ class Generator:
         """Is this the right reply? A refusal is counted; anything else ends the run."""
         if self._cut.accepts(body, b"" if self._put else value_of(key_of(number))):
             return True
+        if body == OVERLOADED_BODY:  # more is in flight than the node admits; the next request takes its place
+            return False
         self.refused += 1
         if not is_refusal(body):
             raise SystemExit(f"a wrong reply to the request for key {number}: {decode(body)}")

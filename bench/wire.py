@@ -12,8 +12,8 @@ from bench.keys import KEY_DIGITS
 from node.codec import decode, encode
 from node.frame import FrameDecoder, encode_frame
 from node.handshake import hello_row
-from node.messages import Busy, NoGroup, NotLeader
-from node.ports import REQUESTS, Hello, Kind, Role
+from node.messages import OVERLOADED, Busy, NoGroup, NotLeader
+from node.ports import REPLIES, REQUESTS, Hello, Kind, Role
 from node.sockets import hurry
 from ranges.keys import USER
 from ranges.messages import NotYet, StaleSpan
@@ -27,6 +27,7 @@ KEY_MARK = b"\xa2" * KEY_DIGITS
 TIMESTAMP_MARK = 0xA3A3A3A3A3A3A3A3
 TIMESTAMP_BYTES = encode(TIMESTAMP_MARK)
 REFUSALS = (Busy, NoGroup, NotLeader, NotYet, StaleSpan)
+OVERLOADED_BODY = encode(OVERLOADED)
 TIMEOUT_SECONDS = 15.0
 _buffer = bytearray(RECEIVE_BYTES)
 _view = memoryview(_buffer)
@@ -115,7 +116,7 @@ class Connection:
         ((kind, payload),) = self._frames()
         if kind != Kind.WELCOME:
             raise SystemExit(f"the node at {route.address} refused the connection: {payload}")
-        self._decoder = FrameDecoder((Kind.REPLIES,))
+        self._decoder = FrameDecoder((Kind.REPLIES, Kind.HEARTBEAT))
 
     def _frames(self) -> list[tuple[int, object]]:
         """At least one frame."""
@@ -149,8 +150,9 @@ class Connection:
         except BlockingIOError:
             return []
         found: list[tuple[int, bytes]] = []
-        for _, rows in frames:
-            found += rows
+        for kind, rows in frames:
+            if kind == REPLIES:
+                found += rows
         return found
 
     def exchange(self, rows: Sequence[tuple[int, bytes]]) -> list[tuple[int, bytes]]:

@@ -17,6 +17,14 @@ PARKED_REQUESTS_MAX: Final = 10_000  # per group; beyond it: Busy
 LOOKS_PER_STEP: Final = 4_096  # keys that a step looks at for long queries; those that are left wait for the next step
 POSTPONED_MAX: Final = 32  # queries that wait for that, per node; beyond it: Busy
 OUTBOX_BYTES_MAX: Final = 32 << 20  # per link; beyond it the link is full (node/link.py)
+# Admission control for clients (node/admission.py). A request counts for its bytes plus a fixed cost, so a node works
+# on at most 2,048 small requests or 32 of the largest values at one time.
+ADMITTED_BYTES_MAX: Final = 32 << 20
+REQUEST_COST_BYTES: Final = 16 << 10
+# The budget for unsent replies (node/budget.py): per connection, and the two limits for the whole node.
+REPLY_BYTES_PER_LINK_MAX: Final = 8 << 20
+REPLY_BYTES_SOFT_MAX: Final = 32 << 20
+REPLY_BYTES_HARD_MAX: Final = 96 << 20
 OVERLAY_BYTES_MAX: Final = 512 << 20
 OVERLAY_ROWS_MAX: Final = 1_000_000
 FOLLOWER_LOAD_MAX: Final = 2.0  # times as much; leaders take none from 1 on, so this is a disk slower than theirs
@@ -30,6 +38,8 @@ LOG_KEPT_TIMES: Final = 4  # as much, for one whose node runs: what is written w
 LOGS_KEPT_TIMES: Final = 32  # as much, in all groups that a node leads, and again for those whose nodes run
 LOG_LIGHT_BYTES: Final = 4 << 10  # of a log that does not count: after a death thousands hold a leader's first entry
 LINK_HANDSHAKE_SECONDS: Final = 5.0
+# After this time, requests stop waiting for a dial and go through a third node, and the dial may be repeated.
+DIAL_SLOW_SECONDS: Final = 0.5
 LINK_STUCK_SECONDS: Final = 5.0  # for which a full link may take nothing
 LINKS_HALF_OPEN_MAX: Final = 256
 REQUEST_SECONDS: Final = 10.0

@@ -3,7 +3,7 @@
 Owns the outbox and the decoder of one link. Does not own the selector, handshakes or events (node/link.py).
 """
 
-from typing import Any
+from typing import Any, Final, cast
 
 from node.config import OUTBOX_BYTES_MAX
 from node.errors import Malformed, OtherVersion
@@ -11,6 +11,9 @@ from node.frame import FrameDecoder, encode_frame
 from node.handshake import HELLO_BYTES_MAX
 from node.ports import Hello, Kind
 from node.tls import TlsPipe
+
+# OpenSSL's memory buffer never shrinks, so each connection would keep as much as the largest amount encrypted at once.
+ENCRYPTED_AT_ONCE_BYTES: Final = 256 << 10
 
 
 class Connection:
@@ -23,7 +26,7 @@ class Connection:
 
     __slots__ = (
         "backlog", "connecting", "deadline", "decoder", "dialled", "hello", "moved", "node", "number",
-        "outbox", "outbox_bytes", "places", "since", "socket", "tls", "up", "writing",
+        "outbox", "outbox_bytes", "places", "reported", "since", "socket", "tls", "up", "writing",
     )  # fmt: skip
 
     def __init__(self, number: int, node: int, dialled: bool, deadline: float) -> None:
@@ -45,6 +48,7 @@ class Connection:
         self.backlog: bytes | memoryview = b""
         self.writing = 0  # the events that are waited for while the kernel has not taken all
         self.moved = 0.0  # when it last took something
+        self.reported = 0  # the size in the last `Unsent` event
 
     def keep(self, frame: bytes) -> None:
         """Put a frame into the outbox."""
@@ -54,6 +58,11 @@ class Connection:
     def full(self) -> bool:
         """Whether as much waits as may."""
         return self.outbox_bytes + len(self.backlog) > OUTBOX_BYTES_MAX
+
+    def unsent(self) -> int:
+        """Return the memory that unsent bytes occupy. A partly sent buffer counts in full, because it is kept whole."""
+        backlog = self.backlog
+        return self.outbox_bytes + len(cast(bytes, backlog.obj) if isinstance(backlog, memoryview) else backlog)
 
     def proves_node(self) -> bool:
         """Whether the other side may be a node: where there is TLS, its certificate says so."""
@@ -100,9 +109,11 @@ class Connection:
         self.outbox_bytes = 0
         if tls is None:
             return plain
-        if plain:
-            tls.send(plain)
-        return tls.outgoing()
+        parts = [tls.outgoing()]
+        for start in range(0, len(plain), ENCRYPTED_AT_ONCE_BYTES):
+            tls.send(plain[start : start + ENCRYPTED_AT_ONCE_BYTES])
+            parts.append(tls.outgoing())
+        return b"".join(parts)
 
     def farewell(self) -> None:
         """A last try to send what waits; the connection is closed next."""

@@ -7,10 +7,13 @@ nor what anything of it does. Read next: node/intake.py, node/group.py.
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
+from node.access import reason_to_refuse
 from node.config import CONTROL_GROUP, FOLLOWER_LOAD_MAX
 from node.errors import RECOVER, Malformed
 from node.inbox import read_raft, read_replies, read_requests, read_support
-from node.ports import RAFT, REPLIES, REQUESTS, SUPPORT, Frame, Kind
+from node.machine import Request
+from node.messages import Refused
+from node.ports import HEARTBEAT, RAFT, REPLIES, REQUESTS, SUPPORT, Frame, Kind
 from node.raft.messages import Append, AppendReply, AskLeader, GoToSleep, Heartbeat, HeartbeatReply, Message, Stopped
 from node.wire import pack_row
 
@@ -25,6 +28,17 @@ def deliver(host: "Host", frame: Frame) -> None:
     """Hand out what a frame holds; its link goes if it is malformed or comes from somebody who may not send it."""
     link, kind, payload = frame.link, frame.kind, frame.payload
     node = host.outbox.node_of.get(link, 0)  # 0: a client
+    if node:
+        host.outbox.detector.clear(link)
+    if kind == HEARTBEAT:
+        if payload:
+            host.outbox.answer_probe(link)
+        return
+    if kind == REQUESTS and not node:
+        admitted = host.admission.admit(link, payload, host.now)
+        if admitted < len(payload):
+            host.outbox.reject(link, payload[admitted:])
+            payload = payload[:admitted]
     found: Any = None
     try:
         if kind == REQUESTS:
@@ -36,7 +50,7 @@ def deliver(host: "Host", frame: Frame) -> None:
     if found is None:
         host.outbox.hang_up(link)
     elif kind == REQUESTS:
-        host.take_requests(found)
+        host.take_requests(_permitted(host, found) if link in host.client_certificates else found)
     elif kind == RAFT:
         _deliver_raft(host, node, found)
     elif kind == REPLIES:
@@ -46,6 +60,18 @@ def deliver(host: "Host", frame: Frame) -> None:
         host.liveness.take(node, found)
     else:
         host.snapshots.take_chunk(found)
+
+
+def _permitted(host: "Host", requests: list[Request]) -> list[Request]:
+    """Refuse the requests that a client certificate does not permit. Returns the others."""
+    permitted = []
+    for request in requests:
+        why = reason_to_refuse(request.message)
+        if why:
+            host.reply(request, Refused(why))
+        else:
+            permitted.append(request)
+    return permitted
 
 
 def _deliver_raft(host: "Host", node: int, rows: list[tuple[int, int, int, Message]]) -> None:

@@ -110,6 +110,8 @@ class Flows:
     3. What a flow raises reaches its own `done`, or without one whoever moves these flows; never another flow.
     4. Where many bytes go to a node or come from it, its answers may take longer: who took that for silence would ask
        again, and have all of them sent once more.
+    5. A sender that queues a request moves the start of its timeout (`start_timeout`). `on_silence(copy)` is called
+       just before a wait ends without a reply.
     """
 
     def __init__(self, send: Callable[[int, Send], None], answer: Callable[[Send], Any] = lambda wish: None) -> None:
@@ -122,6 +124,8 @@ class Flows:
         self._timers: list[tuple[float, int]] = []
         self._timers_max = TIMERS_MIN
         self._busy: dict[int, float] = {}  # until when a node is, with what is heavy
+        self._starts: dict[int, float] = {}  # the start of the timeout, for the waits whose request was queued
+        self.on_silence: Callable[[int], None] = lambda copy: None
         self.waits = 0  # that have ever begun: the number of the last one
         self.now = 0.0
         self.wake_at = inf  # when `step` must be called next, by the caller's clock; infinity if nothing waits
@@ -157,10 +161,11 @@ class Flows:
                 self._resume(sleeper[0], sleeper[1], None)
             elif number in self._waiting:
                 _, _, node, seconds, latest = self._waiting[number]
-                due = min(self._busy.get(node, 0.0) + seconds, latest)
+                due = min(max(self._busy.get(node, 0.0), self._starts.get(number, 0.0)) + seconds, latest)
                 if due > now:
                     heapq.heappush(timers, (due, number))
                 else:
+                    self.on_silence(number)
                     self.replied(number, None)
         self._find_first()
 
@@ -170,11 +175,35 @@ class Flows:
             until = max(self._busy.get(node, 0.0), self.now) + size / BYTES_PER_SECOND
             self._busy[node] = min(until, self.now + BUSY_SECONDS_MAX)
 
+    def note_transfer(self, node: int) -> None:
+        """Restart the timeouts of the requests to a node, because a large frame to or from it is making progress."""
+        self._busy[node] = max(self._busy.get(node, 0.0), self.now)
+
+    def start_timeout(self, copy: int, at: float) -> None:
+        """Count the timeout of a request from `at`. Until then the request has not left, so `lost` spares it."""
+        row = self._waiting.get(copy)
+        if row is None:
+            return
+        if copy in self._starts and at < self._starts[copy]:  # its timer may have moved beyond the new timeout
+            heapq.heappush(self._timers, (at + row[3], copy))
+            self.wake_at = min(self.wake_at, at + row[3])
+        self._starts[copy] = at
+
+    def is_abandoned(self, copy: int) -> bool:
+        """Return whether the flow that sent a request has ended or was closed. A compiled flow does not reveal that."""
+        row = self._waiting.get(copy)
+        if row is None:
+            return True
+        flow = row[0].flow if type(row[0]) is _Crowd else row[0]
+        return getattr(flow, "gi_frame", flow) is None
+
     def replied(self, copy: int, reply: Any) -> None:
         """The reply to a copy has come; dropped if nobody waits for it any more."""
         row = self._waiting.pop(copy, None)
         if row is None:
             return
+        if self._starts:
+            self._starts.pop(copy, None)
         if self._timers and self._timers[0][1] == copy:
             self._find_first()
         who, then, _, _, _ = row
@@ -186,6 +215,9 @@ class Flows:
     def lost(self, node: int) -> None:
         """The link to a node is gone: everything under way to it is silence."""
         for copy in [copy for copy, row in self._waiting.items() if row[2] == node]:
+            if self._starts.get(copy, 0.0) > self.now:
+                continue
+            self.on_silence(copy)
             self.replied(copy, None)
 
     def _resume(self, flow: Flow[Any], done: Done, value: Any, error: BaseException | None = None) -> None:

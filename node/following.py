@@ -124,6 +124,8 @@ class Following:
     def _answers(self, group: Group, request: Request, granted: Any) -> bool:
         """Whether it is answered, or postponed as the leader's long queries are (node/intake.py); else ask first."""
         host = self._host
+        if host.budget.total and host.rejects_read(request):
+            return True
         if host.looks >= LOOKS_PER_STEP and host.intake.postpones(request):
             return True
         reply = request.message.answer(group.machine, request, granted)

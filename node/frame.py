@@ -32,6 +32,7 @@ FORMS: Final = {
     Kind.RAFT: tuple[Row, ...],
     Kind.SUPPORT: tuple[bytes, ...],
     Kind.SNAPSHOT: tuple[Natural, Natural, Natural, int, bytes, Natural],
+    Kind.HEARTBEAT: Natural,
 }
 _READERS: Final[dict[int, Callable[[bytes | memoryview], Any]]] = {kind: reader(form) for kind, form in FORMS.items()}
 

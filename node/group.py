@@ -14,7 +14,7 @@ from node.desk import Desk
 from node.joining import Company, entries, outcomes
 from node.machine import Answer, Applied, Machine, Permit, Proposal, Request, StartGroup, Wait
 from node.mark import encode_mark
-from node.messages import Busy, Done, NotLeader, Permitted
+from node.messages import OVERLOADED, Busy, Done, NotLeader, Permitted
 from node.ports import GroupRecord
 from node.raft.core import Raft
 from node.raft.membership import decode_configuration, members, node_of
@@ -125,9 +125,11 @@ class Group:
         host, machine = self.host, self.machine
         assert machine is not None, "a leader has a machine"
         full = refusal(host.state, self.number, request.message)
-        crowded = len(request.body) > ENTRY_BYTES_MAX or host.state.load() >= 1.0
-        if full or crowded or not self.raft.accepts_proposals:
+        if full or len(request.body) > ENTRY_BYTES_MAX or not self.raft.accepts_proposals:
             host.reply(request, Busy(full))
+            return
+        if host.state.load() >= 1.0:
+            host.reply(request, OVERLOADED)
             return
         outcome = machine.admit(request, host.now)
         if type(outcome) is Proposal:
@@ -141,6 +143,8 @@ class Group:
     def _read(self, request: Request) -> None:
         host, machine = self.host, self.machine
         assert machine is not None, "a leader has a machine"
+        if host.budget.total and host.rejects_read(request):
+            return
         if host.looks >= LOOKS_PER_STEP and host.intake.postpones(request):
             return
         outcome = machine.read(request, host.now)
@@ -157,7 +161,7 @@ class Group:
         """Let a request wait for a token; with a `reply`, only the reply waits. Busy where too many wait already."""
         token = wait.token
         if reply is None and self.crowd >= PARKED_REQUESTS_MAX:
-            self.host.reply(request, Busy())
+            self.host.reply(request, OVERLOADED)
             return
         self.crowd += 1
         desk = self.desk()

@@ -10,6 +10,8 @@ from typing import Any
 
 from mypy_extensions import mypyc_attr
 
+from node.admission import Admission
+from node.budget import LARGE_REPLY_BYTES, ReplyBudget
 from node.codec import encode
 from node.config import DISK_SILENT_SECONDS, INBOX_REQUESTS_MAX, Settings
 from node.delivery import deliver
@@ -19,8 +21,8 @@ from node.here import FLOWS_LINK, Here
 from node.intake import Intake
 from node.liveness import Liveness
 from node.machine import Request
-from node.messages import Busy, NotLeader
-from node.outbox import Outbox
+from node.messages import OVERLOADED, NotLeader
+from node.outbox import OVERLOADED_BODY, Outbox
 from node.ports import (
     Assembly,
     Digested,
@@ -34,10 +36,12 @@ from node.ports import (
     JournalPort,
     LinkDown,
     LinkUp,
+    Receiving,
     Restored,
     Role,
     StatePort,
     Synced,
+    Unsent,
 )
 from node.raft.messages import Message, Tick
 from node.records import Records
@@ -80,6 +84,9 @@ class Host:
         self.outlived = ""  # the address of another process that runs as this node, if it stopped for that
         self.left = False  # stopped because the node is of the cluster no more: nothing has failed
         self.outbox = Outbox(assembly.routes.address)
+        self.admission = Admission()
+        self.budget = ReplyBudget()
+        self.client_certificates: set[int] = set()  # the links that may not send what is reserved for nodes
         self.here = Here(self)
         self.flows = Flows(self._send_wish, self.here.answer)
         self.flows.now = now
@@ -104,7 +111,7 @@ class Host:
         """When `step` must be called next even if nothing happens, in seconds of the node's clock."""
         if self._due or self._moves or self._behind or self.intake.postponed:
             return self.now
-        first = self.flows.wake_at
+        first = min(self.flows.wake_at, self.outbox.wake_at)
         if self.liveness.wake_at < first:
             first = self.liveness.wake_at
         if self.timers.soonest < first and (timed := self.timers.wake_at()) < first:
@@ -169,9 +176,19 @@ class Host:
         if self.intake.held and self.intake.release():
             self._settle_down()
         effects = Effects([], [], [], self.records.take() if self.records.gathered else None, self.stopped)
-        self.outbox.empty_into(effects)
+        if self.admission.answered:
+            self.admission.end_step()
+        if self.budget.total:
+            self._close_stalled_clients()
+        self.outbox.empty_into(effects, now)
         self._due = False
         return effects
+
+    def _close_stalled_clients(self) -> None:
+        """End the step for the reply budget, and free it of the clients that have stopped reading."""
+        for link in self.budget.end_step(self.now):
+            if link not in self.outbox.node_of:
+                self.outbox.hang_up(link)
 
     def _settle_down(self) -> None:
         """Cycle until nothing is left to do in this step: local requests and woken groups come round again.
@@ -265,7 +282,7 @@ class Host:
         """Requests of one frame."""
         if len(requests) + len(self._inbox) > INBOX_REQUESTS_MAX:
             for request in requests:
-                self.reply(request, Busy())
+                self.reply(request, OVERLOADED)
         else:
             for request in requests:
                 self.intake.take(request)
@@ -274,11 +291,23 @@ class Host:
         if event.hello.role == Role.NODE:
             self.outbox.up(event.hello.node, event.link)
             self.assembly.routes.learn_control(event.hello.routes)
+        elif event.client_certificate:
+            self.client_certificates.add(event.link)
 
     def _on_link_down(self, event: LinkDown) -> None:
-        node = self.outbox.down(event.link, event.node)
+        node = self.outbox.down(event.link, event.node, self.now)
         if node:
             self.flows.lost(node)
+        elif event.link >= 0:
+            self.client_certificates.discard(event.link)
+            self.intake.abandon(event.link)
+        self.budget.update(Unsent(event.link, 0, self.now))
+
+    def _on_receiving(self, event: Receiving) -> None:
+        self.outbox.detector.receiving(event.link, self.now)
+
+    def _on_unsent(self, event: Unsent) -> None:
+        self.budget.update(event)
 
     def _on_synced(self, event: Synced) -> None:
         self.records.synced(event.sequence)
@@ -307,8 +336,22 @@ class Host:
         """Answer one request."""
         if request.link == FLOWS_LINK:
             self._moves.append((self.flows.replied, request.copy, reply))
-        else:
-            self.outbox.reply(request.link, request.copy, encode(reply))
+            return
+        body = encode(reply)
+        if len(body) >= LARGE_REPLY_BYTES:
+            # A proxied read is a service here, and only its reply shows that it has changed nothing.
+            refusable = getattr(reply, "holds_rows", False) or getattr(request.message, "sort", None) == "query"
+            if not self.budget.take(request.link, len(body), refusable):
+                body = OVERLOADED_BODY
+        self.admission.answered.append(request)
+        self.outbox.reply(request.link, request.copy, body)
+
+    def rejects_read(self, request: Request) -> bool:
+        """Answer a read with `OVERLOADED` if its connection has no room for rows. Returns whether it did."""
+        if not getattr(request.message, "returns_rows", False) or self.budget.has_room(request.link):
+            return False
+        self.reply(request, OVERLOADED)
+        return True
 
     def redirect(self, group: int, node: int) -> NotLeader:
         """The reply that names who may lead a group, with the address where that is known."""
@@ -329,7 +372,8 @@ class Host:
         else:
             body = encode(wish.message)
             self.flows.weigh(node, len(body))
-            self.outbox.request(node, (copy, wish.group, wish.span, body), self.now)
+            direct = getattr(wish.message, "keeps_order", False)
+            self.outbox.request(node, (copy, wish.group, wish.span, body), self.now, direct)
 
     def send_raft(self, group: Group, target: int, message: Message) -> None:
         """Send a Raft message to a replica when this step ends."""
@@ -346,6 +390,8 @@ _HANDLERS: dict[type, Callable[[Host, Any], None]] = {
     Frame: deliver,
     LinkUp: Host._on_link_up,
     LinkDown: Host._on_link_down,
+    Receiving: Host._on_receiving,
+    Unsent: Host._on_unsent,
     Synced: Host._on_synced,
     Flushed: Host._on_flushed,
     Dumped: Host._on_dumped,

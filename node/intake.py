@@ -16,12 +16,14 @@ from node.flow import Flow
 from node.following import Following
 from node.group import Group
 from node.machine import Request
-from node.messages import Busy, NoGroup, NotLeader, Refused
+from node.messages import OVERLOADED, Busy, NoGroup, NotLeader, Refused
 from node.orders import carry_out
 from node.passing import PassOn, pass_on
 
 if TYPE_CHECKING:
     from node.host import Host
+
+CLOSED_LINKS_MAX = 4_096
 
 
 class Intake:
@@ -42,9 +44,8 @@ class Intake:
         ticks: Callable[[int], Flow[int | None]],
     ) -> None:
         self._host = host
-        self._services = {PassOn: lambda request: pass_on(request, host.outbox.link_of), **services}
         self.disk = DiskAdmission(host)
-        self._services[DiskReport] = self.disk.on_report
+        self._services = {PassOn: self._pass_on, DiskReport: self.disk.on_report, **services}
         self._ticks = ticks
         self.ticking: list[tuple[Group, Request]] = []
         self.postponed: list[Request] = []
@@ -52,6 +53,7 @@ class Intake:
         self._held_count = 0
         self._answered = -1  # the step in which the journal answered last
         self.following = Following(host)
+        self._closed: dict[int, float] = {}  # client links that have closed, and when, in that order
 
     @property
     def wake_at(self) -> float:
@@ -62,6 +64,20 @@ class Intake:
         companies = [groups[number].company if number in groups else None for number in self.held]
         return min([self._host.now if each is None else each.until for each in companies])
 
+    def abandon(self, link: int) -> None:
+        """Drop the waiting requests of a client that has gone, each when its turn comes.
+
+        Nothing waits for longer than REQUEST_SECONDS, so older links are forgotten.
+        """
+        closed, now = self._closed, self._host.now
+        while closed and (len(closed) >= CLOSED_LINKS_MAX or now - next(iter(closed.values())) > REQUEST_SECONDS):
+            del closed[next(iter(closed))]
+        closed[link] = now
+
+    def _pass_on(self, request: Request) -> Flow[Any]:
+        host = self._host
+        return pass_on(request, lambda node: node != host.identity.node and host.outbox.reaches(node, host.now))
+
     def postpones(self, request: Request) -> bool:
         """Where a step has done enough: a long query begins again with the next one, if not too many wait for that."""
         if not getattr(request.message, "is_long", False):
@@ -69,7 +85,7 @@ class Intake:
         if len(self.postponed) < POSTPONED_MAX:
             self.postponed.append(request)
         else:
-            self._host.reply(request, Busy())
+            self._host.reply(request, OVERLOADED)
         return True
 
     def go_on(self) -> None:
@@ -128,13 +144,16 @@ class Intake:
                 self.held.setdefault(request.group, []).append(request)
                 self._held_count += 1
             else:
-                self._host.reply(request, Busy())
+                self._host.reply(request, OVERLOADED)
         else:
             self.hand_over(request)
 
     def hand_over(self, request: Request) -> None:
         """Have its group take it, with a tick if it wants one."""
         host, message = self._host, request.message
+        if request.link in self._closed:
+            host.admission.answered.append(request)
+            return
         sort = getattr(message, "sort", None)
         group = host.replicas.groups.get(request.group)
         if group is None:

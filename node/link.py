@@ -5,7 +5,7 @@ Owns listening, dialling, handshakes, outgoing bytes. Does not own what frames m
     links = Links(host.hello)                   # a client: Links(lambda: Hello(Role.CLIENT, b"", 0, 0, "", ()))
     address = links.listen("127.0.0.1:0")       # nodes only
     links.dial(2, "127.0.0.1:7402", now)        # then LinkUp(link, hello), or LinkDown(-1, 2) and `links.trouble`
-    for event in links.poll(now, seconds): …    # LinkUp, LinkDown, Frame
+    for event in links.poll(now, seconds): …    # LinkUp, LinkDown, Frame, Receiving, Unsent
     links.send(link, Kind.REQUESTS, rows)       # encoded at once, kept
     links.flush(now)                            # one send for each link
 Read next: node/drivers/engine.py, node/connection.py, node/sockets.py.
@@ -17,16 +17,31 @@ from dataclasses import replace
 from typing import Any, Final
 
 from node.address import is_literal
-from node.config import LINK_HANDSHAKE_SECONDS, LINK_STUCK_SECONDS, LINKS_HALF_OPEN_MAX
+from node.config import LINK_HANDSHAKE_SECONDS, LINK_STUCK_SECONDS
 from node.connection import Connection
+from node.descriptors import descriptor_budget
 from node.errors import Malformed
 from node.frame import encode_frame, encode_frames
 from node.handshake import NO_NODE, SEVERAL, hello_row, is_astray, judge, kinds_from, newer_stays, read_hello
-from node.ports import Frame, Hello, Kind, LinkDown, LinkUp, Role
-from node.sockets import READ, WRITE, Listener, Place, Poller, connect_trouble, connecting, look_up, resolve_here, tune
+from node.heartbeat import reason_to_close
+from node.ports import HEARTBEAT, Frame, Hello, Kind, LinkDown, LinkUp, Receiving, Role, Unsent
+from node.sockets import (
+    READ,
+    WRITE,
+    Listener,
+    Place,
+    Poller,
+    connect_trouble,
+    connecting,
+    is_unacknowledged,
+    look_up,
+    resolve_here,
+    tune,
+)
 from node.tls import Tls, TlsPipe
 
 RECEIVED_BYTES_MAX: Final = 256 << 10  # one recv
+REFUSAL_NOTE_SECONDS: Final = 10.0  # between two log lines about surplus clients
 Resolve = Callable[[str, Callable[[list[Place] | str], None]], None]
 
 
@@ -39,6 +54,7 @@ class Links:
     4. A link on which more waits than OUTBOX_BYTES_MAX is full: no client is heard on it, and Raft's messages are lost,
        so what waits grows by the answers to what was asked before. It is closed if its other side takes nothing.
     5. All of it belongs to one thread at a time, but `wake` and `wait`.
+    6. Clients and incoming handshakes never take the descriptors that are reserved for the node (node/descriptors.py).
     """
 
     def __init__(
@@ -60,6 +76,8 @@ class Links:
         self._links: dict[int, Connection] = {}
         self._half_open: dict[int, Connection] = {}
         self._of_node: dict[int, Connection] = {}
+        self._clients: set[int] = set()
+        self._refusal_noted = float("-inf")
         self._dirty: dict[Connection, None] = {}  # in whose outboxes `flush` finds something new
         self._events: list[Any] = []
         self._resolved: deque[tuple[int, list[Place] | str]] = deque()
@@ -68,6 +86,7 @@ class Links:
         self._view = memoryview(self._buffer)
         self._listener: Listener | None = None
         self._now = 0.0
+        self.large_frame_at = float("-inf")  # when a large frame was last being sent or received
         self.trouble = ""
         self.stranger: Hello | None = None  # the last node of another cluster that dialled us
 
@@ -149,11 +168,14 @@ class Links:
 
     def _accept(self) -> None:
         assert self._listener is not None, "only a listener is accepted from"
-        for own in self._listener.accept(self._now, self._note):
-            if len(self._half_open) >= LINKS_HALF_OPEN_MAX:
-                oldest = next(iter(self._half_open.values()))
-                self._drop(oldest, f"{LINKS_HALF_OPEN_MAX} handshakes are under way; this is the oldest")
+        most = descriptor_budget().handshakes_max(len(self._clients))
+        incoming = deque([link for link in self._half_open.values() if not link.dialled])
+        # Accepting only a part of the limit at once gives each newcomer some polls in which to send its Hello.
+        for own in self._listener.accept(self._now, self._note, max(1, most // 4)):
+            if len(incoming) >= most:
+                self._drop(incoming.popleft(), f"{most} handshakes are under way; this is the oldest")
             link = self._new(0, dialled=False)
+            incoming.append(link)
             link.socket = own
             tune(own)
             if self.tls is not None:
@@ -168,6 +190,8 @@ class Links:
         LinkUp follows, or LinkDown(-1, node).
         """
         self._now = now
+        if node > 0:
+            self._abandon_dials(node, keep=1)
         link = self._new(node, dialled=True)
 
         def resolved(places: list[Place] | str) -> None:
@@ -180,6 +204,16 @@ class Links:
         else:
             self._resolve(address, resolved)
         return link.number
+
+    def _abandon_dials(self, node: int, keep: int) -> None:
+        """Close the dials to a node that still wait for TCP's handshake, except for the `keep` oldest.
+
+        Otherwise an unreachable node would hold a descriptor for each repeated dial. The oldest runs to its deadline,
+        which a slow network or a name with several addresses may need.
+        """
+        waiting = [link for link in self._half_open.values() if link.node == node and link.connecting]
+        for link in waiting[keep:]:
+            self._forget(link)
 
     def _new(self, node: int, dialled: bool) -> Connection:
         self._numbers += 1
@@ -243,6 +277,8 @@ class Links:
             why = NO_NODE
         if why is None and theirs.role == own.role == Role.NODE and not self._stays(link, own.node, theirs):
             why = SEVERAL
+        if why is None and theirs.role == Role.CLIENT:
+            why = self._refuse_surplus_client(own.node)
         if why is not None:
             if not link.dialled:
                 if theirs.role == Role.NODE and theirs.cluster != own.cluster:
@@ -256,6 +292,17 @@ class Links:
         if not link.dialled:
             self._say(link, Kind.WELCOME, hello_row(own))
         self._stand(link, own, theirs)
+
+    def _refuse_surplus_client(self, node: int) -> str | None:
+        """Return the reason to refuse one more client, or None if there is room for it."""
+        budget = descriptor_budget()
+        if len(self._clients) < budget.clients_max:
+            return None
+        why = budget.refusal(node)
+        if self._now - self._refusal_noted >= REFUSAL_NOTE_SECONDS:
+            self._refusal_noted = self._now
+            self._note("client connection refused", why=why)
+        return why
 
     def _stays(self, link: Connection, own: int, theirs: Hello) -> bool:
         """Whether a new link to a node stays beside the one that stands; the other one is dropped."""
@@ -275,8 +322,11 @@ class Links:
             link.node = theirs.node
             if own.role == Role.NODE:
                 self._of_node[theirs.node] = link
+                self._abandon_dials(theirs.node, keep=0)
+        else:
+            self._clients.add(link.number)
         link.decoder.stand(kinds_from(own, theirs))
-        self._events.append(LinkUp(link.number, theirs))
+        self._events.append(LinkUp(link.number, theirs, theirs.role == Role.CLIENT and not link.proves_node()))
 
     # -- receiving -------------------------------------------------------------------------------------------------
 
@@ -297,8 +347,12 @@ class Links:
         """Bytes have come."""
         try:
             if link.up:
-                for kind, payload in link.decoder.feed(received) if link.tls is None else link.frames(received):
+                frames = link.decoder.feed(received) if link.tls is None else link.frames(received)
+                for kind, payload in frames:
                     self._events.append(Frame(link.number, kind, payload))
+                if not frames:
+                    self.large_frame_at = self._now
+                    self._events.append(Receiving(link.number))
             else:
                 self._take_first(link, received)
         except Malformed as error:
@@ -327,6 +381,9 @@ class Links:
         link = self._links.get(number)
         if link is None or not link.up or (link.writing and link.full() and self._loses(link, kind)):
             return False
+        if kind == HEARTBEAT and payload and (why := reason_to_close(payload, is_unacknowledged(link.socket))):
+            self._drop(link, why)
+            return False
         try:
             for frame in encode_frames(kind, payload):
                 link.keep(frame)
@@ -349,6 +406,8 @@ class Links:
         for link in dirty:
             if link.socket is not None and (not link.writing or link.full()):  # it may have become full
                 self._write(link)
+            elif link.writing:
+                self._report_unsent(link)
 
     def hang_up(self, number: int) -> None:
         """Close a link; LinkDown follows."""
@@ -361,6 +420,8 @@ class Links:
 
     def _write(self, link: Connection) -> None:
         """Send once; wait for room if something is left."""
+        if link.outbox_bytes > RECEIVED_BYTES_MAX:
+            self.large_frame_at = self._now
         try:
             left = link.write(self._now)
         except OSError as error:
@@ -371,6 +432,13 @@ class Links:
             if writing != link.writing:
                 link.writing = writing
                 self._poller.modify(link.socket, writing or READ, link)
+            self._report_unsent(link)
+
+    def _report_unsent(self, link: Connection) -> None:
+        size = link.unsent()
+        if link.up and (size or link.reported):
+            link.reported = size
+            self._events.append(Unsent(link.number, size, link.moved))
 
     # -- the end ---------------------------------------------------------------------------------------------------
 
@@ -392,6 +460,7 @@ class Links:
         own, link.socket, link.up = link.socket, None, False
         self._links.pop(link.number, None)
         self._half_open.pop(link.number, None)
+        self._clients.discard(link.number)
         if self._of_node.get(link.node) is link:
             del self._of_node[link.node]
         if own is not None:

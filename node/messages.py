@@ -4,6 +4,8 @@ Owns the replies of routing and the orders that change a group. Raft's own messa
 (node/wire.py). Does not own what machines say (ranges/, txn/). Read next: node/host.py.
 """
 
+from typing import ClassVar
+
 from node.codec import Message
 
 
@@ -38,10 +40,15 @@ class NoGroup(Message, frozen=True, tag=19):
 class Busy(Message, frozen=True, tag=20):
     """A limit is reached (inbox, overlay, room on the disk): send again a little later. Definite.
 
-    `why` is for people, where it will last: a full disk, and what to do about it.
+    `why` is for people, where it will last: a full disk, and what to do about it. `overloaded` asks a client to
+    send fewer requests at once (txn/window.py).
     """
 
     why: str = ""
+    overloaded: bool = False
+
+
+OVERLOADED = Busy("", overloaded=True)
 
 
 class ChangeMembers(Message, frozen=True, tag=24):
@@ -63,6 +70,9 @@ class TransferLeader(Message, frozen=True, tag=25):
 
 class AskProgress(Message, frozen=True, tag=26):
     """Query to a group's leader: how far is each member? The answer is `ProgressIs`."""
+
+    # Snapshots use the reply for flow control, so this request must not overtake their chunks through a third node.
+    keeps_order: ClassVar[bool] = True
 
 
 class ProgressIs(Message, frozen=True, tag=27):

@@ -6,7 +6,7 @@ further than to that node, so there are no circles. Does not own when a link cou
 txn/client.py). Read next: ranges/router.py.
 """
 
-from collections.abc import Container, Iterable
+from collections.abc import Callable, Iterable
 from typing import Any, ClassVar
 
 from node.codec import Message, Natural, decode, encode
@@ -38,10 +38,10 @@ def around(node: int, row: Row, others: Iterable[int]) -> tuple[int, Row]:
     return ways[copy % len(ways)], (copy, 0, 0, encode(PassOn(node, group, span, body)))
 
 
-def pass_on(request: Request, linked: Container[int]) -> Flow[Any]:
-    """The service, of a node that has links to these."""
+def pass_on(request: Request, reaches: Callable[[int], bool]) -> Flow[Any]:
+    """The service. `reaches` tells whether this node has a working connection to another."""
     order: PassOn = request.message
-    if order.node not in linked:
+    if not reaches(order.node):
         return NotLeader(order.group, 0)
     try:
         inner = decode(order.body)

@@ -27,10 +27,12 @@ class Kind(IntEnum):
     RAFT = 6  # rows of node/wire.py, a message each
     SUPPORT = 7  # (body, …)
     SNAPSHOT = 8  # (group, source replica, target replica, place, rows or mark, applied index)
+    HEARTBEAT = 9  # the number of missed beats in a probe, or 0 in a heartbeat that needs no answer (node/heartbeat.py)
 
 
 # For what looks at each frame: a member of an enumeration is slow to find.
 REQUESTS, REPLIES, RAFT, SUPPORT = map(int, (Kind.REQUESTS, Kind.REPLIES, Kind.RAFT, Kind.SUPPORT))
+HEARTBEAT = int(Kind.HEARTBEAT)
 
 
 class Role(IntEnum):
@@ -61,10 +63,14 @@ class Hello:
 
 @dataclass(frozen=True, slots=True)
 class LinkUp:
-    """A handshake is done. `link` is a number of the driver's, never used twice."""
+    """A handshake is done. `link` is a number of the driver's, never used twice.
+
+    `client_certificate` is True if the other side has proved by TLS only that it is a client (node/access.py).
+    """
 
     link: int
     hello: Hello
+    client_certificate: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,6 +87,23 @@ class Frame(Value):
     link: int
     kind: int
     payload: Any
+
+
+class Receiving(Value):
+    """Bytes have arrived on a connection, and they complete no frame yet."""
+
+    link: int
+
+
+class Unsent(Value):
+    """The transport holds `size` bytes for a connection because the kernel is not taking them; 0 once it has taken all.
+
+    `moved` is when the kernel last took any.
+    """
+
+    link: int
+    size: int
+    moved: float
 
 
 class Synced(Value):

@@ -7,6 +7,7 @@ thread, and descriptors of others that it watches. Does not own links (node/link
 import os
 import selectors
 import socket
+import sys
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final
@@ -22,6 +23,7 @@ BACKLOG: Final = 1024
 ACCEPTS_PER_POLL_MAX: Final = 64
 DEAF_SECONDS: Final = 0.5  # without accepting, when the process is out of descriptors
 SILENCE_SECONDS: Final = 10  # after which TCP gives an unanswering machine up
+UNACKNOWLEDGED_TRIES: Final = 2  # a single one may be ordinary packet loss
 FOREVER_SECONDS: Final = 86_400.0  # a longer wait has no end
 Place = tuple[int, Any]  # a socket family and an address of that family
 Socket = socket.socket
@@ -75,6 +77,22 @@ def tune(own: Socket) -> None:
         option = getattr(socket, name, None)
         if option is not None:
             own.setsockopt(socket.IPPROTO_TCP, option, number)
+
+
+def is_unacknowledged(own: Socket) -> bool:
+    """Return whether TCP has retransmitted or probed repeatedly without an acknowledgement. Only Linux reports that.
+
+    Bytes 2 and 3 of `struct tcp_info` (linux/tcp.h) count consecutive retransmission timeouts and unanswered probes.
+    The second one rises when a local firewall drops the packets. A peer that is paused, or whose receive buffer is
+    full, resets both with its acknowledgements.
+    """
+    if sys.platform != "linux":
+        return False
+    try:
+        info = own.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 4)
+    except OSError:
+        return False
+    return max(info[2], info[3]) >= UNACKNOWLEDGED_TRIES
 
 
 def hurry(own: Socket) -> None:
@@ -184,11 +202,11 @@ class Listener:
         poller.register(self._socket, READ, ready)
         self.address = written(*self._socket.getsockname()[:2])
 
-    def accept(self, now: float, note: Callable[..., None]) -> list[Socket]:
-        """The sockets of those who want a link, some at a time."""
+    def accept(self, now: float, note: Callable[..., None], most: int) -> list[Socket]:
+        """The sockets of those who want a link, at most `most` at a time."""
         accepted: list[Socket] = []
         try:
-            for _ in range(ACCEPTS_PER_POLL_MAX):
+            for _ in range(min(most, ACCEPTS_PER_POLL_MAX)):
                 accepted.append(self._socket.accept()[0])
                 hurry(accepted[-1])
         except BlockingIOError:

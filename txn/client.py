@@ -9,18 +9,20 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from node.codec import encode
-from node.config import CONTROL_GROUP
+from node.config import CONTROL_GROUP, DIAL_SLOW_SECONDS
 from node.errors import Malformed
 from node.flow import HERE, Done, Flow, Flows, Send
+from node.heartbeat import BEAT_SECONDS, FailureDetector
 from node.inbox import read_replies
-from node.messages import NotLeader
+from node.messages import Busy, NotLeader
 from node.passing import Row, around
-from node.ports import REPLIES, REQUESTS, Effects, Frame, Hello, LinkDown, LinkUp, Role
+from node.ports import HEARTBEAT, REPLIES, REQUESTS, Effects, Frame, Hello, LinkDown, LinkUp, Receiving, Role, Unsent
 from ranges.directory import Directory
 from ranges.keys import SUBSTEP_BITS
 from ranges.placement.config import TICKS_PER_REQUEST_MAX
-from ranges.placement.messages import Ticks, TicksAre
+from ranges.placement.messages import Lookup, Ticks, TicksAre
 from ranges.router import Router
+from txn.window import SendWindows
 
 DIAL_AGAIN_SECONDS = 0.2
 DIAL_SECONDS = 5.0  # a dial that has not come to an end by then is made again
@@ -29,6 +31,8 @@ RENEW_SECONDS = 10.0  # between two questions where group 0 is by now, of a clie
 WAITING_REQUESTS_MAX = 10_000  # for one node that is being dialled
 SEED = 0  # as the node of a dial: whoever lives at a seed's address
 SHARED_MAX = 1_000  # messages with ticks for several that are not answered; what comes for an older one is dropped
+# A node buffers a frame until it is complete, for each of its clients. A frame therefore ends after so many bytes.
+FRAME_BYTES = 256 << 10
 
 Asker = tuple[int, int]  # a flow's copy, and how many ticks it wants
 
@@ -41,8 +45,10 @@ class Client:
     2. All ticks that are asked for in one step of one node are one message, which leaves in that step (O3).
     3. It stays with the cluster that it met first: what it knows of ticks and routes is of no other.
     4. As long as it works it hears where group 0 is, so that all nodes that it knew may be replaced one by one.
-    5. While there is no link to a node any more, others pass on what is for it: theirs to it may stand.
+    5. While there is no link to a node any more, others pass on what is for it: theirs to it may stand. The same holds
+       while its link is suspect (node/heartbeat.py), and once a dial has taken DIAL_SLOW_SECONDS.
     6. A seed that answers may know only nodes that are gone: then each of the others is dialled once, too.
+    7. Requests pass through a send window (txn/window.py), except those for timestamps and routes, which others need.
     """
 
     def __init__(self, seeds: Sequence[str], chance: Callable[[], float], cluster: bytes = b"") -> None:
@@ -65,6 +71,10 @@ class Client:
         self._fresh: list[tuple[Flow[Any], Done | None]] = []
         self._ticking: dict[int, list[Asker]] = {}
         self._shared: dict[int, list[Asker]] = {}
+        self._slow_at: dict[int, float] = {}  # when the dial to a node that is not lost counts as slow
+        self._detector = FailureDetector()
+        self._windows = SendWindows(self.flows, self._send_row, chance)
+        self.flows.on_silence = self._windows.finish
 
     # -- the caller's side -------------------------------------------------------------------------------------------
 
@@ -77,9 +87,12 @@ class Client:
         """When `step` must be called next even if nothing happens, in seconds of the caller's clock."""
         if self._fresh or self._unsent:
             return self.flows.now
+        first = min(self.flows.wake_at, self._detector.wake_at)
+        if self._windows.backlogged:
+            first = min(first, self._windows.wake_at)
         if not self._waiting:
-            return self.flows.wake_at
-        return min(self.flows.wake_at, *[self._dial_from.get(node, 0.0) for node in self._waiting])
+            return first
+        return min(first, *self._slow_at.values(), *[self._dial_from.get(node, 0.0) for node in self._waiting])
 
     def hello(self) -> Hello:
         """What a client says first on a link."""
@@ -110,11 +123,21 @@ class Client:
                 self._on_frame(event, effects)
             elif kind is LinkUp:
                 self._on_link_up(event, effects)
+            elif kind is Receiving or kind is Unsent:
+                self._on_transfer(event)
             else:
                 assert kind is LinkDown, f"a client was told {event!r}, which is none of its events"
                 self._on_link_down(event)
+        if now >= self._detector.wake_at:
+            self._detector.beat(now, effects)
+        if self._slow_at:
+            self._bypass_slow_dials(now)
+        if self._windows.backlogged:
+            self._windows.release()  # before the timeouts, which must not take a queued request for an unanswered one
         if flows.wake_at <= now:
             flows.step(now)
+            if self._windows.backlogged:
+                self._windows.release()
         if self._fresh and now >= self._renew_at:
             self._renew_at = now + RENEW_SECONDS
             self._fresh.append((self.router.renew(), None))
@@ -129,7 +152,8 @@ class Client:
                 self._ask_ticks()
         if self._outgoing:
             for link, rows in self._outgoing.items():
-                effects.sends.append((link, REQUESTS, tuple(rows)))
+                _add_frames(effects, link, rows)
+                self._detector.expect(link, now)
             self._outgoing = {}
         if self._waiting:
             self._dial(now, effects)
@@ -137,6 +161,26 @@ class Client:
 
     def _on_frame(self, frame: Frame, effects: Effects) -> None:
         link, kind, payload = frame.link, frame.kind, frame.payload
+        self._detector.clear(link)
+        if kind != HEARTBEAT:
+            self._on_replies(link, kind, payload, effects)
+        self._watch(link)
+
+    def _watch(self, link: int) -> None:
+        """Keep watching a link while replies are outstanding, because some requests take seconds."""
+        if self._windows.awaits(self._node_of.get(link, -1)):
+            self._detector.expect(link, self.flows.now)
+
+    def _on_transfer(self, event: Receiving | Unsent) -> None:
+        """Count the progress of a large frame as a reason to wait longer for the replies behind it."""
+        if isinstance(event, Receiving):
+            self._detector.clear(event.link)
+            self._watch(event.link)
+        elif self.flows.now - event.moved > BEAT_SECONDS:
+            return
+        self.flows.note_transfer(self._node_of.get(event.link, HERE))
+
+    def _on_replies(self, link: int, kind: int, payload: Any, effects: Effects) -> None:
         try:
             if kind != REPLIES:
                 raise Malformed(f"a client was sent a frame of kind {kind}")
@@ -154,6 +198,9 @@ class Client:
     def _replied(self, copy: int, reply: Any) -> None:
         askers = self._shared.pop(copy, None)
         if askers is None:
+            if type(reply) is Busy and reply.overloaded and self._windows.requeue(copy):
+                return
+            self._windows.finish(copy)
             self.flows.replied(copy, reply)
             return
         place = 0
@@ -173,6 +220,7 @@ class Client:
         self._renew_at = min(self._renew_at, self.flows.now + RENEW_SECONDS)
         self._link_of[hello.node] = link
         self._lost.discard(hello.node)
+        self._slow_at.pop(hello.node, None)
         self._node_of[link] = hello.node
         self._seeding = 0
         self._link_of.setdefault(HERE, link)
@@ -186,6 +234,8 @@ class Client:
     def _on_link_down(self, event: LinkDown) -> None:
         node = self._node_of.pop(event.link, event.node)
         self._lost.add(node)
+        self._slow_at.pop(node, None)
+        self._detector.clear(event.link)
         if event.link == -1:
             if node == SEED:
                 self._seeding = max(0, self._seeding - 1)
@@ -208,10 +258,10 @@ class Client:
     def _send(self, copy: int, wish: Send) -> None:
         if type(wish.message) is Ticks:
             self._ticking.setdefault(wish.node, []).append((copy, wish.message.count))
+        elif type(wish.message) is Lookup:
+            self._send_row(wish.node, (copy, wish.group, wish.span, encode(wish.message)))
         else:
-            body = encode(wish.message)
-            self.flows.weigh(wish.node, len(body))
-            self._send_row(wish.node, (copy, wish.group, wish.span, body))
+            self._windows.submit(wish.node, (copy, wish.group, wish.span, encode(wish.message)))
 
     def _ask_ticks(self) -> None:
         asking, self._ticking = self._ticking, {}
@@ -236,8 +286,11 @@ class Client:
         self._send_row(node, (copy, CONTROL_GROUP, 0, encode(Ticks(wanted))))
 
     def _send_row(self, node: int, row: Row) -> None:
+        self.flows.weigh(node, len(row[3]))
         link = self._link_of.get(node)
         if link is not None:
+            if link in self._detector.suspects and self._proxy(node, row):
+                return
             if node == HERE and self._seeds and self._seed % len(self._seeds) and self.router.has_rested:
                 self._waiting.setdefault(SEED, [])  # nobody who is known answers: another seed may know others
             rows = self._outgoing.get(link)
@@ -247,13 +300,29 @@ class Client:
                 rows.append(row)
             return
         waiting = self._waiting.setdefault(node, [])
-        if node in self._lost and self._node_of:  # 5; it is dialled all the same
-            link, row = around(node, row, self._node_of)
-            self._outgoing.setdefault(link, []).append(row)
-        elif len(waiting) < WAITING_REQUESTS_MAX:
+        if node in self._lost and self._proxy(node, row):  # 5; it is dialled all the same
+            return
+        if len(waiting) < WAITING_REQUESTS_MAX:
             waiting.append(row)
         else:
             self._unsent.append(row)
+
+    def _proxy(self, node: int, row: Row) -> bool:
+        """Send a request through another node. Returns False if no link is fit for that, and then dials others."""
+        links = [link for link in self._node_of if link not in self._detector.suspects]
+        if not links:
+            for other, _ in self.unreached():
+                self._waiting.setdefault(other, [])
+            return False
+        link, row = (links[0], row) if node == HERE else around(node, row, links)
+        self._outgoing.setdefault(link, []).append(row)
+        return True
+
+    def _bypass_slow_dials(self, now: float) -> None:
+        for node in [node for node, at in self._slow_at.items() if at <= now]:
+            del self._slow_at[node]
+            self._lost.add(node)
+            self._waiting[node] = [row for row in self._waiting.get(node, []) if not self._proxy(node, row)]
 
     def _dial(self, now: float, effects: Effects) -> None:
         """Have nodes dialled for which something waits; what cannot be sent anywhere is told so."""
@@ -273,4 +342,17 @@ class Client:
                 self._unsent += self._waiting.pop(node)
                 continue
             self._dial_from[node] = now + patience
+            if node != SEED and node not in self._lost:
+                self._slow_at[node] = now + DIAL_SLOW_SECONDS
             effects.dials.append((node, address))
+
+
+def _add_frames(effects: Effects, link: int, rows: list[Row]) -> None:
+    """Add the requests for one link to `effects`, in frames of about FRAME_BYTES."""
+    first = size = 0
+    for place, row in enumerate(rows):
+        if size >= FRAME_BYTES:
+            effects.sends.append((link, REQUESTS, tuple(rows[first:place])))
+            first, size = place, 0
+        size += len(row[3])
+    effects.sends.append((link, REQUESTS, tuple(rows[first:])))

@@ -37,6 +37,7 @@ class Nearby(Query, Message, frozen=True, tag=163):
     """
 
     sort: ClassVar[str] = "nearby"
+    returns_rows: ClassVar[bool] = True
     query: Read | Scan
     past: bool
 

@@ -36,6 +36,7 @@ class Read(Query, Keyed, Message, frozen=True, tag=137):
 
     keys: tuple[bytes, ...]
     at: int
+    returns_rows: ClassVar[bool] = True
 
     def check(self) -> None:
         """Its limits."""
@@ -89,6 +90,7 @@ class Scan(Query, Keyed, Message, frozen=True, tag=138):
     bytes_max: int
     reverse: bool
     is_long: ClassVar[bool] = True
+    returns_rows: ClassVar[bool] = True
 
     def check(self) -> None:
         """Its limits."""

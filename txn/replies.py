@@ -5,6 +5,8 @@ A reply that "changed nothing" is definite for its copy alone. Does not own the 
 (ranges/messages.py) or of every host (node/messages.py). Read next: txn/commands.py.
 """
 
+from typing import ClassVar
+
 from node.codec import Message
 from ranges.messages import Intent
 
@@ -86,6 +88,7 @@ class Values(Message, frozen=True, tag=157):
 
     at: int
     values: tuple[bytes | None, ...]
+    holds_rows: ClassVar[bool] = True
 
 
 class Rows(Message, frozen=True, tag=158):
@@ -94,6 +97,7 @@ class Rows(Message, frozen=True, tag=158):
     at: int
     rows: tuple[tuple[bytes, bytes], ...]
     more: bytes | None
+    holds_rows: ClassVar[bool] = True
 
 
 class BelowSafe(Message, frozen=True, tag=159):

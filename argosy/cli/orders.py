@@ -108,6 +108,7 @@ def status(session: Session) -> bool:
             | {"merging": [{"range": right, "into": left} for left, right in found.merging]}
             | {"quarantined": [{"range": group, "node": node} for group, node in found.quarantined]}
             | {"replaced": [{"range": group, "node": node} for group, node in found.replaced]}
+            | {"broken_links": [{"nodes": list(pair)} for pair in found.broken_links]}
             | {"rules": found.rules.as_dict()}
             | {"certificates": [] if seen is None else seen.rows()}
         )
@@ -118,6 +119,7 @@ def status(session: Session) -> bool:
     click.echo(f"{count(found.failures, 'more node')} may die before some range stops")
     for number, text in (
         (len(found.silent), f"silent nodes: {_list(found.silent)}; start them, or see `argosy decommission`"),
+        *((1, _broken_link_text(one, other)) for one, other in found.broken_links),
         (
             len(found.draining),
             f"draining nodes: {_list(found.draining)}; stopping one that still runs counts as a death",
@@ -154,6 +156,13 @@ def _damage(found: StatusIs) -> Iterator[str]:
         yield f"the replicas of {group_names([group])} differ and no majority agrees; nothing is replaced automatically"
     for group, node in found.replaced:
         yield f"a corrupt replica of {group_names([group])} was removed from node {node}; check that node's disk"
+
+
+def _broken_link_text(one: int, other: int) -> str:
+    return (
+        f"broken link: nodes {one} and {other} are running but cannot reach each other; "
+        "check the network and firewalls between them"
+    )
 
 
 def _changes(found: StatusIs) -> Iterator[str]:

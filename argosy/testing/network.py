@@ -4,6 +4,9 @@ Owns link numbers, what is under way, and which ways are blocked. A blocked way 
 time they arrive late, else the link dies on both sides, as TCP would have it. Does not own how long a frame takes
 (ways.py), time (the world's) nor who speaks.
 
+In half of the worlds TCP reports unacknowledged packets, as on Linux, so heartbeats close a blocked link within a
+second (node/heartbeat.py). In the others the link is only suspect until it dies.
+
 Requests, replies and snapshots arrive at most once, as long as their link stands, and in order; but requests and
 replies may straggle, as those do that another node passes on (node/passing.py). Raft and support
 frames may be lost, and while `shares` says so they also arrive twice, or late and out of order, also after frames
@@ -23,7 +26,8 @@ from typing import TYPE_CHECKING
 from argosy.testing.ways import NEAR, Slow
 from node.codec import decode
 from node.frame import packed, unpacked
-from node.ports import RAFT, REPLIES, SUPPORT, Effects, Frame, Kind, LinkDown, LinkUp
+from node.heartbeat import reason_to_close
+from node.ports import HEARTBEAT, RAFT, REPLIES, SUPPORT, Effects, Frame, Kind, LinkDown, LinkUp
 from node.raft.messages import Append
 from node.wire import Row, pack_row, unpack_row
 from txn.replies import Barred, Committed, Prewritten, VerdictIs
@@ -87,6 +91,8 @@ class Network:
         self._cut_number = 0
         self.blocked: frozenset[tuple[str, str]] = frozenset()  # (source, target) names
         self.ways = NEAR
+        self.reports_loss = Random(f"loss reports of {world.seed}").random() < 0.5
+        self.silence_seconds = SILENCE_SECONDS
         self.shares: dict[str, float] = {}  # of the frames, by what becomes of them
         self.strays: dict[str, int] = {}  # how many of them were
         self.slow: dict[tuple[str, str], Slow] = {}  # (source, target) names
@@ -114,7 +120,7 @@ class Network:
             way = self._way(station.name, address)
             self._after(self.ways.seconds(way, self._chance), lambda: station.post(LinkDown(-1, node)))
         elif self._cut(station, target) or self._cut(target, station):
-            self._after(self._chance.uniform(*SILENCE_SECONDS), lambda: station.post(LinkDown(-1, node)))
+            self._after(self._chance.uniform(*self.silence_seconds), lambda: station.post(LinkDown(-1, node)))
         else:
             way = self._way(station.name, target.name)
             self._after(2 * self.ways.seconds(way, self._chance), lambda: self._connect(station, target, node))
@@ -162,6 +168,9 @@ class Network:
             if end is None or not end.up:
                 continue
             other = end.other
+            if kind == HEARTBEAT and reason_to_close(payload, self._is_unacknowledged(end)):
+                self.hang_up(link, tell=True)
+                continue
             frame = Frame(other.link, kind, unpacked(kind, packed(kind, payload)) if self.encode else payload)
             self.frames += 1
             if self.watch is not None:
@@ -174,7 +183,11 @@ class Network:
             for node, address in effects.dials:
                 self.dial(station, node, address)
             for link in effects.hangups:
-                self.hang_up(link)
+                self.hang_up(link, tell=True)
+
+    def _is_unacknowledged(self, end: End) -> bool:
+        """Return whether TCP would report that the packets from this end, or their acknowledgements, are lost."""
+        return self.reports_loss and (not end.other.up or end.way in self.blocked or end.other.way in self.blocked)
 
     def _hold(self, end: End, frame: Frame) -> None:
         """The way to this end is blocked."""
@@ -206,7 +219,7 @@ class Network:
         for end in [end for end in self._ends.values() if end.station is station]:
             if silent:
                 end.up = False
-                self._after(self._chance.uniform(*SILENCE_SECONDS), lambda end=end: self._kill(end))  # type: ignore[misc]
+                self._after(self._chance.uniform(*self.silence_seconds), lambda end=end: self._kill(end))  # type: ignore[misc]
             else:
                 self._close(end)
 
@@ -230,7 +243,7 @@ class Network:
             if end.other.held or not end.up:
                 self._kill(end)
 
-        self._after(self._chance.uniform(*SILENCE_SECONDS), look)
+        self._after(self._chance.uniform(*self.silence_seconds), look)
 
     def _kill(self, end: End) -> None:
         for each in (end, end.other):

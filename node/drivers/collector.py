@@ -16,6 +16,9 @@ MIDDLE_ROUNDS = 50
 OLD_ROUNDS = 100
 LARGE_BYTES = 128 << 10  # a block of so many goes back to the system when it is released
 SPARE_BYTES = 1 << 20  # what may stay free at the heap's end
+BULK_BLOCK_BYTES = 32 << 20  # while large frames flow, blocks up to this size are reused; glibc's maximum
+BULK_SPARE_BYTES = 64 << 20
+BULK_SECONDS = 1.0  # after the last large frame, the heap is given back
 _TRIM_THRESHOLD, _MMAP_THRESHOLD = -1, -3  # of glibc's mallopt(3)
 
 
@@ -63,9 +66,37 @@ class Collector:
         self.pauses.longest_seconds = max(self.pauses.longest_seconds, now - self._since)
 
 
+class BulkHeap:
+    """Lets malloc reuse large blocks while large frames flow, and gives the memory back afterwards.
+
+    A large value is copied several times on its way. If each copy gets fresh pages from the system, the page faults
+    cost several times as much as all other work.
+    """
+
+    def __init__(self) -> None:
+        self._reusing = False
+
+    def adapt(self, seconds_since_large_frame: float) -> None:
+        """Switch malloc's thresholds if the traffic has changed."""
+        reusing = seconds_since_large_frame < BULK_SECONDS
+        if reusing == self._reusing:
+            return
+        self._reusing = reusing
+        if reusing:
+            _set_thresholds(BULK_BLOCK_BYTES, BULK_SPARE_BYTES)
+        else:
+            _give_back()
+            with suppress(AttributeError, OSError):  # another C library
+                ctypes.CDLL(None).malloc_trim(0)
+
+
 def _give_back() -> None:
     """glibc begins like this, and then keeps the room of ever larger blocks: what a burst took, for ever."""
+    _set_thresholds(LARGE_BYTES, SPARE_BYTES)
+
+
+def _set_thresholds(block_bytes: int, spare_bytes: int) -> None:
     with suppress(AttributeError, OSError):  # another C library
         mallopt = ctypes.CDLL(None).mallopt
-        mallopt(_MMAP_THRESHOLD, LARGE_BYTES)
-        mallopt(_TRIM_THRESHOLD, SPARE_BYTES)
+        mallopt(_MMAP_THRESHOLD, block_bytes)
+        mallopt(_TRIM_THRESHOLD, spare_bytes)

@@ -6,6 +6,7 @@ No task per request and none per link: the task waits for one descriptor, behind
 
 import trio
 
+from node.drivers.collector import BulkHeap
 from node.drivers.engine import Engine
 
 OWN_SECONDS = 0.05  # of turns in a row, before other tasks get their time
@@ -28,6 +29,7 @@ class TrioDriver:
         self._alone = engine.lone = alone
         self._credit = DISK_CREDIT_SECONDS  # for which it may still wait for its disk
         self._wait_until = 0.0
+        self._heap = BulkHeap()
 
     async def run(self) -> None:
         """Take turns until the node stops; returns why in `engine.stopped`. Cancelling it stops the turns."""
@@ -40,6 +42,7 @@ class TrioDriver:
                 before, began = began, now()
                 if self._alone:
                     engine.lone = self._may_wait(began - before)
+                    self._heap.adapt(began - engine.links.large_frame_at)
 
     def _may_wait(self, seconds: float) -> bool:
         """Whether the loop has waited for its disk for no longer than it may, `seconds` after the last call."""

@@ -175,7 +175,12 @@ class Catalog:
     def look(self) -> Picture:
         """The picture, with the nodes as they are now."""
         assert self.memory is not None, "only the leader knows who is alive"
-        nodes = {row.node: self.memory.view(row, self.now, self.linked(row.node)) for row in self.nodes.values()}
+        # The lack of a link shows that a node has ended, unless its reports still arrive through a third node.
+        running = {node for pair in self.memory.connectivity.broken_links(self.now) for node in pair}
+        nodes = {
+            node: self.memory.view(row, self.now, node in running or self.linked(node))
+            for node, row in self.nodes.items()
+        }
         self.picture.see(nodes, self.now)
         self.picture.quarantined = self._quarantined(self.memory)
         self.picture.inconsistent = {group for groups in self.memory.inconsistent.values() for group in groups}
@@ -343,7 +348,10 @@ class Catalog:
     def _cluster_status(self, _: ClusterStatus) -> Answer:
         assert self.memory is not None, "only a leader is asked"
         replaced = tuple([(group, node) for group, node, _ in self.memory.replaced])
-        return Answer(cluster_status(self.look(), self.merges.under_way.values(), self.kept).but(replaced=replaced))
+        broken = self.memory.connectivity.broken_links(self.now)
+        return Answer(
+            cluster_status(self.look(), self.merges.under_way.values(), self.kept, broken).but(replaced=replaced)
+        )
 
     def _ask_left(self, message: AskLeft) -> Answer:
         row = self.nodes.get(message.node)
@@ -358,6 +366,7 @@ class Catalog:
         if known.state == "removed" or is_outlived(known, report):
             return Answer(NodeRemoved() if known.state == "removed" else NodeOutlived(known.address))
         memory.hear(report.node, self.now, report.short)
+        memory.connectivity.record(report, self.now)
         if (known.life, known.address) != (report.life, report.address):
             note = PutNode(report.node, report.life, report.address, report.labels)
             return Wait(("life", report.node), propose(note))

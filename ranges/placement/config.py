@@ -29,6 +29,8 @@ TOLD_LOAD_LEAST = 20  # requests a second; a load is told when it moves by more,
 LOAD_SECONDS = 5.0  # a load is a mean over about so long, the later seconds counting for more
 REPLACED_SHOWN_MAX = 20  # damaged replicas that the status still names after their removal
 PAUSE_SECONDS = 2.0  # a leader that was not stepped for so long cannot tell who was silent
+# A link counts as broken when one node has lacked it for this long while the other node kept reporting.
+BROKEN_LINK_SECONDS = 1.5
 
 # Policy
 DECIDE_SECONDS = 1.0

@@ -13,6 +13,7 @@ from node.ports import Identity
 from ranges.descriptor import Descriptor
 from ranges.machine import RangeMachine
 from ranges.messages import StaleSpan
+from ranges.placement.config import BROKEN_LINK_SECONDS
 from ranges.placement.leaving import twice
 from ranges.placement.messages import ReportTaken
 
@@ -75,6 +76,10 @@ class Holdings:
     def inconsistent(self) -> list[int]:
         """Return the groups whose replicas differ without a majority."""
         return self._host.scrubber.inconsistent()
+
+    def unreachable(self) -> tuple[int, ...]:
+        """Return the nodes to which this one has had no link for BROKEN_LINK_SECONDS."""
+        return self._host.outbox.unreachable(self._host.now, BROKEN_LINK_SECONDS)
 
     def changed(self) -> Iterable[int]:
         """Groups that were stepped, have come or gone since the last call (all at first); who sleeps costs nothing."""

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable
 from node.messages import DropReplica
 from node.shared import Shared
 from ranges.placement.config import PAUSE_SECONDS, REPLACED_SHOWN_MAX, TARGET_SILENT_SECONDS
+from ranges.placement.connectivity import Connectivity
 from ranges.placement.messages import Report
 from ranges.placement.moments import Moments
 from ranges.placement.oracle import Window
@@ -35,6 +36,7 @@ class LeaderMemory:
         self.term = term
         self.window = Window(ceiling)
         self.moments = Moments()
+        self.connectivity = Connectivity()
         self.extending = False
         self.driven = False
         self.seen = 1  # the version of the address list

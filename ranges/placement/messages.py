@@ -122,6 +122,7 @@ class Report(Query, Message, frozen=True, tag=106):
     takes no writes, for want of room; empty if it does. `number` rises with each report of a life: one that was given
     up may still come, behind those that took its place. `quarantined` are the node's damaged replicas as (group,
     replica id), and `inconsistent` its groups whose replicas differ without a majority; every report repeats both.
+    `unreachable` are the nodes to which it has had no link for BROKEN_LINK_SECONDS.
     """
 
     node: int
@@ -139,6 +140,7 @@ class Report(Query, Message, frozen=True, tag=106):
     number: int = 0
     quarantined: tuple[tuple[int, int], ...] = ()
     inconsistent: tuple[int, ...] = ()
+    unreachable: tuple[int, ...] = ()
 
     def check(self) -> None:
         """Its limits."""
@@ -146,7 +148,9 @@ class Report(Query, Message, frozen=True, tag=106):
         require_address(self.address)
         require_labels(self.labels)
         require(len(self.short) <= REASON_CHARACTERS_MAX, "a report's reason is too long")
-        require_few(self.leading, self.beside, self.holding, self.gone, self.quarantined, self.inconsistent)
+        require_few(
+            self.leading, self.beside, self.holding, self.gone, self.quarantined, self.inconsistent, self.unreachable
+        )
         for each in self.leading:
             each.check()
 
@@ -351,6 +355,7 @@ class StatusIs(Message, frozen=True, tag=127):
     that have begun and not ended. `kept_seconds` is how far back a snapshot can surely be read. `quarantined` are
     the damaged replicas as (group, node), and `replaced` the latest ones that this leader has seen removed.
     `inconsistent` are the groups whose replicas differ without a majority.
+    `broken_links` are the pairs of running nodes that cannot connect to each other, the smaller id first.
     """
 
     healthy: bool
@@ -372,3 +377,4 @@ class StatusIs(Message, frozen=True, tag=127):
     quarantined: tuple[tuple[int, int], ...] = ()
     replaced: tuple[tuple[int, int], ...] = ()
     inconsistent: tuple[int, ...] = ()
+    broken_links: tuple[tuple[int, int], ...] = ()

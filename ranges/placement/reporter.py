@@ -150,6 +150,7 @@ class Reporter:
             self._number,
             tuple(self._holdings.quarantined()[:RANGES_PER_REPORT_MAX]),
             tuple(self._holdings.inconsistent()[:RANGES_PER_REPORT_MAX]),
+            self._holdings.unreachable()[:RANGES_PER_REPORT_MAX],
         )
 
     def _take(self, reply: ReportTaken, batch: dict[int, Held | None]) -> bool:

@@ -111,7 +111,18 @@ def failures(picture: Picture) -> int:
     return max(0, tolerance((cell for cell, _ in placements(picture)), alive_nodes(picture)))
 
 
-def cluster_status(picture: Picture, merges: Iterable[Merge], kept_seconds: float) -> StatusIs:
+def _failures_despite(picture: Picture, broken_links: Iterable[tuple[int, int]]) -> int:
+    """Return `failures`, given that the two ends of a broken link may not both count towards a quorum."""
+    alive, cells = alive_nodes(picture), [cell for cell, _ in placements(picture)]
+    for one, other in broken_links:
+        if one in alive and any(one in cell.voters and other in cell.voters for cell in cells):
+            alive.discard(other)
+    return max(0, tolerance(cells, alive))
+
+
+def cluster_status(
+    picture: Picture, merges: Iterable[Merge], kept_seconds: float, broken_links: tuple[tuple[int, int], ...] = ()
+) -> StatusIs:
     """Counts over all placements; `failures` is that of the weakest range.
 
     Who has been silent for some seconds cannot be counted on: people hear of it long before the policy replaces it.
@@ -129,10 +140,11 @@ def cluster_status(picture: Picture, merges: Iterable[Merge], kept_seconds: floa
         sorted(node for node, view in picture.nodes.items() if view.state != "removed" and node not in alive)
     )
     full = tuple(view.short for _, view in sorted(picture.nodes.items()) if view.short and view.node in alive)
+    damaged = picture.quarantined or picture.inconsistent
     splits = [move for move in picture.moves.values() if isinstance(move, SplitLarge | SplitBusy)]
     return StatusIs(
-        healthy=not (silent or full or short or stopped or leaderless or picture.quarantined or picture.inconsistent),
-        failures=failures(picture),
+        healthy=not (silent or full or short or stopped or leaderless or broken_links or damaged),
+        failures=_failures_despite(picture, broken_links),
         nodes=len(alive) + len(silent),
         ranges=len(picture) - 1,
         silent=silent,
@@ -149,6 +161,7 @@ def cluster_status(picture: Picture, merges: Iterable[Merge], kept_seconds: floa
         rules=picture.rules,
         quarantined=tuple(sorted((group, node) for group, nodes in picture.quarantined.items() for node in nodes)),
         inconsistent=tuple(sorted(picture.inconsistent)),
+        broken_links=broken_links,
     )
 
 

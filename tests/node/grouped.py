@@ -5,6 +5,7 @@ from collections.abc import Callable, Hashable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from node.budget import ReplyBudget
 from node.config import Settings
 from node.flow import Flow, Flows, Send
 from node.group import Group
@@ -137,6 +138,7 @@ class Keeper:
         self.intake = self.records = self.replicas = self.snapshots = self.timers = self
         self.did: Did = []
         self.state = Rows(self.did)
+        self.budget = ReplyBudget()
         self.settings = settings
         self.sent: list[tuple[int, Any]] = []
         self.flows = Flows(lambda copy, wish: self.sent.append((copy, wish.message)))

@@ -9,7 +9,7 @@ from node.config import ENTRY_BYTES_MAX, LEADERLESS_SECONDS
 from node.desk import Desk
 from node.group import LED, SERVES, Group
 from node.machine import Answer, Applied, Wait
-from node.messages import Busy, NotLeader
+from node.messages import OVERLOADED, Busy, NotLeader
 from node.raft.core import Raft
 from node.raft.membership import NOBODY
 from node.raft.messages import (
@@ -197,7 +197,7 @@ def test_a_full_state_takes_no_command_but_still_answers_reads():
     stage = Stage().serve()
     stage.keeper.state.full = 1.0
     stage.ask(put(1), get(2))
-    assert stage.replies == {1: Busy(), 2: "read"}
+    assert stage.replies == {1: OVERLOADED, 2: "read"}
     assert not stage.seen("admit")
     stage.keeper.state.full = 0.99
     stage.ask(put(3))

@@ -5,7 +5,7 @@ import pytest
 from node import group as group_module
 from node.config import GATHER_SECONDS, REQUEST_SECONDS
 from node.machine import Answer, Wait
-from node.messages import Busy, NotLeader
+from node.messages import OVERLOADED, NotLeader
 from node.raft.messages import Append, Heartbeat, HeartbeatReply, Ready, Role, Transfer
 from tests.node.grouped import FIRST, GROUP, LEASE_END, STRETCH, Signal, Stage, get, put, runs, until
 
@@ -121,7 +121,7 @@ def test_l4_who_is_woken_begins_again_at_the_first_rule():
     assert stage.places == {1: "parked"}, "it may have to wait again"
     stage.keeper.state.full = 1.0
     stage.group.wake("token")
-    assert stage.replies == {1: Busy()}, "what was in order before may not be any more"
+    assert stage.replies == {1: OVERLOADED}, "what was in order before may not be any more"
     assert len(stage.seen("admit")) == 2
 
 
@@ -181,7 +181,7 @@ def test_a_group_lets_only_so_many_requests_wait_and_none_whose_reply_waits_is_t
     for copy in (1, 2, 3):
         stage.group.park(put(copy), Wait("token"))
     stage.group.park(put(4), Wait("token"), "applied")
-    assert stage.replies == {3: Busy()}
+    assert stage.replies == {3: OVERLOADED}
     stage.group.wake("token")
     stage.group.park(put(5), Wait("token"))
     assert stage.places[5] == "parked"

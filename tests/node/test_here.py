@@ -14,7 +14,7 @@ from node.group import encode_mark
 from node.here import Here
 from node.host import FLOW_ROUNDS_MAX, Host
 from node.machine import Answer, Applied, Proposal, Wait
-from node.messages import Busy, Done
+from node.messages import OVERLOADED, Done
 from node.ports import Assembly, Effects, Frame, Hello, Identity, Kind, LinkUp, Role, Synced
 from node.raft.messages import Configuration, Member
 from node.replicas import FIRST
@@ -259,7 +259,7 @@ def test_long_queries_that_come_together_are_spread_over_steps() -> None:
     lone.machine.looks = LOOKS_PER_STEP
     count = POSTPONED_MAX + 2
     rows = [(copy, GROUP, 4, encode(LONG)) for copy in range(count)] + [(count, GROUP, 4, encode(STATED))]
-    done, busy = encode(Done()), encode(Busy())
+    done, busy = encode(Done()), encode(OVERLOADED)
     ((_, _, replies),) = lone.step(Frame(7, Kind.REQUESTS, tuple(rows))).sends
     assert replies == ((0, done), (count - 1, busy), (count, done)), "what is short does not wait"
     for copy in range(1, count - 1):

@@ -12,6 +12,7 @@ from node.intake import Intake
 from node.joining import Company
 from node.machine import Request
 from node.messages import (
+    OVERLOADED,
     AskProgress,
     Busy,
     ChangeMembers,
@@ -376,7 +377,7 @@ def test_what_is_held_has_a_limit_an_age_and_can_be_refused(monkeypatch):
     desk = Desk()
     desk.busy = True
     desk.take(command(1), command(2), command(3))
-    assert desk.replies == {3: Busy()}
+    assert desk.replies == {3: OVERLOADED}
     desk.now = REQUEST_SECONDS + 1.0
     desk.busy = False
     desk.intake.release()

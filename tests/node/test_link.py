@@ -11,7 +11,7 @@ from node.config import FRAME_BYTES_MAX, LINK_HANDSHAKE_SECONDS
 from node.errors import AddressError
 from node.frame import FrameDecoder, encode_frame
 from node.handshake import SEVERAL, hello_row, newer_stays
-from node.ports import Frame, Kind, LinkDown, LinkUp, Role
+from node.ports import Frame, Kind, LinkDown, LinkUp, Role, Unsent
 from tests.node.wired import End, Wired, client_hello, node_hello, raft_row
 
 
@@ -302,7 +302,7 @@ def test_who_rested_before_it_sends_much_is_not_taken_for_stuck(wired: Wired, mo
     wired.now += 60
     client.links.send(here, Kind.REQUESTS, tuple((copy, 2, 3, bytes(1 << 20)) for copy in range(20)))
     client.links.flush(wired.now)
-    assert client.links.poll(wired.now) == []
+    assert {type(event) for event in client.links.poll(wired.now)} == {Unsent}
     assert client.links.send(here, Kind.REQUESTS, ((20, 2, 3, b"x"),))
 
 

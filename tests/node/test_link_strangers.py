@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from node import connection, link
+from node import connection, descriptors
 from node.config import FRAME_BYTES_MAX, LINK_HANDSHAKE_SECONDS, LINK_STUCK_SECONDS
 from node.frame import HEADER, VERSION, encode_frame
 from node.handshake import hello_row
@@ -86,7 +86,7 @@ def test_a_newcomer_who_says_nothing_is_closed_after_a_while(wired: Wired, stran
 
 
 def test_too_many_newcomers_push_the_oldest_out(wired: Wired, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(link, "LINKS_HALF_OPEN_MAX", 3)
+    monkeypatch.setattr(descriptors, "LINKS_HALF_OPEN_MAX", 3)
     node, client, _, _ = wired.pair()
     assert node.links._listener is not None
     newcomers = []

@@ -1,4 +1,5 @@
 from node.codec import NUMBER_MAX, decode
+from node.config import DIAL_SLOW_SECONDS
 from node.frame import FrameDecoder, encode_frames
 from node.outbox import DIAL_AGAIN_SECONDS, REPLY_BYTES_MAX, Outbox
 from node.passing import PassOn
@@ -7,9 +8,9 @@ from node.ports import Effects, Kind
 ROW = (1, 2, 3, b"body")
 
 
-def emptied(outbox):
+def emptied(outbox, now=0.0):
     effects = Effects()
-    outbox.empty_into(effects)
+    outbox.empty_into(effects, now)
     return effects
 
 
@@ -32,8 +33,8 @@ def test_a_reply_that_no_frame_holds_is_a_refusal_of_its_own_request_alone():
     box = outbox()
     for copy, size in enumerate((1, REPLY_BYTES_MAX, REPLY_BYTES_MAX + 1)):
         box.reply(7, NUMBER_MAX - copy, b"x" * size)
-    ((_, kind, rows),) = emptied(box).sends
-    frames = [row for each in encode_frames(kind, rows) for _, part in FrameDecoder().feed(each) for row in part]
+    stream = b"".join(each for _, kind, rows in emptied(box).sends for each in encode_frames(kind, rows))
+    frames = sorted((row for _, part in FrameDecoder().feed(stream) for row in part), reverse=True)
     assert [copy for copy, _ in frames] == [NUMBER_MAX, NUMBER_MAX - 1, NUMBER_MAX - 2]
     assert [len(body) for _, body in frames[:2]] == [1, REPLY_BYTES_MAX]
     assert decode(frames[2][1]).why.startswith(f"the answer has {REPLY_BYTES_MAX + 1} bytes")
@@ -51,7 +52,7 @@ def test_a_request_waits_for_the_dial_and_a_raft_message_does_not():
 def test_a_failed_dial_loses_what_waited_and_tells_the_node():
     box = outbox()
     box.request(2, ROW, 0.0)
-    assert box.down(-1, 2) == 2
+    assert box.down(-1, 2, 0.0) == 2
     box.up(2, 20)
     assert emptied(box).sends == []
 
@@ -60,7 +61,7 @@ def test_a_request_that_comes_just_after_a_failed_dial_does_not_wait():
     box = outbox()
     box.request(2, (1, 0, 0, b"first"), 0.0)
     emptied(box)
-    box.down(-1, 2)
+    box.down(-1, 2, 0.0)
     box.request(2, (2, 0, 0, b"second"), DIAL_AGAIN_SECONDS / 2)
     assert not emptied(box).dials
     box.up(2, 7)
@@ -71,13 +72,13 @@ def test_others_pass_on_what_is_for_a_node_without_a_link():
     box = outbox()
     box.up(3, 30)
     box.raft(2, ROW, 0.0)
-    assert box.down(-1, 2) == 0, "nothing has waited for this dial"
+    assert box.down(-1, 2, 0.0) == 0, "nothing has waited for this dial"
     box.request(2, ROW, 1.0)
     effects = emptied(box)
     assert effects.dials == [(2, "two:1")] * 2
     ((link, kind, ((copy, group, span, body),)),) = effects.sends
     assert (link, kind, copy, group, span, decode(body)) == (30, Kind.REQUESTS, 1, 0, 0, PassOn(2, *ROW[1:]))
-    assert box.down(-1, 2) == 0, "what another one passes on is not lost"
+    assert box.down(-1, 2, 0.0) == 0, "what another one passes on is not lost"
     box.up(2, 20)
     box.request(2, ROW, 2.0)
     assert emptied(box).sends == [(20, Kind.REQUESTS, (ROW,))]
@@ -90,14 +91,19 @@ def test_nobody_is_dialled_too_often_nor_without_an_address():
     box.dial(2, DIAL_AGAIN_SECONDS / 2)
     assert emptied(box).dials == [(2, "two:1")]
     box.dial(2, DIAL_AGAIN_SECONDS)
+    assert not emptied(box).dials, "the first dial is still under way"
+    box.down(-1, 2, DIAL_AGAIN_SECONDS)
+    box.dial(2, DIAL_AGAIN_SECONDS)
     assert emptied(box).dials == [(2, "two:1")]
+    box.dial(2, DIAL_AGAIN_SECONDS + DIAL_SLOW_SECONDS + 0.01)
+    assert emptied(box).dials == [(2, "two:1")], "a dial that hangs is repeated"
 
 
 def test_what_was_gathered_for_a_lost_link_is_dropped():
     box = outbox()
     box.up(2, 20)
     box.raft(2, ROW, 0.0)
-    assert box.down(20, 0) == 2
+    assert box.down(20, 0, 0.0) == 2
     assert emptied(box).sends == []
 
 
@@ -105,7 +111,7 @@ def test_an_older_links_end_leaves_the_newer_one_standing():
     box = outbox()
     box.up(2, 20)
     box.up(2, 21)
-    box.down(20, 0)
+    box.down(20, 0, 0.0)
     box.raft(2, ROW, 0.0)
     assert emptied(box).sends == [(21, Kind.RAFT, (ROW,))]
 

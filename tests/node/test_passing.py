@@ -16,7 +16,9 @@ class Linked(Desk):
     def __init__(self) -> None:
         super().__init__()
         self.outbox = self
-        self.link_of = {3: 13}
+
+    def reaches(self, node: int, now: float) -> bool:
+        return node == 3
 
 
 def test_what_another_node_does_not_answer_is_not_answered_here():

@@ -4,6 +4,7 @@ import pytest
 
 from node.codec import decode, encode
 from node.flow import HERE, Gather, Send
+from node.heartbeat import BEAT_SECONDS
 from node.messages import Done, NotLeader
 from node.passing import PassOn
 from node.ports import Effects, Frame, Hello, Kind, LinkDown, LinkUp, Role
@@ -198,7 +199,8 @@ def test_time_that_is_over_is_silence():
     played.up(1, 11)
     played.ask(1, seconds=2.0)
     played.step()
-    assert played.client.wake_at == 2.0
+    assert played.client.flows.wake_at == 2.0
+    assert played.client.wake_at == BEAT_SECONDS
     played.step(after=2.0)
     assert played.told == [(None,)]
 

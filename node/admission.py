@@ -1,0 +1,80 @@
+"""Admission control: a bound on the client requests that a node works on at one time.
+
+A request beyond the bound is answered with `OVERLOADED` before it is decoded, which costs a small fraction of serving
+it. The node keeps no queue of such requests. The client queues them and sends fewer at once (txn/window.py).
+Requests from other nodes are not limited here, because they derive from requests that some node has admitted.
+"""
+
+from collections.abc import Sequence
+from typing import Final
+
+from node.config import ADMITTED_BYTES_MAX, CONTROL_GROUP, REQUEST_COST_BYTES
+from node.machine import Request
+from node.passing import Row
+
+# Services are addressed to group 0. The costly one, a commit over several ranges, sends several requests of its own.
+SERVICE_COST_BYTES: Final = 4 * REQUEST_COST_BYTES
+# Some requests are never answered, for example after a change of leader. A request therefore counts for at most two
+# periods of this length.
+PERIOD_SECONDS: Final = 1.5
+
+
+def _cost(group: int, body: bytes) -> int:
+    return len(body) + (SERVICE_COST_BYTES if group == CONTROL_GROUP else REQUEST_COST_BYTES)
+
+
+class Admission:
+    """The cost of the admitted and unanswered requests, by client connection.
+
+    1. A request is admitted while the total is below ADMITTED_BYTES_MAX. Above that, a connection may still fill its
+       equal share of half that amount, so a client that asks for little is served beside a flood.
+    2. Answered requests count until the step ends. That bounds the length of a step, and so keeps leases alive.
+    """
+
+    def __init__(self) -> None:
+        self.answered: list[Request] = []  # in this step
+        self._total = 0
+        self._period_start = 0.0
+        self._current: dict[int, int] = {}
+        self._previous: dict[int, int] = {}
+        self._previous_start = 0.0
+
+    def admit(self, link: int, rows: Sequence[Row], now: float) -> int:
+        """Return how many of a frame's requests are admitted, counted from the first."""
+        if now - self._period_start >= PERIOD_SECONDS:
+            self._begin_period(now)
+        room = ADMITTED_BYTES_MAX - self._total
+        count = cost = 0
+        for _, group, _, body in rows:
+            more = _cost(group, body)
+            if cost >= room and not self._is_within_share(link, cost, more):
+                break
+            cost += more
+            count += 1
+        self._current[link] = self._current.get(link, 0) + cost
+        self._total += cost
+        return count
+
+    def _is_within_share(self, link: int, taken: int, more: int) -> bool:
+        held = self._current.get(link, 0) + self._previous.get(link, 0) + taken
+        connections = max(len(self._current), len(self._previous), 1)
+        return held + more <= max(ADMITTED_BYTES_MAX // (2 * connections), 2 * SERVICE_COST_BYTES)
+
+    def _begin_period(self, now: float) -> None:
+        if now - self._period_start >= 2 * PERIOD_SECONDS:
+            self._current = {}
+            self._period_start = now
+        self._previous, self._current = self._current, {}
+        self._previous_start, self._period_start = self._period_start, now
+        self._total = sum(self._previous.values())
+
+    def end_step(self) -> None:
+        """Release the requests that this step has answered."""
+        for request in self.answered:
+            since, link = request.since, request.link
+            costs = self._current if since >= self._period_start else self._previous
+            if link in costs and since >= self._previous_start:
+                cost = _cost(request.group, request.body)
+                costs[link] -= cost
+                self._total -= cost
+        self.answered.clear()

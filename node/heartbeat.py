@@ -1,0 +1,87 @@
+"""Failure detection for connections, by missed heartbeats. Nodes and clients share it, and it does no I/O.
+
+A connection is watched from the moment something is sent on it until any bytes come back. An idle connection therefore
+costs nothing, and a node never watches a client, which may leave its socket unread between calls. Each beat without
+incoming bytes is a missed heartbeat:
+
+    PROBE_AFTER    Every further beat sends a probe, which the peer answers at once.
+    SUSPECT_AFTER  The connection is suspect, and new requests go through a third node. It stays open, because the peer
+                   may only be paused or busy. It is closed as soon as TCP also reports that nothing is acknowledged:
+                   the kernel of a paused or busy peer still acknowledges, and a partition does not.
+    CLOSE_AFTER    The connection is closed in any case. This covers TCP proxies, and systems without such a report.
+
+Beats are counted instead of seconds, so a pause of this process counts as one beat however long it lasts.
+"""
+
+from math import inf
+from typing import Final
+
+from node.ports import HEARTBEAT, Effects
+
+BEAT_SECONDS: Final = 0.15
+PROBE_AFTER: Final = 2
+# The first beat may come at once, so this is 0.6 to 0.75 s: less than the first timeout of a request.
+SUSPECT_AFTER: Final = 5
+CLOSE_AFTER: Final = 67  # about 10 s, the deadline of a request
+# The payload of a heartbeat that needs no answer. A probe carries the number of missed beats instead.
+ALIVE: Final = 0
+
+
+def reason_to_close(missed: int, unacknowledged: bool) -> str:
+    """Return why a connection with so many missed beats must be closed, or an empty string if it stays open."""
+    if missed >= SUSPECT_AFTER and unacknowledged:
+        return "heartbeats are not answered and packets are not acknowledged: check the network and its firewalls"
+    if missed >= CLOSE_AFTER:
+        return f"heartbeats have not been answered for {CLOSE_AFTER * BEAT_SECONDS:.0f} s"
+    return ""
+
+
+class FailureDetector:
+    """The missed heartbeats of all connections of one process.
+
+    `suspects` holds the connections that have missed at least SUSPECT_AFTER beats. The transport closes a connection
+    when it is asked to send a probe for which `reason_to_close` gives a reason.
+    """
+
+    def __init__(self) -> None:
+        self.suspects: set[int] = set()
+        self.wake_at = inf  # when `beat` is due
+        self._missed: dict[int, int] = {}
+        self._receiving: set[int] = set()
+
+    def expect(self, link: int, now: float) -> None:
+        """Watch a connection until something arrives on it."""
+        if link not in self._missed:
+            self._missed[link] = 0
+            if self.wake_at == inf:
+                self.wake_at = now + BEAT_SECONDS
+
+    def clear(self, link: int) -> None:
+        """Stop watching a connection, because a frame has arrived on it or it is closed."""
+        if self._missed.pop(link, 0) >= SUSPECT_AFTER:
+            self.suspects.discard(link)
+        if self._receiving:
+            self._receiving.discard(link)
+
+    def receiving(self, link: int, now: float) -> None:
+        """Count part of a frame as a sign of life, and send one back with the next beat.
+
+        The peer's probes are queued behind that frame, so they cannot be answered in time on a slow network.
+        """
+        self.clear(link)
+        self._receiving.add(link)
+        if self.wake_at == inf:
+            self.wake_at = now + BEAT_SECONDS
+
+    def beat(self, now: float, effects: Effects) -> None:
+        """Count a missed beat for each watched connection, and add the heartbeats that are due to `effects`."""
+        for link in sorted(self._receiving):
+            effects.sends.append((link, HEARTBEAT, ALIVE))
+        self._receiving.clear()
+        for link in self._missed:
+            self._missed[link] = missed = self._missed[link] + 1
+            if missed >= PROBE_AFTER:
+                effects.sends.append((link, HEARTBEAT, missed))
+            if missed >= SUSPECT_AFTER:
+                self.suspects.add(link)
+        self.wake_at = now + BEAT_SECONDS if self._missed else inf

@@ -1,0 +1,49 @@
+"""Detection of broken links between running nodes, from their reports.
+
+A node cannot tell a broken link from a stopped peer. The placement driver can, because the reports of a running peer
+still arrive, through a third node if necessary.
+"""
+
+from dataclasses import dataclass
+
+from ranges.placement.config import BROKEN_LINK_SECONDS
+from ranges.placement.messages import Report
+
+
+@dataclass(frozen=True, slots=True)
+class _LastReport:
+    """The last report of a node. `steady_since` is when its present series of reports without a gap began."""
+
+    life: int
+    at: float
+    steady_since: float
+    unreachable: tuple[int, ...]
+
+
+class Connectivity:
+    """The peers that each node has reported as unreachable to one leader of the placement driver."""
+
+    def __init__(self) -> None:
+        self._reports: dict[int, _LastReport] = {}
+
+    def record(self, report: Report, now: float) -> None:
+        """Record a report."""
+        last, since = self._reports.get(report.node), now
+        if last is not None and last.life == report.life and now - last.at <= BROKEN_LINK_SECONDS:
+            since = last.steady_since
+        self._reports[report.node] = _LastReport(report.life, now, since, report.unreachable)
+
+    def broken_links(self, now: float) -> tuple[tuple[int, int], ...]:
+        """Return the pairs of running nodes that cannot connect, the smaller id first.
+
+        The peer must have been reporting for as long as it was missed. That excludes a peer that has just stopped,
+        restarted or resumed from a pause.
+        """
+        running = {node: last for node, last in self._reports.items() if now - last.at <= BROKEN_LINK_SECONDS}
+        pairs = {
+            (min(node, peer), max(node, peer))
+            for node, last in running.items()
+            for peer in last.unreachable
+            if peer in running and last.at - running[peer].steady_since >= BROKEN_LINK_SECONDS
+        }
+        return tuple(sorted(pairs))

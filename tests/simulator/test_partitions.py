@@ -1,0 +1,120 @@
+"""Partitions that drop packets: the length of the outage, the status report, and the absence of false alarms."""
+
+from collections.abc import Callable
+from functools import partial
+from itertools import combinations, pairwise
+
+import pytest
+
+from argosy.testing.formed import split_at
+from argosy.testing.simulation import ClientStation
+from node.flow import Flow, Sleep
+from node.messages import Done
+from ranges.keys import USER
+from ranges.placement.messages import ClusterStatus, MoveLeader, StatusIs
+from tests.simulator.formed import Formed
+from txn.database import Database
+from txn.errors import Aborted, OutcomeUnknown, Unavailable
+from txn.transaction import Transaction
+
+OUTAGE_SECONDS_MAX = 2.5
+PREFIXES = (b"a", b"m", b"t")  # of the ranges that nodes 1, 2 and 3 lead
+Ways = list[tuple[str, str]]
+
+
+def both(one: str, *others: str) -> Ways:
+    return [way for other in others for way in ((one, other), (other, one))]
+
+
+CUTS: dict[str, Ways] = {
+    "1 and 2": both("n1", "n2"),
+    "2 and 3": both("n2", "n3"),
+    "1 to 2": [("n1", "n2")],
+    "2 to 1": [("n2", "n1")],
+    "1 from its peers": both("n1", "n2", "n3"),
+    "2 from its peers": both("n2", "n1", "n3"),
+    "1 from all": both("n1", "n2", "n3", "client"),
+    "2 from all": both("n2", "n1", "n3", "client"),
+    "2 cannot send": [("n2", "n1"), ("n2", "n3")],
+    "2 cannot receive": [("n1", "n2"), ("n3", "n2")],
+    "the client and 1": both("client", "n1"),
+    "the client to 2": [("client", "n2")],
+    "2 to the client": [("n2", "client")],
+}
+
+
+class Probed(Formed):
+    """Three nodes that each lead one range; node 1 also leads the placement driver. Blocked links never close alone."""
+
+    def __init__(self, seed: int = 1, reports_loss: bool = True) -> None:
+        super().__init__(seed)
+        self.network = self.world.network
+        self.network.reports_loss, self.network.silence_seconds = reports_loss, (60.0, 60.0)
+        self.router = self.operator.client.router
+        for prefix in PREFIXES[1:]:
+            self.do(split_at(self.router, prefix))
+        self.world.run(10.0)
+        self.do(self._move_leader(0, 1))
+        for node, prefix in enumerate(PREFIXES, 1):
+            self.do(self._move_leader(self.do(self.router.locate(USER + prefix, 5.0)).group, node))
+        self.world.run(2.0)
+        self.client = ClientStation(self.world, "client", [node.address for node in self.cluster.nodes])
+        self.client.database = Database(self.client.client.router)
+        self.successes: dict[str, list[float]] = {}
+
+    def _move_leader(self, group: int, node: int) -> Flow[None]:
+        while self.leader(group).node != node:
+            reply = yield from self.router.control(MoveLeader(group, node), 10.0)
+            yield Sleep(1.0 if type(reply) is Done else 0.5)
+
+    def probe(self, transactions: bool = True) -> None:
+        """Start a caller for each range's writes, its reads, and each pair's transactions."""
+        database = self.client.database
+        for prefix in PREFIXES:
+            self._repeat(f"put {prefix}", partial(database.put, prefix, b"value"))
+            self._repeat(f"get {prefix}", partial(database.get, prefix))
+        for left, right in combinations(PREFIXES, 2) if transactions else ():
+            self._repeat(f"commit {left + right}", partial(database.run, partial(_swap, left + right, right + left)))
+        self.world.run(1.0)
+
+    def _repeat(self, name: str, operation: Callable[[], Flow[object]]) -> None:
+        times = self.successes[name] = [self.world.now]
+
+        def loop() -> Flow[None]:
+            while True:
+                try:
+                    yield from operation()
+                    times.append(self.world.now)
+                except (Aborted, OutcomeUnknown, Unavailable):
+                    pass
+                yield Sleep(0.05)
+
+        self.client.run(loop())
+
+    def cut(self, ways: Ways, seconds: float) -> None:
+        number = self.network.block(ways)
+        self.world.run(seconds)
+        self.network.open(number)
+
+    def longest_outage(self) -> tuple[float, str]:
+        now = self.world.now
+        return max((end - start, name) for name, at in self.successes.items() for start, end in pairwise([*at, now]))
+
+    def status(self) -> StatusIs:
+        return self.do(self.router.control(ClusterStatus(), 10.0))
+
+
+def _swap(one: bytes, other: bytes, transaction: Transaction) -> Flow[None]:
+    first, second = yield from transaction.get_many((one, other))
+    transaction.put(one, second or b"1")
+    transaction.put(other, first or b"2")
+
+
+@pytest.mark.parametrize("cut", CUTS)
+def test_a_partition_causes_a_short_outage(cut: str) -> None:
+    probed = Probed()
+    probed.probe()
+    probed.cut(CUTS[cut], 5.0)
+    probed.world.run(3.0)
+    seconds, probe = probed.longest_outage()
+    assert seconds < OUTAGE_SECONDS_MAX, probe

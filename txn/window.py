@@ -1,0 +1,154 @@
+"""Client-side flow control: a window of requests in flight to each node, and a queue behind it.
+
+An overloaded node rejects requests without executing them (node/admission.py, node/budget.py). The window then shrinks
+to what the node accepted, and the rejected requests wait here until replies make room. Their callers notice only the
+delay, so overload causes neither timeouts nor a storm of retries.
+"""
+
+from bisect import insort
+from collections import deque
+from collections.abc import Callable
+from math import inf
+from typing import Final
+
+from node.flow import BUSY_SECONDS_MAX, Flows
+from node.messages import OVERLOADED
+from node.passing import Row
+
+REQUESTS_MAX: Final = 1024  # in flight to one node
+BYTES_MAX: Final = 8 << 20  # of those requests; the last one may exceed it
+# A request that has waited for this long goes back to its caller, which checks its deadline and its route.
+QUEUE_SECONDS: Final = 3.0
+# Once the oldest request has waited for this long, the newest is sent first. In a queue that never drains, first in,
+# first out would serve only requests whose callers are about to give up.
+LIFO_AFTER_SECONDS: Final = 0.5
+GROW_SECONDS: Final = 0.05  # the window grows by a quarter, plus one, after this time without a rejection
+BACKOFF_SECONDS_MAX: Final = 0.5  # before the next attempt, while a node accepts nothing at all
+
+assert QUEUE_SECONDS < BUSY_SECONDS_MAX, "a request that leaves the queue still has its whole timeout"
+
+Entry = tuple[Row, float]  # a request, and when it was submitted; entries sort by age, because copy numbers rise
+
+
+class _Window:
+    """The state for one node."""
+
+    def __init__(self, node: int) -> None:
+        self.node = node
+        self.limit = REQUESTS_MAX
+        self.count = 0  # requests in flight
+        self.size = 0  # their bytes
+        self.peak = 0  # `count` when the last request was sent
+        self.queue: deque[Entry] = deque()
+        self.grow_at = 0.0
+        self.backoff = GROW_SECONDS
+
+    def has_room(self) -> bool:
+        return self.count < self.limit and self.size < BYTES_MAX
+
+    def grow(self, now: float) -> None:
+        if now < self.grow_at:
+            return
+        for _ in range(1 + min(int((now - self.grow_at) / GROW_SECONDS), 32)):
+            self.limit = min(REQUESTS_MAX, self.limit + self.limit // 4 + 1)
+        self.grow_at = now + GROW_SECONDS
+
+
+class SendWindows:
+    """The windows of one client. `send(node, row)` transmits a request.
+
+    1. A request is either in flight or queued. It returns to the queue only after `OVERLOADED`, which guarantees that
+       the node did nothing, so it is still executed at most once.
+    2. The timeout of a request starts when it leaves the queue.
+    """
+
+    def __init__(self, flows: Flows, send: Callable[[int, Row], None], chance: Callable[[], float]) -> None:
+        self._flows = flows
+        self._send = send
+        self._chance = chance
+        self._windows: dict[int, _Window] = {}
+        self._in_flight: dict[int, tuple[_Window, Row, float]] = {}
+        self.backlogged: dict[int, _Window] = {}  # the windows whose queue is not empty, by node
+
+    @property
+    def wake_at(self) -> float:
+        """When `release` is due even if no reply arrives."""
+        first = inf
+        for window in self.backlogged.values():
+            first = min(first, window.grow_at, window.queue[0][1] + QUEUE_SECONDS)
+        return first
+
+    def awaits(self, node: int) -> bool:
+        """Return whether a request to this node is in flight."""
+        window = self._windows.get(node)
+        return window is not None and window.count > 0
+
+    def submit(self, node: int, row: Row) -> None:
+        """Send a request, or queue it."""
+        window = self._windows.get(node)
+        if window is None:
+            window = self._windows[node] = _Window(node)
+        if window.has_room() and not window.queue:
+            self._transmit(window, row, self._flows.now)
+        else:
+            self._enqueue(window, row, self._flows.now)
+
+    def finish(self, copy: int) -> None:
+        """Free the slot of a request that was answered or has timed out."""
+        found = self._in_flight.pop(copy, None)
+        if found is not None:
+            window, row, _ = found
+            window.count -= 1
+            window.size -= len(row[3])
+            window.backoff = GROW_SECONDS
+
+    def requeue(self, copy: int) -> bool:
+        """Queue a request that its node has rejected, and shrink the window. Returns False if it is not in flight."""
+        found = self._in_flight.pop(copy, None)
+        if found is None:
+            return False
+        window, row, since = found
+        window.count -= 1
+        window.size -= len(row[3])
+        window.limit = max(0, min(window.limit, window.peak) - 1)
+        if not window.limit and not window.count:
+            window.backoff = min(2 * window.backoff, BACKOFF_SECONDS_MAX)
+        window.grow_at = self._flows.now + window.backoff * (0.5 + self._chance())
+        self._enqueue(window, row, since)
+        return True
+
+    def release(self) -> None:
+        """Send the queued requests that fit, and hand those that have waited for too long back to their callers."""
+        flows, now = self._flows, self._flows.now
+        unsent: list[int] = []
+        for window in list(self.backlogged.values()):
+            queue = window.queue
+            window.grow(now)
+            while queue and queue[0][1] + QUEUE_SECONDS <= now:
+                unsent.append(queue.popleft()[0][0])
+            while queue and window.has_room():
+                row, since = queue.pop() if now - queue[0][1] > LIFO_AFTER_SECONDS else queue.popleft()
+                if flows.is_abandoned(row[0]):
+                    unsent.append(row[0])
+                else:
+                    flows.start_timeout(row[0], now)
+                    self._transmit(window, row, since)
+            if not queue:
+                del self.backlogged[window.node]
+        for copy in unsent:
+            flows.replied(copy, OVERLOADED)
+
+    def _enqueue(self, window: _Window, row: Row, since: float) -> None:
+        queue = window.queue
+        if queue and row[0] < queue[-1][0][0]:
+            insort(queue, (row, since))
+        else:
+            queue.append((row, since))
+        self.backlogged[window.node] = window
+        self._flows.start_timeout(row[0], since + QUEUE_SECONDS)
+
+    def _transmit(self, window: _Window, row: Row, since: float) -> None:
+        self._in_flight[row[0]] = window, row, since
+        window.peak = window.count = window.count + 1
+        window.size += len(row[3])
+        self._send(window.node, row)

@@ -6,6 +6,7 @@
     python -m bench bank --peer etcd                              transactions over two ranges, beside etcd's on one key
     python -m bench scale                                         1, 3, 5, 7, 9 nodes: does a request cost more?
     python -m bench events                                        latency while the cluster changes
+    python -m bench overload                                      goodput at 2 and 10 times the sustainable load
     python -m bench suite                                         all of it in ten minutes, and one report to read
     python -m bench embedded | sql | idle | failover              see `python -m bench --help`
     python -m bench check --workload bank --kill                  do clients see what they were promised?

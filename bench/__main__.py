@@ -181,6 +181,24 @@ def kv(as_json: bool, peer: str | None, operation: str, mixes: tuple[str, ...], 
     measured(as_json, lambda tell: run(Shape(operation=operation, **plain), peer, tell))
 
 
+@main.command(short_help="Measure goodput at 2 and 10 times the sustainable load.")
+@click.option("--nodes", default=3, type=click.IntRange(1, NODES_MAX), help="Node processes.")
+@click.option("--read", "operation", flag_value="get", help="Linearizable gets.")
+@click.option("--write", "operation", flag_value="put", default="put", help="Puts of 100 bytes.")
+@click.option("--seconds", default=4.0, type=SECONDS, help="Length of each run.")
+@click.option("--runs", default=3, type=click.IntRange(1), help="Rounds; the medians are printed.")
+@json_option
+def overload(nodes: int, operation: str, seconds: float, runs: int, as_json: bool) -> None:
+    """Offer 1, 2 and 10 times the sustainable load in an open loop, and compare the goodput with the peak.
+
+    Each round measures the sustainable load with a closed loop first. Goodput (per_second) counts the requests that
+    succeed within one second of being due. share_of_peak divides it by the best goodput of the same round.
+    """
+    from bench.overload import run
+
+    measured(as_json, lambda tell: run(nodes, operation, seconds, runs, tell))
+
+
 @main.command(short_help="One node in this process, beside SQLite and bare LMDB.")
 @click.option("--seconds", default=2.0, type=SECONDS, help="Length of each run.")
 @click.option("--runs", default=3, type=click.IntRange(1), help="Runs of each store, in turns.")

@@ -93,7 +93,7 @@ class Generator:
         put, filled = Cut.put(VALUE_BYTES), 0
         for route in self._load.routes:
             connection = Connection(route)
-            numbers = _numbers(route, self._load.keys)
+            numbers = key_numbers(route, self._load.keys)
             for place in range(0, len(numbers), WRITES_PER_FRAME):
                 bodies = [self._body(put, number, write=True) for number in numbers[place : place + WRITES_PER_FRAME]]
                 for _, body in connection.exchange(list(enumerate(bodies))):
@@ -163,7 +163,8 @@ def _step(route: Route, keys: int) -> int:
     return (route.last - route.first) // keys or 1
 
 
-def _numbers(route: Route, keys: int) -> list[int]:
+def key_numbers(route: Route, keys: int) -> list[int]:
+    """Return the numbers of so many keys, spread evenly over a route."""
     return [route.first + place * _step(route, keys) for place in range(keys)]
 
 

@@ -33,6 +33,8 @@ def deliver(host: "Host", frame: Frame) -> None:
     if kind == HEARTBEAT:
         if payload:
             host.outbox.answer_probe(link)
+            if node:
+                host.outbox.detector.probed(link, payload, host.now)
         return
     if kind == REQUESTS and not node:
         admitted = host.admission.admit(link, payload, host.now)

@@ -110,6 +110,8 @@ class Group:
                 raft.step(Wake())  # Z4: it may be that nobody leads any more
             if raft.leader or request.since < host.now or request.message.sort == "command":
                 host.reply(request, self.not_leader())  # a command's sender must know at once that nothing comes of it
+            elif host.intake.is_cut_off():  # It would not hear of the next leader.
+                host.reply(request, self.not_leader())
             else:  # who asks again and again finds the next leader no sooner
                 self.park(request, Wait(LED, seconds=LEADERLESS_SECONDS))
         elif not self.leading:

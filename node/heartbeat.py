@@ -14,9 +14,7 @@ Beats are counted instead of seconds, so a pause of this process counts as one b
 """
 
 from math import inf
-from typing import Final
-
-from node.ports import HEARTBEAT, Effects
+from typing import Final, NamedTuple
 
 BEAT_SECONDS: Final = 0.15
 PROBE_AFTER: Final = 2
@@ -36,11 +34,19 @@ def reason_to_close(missed: int, unacknowledged: bool) -> str:
     return ""
 
 
+class _Probes(NamedTuple):
+    """A series of probes with rising counts: when the first and the latest arrived, and the latest count."""
+
+    since: float
+    latest: float
+    missed: int
+
+
 class FailureDetector:
     """The missed heartbeats of all connections of one process.
 
-    `suspects` holds the connections that have missed at least SUSPECT_AFTER beats. The transport closes a connection
-    when it is asked to send a probe for which `reason_to_close` gives a reason.
+    `suspects` holds the connections that have missed at least SUSPECT_AFTER beats, and those that work in one direction
+    only. The transport closes a connection when it is asked to send a probe for which `reason_to_close` gives a reason.
     """
 
     def __init__(self) -> None:
@@ -48,6 +54,7 @@ class FailureDetector:
         self.wake_at = inf  # when `beat` is due
         self._missed: dict[int, int] = {}
         self._receiving: set[int] = set()
+        self._probes: dict[int, _Probes] = {}
 
     def expect(self, link: int, now: float) -> None:
         """Watch a connection until something arrives on it."""
@@ -58,10 +65,23 @@ class FailureDetector:
 
     def clear(self, link: int) -> None:
         """Stop watching a connection, because a frame has arrived on it or it is closed."""
-        if self._missed.pop(link, 0) >= SUSPECT_AFTER:
+        if self._missed.pop(link, 0) >= SUSPECT_AFTER and not self._is_one_way(link):
             self.suspects.discard(link)
         if self._receiving:
             self._receiving.discard(link)
+
+    def probed(self, link: int, missed: int, now: float) -> None:
+        """Note a probe from another node. If its count keeps rising although we answer, the peer does not hear us.
+
+        The probes that pile up during a pause of this process arrive together, so they do not look like that.
+        """
+        last = self._probes.get(link)
+        self._probes[link] = _Probes(now if last is None or missed <= last.missed else last.since, now, missed)
+        self.wake_at = min(self.wake_at, now + BEAT_SECONDS)
+
+    def _is_one_way(self, link: int) -> bool:
+        probes = self._probes.get(link)
+        return probes is not None and probes.latest - probes.since > (SUSPECT_AFTER - PROBE_AFTER) * BEAT_SECONDS
 
     def receiving(self, link: int, now: float) -> None:
         """Count part of a frame as a sign of life, and send one back with the next beat.
@@ -73,15 +93,17 @@ class FailureDetector:
         if self.wake_at == inf:
             self.wake_at = now + BEAT_SECONDS
 
-    def beat(self, now: float, effects: Effects) -> None:
-        """Count a missed beat for each watched connection, and add the heartbeats that are due to `effects`."""
-        for link in sorted(self._receiving):
-            effects.sends.append((link, HEARTBEAT, ALIVE))
+    def beat(self, now: float) -> list[tuple[int, int]]:
+        """Count a missed beat for each watched connection. Returns the heartbeats to send, as (link, payload)."""
+        heartbeats = [(link, ALIVE) for link in sorted(self._receiving)]
         self._receiving.clear()
         for link in self._missed:
             self._missed[link] = missed = self._missed[link] + 1
             if missed >= PROBE_AFTER:
-                effects.sends.append((link, HEARTBEAT, missed))
-            if missed >= SUSPECT_AFTER:
-                self.suspects.add(link)
-        self.wake_at = now + BEAT_SECONDS if self._missed else inf
+                heartbeats.append((link, missed))
+        for link in [link for link, probes in self._probes.items() if now - probes.latest > 2 * BEAT_SECONDS]:
+            del self._probes[link]
+        self.suspects = {link for link, missed in self._missed.items() if missed >= SUSPECT_AFTER}
+        self.suspects.update([link for link in self._probes if self._is_one_way(link)])
+        self.wake_at = now + BEAT_SECONDS if self._missed or self._probes else inf
+        return heartbeats

@@ -169,6 +169,10 @@ class Host:
             self.flows.step(now)
         if now >= self.liveness.wake_at:
             self.liveness.tick()
+        if now >= self.outbox.wake_at:
+            self.outbox.tick(now)
+        if self.intake.interruptible:
+            self.intake.interrupt_if_cut_off()
         self._settle_down()
         while self._behind and not self.records.gathered:
             self._catch_up()

@@ -53,6 +53,7 @@ class Intake:
         self._held_count = 0
         self._answered = -1  # the step in which the journal answered last
         self.following = Following(host)
+        self.interruptible: dict[tuple[int, int], Request] = {}  # services in progress, by link and copy
         self._closed: dict[int, float] = {}  # client links that have closed, and when, in that order
 
     @property
@@ -185,14 +186,39 @@ class Intake:
             name = type(request.message).__name__
             host.reply(request, Refused(f"node {host.identity.node} does not offer {name}"))
             return
+        key, interruptible = (
+            (request.link, request.copy),
+            getattr(request.message, "reply_if_cut_off", None) is not None,
+        )
+        if interruptible:
+            if self.is_cut_off():
+                host.reply(request, NotLeader(request.group, 0))
+                return
+            self.interruptible[key] = request
 
         def served(reply: Any, error: BaseException | None) -> None:
             if error is not None:
                 raise error
-            if reply is not None:
+            answered = interruptible and self.interruptible.pop(key, None) is None
+            if reply is not None and not answered:
                 host.reply(request, reply)
 
         host.start(service(request), served)
+
+    def interrupt_if_cut_off(self) -> None:
+        """Answer the services in progress with their `reply_if_cut_off` if this node is on a partition's minority side.
+
+        A client that still reaches this node would otherwise wait for the partition to end. The work itself goes on.
+        """
+        if self.is_cut_off():
+            requests, self.interruptible = self.interruptible, {}
+            for request in requests.values():
+                self._host.reply(request, request.message.reply_if_cut_off)
+
+    def is_cut_off(self) -> bool:
+        """Return whether this node cannot reach a majority of the placement driver's members."""
+        outbox, routes = self._host.outbox, self._host.assembly.routes
+        return outbox.is_degraded and outbox.misses_half_of([node for node, _ in routes.control_nodes()])
 
     def ask_ticks(self) -> None:
         """Fetch one tick for each that wants one; on silence their senders send again."""

@@ -51,7 +51,7 @@ class Outbox:
         self._dialled: dict[int, float] = {}
         # The nodes whose link has closed or whose dial has failed or is slow, and since when, until a link stands.
         self._lost: dict[int, float] = {}
-        self._probed: set[int] = set()  # links whose heartbeat probe this step answers
+        self._heartbeats: dict[int, int] = {}  # the payload, by link
         self._slow_at: dict[int, float] = {}  # when the dial to a node that is not lost counts as slow
         self.detector = FailureDetector()
 
@@ -66,6 +66,17 @@ class Outbox:
         if link is None:
             self.dial(node, now)
         return link is not None and link not in self.detector.suspects
+
+    def misses_half_of(self, nodes: Sequence[int]) -> bool:
+        """Return whether at least half of these nodes are lost, or their links suspect."""
+        suspects = self.detector.suspects
+        missed = sum([node in self._lost or self.link_of.get(node, -1) in suspects for node in nodes])
+        return 2 * missed >= len(nodes) > 0
+
+    @property
+    def is_degraded(self) -> bool:
+        """Whether any node is lost or any link is suspect."""
+        return bool(self._lost or self.detector.suspects)
 
     def unreachable(self, now: float, seconds: float) -> tuple[int, ...]:
         """Return the known nodes to which there has been no link for so many seconds.
@@ -160,7 +171,7 @@ class Outbox:
 
     def answer_probe(self, link: int) -> None:
         """Answer a heartbeat probe; once, however many have piled up during a pause."""
-        self._probed.add(link)
+        self._heartbeats[link] = ALIVE
 
     def support(self, node: int, body: bytes, now: float) -> None:
         """A message between two nodes' supports."""
@@ -187,7 +198,10 @@ class Outbox:
             if node not in self._lost:
                 self._slow_at.setdefault(node, now + DIAL_SLOW_SECONDS)
 
-    def _bypass_slow_dials(self, now: float) -> None:
+    def tick(self, now: float) -> None:
+        """Count missed heartbeats, and send the requests that wait for a slow dial through a third node."""
+        if now >= self.detector.wake_at:
+            self._heartbeats.update(self.detector.beat(now))
         for node in [node for node, at in self._slow_at.items() if at <= now]:
             del self._slow_at[node]
             self._lost[node] = now
@@ -200,13 +214,9 @@ class Outbox:
     def empty_into(self, effects: Effects, now: float) -> None:
         """Everything gathered becomes frames. Snapshot chunks go before the Raft message that offers them."""
         sends = effects.sends
-        if self._slow_at:
-            self._bypass_slow_dials(now)
-        if now >= self.detector.wake_at:
-            self.detector.beat(now, effects)
-        if self._probed:
-            sends += [(link, HEARTBEAT, ALIVE) for link in sorted(self._probed)]
-            self._probed.clear()
+        if self._heartbeats:
+            sends += [(link, HEARTBEAT, missed) for link, missed in self._heartbeats.items()]
+            self._heartbeats.clear()
         if self._snapshots:
             for link, payload in self._snapshots:
                 sends.append((link, Kind.SNAPSHOT, payload))

@@ -199,6 +199,8 @@ class Router:
             case NotLeader(_, other, _):
                 known = directory.leaders.get(group, 0)
                 self._learn_leader(group, node, reply)
+                if not other:  # It may be cut off from the leader, and would delay the next query as well.
+                    pace.silent.add(node)
                 if pace.was_refused():
                     directory.lead(group, 0)  # former replicas may name each other for ever
                     yield from self.locate(key, TRY_SECONDS)

@@ -129,7 +129,7 @@ class Client:
                 assert kind is LinkDown, f"a client was told {event!r}, which is none of its events"
                 self._on_link_down(event)
         if now >= self._detector.wake_at:
-            self._detector.beat(now, effects)
+            effects.sends += [(link, HEARTBEAT, missed) for link, missed in self._detector.beat(now)]
         if self._slow_at:
             self._bypass_slow_dials(now)
         if self._windows.backlogged:

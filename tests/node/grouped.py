@@ -139,6 +139,7 @@ class Keeper:
         self.did: Did = []
         self.state = Rows(self.did)
         self.budget = ReplyBudget()
+        self.is_cut_off = lambda: False
         self.settings = settings
         self.sent: list[tuple[int, Any]] = []
         self.flows = Flows(lambda copy, wish: self.sent.append((copy, wish.message)))

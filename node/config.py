@@ -18,15 +18,22 @@ LOOKS_PER_STEP: Final = 4_096  # keys that a step looks at for long queries; tho
 POSTPONED_MAX: Final = 32  # queries that wait for that, per node; beyond it: Busy
 OUTBOX_BYTES_MAX: Final = 32 << 20  # per link; beyond it the link is full (node/link.py)
 # Admission control for clients (node/admission.py). A request counts for its bytes plus a fixed cost, so a node works
-# on at most 2,048 small requests or 32 of the largest values at one time.
-ADMITTED_BYTES_MAX: Final = 32 << 20
-REQUEST_COST_BYTES: Final = 16 << 10
+# on at most 2,048 small requests or 8 of the largest values at one time.
+ADMITTED_BYTES_MAX: Final = 8 << 20
+REQUEST_COST_BYTES: Final = 4 << 10
 # The budget for unsent replies (node/budget.py): per connection, and the two limits for the whole node.
 REPLY_BYTES_PER_LINK_MAX: Final = 8 << 20
 REPLY_BYTES_SOFT_MAX: Final = 32 << 20
 REPLY_BYTES_HARD_MAX: Final = 96 << 20
 OVERLAY_BYTES_MAX: Final = 512 << 20
 OVERLAY_ROWS_MAX: Final = 1_000_000
+# At this load the overlay is flushed without waiting for the writer's timer, which large values would outrun.
+FLUSH_LOAD: Final = 0.125
+FLUSH_AGAIN_SECONDS: Final = 0.5
+# A leader rejects commands of this size from this load on. That leaves room for small writes beside a flood of large
+# ones, whose bytes the Raft log also holds.
+LARGE_COMMAND_BYTES: Final = 64 << 10
+LARGE_COMMAND_LOAD_MAX: Final = 0.3
 FOLLOWER_LOAD_MAX: Final = 2.0  # times as much; leaders take none from 1 on, so this is a disk slower than theirs
 SNAPSHOT_CHUNK_BYTES: Final = 1 << 20
 SNAPSHOT_CHUNKS_AHEAD: Final = 2  # sent before the follower's node has answered for those before them

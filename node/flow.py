@@ -175,9 +175,9 @@ class Flows:
             until = max(self._busy.get(node, 0.0), self.now) + size / BYTES_PER_SECOND
             self._busy[node] = min(until, self.now + BUSY_SECONDS_MAX)
 
-    def note_transfer(self, node: int) -> None:
-        """Restart the timeouts of the requests to a node, because a large frame to or from it is making progress."""
-        self._busy[node] = max(self._busy.get(node, 0.0), self.now)
+    def note_busy(self, node: int, seconds: float = 0.0) -> None:
+        """Restart the timeouts of the requests to a node after `seconds`, because the node is alive but slow."""
+        self._busy[node] = max(self._busy.get(node, 0.0), self.now + seconds)
 
     def start_timeout(self, copy: int, at: float) -> None:
         """Count the timeout of a request from `at`. Until then the request has not left, so `lost` spares it."""

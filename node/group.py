@@ -9,7 +9,15 @@ from itertools import chain
 from math import inf
 from typing import TYPE_CHECKING, Any, Final
 
-from node.config import ENTRY_BYTES_MAX, LEADERLESS_SECONDS, LOOKS_PER_STEP, PARKED_REQUESTS_MAX, REQUEST_SECONDS
+from node.config import (
+    ENTRY_BYTES_MAX,
+    LARGE_COMMAND_BYTES,
+    LARGE_COMMAND_LOAD_MAX,
+    LEADERLESS_SECONDS,
+    LOOKS_PER_STEP,
+    PARKED_REQUESTS_MAX,
+    REQUEST_SECONDS,
+)
 from node.desk import Desk
 from node.joining import Company, entries, outcomes
 from node.machine import Answer, Applied, Machine, Permit, Proposal, Request, StartGroup, Wait
@@ -130,7 +138,7 @@ class Group:
         if full or len(request.body) > ENTRY_BYTES_MAX or not self.raft.accepts_proposals:
             host.reply(request, Busy(full))
             return
-        if host.state.load() >= 1.0:
+        if host.state.load() >= (LARGE_COMMAND_LOAD_MAX if len(request.body) >= LARGE_COMMAND_BYTES else 1.0):
             host.reply(request, OVERLOADED)
             return
         outcome = machine.admit(request, host.now)

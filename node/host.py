@@ -13,7 +13,7 @@ from mypy_extensions import mypyc_attr
 from node.admission import Admission
 from node.budget import LARGE_REPLY_BYTES, ReplyBudget
 from node.codec import encode
-from node.config import DISK_SILENT_SECONDS, INBOX_REQUESTS_MAX, Settings
+from node.config import DISK_SILENT_SECONDS, FLUSH_AGAIN_SECONDS, FLUSH_LOAD, INBOX_REQUESTS_MAX, Settings
 from node.delivery import deliver
 from node.flow import HERE, Done, Flow, Flows, Send
 from node.group import Group
@@ -95,6 +95,7 @@ class Host:
         self.snapshots = Snapshots(self, self.replicas, state)
         self._inbox: list[Request] = []
         self._moves: list[Move] = []  # of flows: they never run inside of a group's cycle
+        self._flush_at = now
         self._due = False  # a flow has sent something since the last step ended
         self.scrubber = Scrubber(self)
         self.intake = Intake(self, {**self.scrubber.services(), **assembly.services}, assembly.ticks)
@@ -180,6 +181,9 @@ class Host:
         if self.intake.held and self.intake.release():
             self._settle_down()
         effects = Effects([], [], [], self.records.take() if self.records.gathered else None, self.stopped)
+        if effects.record is not None and now >= self._flush_at and self.state.load() >= FLUSH_LOAD:
+            self._flush_at = now + FLUSH_AGAIN_SECONDS
+            self.state.flush()
         if self.admission.answered:
             self.admission.end_step()
         if self.budget.total:

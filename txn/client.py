@@ -178,7 +178,7 @@ class Client:
             self._watch(event.link)
         elif self.flows.now - event.moved > BEAT_SECONDS:
             return
-        self.flows.note_transfer(self._node_of.get(event.link, HERE))
+        self.flows.note_busy(self._node_of.get(event.link, HERE))
 
     def _on_replies(self, link: int, kind: int, payload: Any, effects: Effects) -> None:
         try:

@@ -23,7 +23,11 @@ QUEUE_SECONDS: Final = 3.0
 # first out would serve only requests whose callers are about to give up.
 LIFO_AFTER_SECONDS: Final = 0.5
 GROW_SECONDS: Final = 0.05  # the window grows by a quarter, plus one, after this time without a rejection
+# A rejected request was transmitted in vain, so after a large one the window grows more slowly.
+REJECTED_BYTES_PER_SECOND: Final = 1 << 20
 BACKOFF_SECONDS_MAX: Final = 0.5  # before the next attempt, while a node accepts nothing at all
+# An overloaded node gets this much more time for what it has accepted, because repeating that would add to its load.
+OVERLOAD_GRACE_SECONDS: Final = 2.0
 
 assert QUEUE_SECONDS < BUSY_SECONDS_MAX, "a request that leaves the queue still has its whole timeout"
 
@@ -41,6 +45,7 @@ class _Window:
         self.peak = 0  # `count` when the last request was sent
         self.queue: deque[Entry] = deque()
         self.grow_at = 0.0
+        self.grow_seconds = GROW_SECONDS
         self.backoff = GROW_SECONDS
 
     def has_room(self) -> bool:
@@ -49,9 +54,9 @@ class _Window:
     def grow(self, now: float) -> None:
         if now < self.grow_at:
             return
-        for _ in range(1 + min(int((now - self.grow_at) / GROW_SECONDS), 32)):
+        for _ in range(1 + min(int((now - self.grow_at) / self.grow_seconds), 32)):
             self.limit = min(REQUESTS_MAX, self.limit + self.limit // 4 + 1)
-        self.grow_at = now + GROW_SECONDS
+        self.grow_at = now + self.grow_seconds
 
 
 class SendWindows:
@@ -113,7 +118,9 @@ class SendWindows:
         window.limit = max(0, min(window.limit, window.peak) - 1)
         if not window.limit and not window.count:
             window.backoff = min(2 * window.backoff, BACKOFF_SECONDS_MAX)
-        window.grow_at = self._flows.now + window.backoff * (0.5 + self._chance())
+        window.grow_seconds = max(GROW_SECONDS, min(1.0, len(row[3]) / REJECTED_BYTES_PER_SECOND))
+        window.grow_at = self._flows.now + max(window.backoff, window.grow_seconds) * (0.5 + self._chance())
+        self._flows.note_busy(window.node, OVERLOAD_GRACE_SECONDS)
         self._enqueue(window, row, since)
         return True
 

@@ -41,6 +41,8 @@ CUTS: dict[str, Ways] = {
     "the client to 2": [("client", "n2")],
     "2 to the client": [("n2", "client")],
 }
+# Under these cuts a transaction waits for the 3 s that a coordinator is given to finish it.
+ISOLATED_COORDINATOR = ("1 from its peers", "2 from its peers", "2 cannot send", "2 cannot receive")
 
 
 class Probed(Formed):
@@ -87,7 +89,7 @@ class Probed(Formed):
                     times.append(self.world.now)
                 except (Aborted, OutcomeUnknown, Unavailable):
                     pass
-                yield Sleep(0.05)
+                yield Sleep(0.2)
 
         self.client.run(loop())
 
@@ -113,8 +115,67 @@ def _swap(one: bytes, other: bytes, transaction: Transaction) -> Flow[None]:
 @pytest.mark.parametrize("cut", CUTS)
 def test_a_partition_causes_a_short_outage(cut: str) -> None:
     probed = Probed()
-    probed.probe()
-    probed.cut(CUTS[cut], 5.0)
-    probed.world.run(3.0)
+    probed.probe(transactions=cut not in ISOLATED_COORDINATOR)
+    probed.cut(CUTS[cut], 4.0)
+    probed.world.run(1.5)
     seconds, probe = probed.longest_outage()
     assert seconds < OUTAGE_SECONDS_MAX, probe
+
+
+@pytest.mark.parametrize("cut", ["1 and 2", "1 to 2", "2 from all", "the client and 1"])
+def test_heartbeats_alone_route_around_a_partition(cut: str) -> None:
+    """TCP reports nothing behind a proxy, and on systems other than Linux."""
+    probed = Probed(reports_loss=False)
+    probed.probe(transactions=False)
+    probed.cut(CUTS[cut], 4.0)
+    seconds, probe = probed.longest_outage()
+    assert seconds < OUTAGE_SECONDS_MAX, probe
+
+
+def test_a_flapping_link_causes_short_outages() -> None:
+    probed = Probed()
+    probed.probe(transactions=False)
+    for seconds in (0.4, 1.5, 0.8, 2.5):
+        probed.cut(CUTS["1 and 2"], seconds)
+        probed.world.run(seconds / 2)
+    seconds, probe = probed.longest_outage()
+    assert seconds < OUTAGE_SECONDS_MAX, probe
+
+
+def test_a_new_client_routes_around_a_node_that_it_cannot_dial() -> None:
+    probed = Probed()
+    probed.network.block(both("client", "n2"))
+    probed.probe(transactions=False)
+    probed.world.run(3.0)
+    seconds, probe = probed.longest_outage()
+    assert seconds < 1.0, probe
+
+
+@pytest.mark.parametrize(("cut", "link"), [("1 and 2", (1, 2)), ("2 and 3", (2, 3)), ("2 to 1", (1, 2))])
+def test_status_names_a_broken_link_until_it_is_repaired(cut: str, link: tuple[int, int]) -> None:
+    probed = Probed()
+    number = probed.network.block(CUTS[cut])
+    probed.world.run(5.0)
+    status = probed.status()
+    assert (status.healthy, status.broken_links, status.silent, status.failures) == (False, (link,), (), 0)
+    probed.network.open(number)
+    probed.world.run(2.0)
+    status = probed.status()
+    assert (status.healthy, status.broken_links, status.failures) == (True, (), 1)
+
+
+@pytest.mark.parametrize("fault", ["pause", "long pause", "kill", "paused client"])
+def test_a_stopped_process_is_not_taken_for_a_broken_link(fault: str) -> None:
+    probed = Probed()
+    probed.probe(transactions=False)
+    node, links = probed.cluster.nodes[1], probed.network.links()
+    if fault == "kill":
+        node.crash()
+        probed.world.after(4.0, node.restart)
+    else:
+        (probed.client if fault == "paused client" else node).pause(12.0 if fault == "long pause" else 4.0)
+    for _ in range(160 if fault == "long pause" else 80):
+        probed.world.run(0.1)
+        assert probed.status().broken_links == ()
+    if fault in ("pause", "paused client"):
+        assert set(links) <= set(probed.network.links()), "every connection has survived"

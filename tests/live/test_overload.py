@@ -1,0 +1,43 @@
+"""Overload on a real node: a burst of large reads, and the overload benchmark."""
+
+import re
+from pathlib import Path
+
+import trio
+
+import argosy
+from bench import overload
+from bench.cluster import Cluster
+
+GETS = 300
+VALUE = bytes(1 << 20)
+
+
+def test_a_burst_of_large_reads_completes_in_bounded_memory(tmp_path):
+    async def burst(address: str) -> list[int]:
+        sizes = []
+
+        async def get() -> None:
+            sizes.append(len(await db.get("large")))
+
+        async with argosy.connect(address) as db:
+            await db.put("large", VALUE)
+            async with trio.open_nursery() as nursery:
+                for _ in range(GETS):
+                    nursery.start_soon(get)
+        return sizes
+
+    with Cluster(str(tmp_path)) as cluster:
+        cluster.start(1)
+        assert trio.run(burst, cluster.address()) == [len(VALUE)] * GETS
+        peak = re.search(r"VmHWM:\s*(\d+) kB", Path(f"/proc/{cluster.processes[0].pid}/status").read_text())
+    assert int(peak[1]) << 10 < GETS * len(VALUE) * 2 // 3
+
+
+def test_the_benchmark_reports_goodput_at_each_multiple():
+    rows = overload.run(1, "put", 0.3, 1, lambda text: None)
+    assert [row["shape"]["multiple"] for row in rows] == list(overload.MULTIPLES)
+    for row in rows:
+        assert row["per_second"] + row["rejected_per_second"] <= row["offered_per_second"] + 1
+        assert 0 <= row["share_of_peak"] <= 1
+    assert any(row["per_second"] for row in rows)

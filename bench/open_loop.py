@@ -27,7 +27,6 @@ class Outcome:
     """The counts of one run. `latencies` are the seconds of the requests that succeeded within the deadline."""
 
     offered: int = 0
-    rejected: int = 0
     latencies: list[float] = field(default_factory=list)
 
 
@@ -90,10 +89,9 @@ class OpenLoop:
             self._outcome.offered += len(rows)
 
     def _receive(self, place: int, deadline: float) -> None:
-        replies, outcome, keys = self._connections[place].replies(), self._outcome, self._keys[place]
+        replies, outcome, keys = self._connections[place].replies(returned=False), self._outcome, self._keys[place]
         passed = time.perf_counter() - self._began
         answered = [row for row in replies if row[1] != OVERLOADED_BODY]
-        outcome.rejected += len(replies) - len(answered)
         for copy, body in answered:
             if self._cut.accepts(body, b"" if self._put else value_of(keys[copy % len(keys)])):
                 latency = passed - copy / self._rate
@@ -101,7 +99,5 @@ class OpenLoop:
                     outcome.latencies.append(latency)
                 if self._put:
                     self._born = self._cut.told(body)
-            elif is_refusal(body):
-                outcome.rejected += 1
-            else:
+            elif not is_refusal(body):
                 raise BenchFailed(f"a wrong reply to the request for key {keys[copy % len(keys)]!r}: {decode(body)}")

@@ -64,7 +64,6 @@ def summarize(shape: kv.Shape, multiple: int, rounds: list[Round]) -> Row:
         "shape": {"nodes": shape.nodes, "multiple": multiple},
         "sustainable_per_second": round(median(each.sustainable for each in rounds)),
         "offered_per_second": round(median(each.offered for each in outcomes) / seconds),
-        "rejected_per_second": round(median(each.rejected for each in outcomes) / seconds),
         "per_second": round(median(goodputs)),
         "share_of_peak": round(median(goodput / peak for goodput, peak in zip(goodputs, peaks, strict=True)), 2),
         "p99_us": round(percentile(latencies, 0.99) * 1e6) if latencies else None,

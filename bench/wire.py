@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from bench.keys import KEY_DIGITS
 from node.codec import decode, encode
-from node.frame import FrameDecoder, encode_frame
+from node.frame import FrameDecoder, encode_frame, unpacked
 from node.handshake import hello_row
 from node.messages import OVERLOADED, Busy, NoGroup, NotLeader
 from node.ports import REPLIES, REQUESTS, Hello, Kind, Role
@@ -116,7 +116,7 @@ class Connection:
         ((kind, payload),) = self._frames()
         if kind != Kind.WELCOME:
             raise SystemExit(f"the node at {route.address} refused the connection: {payload}")
-        self._decoder = FrameDecoder((Kind.REPLIES, Kind.HEARTBEAT))
+        self._decoder = FrameDecoder((Kind.REPLIES, Kind.HEARTBEAT, Kind.RETURNED))
 
     def _frames(self) -> list[tuple[int, object]]:
         """At least one frame."""
@@ -143,8 +143,8 @@ class Connection:
         except BlockingIOError:
             pass
 
-    def replies(self) -> list[tuple[int, bytes]]:
-        """What has come: (copy, body)."""
+    def replies(self, returned: bool = True) -> list[tuple[int, bytes]]:
+        """What has come: (copy, body). Without `returned`, frames that the node has sent back are skipped."""
         try:
             frames = self._decoder.feed(self._receive())
         except BlockingIOError:
@@ -153,6 +153,8 @@ class Connection:
         for kind, rows in frames:
             if kind == REPLIES:
                 found += rows
+            elif kind == Kind.RETURNED and returned:
+                found += [(row[0], OVERLOADED_BODY) for row in unpacked(REQUESTS, rows)]
         return found
 
     def exchange(self, rows: Sequence[tuple[int, bytes]]) -> list[tuple[int, bytes]]:

@@ -19,10 +19,6 @@ SERVICE_COST_BYTES: Final = 4 * REQUEST_COST_BYTES
 PERIOD_SECONDS: Final = 1.5
 
 
-def _cost(group: int, body: bytes) -> int:
-    return len(body) + (SERVICE_COST_BYTES if group == CONTROL_GROUP else REQUEST_COST_BYTES)
-
-
 class Admission:
     """The cost of the admitted and unanswered requests, by client connection.
 
@@ -46,7 +42,7 @@ class Admission:
         room = ADMITTED_BYTES_MAX - self._total
         count = cost = 0
         for _, group, _, body in rows:
-            more = _cost(group, body)
+            more = len(body) + (SERVICE_COST_BYTES if group == CONTROL_GROUP else REQUEST_COST_BYTES)
             if cost >= room and not self._is_within_share(link, cost, more):
                 break
             cost += more
@@ -54,6 +50,12 @@ class Admission:
         self._current[link] = self._current.get(link, 0) + cost
         self._total += cost
         return count
+
+    def is_full(self, link: int, now: float) -> bool:
+        """Return whether no request of this connection would be admitted."""
+        if now - self._period_start >= PERIOD_SECONDS:
+            self._begin_period(now)
+        return self._total >= ADMITTED_BYTES_MAX and not self._is_within_share(link, 0, REQUEST_COST_BYTES)
 
     def _is_within_share(self, link: int, taken: int, more: int) -> bool:
         held = self._current.get(link, 0) + self._previous.get(link, 0) + taken
@@ -70,11 +72,18 @@ class Admission:
 
     def end_step(self) -> None:
         """Release the requests that this step has answered."""
+        current, start, released = self._current, self._period_start, 0
         for request in self.answered:
-            since, link = request.since, request.link
-            costs = self._current if since >= self._period_start else self._previous
-            if link in costs and since >= self._previous_start:
-                cost = _cost(request.group, request.body)
+            link, costs = request.link, current
+            if request.since < start:
+                if request.since < self._previous_start:
+                    continue
+                costs = self._previous
+            if link in costs:
+                cost = len(request.body) + (
+                    SERVICE_COST_BYTES if request.group == CONTROL_GROUP else REQUEST_COST_BYTES
+                )
                 costs[link] -= cost
-                self._total -= cost
+                released += cost
+        self._total -= released
         self.answered.clear()

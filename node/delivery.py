@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from node.access import reason_to_refuse
 from node.config import CONTROL_GROUP, FOLLOWER_LOAD_MAX
 from node.errors import RECOVER, Malformed
+from node.frame import unpacked
 from node.inbox import read_raft, read_replies, read_requests, read_support
 from node.machine import Request
 from node.messages import Refused
@@ -36,15 +37,10 @@ def deliver(host: "Host", frame: Frame) -> None:
             if node:
                 host.outbox.detector.probed(link, payload, host.now)
         return
-    if kind == REQUESTS and not node:
-        admitted = host.admission.admit(link, payload, host.now)
-        if admitted < len(payload):
-            host.outbox.reject(link, payload[admitted:])
-            payload = payload[:admitted]
     found: Any = None
     try:
         if kind == REQUESTS:
-            found = read_requests(link, payload, host.now)
+            found = read_requests(link, payload if node else _admitted(host, link, payload), host.now)
         elif node and kind in _READERS:
             found = _READERS[kind](payload)
     except Malformed:
@@ -62,6 +58,19 @@ def deliver(host: "Host", frame: Frame) -> None:
         host.liveness.take(node, found)
     else:
         host.snapshots.take_chunk(found)
+
+
+def _admitted(host: "Host", link: int, payload: Any) -> Any:
+    """Reject the requests of a client's frame that the node has no room for. Returns the others. Raises `Malformed`."""
+    if type(payload) is bytes:
+        if host.admission.is_full(link, host.now):
+            host.outbox.send_back(link, payload)
+            return ()
+        payload = unpacked(REQUESTS, payload)
+    count = host.admission.admit(link, payload, host.now)
+    if count < len(payload):
+        host.outbox.reject(link, payload[count:])
+    return payload[:count]
 
 
 def _permitted(host: "Host", requests: list[Request]) -> list[Request]:

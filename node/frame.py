@@ -19,12 +19,16 @@ from zlib import crc32
 from node.codec import Natural, decode_plain, encode, encode_plain, reader
 from node.config import FRAME_BYTES_MAX, OUTBOX_BYTES_MAX
 from node.errors import Malformed, OtherVersion
-from node.ports import RAFT, Kind
+from node.ports import RAFT, REQUESTS, Kind
 from node.wire import Row
 
 VERSION: Final = 0xA8  # of frames, and of the meaning of all that is in them; the first four bits stay
 HEADER: Final = Struct(">BBII")
 RAFT_ROWS_AT_ONCE: Final = 32  # more are looked at in parts
+# A client's REQUESTS frame of this size stays undecoded until it is admitted. It may hold hundreds of small requests,
+# and under heavy overload, decoding them only to reject them would take a third of the node's time.
+BATCH_BYTES_MIN: Final = 2 << 10
+BATCH_BYTES_MAX: Final = 128 << 10
 GATHERED: Final = frozenset((Kind.REQUESTS, Kind.REPLIES, Kind.RAFT, Kind.SUPPORT))  # rows, free to part
 FORMS: Final = {
     Kind.REQUESTS: tuple[tuple[Natural, Natural, Natural, bytes], ...],
@@ -33,6 +37,7 @@ FORMS: Final = {
     Kind.SUPPORT: tuple[bytes, ...],
     Kind.SNAPSHOT: tuple[Natural, Natural, Natural, int, bytes, Natural],
     Kind.HEARTBEAT: Natural,
+    Kind.RETURNED: bytes,
 }
 _READERS: Final[dict[int, Callable[[bytes | memoryview], Any]]] = {kind: reader(form) for kind, form in FORMS.items()}
 
@@ -97,13 +102,14 @@ class FrameDecoder:
     2. After `Malformed` the stream has no meaning any more: its link must be closed.
     """
 
-    __slots__ = ("_need", "_rest", "kinds", "limit", "single")
+    __slots__ = ("_need", "_rest", "defers", "kinds", "limit", "single")
 
     def __init__(self, kinds: Iterable[int] = tuple(Kind), limit: int = FRAME_BYTES_MAX, single: bool = False) -> None:
         """`kinds` are those that may come and `limit` is in payload bytes; `single`: one frame for each `feed`."""
         self.kinds = frozenset(kinds)
         self.limit = limit
         self.single = single
+        self.defers = False  # whether a batch of requests is handed out as bytes
         self._rest = bytearray()
         self._need = HEADER.size
 
@@ -134,7 +140,8 @@ class FrameDecoder:
             body = view[start + head : end]
             if crc32(body, kind) != checksum:
                 raise Malformed(f"a frame of kind {kind} with {length} bytes has a wrong checksum")
-            frames.append((kind, unpacked(kind, body)))
+            deferred = self.defers and kind == REQUESTS and BATCH_BYTES_MIN <= length <= BATCH_BYTES_MAX
+            frames.append((kind, bytes(body) if deferred else unpacked(kind, body)))
             start = end
             if self.single:
                 break

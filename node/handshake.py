@@ -8,7 +8,7 @@ from node.ports import Hello, Kind, Role
 HELLO_BYTES_MAX = 64 << 10  # a frame before the handshake is done
 LINK_SETTLE_SECONDS = 2.0  # two links that came up within this time were dialled at once from both sides
 CLIENT_SENDS = frozenset((Kind.REQUESTS, Kind.HEARTBEAT))
-CLIENT_TAKES = frozenset((Kind.REPLIES, Kind.HEARTBEAT))
+CLIENT_TAKES = frozenset((Kind.REPLIES, Kind.HEARTBEAT, Kind.RETURNED))
 NODE_SENDS = frozenset((Kind.REQUESTS, Kind.REPLIES, Kind.RAFT, Kind.SUPPORT, Kind.SNAPSHOT, Kind.HEARTBEAT))
 NO_NODE = "the certificate is not that of a node"
 SEVERAL = "there is a link between these two nodes already"

@@ -325,6 +325,7 @@ class Links:
                 self._abandon_dials(theirs.node, keep=0)
         else:
             self._clients.add(link.number)
+            link.decoder.defers = True
         link.decoder.stand(kinds_from(own, theirs))
         self._events.append(LinkUp(link.number, theirs, theirs.role == Role.CLIENT and not link.proves_node()))
 

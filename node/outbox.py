@@ -144,6 +144,10 @@ class Outbox:
         """Answer requests with `OVERLOADED`, without decoding them."""
         self._replies.setdefault(link, []).extend([(row[0], OVERLOADED_BODY) for row in rows])
 
+    def send_back(self, link: int, batch: bytes) -> None:
+        """Reject a whole frame of requests by returning it to its client."""
+        self._large_replies.append((link, Kind.RETURNED, batch))
+
     def request(self, node: int, row: tuple[int, int, int, bytes], now: float, direct: bool = False) -> None:
         """A request (copy, group, span, body) to another node; dropped if it cannot even wait for a dial.
 

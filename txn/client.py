@@ -12,11 +12,25 @@ from node.codec import encode
 from node.config import CONTROL_GROUP, DIAL_SLOW_SECONDS
 from node.errors import Malformed
 from node.flow import HERE, Done, Flow, Flows, Send
+from node.frame import unpacked
 from node.heartbeat import BEAT_SECONDS, FailureDetector
 from node.inbox import read_replies
-from node.messages import Busy, NotLeader
+from node.messages import OVERLOADED, Busy, NotLeader
 from node.passing import Row, around
-from node.ports import HEARTBEAT, REPLIES, REQUESTS, Effects, Frame, Hello, LinkDown, LinkUp, Receiving, Role, Unsent
+from node.ports import (
+    HEARTBEAT,
+    REPLIES,
+    REQUESTS,
+    Effects,
+    Frame,
+    Hello,
+    Kind,
+    LinkDown,
+    LinkUp,
+    Receiving,
+    Role,
+    Unsent,
+)
 from ranges.directory import Directory
 from ranges.keys import SUBSTEP_BITS
 from ranges.placement.config import TICKS_PER_REQUEST_MAX
@@ -182,9 +196,12 @@ class Client:
 
     def _on_replies(self, link: int, kind: int, payload: Any, effects: Effects) -> None:
         try:
-            if kind != REPLIES:
+            if kind == REPLIES:
+                replies = read_replies(payload)
+            elif kind == Kind.RETURNED:
+                replies, payload = [(row[0], OVERLOADED) for row in unpacked(REQUESTS, payload)], ()
+            else:
                 raise Malformed(f"a client was sent a frame of kind {kind}")
-            replies = read_replies(payload)
         except Malformed:
             effects.hangups.append(link)
             return

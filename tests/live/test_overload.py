@@ -38,6 +38,6 @@ def test_the_benchmark_reports_goodput_at_each_multiple():
     rows = overload.run(1, "put", 0.3, 1, lambda text: None)
     assert [row["shape"]["multiple"] for row in rows] == list(overload.MULTIPLES)
     for row in rows:
-        assert row["per_second"] + row["rejected_per_second"] <= row["offered_per_second"] + 1
+        assert row["per_second"] <= row["offered_per_second"]
         assert 0 <= row["share_of_peak"] <= 1
     assert any(row["per_second"] for row in rows)

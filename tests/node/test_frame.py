@@ -63,7 +63,7 @@ def test_received_bytes_may_be_used_again_at_once() -> None:
         (frame(version=0x47), f"not a frame of version {VERSION:#x}"),
         (frame(version=VERSION ^ 1), "another version of Argosy"),
         (frame(kind=0), "kind 0 may not come here"),
-        (frame(kind=10), "kind 10 may not come here"),
+        (frame(kind=99), "kind 99 may not come here"),
         (frame(length=FRAME_BYTES_MAX + 1), "the limit is 8388608"),
         (frame(length=2**32 - 1), "names 4294967295 bytes"),
         (frame(sum_=5), "wrong checksum"),

@@ -68,6 +68,19 @@ def test_a_flood_is_cut_to_the_limit_and_a_modest_client_is_served_beside_it() -
         assert replies(effects, 2) == {"served": 20}
 
 
+def test_a_full_node_returns_a_batch_without_decoding_it(wired: Wired) -> None:
+    node, client, _, here = wired.pair()
+    rows = asks(1, 500).payload
+    client.links.send(here, Kind.REQUESTS, rows)
+    wired.until(lambda: node.of(Frame))
+    (batch,) = node.payloads(Kind.REQUESTS)
+    assert batch == encode(rows)
+    server = Server(Done())
+    assert replies(server.step(Frame(1, Kind.REQUESTS, batch))) == {"served": 500}
+    assert (1, Kind.RETURNED, batch) in server.step(asks(1, 10_000), Frame(1, Kind.REQUESTS, batch)).sends
+    assert server.step(Frame(1, Kind.REQUESTS, batch[:-1])).hangups == [1]
+
+
 def test_large_requests_count_by_their_size_until_they_are_answered_or_forgotten() -> None:
     admission, rows = Admission(), [(copy, GROUP, 4, bytes(MIB)) for copy in range(100)]
     assert admission.admit(1, rows, 100.0) == ADMITTED_BYTES_MAX // MIB

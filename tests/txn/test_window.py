@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from node.codec import decode
+from node.codec import decode, encode
 from node.config import DIAL_SLOW_SECONDS
 from node.flow import Flow, Send
 from node.heartbeat import ALIVE, BEAT_SECONDS, SUSPECT_AFTER
@@ -77,6 +77,14 @@ def test_a_node_that_takes_nothing_is_asked_rarely_and_the_callers_get_a_definit
     assert transmissions < 20
     assert QUEUE_SECONDS <= caller.now < QUEUE_SECONDS + 0.1
     assert set(caller.results.values()) == {OVERLOADED}
+
+
+def test_the_requests_of_a_returned_frame_are_sent_again() -> None:
+    caller = Caller()
+    caller.ask(1, 1)
+    ((_, _, rows),) = caller.step().sends
+    assert not sent(caller.step(Frame(11, Kind.RETURNED, encode(rows))))
+    assert sent(caller.step(after=4 * GROW_SECONDS)) == [1, 2] and not caller.told
 
 
 def test_the_timeout_of_a_queued_request_starts_when_it_leaves_and_frees_its_slot() -> None:

@@ -6,7 +6,7 @@ which a request was due, which includes any time that it spent waiting to be sen
 """
 
 import os
-import select
+import selectors
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -53,21 +53,23 @@ class OpenLoop:
 
     def run(self, seconds: float, deadline: float) -> Outcome:
         """Offer the load for `seconds`, then wait for the last replies. Raises BenchFailed for a wrong reply."""
-        places = {each.socket: place for place, each in enumerate(self._connections)}
+        selector = selectors.DefaultSelector()
         try:
-            for each in places:
-                each.setblocking(False)
+            for place, each in enumerate(self._connections):
+                each.socket.setblocking(False)
+                selector.register(each.socket, selectors.EVENT_READ, place)
             self._began, sent, send_at = time.perf_counter(), 0, 0.0
             while (passed := time.perf_counter() - self._began) < seconds + deadline:
                 if send_at <= passed < seconds:
                     due = min(int(passed * self._rate), sent + BATCH_MAX)
                     self._send(sent, due)
                     sent, send_at = due, passed + BATCH_SECONDS
-                for ready in select.select(list(places), [], [], BATCH_SECONDS / 2)[0]:
-                    self._receive(places[ready], deadline)
+                for ready, _ in selector.select(BATCH_SECONDS / 2):
+                    self._receive(ready.data, deadline)
         finally:
-            for each in places:
-                each.close()
+            selector.close()
+            for each in self._connections:
+                each.socket.close()
         return self._outcome
 
     def _send(self, first: int, last: int) -> None:

@@ -183,7 +183,7 @@ class Network:
             for node, address in effects.dials:
                 self.dial(station, node, address)
             for link in effects.hangups:
-                self.hang_up(link, tell=True)
+                self.hang_up(link)
 
     def _is_unacknowledged(self, end: End) -> bool:
         """Return whether TCP would report that the packets from this end, or their acknowledgements, are lost."""

@@ -141,18 +141,17 @@ def test_a_node_crashes_and_comes_back_with_what_it_had(c, silent):
     assert c.database["k"] == b"v"
 
 
-def test_a_silent_crash_is_noticed_later_than_a_kill(c):
+@pytest.mark.parametrize("silent", [False, True])
+def test_a_silent_crash_is_noticed_later_than_a_kill(c, silent):
     c.database["k"] = "1"
-    waits = []
-    for silent in (False, True):
-        node = c.leader("k")
-        c.crash(node, silent=silent)
-        before = c.now
-        c.database["k"] = "2"
-        waits.append(c.now - before)
-        c.restart(node)
-        c.run_for(5.0)
-    assert waits[0] < waits[1]
+    node = c.leader("k")
+    c.crash(node, silent=silent)
+    c.run_for(0.4)
+    peers = [each.host for each in c._formed.cluster.nodes if each.up]
+    assert [node in host.outbox.link_of for host in peers] == [silent, silent]
+    before = c.now
+    c.database["k"] = "2"
+    assert c.now - before < 2.0
 
 
 def test_a_paused_leader_is_replaced_and_goes_on_afterwards(c):

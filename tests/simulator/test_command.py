@@ -63,13 +63,16 @@ def test_a_failure_names_what_to_paste_and_the_faults_that_it_takes(broken):
 
 @pytest.mark.parametrize("fate", sorted(FATES))
 def test_a_trace_says_what_becomes_of_a_frame(fate):
-    simulation, lines = Simulation(SEED, seconds=SECONDS, nodes=3, ranges=6), []
-    simulation.nemesis.faults = schedule(SEED, SECONDS, {"move leader": 1})  # so that transactions go between nodes
-    trace(simulation, lines.append)
-    simulation.world.network.shares[fate] = 0.2
-    simulation.run()
+    for seed in range(14, 44):  # In most runs no reply between nodes can be severed.
+        simulation, lines = Simulation(seed, seconds=SECONDS, nodes=3, ranges=6), []
+        simulation.nemesis.faults = schedule(seed, SECONDS, {"move leader": 1})  # so that transactions go between nodes
+        trace(simulation, lines.append)
+        simulation.world.network.shares[fate] = 0.2
+        simulation.run()
+        strays = simulation.world.network.strays
+        if fate in strays:
+            break
     told = [place for place, line in enumerate(lines) if line.endswith(f"  that frame {FATES[fate]}")]
-    strays = simulation.world.network.strays
     assert strays[fate]
     assert len(told) == sum(count for each, count in strays.items() if FATES[each] == FATES[fate])
     assert all(" → " in lines[place - 1] for place in told)

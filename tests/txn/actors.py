@@ -7,6 +7,7 @@ from typing import Any
 
 from node.codec import decode, encode
 from node.flow import Flows, Send
+from node.heartbeat import ALIVE
 from node.machine import Request
 from node.passing import PassOn, pass_on
 from node.ports import Frame, Hello, Kind, LinkDown, LinkUp, Role
@@ -31,7 +32,7 @@ class Node:
         self.router = Router(self.world.directory(), self.world.rng.random, lambda: self.flows.now)
         self.settling = Settling(self.router, self.world.patience)
         self.coordinator = Coordinator(self.router, self.settling)
-        self.services = {PassOn: lambda request: pass_on(request, NODES), **self.coordinator.services()}
+        self.services = {PassOn: lambda request: pass_on(request, NODES.__contains__), **self.coordinator.services()}
 
     def send(self, copy: int, wish: Send) -> None:
         target, body, flows = wish.node or self.number, encode(wish.message), self.flows
@@ -62,6 +63,9 @@ class Person:
         for node, _ in effects.dials:
             self.world.after(0.001, lambda node=node: self.dialled(node or self.world.rng.choice(NODES), node))
         for link, kind, rows in effects.sends:
+            if kind == Kind.HEARTBEAT:
+                self.events += [Frame(link, kind, ALIVE)] if link in self.links else []
+                continue
             assert kind == Kind.REQUESTS
             for row in rows:
                 self.depart(link, row)

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from types import SimpleNamespace
 from typing import Any
 
+from node.budget import ReplyBudget
 from node.codec import decode, encode
 from node.flow import Flow, Flows, Send
 from node.following import LEAVE_SECONDS, Following
@@ -100,6 +101,7 @@ class FollowedStage(Stage):
         self.lines: list[str] = []
         self.now, self.looks, self.intake = 0.0, 0, self
         self.postponed: list[Request] = []
+        self.budget = ReplyBudget()
         self.flows = Flows(self._send)
         self.replicas = SimpleNamespace(holds=lambda group: group.ranges.present)
         self.following: Any = Following(self)  # type: ignore[arg-type]

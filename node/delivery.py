@@ -11,6 +11,7 @@ from node.access import reason_to_refuse
 from node.config import CONTROL_GROUP, FOLLOWER_LOAD_MAX
 from node.errors import RECOVER, Malformed
 from node.frame import unpacked
+from node.heartbeat import PROBE_AFTER
 from node.inbox import read_raft, read_replies, read_requests, read_support
 from node.machine import Request
 from node.messages import Refused
@@ -32,7 +33,7 @@ def deliver(host: "Host", frame: Frame) -> None:
     if node:
         host.outbox.detector.clear(link)
     if kind == HEARTBEAT:
-        if payload:
+        if payload >= PROBE_AFTER:
             host.outbox.answer_probe(link)
             if node:
                 host.outbox.detector.probed(link, payload, host.now)

@@ -21,8 +21,11 @@ PROBE_AFTER: Final = 2
 # The first beat may come at once, so this is 0.6 to 0.75 s: less than the first timeout of a request.
 SUSPECT_AFTER: Final = 5
 CLOSE_AFTER: Final = 67  # about 10 s, the deadline of a request
-# The payload of a heartbeat that needs no answer. A probe carries the number of missed beats instead.
-ALIVE: Final = 0
+# The payloads of heartbeats that need no answer. A probe carries the number of missed beats instead.
+ALIVE: Final = 0  # the answer to a probe
+RECEIVING: Final = 1  # a large frame is still arriving, so its sender should keep waiting for the reply
+
+assert RECEIVING < PROBE_AFTER, "a probe differs from the other heartbeats"
 
 
 def reason_to_close(missed: int, unacknowledged: bool) -> str:
@@ -95,7 +98,7 @@ class FailureDetector:
 
     def beat(self, now: float) -> list[tuple[int, int]]:
         """Count a missed beat for each watched connection. Returns the heartbeats to send, as (link, payload)."""
-        heartbeats = [(link, ALIVE) for link in sorted(self._receiving)]
+        heartbeats = [(link, RECEIVING) for link in sorted(self._receiving)]
         self._receiving.clear()
         for link in self._missed:
             self._missed[link] = missed = self._missed[link] + 1

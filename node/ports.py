@@ -27,7 +27,7 @@ class Kind(IntEnum):
     RAFT = 6  # rows of node/wire.py, a message each
     SUPPORT = 7  # (body, …)
     SNAPSHOT = 8  # (group, source replica, target replica, place, rows or mark, applied index)
-    HEARTBEAT = 9  # the number of missed beats in a probe, or 0 in a heartbeat that needs no answer (node/heartbeat.py)
+    HEARTBEAT = 9  # the number of missed beats in a probe, or a sign of life that needs no answer (node/heartbeat.py)
     RETURNED = 10  # the undecoded payload of a REQUESTS frame that an overloaded node rejects as a whole
 
 

@@ -13,7 +13,7 @@ from node.config import CONTROL_GROUP, DIAL_SLOW_SECONDS
 from node.errors import Malformed
 from node.flow import HERE, Done, Flow, Flows, Send
 from node.frame import unpacked
-from node.heartbeat import BEAT_SECONDS, FailureDetector
+from node.heartbeat import BEAT_SECONDS, RECEIVING, FailureDetector
 from node.inbox import read_replies
 from node.messages import OVERLOADED, Busy, NotLeader
 from node.passing import Row, around
@@ -178,6 +178,8 @@ class Client:
         self._detector.clear(link)
         if kind != HEARTBEAT:
             self._on_replies(link, kind, payload, effects)
+        elif payload == RECEIVING:
+            self.flows.note_busy(self._node_of.get(link, HERE))
         self._watch(link)
 
     def _watch(self, link: int) -> None:

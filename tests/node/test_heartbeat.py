@@ -6,7 +6,7 @@ import pytest
 
 from node import link as link_module
 from node.config import DIAL_SLOW_SECONDS
-from node.heartbeat import ALIVE, BEAT_SECONDS, CLOSE_AFTER, PROBE_AFTER, SUSPECT_AFTER, FailureDetector
+from node.heartbeat import BEAT_SECONDS, CLOSE_AFTER, PROBE_AFTER, RECEIVING, SUSPECT_AFTER, FailureDetector
 from node.outbox import Outbox
 from node.ports import Effects, Kind, LinkDown, Receiving
 from node.sockets import is_unacknowledged
@@ -46,7 +46,7 @@ def test_a_large_frame_counts_as_life_on_both_sides() -> None:
     for beat in range(CLOSE_AFTER + 1):
         detector.expect(LINK, beat * BEAT_SECONDS)
         detector.receiving(LINK, beat * BEAT_SECONDS)
-        assert beats(detector, 1) == [(LINK, ALIVE)]
+        assert beats(detector, 1) == [(LINK, RECEIVING)]
     assert not detector.suspects
 
 

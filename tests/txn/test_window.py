@@ -2,10 +2,12 @@
 
 from typing import Any
 
+import pytest
+
 from node.codec import decode, encode
 from node.config import DIAL_SLOW_SECONDS
 from node.flow import Flow, Send
-from node.heartbeat import ALIVE, BEAT_SECONDS, SUSPECT_AFTER
+from node.heartbeat import ALIVE, BEAT_SECONDS, RECEIVING, SUSPECT_AFTER
 from node.messages import OVERLOADED, Done
 from node.passing import PassOn
 from node.ports import Effects, Frame, Kind, LinkDown, Receiving
@@ -138,11 +140,12 @@ def test_a_client_that_was_idle_for_long_suspects_nobody() -> None:
     assert links_of_requests(caller.step(after=3600.0))[-1] == 11
 
 
-def test_a_large_reply_on_a_slow_link_is_waited_for() -> None:
+@pytest.mark.parametrize("progress", [Receiving(11), Frame(11, Kind.HEARTBEAT, RECEIVING)], ids=["reply", "request"])
+def test_a_large_frame_on_a_slow_link_is_waited_for(progress: Any) -> None:
     caller = Caller()
     caller.submit(1)
     for _ in range(30):
-        assert not caller.step(Receiving(11), after=0.1).sends
+        assert not caller.step(progress, after=0.1).sends
     caller.answer([1], [])
     assert caller.results == {1: Done()}
 

@@ -17,6 +17,7 @@ SERVICE_COST_BYTES: Final = 4 * REQUEST_COST_BYTES
 # Some requests are never answered, for example after a change of leader. A request therefore counts for at most two
 # periods of this length.
 PERIOD_SECONDS: Final = 1.5
+LIGHT_STEP_EVENTS: Final = 128
 
 
 class Admission:
@@ -25,11 +26,14 @@ class Admission:
     1. A request is admitted while the total is below ADMITTED_BYTES_MAX. Above that, a connection may still fill its
        equal share of half that amount, so a client that asks for little is served beside a flood.
     2. Answered requests count until the step ends. That bounds the length of a step, and so keeps leases alive.
+    3. In a step of at most LIGHT_STEP_EVENTS, a frame with one small request for a range is admitted without being
+       counted. That is the usual case, and counting would cost it several percent of its time.
     """
 
     def __init__(self) -> None:
         self.answered: list[Request] = []  # in this step
-        self._total = 0
+        self.is_light_step = True
+        self.total = 0
         self._period_start = 0.0
         self._current: dict[int, int] = {}
         self._previous: dict[int, int] = {}
@@ -39,23 +43,22 @@ class Admission:
         """Return how many of a frame's requests are admitted, counted from the first."""
         if now - self._period_start >= PERIOD_SECONDS:
             self._begin_period(now)
-        room = ADMITTED_BYTES_MAX - self._total
         count = cost = 0
         for _, group, _, body in rows:
             more = len(body) + (SERVICE_COST_BYTES if group == CONTROL_GROUP else REQUEST_COST_BYTES)
-            if cost >= room and not self._is_within_share(link, cost, more):
+            if self.total + cost >= ADMITTED_BYTES_MAX and not self._is_within_share(link, cost, more):
                 break
             cost += more
             count += 1
         self._current[link] = self._current.get(link, 0) + cost
-        self._total += cost
+        self.total += cost
         return count
 
     def is_full(self, link: int, now: float) -> bool:
         """Return whether no request of this connection would be admitted."""
         if now - self._period_start >= PERIOD_SECONDS:
             self._begin_period(now)
-        return self._total >= ADMITTED_BYTES_MAX and not self._is_within_share(link, 0, REQUEST_COST_BYTES)
+        return self.total >= ADMITTED_BYTES_MAX and not self._is_within_share(link, 0, REQUEST_COST_BYTES)
 
     def _is_within_share(self, link: int, taken: int, more: int) -> bool:
         held = self._current.get(link, 0) + self._previous.get(link, 0) + taken
@@ -68,7 +71,7 @@ class Admission:
             self._period_start = now
         self._previous, self._current = self._current, {}
         self._previous_start, self._period_start = self._period_start, now
-        self._total = sum(self._previous.values())
+        self.total = sum(self._previous.values())
 
     def end_step(self) -> None:
         """Release the requests that this step has answered."""
@@ -83,7 +86,10 @@ class Admission:
                 cost = len(request.body) + (
                     SERVICE_COST_BYTES if request.group == CONTROL_GROUP else REQUEST_COST_BYTES
                 )
-                costs[link] -= cost
+                held = costs[link]
+                if cost > held:  # The request was not counted.
+                    cost = held
+                costs[link] = held - cost
                 released += cost
-        self._total -= released
+        self.total -= released
         self.answered.clear()

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from node.access import reason_to_refuse
-from node.config import CONTROL_GROUP, FOLLOWER_LOAD_MAX
+from node.config import CONTROL_GROUP, FOLLOWER_LOAD_MAX, REQUEST_COST_BYTES
 from node.errors import RECOVER, Malformed
 from node.frame import unpacked
 from node.heartbeat import PROBE_AFTER
@@ -49,7 +49,7 @@ def deliver(host: "Host", frame: Frame) -> None:
     if found is None:
         host.outbox.hang_up(link)
     elif kind == REQUESTS:
-        host.take_requests(_permitted(host, found) if link in host.client_certificates else found)
+        host.take_requests(_permitted(host, found) if link in host.intake.client_certificates else found)
     elif kind == RAFT:
         _deliver_raft(host, node, found)
     elif kind == REPLIES:
@@ -68,9 +68,14 @@ def _admitted(host: "Host", link: int, payload: Any) -> Any:
             host.outbox.send_back(link, payload)
             return ()
         payload = unpacked(REQUESTS, payload)
+    elif len(payload) == 1 and host.admission.is_light_step:
+        _, group, _, body = payload[0]
+        if group != CONTROL_GROUP and len(body) < REQUEST_COST_BYTES:
+            return payload
     count = host.admission.admit(link, payload, host.now)
-    if count < len(payload):
-        host.outbox.reject(link, payload[count:])
+    if count == len(payload):
+        return payload
+    host.outbox.reject(link, payload[count:])
     return payload[:count]
 
 

@@ -63,7 +63,7 @@ class FailureDetector:
         """Watch a connection until something arrives on it."""
         if link not in self._missed:
             self._missed[link] = 0
-            if self.wake_at == inf:
+            if self.wake_at > now + BEAT_SECONDS:
                 self.wake_at = now + BEAT_SECONDS
 
     def clear(self, link: int) -> None:
@@ -93,8 +93,12 @@ class FailureDetector:
         """
         self.clear(link)
         self._receiving.add(link)
+        self.wake_at = min(self.wake_at, now + BEAT_SECONDS)
+
+    def wake_by(self, at: float) -> None:
+        """Have a beat follow soon after `at`, for a caller that shares this timer."""
         if self.wake_at == inf:
-            self.wake_at = now + BEAT_SECONDS
+            self.wake_at = at
 
     def beat(self, now: float) -> list[tuple[int, int]]:
         """Count a missed beat for each watched connection. Returns the heartbeats to send, as (link, payload)."""

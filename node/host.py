@@ -10,10 +10,10 @@ from typing import Any
 
 from mypy_extensions import mypyc_attr
 
-from node.admission import Admission
+from node.admission import LIGHT_STEP_EVENTS, Admission
 from node.budget import LARGE_REPLY_BYTES, ReplyBudget
 from node.codec import encode
-from node.config import DISK_SILENT_SECONDS, FLUSH_AGAIN_SECONDS, FLUSH_LOAD, INBOX_REQUESTS_MAX, Settings
+from node.config import DISK_SILENT_SECONDS, FLUSH_LOAD, INBOX_REQUESTS_MAX, Settings
 from node.delivery import deliver
 from node.flow import HERE, Done, Flow, Flows, Send
 from node.group import Group
@@ -86,7 +86,6 @@ class Host:
         self.outbox = Outbox(assembly.routes.address)
         self.admission = Admission()
         self.budget = ReplyBudget()
-        self.client_certificates: set[int] = set()  # the links that may not send what is reserved for nodes
         self.here = Here(self)
         self.flows = Flows(self._send_wish, self.here.answer)
         self.flows.now = now
@@ -95,7 +94,6 @@ class Host:
         self.snapshots = Snapshots(self, self.replicas, state)
         self._inbox: list[Request] = []
         self._moves: list[Move] = []  # of flows: they never run inside of a group's cycle
-        self._flush_at = now
         self._due = False  # a flow has sent something since the last step ended
         self.scrubber = Scrubber(self)
         self.intake = Intake(self, {**self.scrubber.services(), **assembly.services}, assembly.ticks)
@@ -112,7 +110,9 @@ class Host:
         """When `step` must be called next even if nothing happens, in seconds of the node's clock."""
         if self._due or self._moves or self._behind or self.intake.postponed:
             return self.now
-        first = min(self.flows.wake_at, self.outbox.wake_at)
+        first = self.flows.wake_at
+        if self.outbox.detector.wake_at < first:
+            first = self.outbox.detector.wake_at
         if self.liveness.wake_at < first:
             first = self.liveness.wake_at
         if self.timers.soonest < first and (timed := self.timers.wake_at()) < first:
@@ -162,6 +162,7 @@ class Host:
             self._catch_up()
         if self.intake.postponed:
             self.intake.go_on()
+        self.admission.is_light_step = len(events) <= LIGHT_STEP_EVENTS
         for event in events:
             _HANDLERS[type(event)](self, event)
         if now >= self.timers.soonest:
@@ -170,7 +171,7 @@ class Host:
             self.flows.step(now)
         if now >= self.liveness.wake_at:
             self.liveness.tick()
-        if now >= self.outbox.wake_at:
+        if now >= self.outbox.detector.wake_at:
             self.outbox.tick(now)
         if self.intake.interruptible:
             self.intake.interrupt_if_cut_off()
@@ -181,9 +182,8 @@ class Host:
         if self.intake.held and self.intake.release():
             self._settle_down()
         effects = Effects([], [], [], self.records.take() if self.records.gathered else None, self.stopped)
-        if effects.record is not None and now >= self._flush_at and self.state.load() >= FLUSH_LOAD:
-            self._flush_at = now + FLUSH_AGAIN_SECONDS
-            self.state.flush()
+        if effects.record is not None and self.state.load() >= FLUSH_LOAD:
+            self.intake.flush_early()
         if self.admission.answered:
             self.admission.end_step()
         if self.budget.total:
@@ -300,14 +300,13 @@ class Host:
             self.outbox.up(event.hello.node, event.link)
             self.assembly.routes.learn_control(event.hello.routes)
         elif event.client_certificate:
-            self.client_certificates.add(event.link)
+            self.intake.client_certificates.add(event.link)
 
     def _on_link_down(self, event: LinkDown) -> None:
         node = self.outbox.down(event.link, event.node, self.now)
         if node:
             self.flows.lost(node)
         elif event.link >= 0:
-            self.client_certificates.discard(event.link)
             self.intake.abandon(event.link)
         self.budget.update(Unsent(event.link, 0, self.now))
 
@@ -351,7 +350,8 @@ class Host:
             refusable = getattr(reply, "holds_rows", False) or getattr(request.message, "sort", None) == "query"
             if not self.budget.take(request.link, len(body), refusable):
                 body = OVERLOADED_BODY
-        self.admission.answered.append(request)
+        if self.admission.total:
+            self.admission.answered.append(request)
         self.outbox.reply(request.link, request.copy, body)
 
     def rejects_read(self, request: Request) -> bool:

@@ -9,7 +9,7 @@ from itertools import filterfalse
 from math import inf
 from typing import TYPE_CHECKING, Any
 
-from node.config import INBOX_REQUESTS_MAX, POSTPONED_MAX, REQUEST_SECONDS
+from node.config import FLUSH_AGAIN_SECONDS, INBOX_REQUESTS_MAX, POSTPONED_MAX, REQUEST_SECONDS
 from node.disk_admission import DiskAdmission
 from node.disk_messages import DiskReport
 from node.flow import Flow
@@ -54,6 +54,8 @@ class Intake:
         self._answered = -1  # the step in which the journal answered last
         self.following = Following(host)
         self.interruptible: dict[tuple[int, int], Request] = {}  # services in progress, by link and copy
+        self.client_certificates: set[int] = set()  # the links that may not send what is reserved for nodes
+        self._flush_at = -inf
         self._closed: dict[int, float] = {}  # client links that have closed, and when, in that order
 
     @property
@@ -70,10 +72,17 @@ class Intake:
 
         Nothing waits for longer than REQUEST_SECONDS, so older links are forgotten.
         """
+        self.client_certificates.discard(link)
         closed, now = self._closed, self._host.now
         while closed and (len(closed) >= CLOSED_LINKS_MAX or now - next(iter(closed.values())) > REQUEST_SECONDS):
             del closed[next(iter(closed))]
         closed[link] = now
+
+    def flush_early(self) -> None:
+        """Flush the overlay before it fills and writes have to be rejected, at most every FLUSH_AGAIN_SECONDS."""
+        if self._host.now >= self._flush_at:
+            self._flush_at = self._host.now + FLUSH_AGAIN_SECONDS
+            self._host.state.flush()
 
     def _pass_on(self, request: Request) -> Flow[Any]:
         host = self._host

@@ -55,11 +55,6 @@ class Outbox:
         self._slow_at: dict[int, float] = {}  # when the dial to a node that is not lost counts as slow
         self.detector = FailureDetector()
 
-    @property
-    def wake_at(self) -> float:
-        """When the next step is due for heartbeats or for a slow dial."""
-        return min(self.detector.wake_at, *self._slow_at.values()) if self._slow_at else self.detector.wake_at
-
     def reaches(self, node: int, now: float) -> bool:
         """Return whether a link to a node stands and is not suspect. Without a link the node is dialled."""
         link = self.link_of.get(node)
@@ -200,16 +195,20 @@ class Outbox:
             self._dials.append((node, address))
             self._waiting.setdefault(node, [])
             if node not in self._lost:
-                self._slow_at.setdefault(node, now + DIAL_SLOW_SECONDS)
+                self.detector.wake_by(self._slow_at.setdefault(node, now + DIAL_SLOW_SECONDS))
 
     def tick(self, now: float) -> None:
-        """Count missed heartbeats, and send the requests that wait for a slow dial through a third node."""
-        if now >= self.detector.wake_at:
-            self._heartbeats.update(self.detector.beat(now))
+        """Count missed heartbeats, and send the requests that wait for a slow dial through a third node.
+
+        It is due at `detector.wake_at`.
+        """
+        self._heartbeats.update(self.detector.beat(now))
         for node in [node for node, at in self._slow_at.items() if at <= now]:
             del self._slow_at[node]
             self._lost[node] = now
             self._waiting[node] = [row for row in self._waiting[node] if not self._proxy(node, row)]
+        if self._slow_at:
+            self.detector.wake_by(min(self._slow_at.values()))
 
     def hang_up(self, link: int) -> None:
         """Have a link closed."""

@@ -11,7 +11,7 @@ from typing import Any
 from node.codec import encode
 from node.config import CONTROL_GROUP, DIAL_SLOW_SECONDS
 from node.errors import Malformed
-from node.flow import HERE, Done, Flow, Flows, Send
+from node.flow import HEAVY_BYTES, HERE, Done, Flow, Flows, Send
 from node.frame import unpacked
 from node.heartbeat import BEAT_SECONDS, RECEIVING, FailureDetector
 from node.inbox import read_replies
@@ -101,7 +101,9 @@ class Client:
         """When `step` must be called next even if nothing happens, in seconds of the caller's clock."""
         if self._fresh or self._unsent:
             return self.flows.now
-        first = min(self.flows.wake_at, self._detector.wake_at)
+        first = self.flows.wake_at
+        if self._detector.wake_at < first:
+            first = self._detector.wake_at
         if self._windows.backlogged:
             first = min(first, self._windows.wake_at)
         if not self._waiting:
@@ -166,7 +168,10 @@ class Client:
                 self._ask_ticks()
         if self._outgoing:
             for link, rows in self._outgoing.items():
-                _add_frames(effects, link, rows)
+                if len(rows) == 1:
+                    effects.sends.append((link, REQUESTS, tuple(rows)))
+                else:
+                    _add_frames(effects, link, rows)
                 self._detector.expect(link, now)
             self._outgoing = {}
         if self._waiting:
@@ -210,7 +215,8 @@ class Client:
         size = 0
         for _, body in payload:
             size += len(body)
-        self.flows.weigh(self._node_of.get(link, HERE), size)
+        if size >= HEAVY_BYTES:
+            self.flows.weigh(self._node_of.get(link, HERE), size)
         for copy, reply in replies:
             self._replied(copy, reply)
 
@@ -305,7 +311,8 @@ class Client:
         self._send_row(node, (copy, CONTROL_GROUP, 0, encode(Ticks(wanted))))
 
     def _send_row(self, node: int, row: Row) -> None:
-        self.flows.weigh(node, len(row[3]))
+        if len(row[3]) >= HEAVY_BYTES:
+            self.flows.weigh(node, len(row[3]))
         link = self._link_of.get(node)
         if link is not None:
             if link in self._detector.suspects and self._proxy(node, row):

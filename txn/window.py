@@ -93,8 +93,12 @@ class SendWindows:
         window = self._windows.get(node)
         if window is None:
             window = self._windows[node] = _Window(node)
-        if window.has_room() and not window.queue:
-            self._transmit(window, row, self._flows.now)
+        if window.count < window.limit and window.size < BYTES_MAX and not window.queue:
+            # This is `has_room` and `_transmit`, written out because every request passes here.
+            self._in_flight[row[0]] = window, row, self._flows.now
+            window.peak = window.count = window.count + 1
+            window.size += len(row[3])
+            self._send(node, row)
         else:
             self._enqueue(window, row, self._flows.now)
 

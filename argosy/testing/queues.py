@@ -69,7 +69,7 @@ KEPT = {
     "Timers._alarms": "those of tokens that were woken meanwhile, for some seconds: placement never quite rests",
     "Intake._closed": "client links that closed shortly before the last one",
     "Outbox._slow_at": "dials to nodes that have just gone",
-    "WatchedHost.client_certificates": "links",
+    "Intake.client_certificates": "links",
     "Intake._services": "a table",
     **dict.fromkeys(("WatchedState._at", "WatchedState._gone", "WatchedJournal._cuts"), "a number for each group"),
     **dict.fromkeys(("RealState._at", "RealState._gone"), "a number for each group"),

@@ -75,7 +75,7 @@ def test_requests_avoid_a_suspect_link_unless_they_must_keep_their_order() -> No
     box.request(2, ROW, 0.0)
     assert requests_by_link(box, 0.0) == [20]
     for _ in range(SUSPECT_AFTER):
-        box.tick(box.wake_at)
+        box.tick(box.detector.wake_at)
     box.request(2, ROW, 1.0)
     assert requests_by_link(box, 1.0) == [30]
     box.request(2, ROW, 1.0, direct=True)
@@ -87,7 +87,7 @@ def test_requests_do_not_wait_for_a_dial_that_hangs() -> None:
     box = Outbox({2: "two:1", 3: "three:1"}.get)
     box.up(3, 30)
     box.request(2, ROW, 0.0)
-    assert requests_by_link(box, 0.0) == [] and box.wake_at == DIAL_SLOW_SECONDS
+    assert requests_by_link(box, 0.0) == [] and box.detector.wake_at == DIAL_SLOW_SECONDS
     box.tick(DIAL_SLOW_SECONDS)
     assert requests_by_link(box, DIAL_SLOW_SECONDS) == [30]
     assert (box.unreachable(1.0, 1.5), box.unreachable(2.0, 1.5)) == ((), (2,))

@@ -68,6 +68,11 @@ def test_a_flood_is_cut_to_the_limit_and_a_modest_client_is_served_beside_it() -
         assert replies(effects, 2) == {"served": 20}
 
 
+def test_a_flood_of_frames_with_one_request_each_is_limited_too() -> None:
+    effects = Server(Done()).step(*[asks(1, 1)] * 5000)
+    assert replies(effects)["served"] <= ADMITTED_BYTES_MAX // REQUEST_COST_BYTES
+
+
 def test_a_full_node_returns_a_batch_without_decoding_it(wired: Wired) -> None:
     node, client, _, here = wired.pair()
     rows = asks(1, 500).payload

@@ -42,6 +42,7 @@ from txn.settling import Settling
 WRITE_BYTES_MAX = 3 << 20  # of a Write; a larger attempt goes as C3 even in one range
 WRITE_KEYS_MAX = 20_000  # likewise: all of them are one step of each replica
 FATE_SECONDS = 1.5  # kept of the deadline for asking what became of an attempt
+LOST_COORDINATOR_SECONDS = 0.5  # for a small commit to finish after its coordinator is lost; then it is aborted
 LARGE_SECONDS = 10.0  # added to it for a commit that takes several messages
 PIECE_SECONDS = 0.5  # and for each of them
 SPARED_SECONDS = 60.0  # for which another node coordinates, after one was silent or came to no end in time
@@ -235,7 +236,7 @@ class Committing:
 
         Whether it stands still is told by a question that takes no time. What came in parts may keep it busy for long.
         """
-        router, patience = self._router, PATIENCE_SECONDS
+        router, patience = self._router, LOST_COORDINATOR_SECONDS if order.is_small else PATIENCE_SECONDS
         soon = max(PATIENCE_SECONDS, 2 * seconds_for(len(order.writes)))
         until = router.now() + (seconds if order.parts else min(seconds, soon))
         reply = yield Send(node, 0, 0, order, until - router.now())

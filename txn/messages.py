@@ -12,6 +12,7 @@ from txn.config import COMMIT_SECONDS_MAX, TRANSACTION_BYTES_MAX
 from txn.valid import are_keys, are_numbers, are_spans, are_writes, is_id, require
 
 PART_BYTES_MAX = 2 << 20  # keys and values of one part; a frame and an entry hold it with room
+SMALL_COMMIT_KEYS = 512
 PARTS_MAX = 1 + 4 * TRANSACTION_BYTES_MAX // PART_BYTES_MAX
 
 
@@ -47,6 +48,16 @@ class Commit(Message, frozen=True, tag=176):
         require(0 <= self.parts <= PARTS_MAX, f"a commit has at most {PARTS_MAX} parts")
         _require_load(self.reads, self.spans, self.writes)
         require(bool(self.writes), "a commit writes something")
+
+    @property
+    def is_small(self) -> bool:
+        """Whether the commit takes only milliseconds, so that repeating it costs less than waiting for it."""
+        return not self.parts and len(self.writes) <= SMALL_COMMIT_KEYS
+
+    @property
+    def reply_if_cut_off(self) -> "OutcomeIsUnknown | None":
+        """The reply of a coordinator that a partition has cut off from the majority (node/intake.py)."""
+        return OutcomeIsUnknown() if self.is_small else None
 
 
 class Part(Message, frozen=True, tag=177):

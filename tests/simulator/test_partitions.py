@@ -41,8 +41,6 @@ CUTS: dict[str, Ways] = {
     "the client to 2": [("client", "n2")],
     "2 to the client": [("n2", "client")],
 }
-# Under these cuts a transaction waits for the 3 s that a coordinator is given to finish it.
-ISOLATED_COORDINATOR = ("1 from its peers", "2 from its peers", "2 cannot send", "2 cannot receive")
 
 
 class Probed(Formed):
@@ -115,7 +113,7 @@ def _swap(one: bytes, other: bytes, transaction: Transaction) -> Flow[None]:
 @pytest.mark.parametrize("cut", CUTS)
 def test_a_partition_causes_a_short_outage(cut: str) -> None:
     probed = Probed()
-    probed.probe(transactions=cut not in ISOLATED_COORDINATOR)
+    probed.probe()
     probed.cut(CUTS[cut], 4.0)
     probed.world.run(1.5)
     seconds, probe = probed.longest_outage()

@@ -56,6 +56,9 @@ class FakeHoldings:
     def short(self) -> str:
         return self.full
 
+    def unreachable(self) -> tuple[int, ...]:
+        return ()
+
     def quarantined(self) -> list[tuple[int, int]]:
         return []
 

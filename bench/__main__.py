@@ -17,6 +17,7 @@ from typing import Any
 import click
 
 from argosy.cli import Real
+from argosy.cli.streams import flushed_on_exit
 from argosy.testing.linear import Violation
 from argosy.testing.workloads import WORKLOADS
 from bench.cluster import BenchFailed
@@ -386,4 +387,5 @@ def compare(old: Path, new: Path, fail: bool, everything: bool, as_json: bool) -
 
 if __name__ == "__main__":
     take_compiled(ROOT)
-    sys.exit(main())
+    with flushed_on_exit():
+        sys.exit(main())

@@ -92,17 +92,21 @@ class Story:
 
     def _move(self) -> None:
         """A replica of the first range, not its leader, to the node that has none."""
-        descriptor = self._first().descriptor
-        leader = wait_for("a known leader", lambda: self._first().leader)
-        holders = {each.node for each in descriptor.replicas}
-        source = max(holders - {leader})
-        target = next(each.node for each in self._cluster.nodes() if each.node not in holders)
+
+        def choose() -> tuple[int, int] | None:
+            """Return the source and target. While another move is under way, every node may hold a replica."""
+            first = self._first()
+            holders = {each.node for each in first.descriptor.replicas}
+            free = [each.node for each in self._cluster.nodes() if each.node not in holders]
+            return (max(holders - {first.leader}), free[0]) if first.leader and free else None
+
+        source, target = wait_for("a known leader, and a node without a replica", choose)
 
         def moved() -> bool:
             holding = {each.node for each in self._first().descriptor.replicas if each.voter}
             if target not in holding:
                 with suppress(BenchFailed):  # the range may have been changed a moment ago
-                    self._cluster.order(MoveReplica(descriptor.group, source, target))
+                    self._cluster.order(MoveReplica(self._first().descriptor.group, source, target))
             return target in holding and source not in holding
 
         wait_for("a replica that has moved", moved, EVENT_SECONDS_MAX)

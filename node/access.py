@@ -19,6 +19,7 @@ CLIENT_TAGS: Final = frozenset(
         *(131, 132, 140, 141),  # recovery of a commit's outcome: Bar, Verdict, Fate, Attempt
         *(75, 117, 120, 126),  # operator queries: AskLeft, ListNodes, ListRanges, ClusterStatus
         *(72, 74, 80, 115),  # operator commands: PlanNode, OrderNode, MergeRange, SetRules
+        *(190, 192),  # `argosy check`: VerifyRows, CompareReplicas
         *(123, 124, 125),  # operator commands: SplitRange, MoveReplica, MoveLeader
     )
 )

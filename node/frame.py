@@ -22,7 +22,7 @@ from node.errors import Malformed, OtherVersion
 from node.ports import RAFT, REQUESTS, Kind
 from node.wire import Row
 
-VERSION: Final = 0xA8  # of frames, and of the meaning of all that is in them; the first four bits stay
+VERSION: Final = 0xA9  # of frames, and of the meaning of all that is in them; the first four bits stay
 HEADER: Final = Struct(">BBII")
 RAFT_ROWS_AT_ONCE: Final = 32  # more are looked at in parts
 # A client's REQUESTS frame of this size stays undecoded until it is admitted. It may hold hundreds of small requests,

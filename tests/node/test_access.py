@@ -21,11 +21,13 @@ CLIENT_REQUESTS = {
     *("MomentAgo", "Ticks", "Lookup", "Read", "Scan", "Nearby", "Put", "Write", "Commit", "Part"),
     *("Bar", "Verdict", "Fate", "Attempt", "AskLeft", "ListNodes", "ListRanges", "ClusterStatus"),
     *("PlanNode", "OrderNode", "MergeRange", "SetRules", "SplitRange", "MoveReplica", "MoveLeader"),
+    *("VerifyRows", "CompareReplicas"),
 }
 NODE_REQUESTS = {
     *("Join", "Report", "PutNode", "SetNodeState", "ExtendWindow", "AllocateGroup", "PutDescriptors", "Recovered"),
     *("Split", "FindSplitKey", "FindLoadKey", "BeginMerge", "EndMerge", "Freeze", "Absorb", "Forgo", "Thaw", "Renew"),
     *("Prewrite", "Check", "Settle", "Intents", "Permission", "Close", "RaiseSafe", "Collect"),
+    *("DiskReport", "FindGarbage", "GetDigest", "ComparisonResult"),
 }
 JOIN = Join(bytes(16), "127.0.0.1:1")
 

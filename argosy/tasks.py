@@ -23,6 +23,7 @@ from node.errors import NodeError
 from node.flow import Flow
 from ranges.placement.messages import Ticks
 
+POLLS_MAX = 32  # further reads of 256 KiB in one step
 T = TypeVar("T")
 
 
@@ -116,9 +117,24 @@ class TrioRunner:
                     await trio.lowlevel.wait_readable(connection.links.fileno())
             else:
                 await trio.lowlevel.checkpoint()
-            connection.step(connection.links.poll(connection.clock.now()))
+            connection.step(self._poll())
             if connection.nobody:
                 self._meeting.take(None, connection.no_answer())
+
+    def _poll(self) -> list[Any]:
+        """Return the events of the sockets, and keep reading while large replies arrive.
+
+        One read per pass of trio's scheduler would starve those replies when many other tasks are runnable.
+        """
+        links, now = self._connection.links, self._connection.clock.now()
+        events = links.poll(now)
+        if links.large_frame_at == now:
+            for _ in range(POLLS_MAX):
+                more = links.poll(now)
+                if not more:
+                    break
+                events += more
+        return events
 
     def _forget_sender(self, _: Any) -> trio.lowlevel.Abort:
         self._sender = None

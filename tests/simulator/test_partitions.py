@@ -120,7 +120,7 @@ def test_a_partition_causes_a_short_outage(cut: str) -> None:
     assert seconds < OUTAGE_SECONDS_MAX, probe
 
 
-@pytest.mark.parametrize("cut", ["1 and 2", "1 to 2", "2 from all", "the client and 1"])
+@pytest.mark.parametrize("cut", ["1 and 2", "1 to 2", "2 to 1", "2 from all", "the client and 1"])
 def test_heartbeats_alone_route_around_a_partition(cut: str) -> None:
     """TCP reports nothing behind a proxy, and on systems other than Linux."""
     probed = Probed(reports_loss=False)

@@ -192,8 +192,8 @@ def kv(as_json: bool, peer: str | None, operation: str, mixes: tuple[str, ...], 
 def overload(nodes: int, operation: str, seconds: float, runs: int, as_json: bool) -> None:
     """Offer 1, 2 and 10 times the sustainable load in an open loop, and compare the goodput with the peak.
 
-    Each round measures the sustainable load with a closed loop first. Goodput (per_second) counts the requests that
-    succeed within one second of being due. share_of_peak divides it by the best goodput of the same round.
+    Each round measures the sustainable load first. Goodput (per_second) counts the requests that succeed within one
+    second of being due. share_of_peak divides it by the best goodput of the same round.
     """
     from bench.overload import run
 

@@ -1,7 +1,8 @@
 """`bench overload`: goodput under an open-loop load at multiples of what the cluster sustains.
 
-Each round first measures the sustainable rate with a closed loop, and then offers each multiple of that rate. A ratio
-compares a level with the best goodput of the same round, so it depends little on the speed of the machine.
+Each round first measures the sustainable rate. That is the better of a closed loop and an open loop at twice its rate,
+which builds larger batches. The round then offers each multiple of the sustainable rate. A ratio compares a level with
+the best goodput of the same round, so it depends little on the speed of the machine.
 """
 
 from dataclasses import dataclass
@@ -22,7 +23,7 @@ DEADLINE_SECONDS = 1.0  # A later success does not count as goodput.
 
 @dataclass(frozen=True, slots=True)
 class Round:
-    """The closed loop's rate per second, and the outcome at each multiple of it."""
+    """The sustainable rate per second, and the outcome at each multiple of it."""
 
     sustainable: float
     outcomes: dict[int, Outcome]
@@ -38,16 +39,20 @@ def run(nodes: int, operation: str, seconds: float, runs: int, tell: Tell) -> li
         with kv.Generator(cluster, shape) as closed_loop:
             closed_loop.run(kv.WARM_SECONDS)
             for number in range(1, runs + 1):
-                tell(f"overload: round {number} of {runs}, closed loop")
-                sustainable = kv.measure(cluster, closed_loop, seconds).per_second
+                tell(f"overload: round {number} of {runs}, the sustainable load")
+                closed = kv.measure(cluster, closed_loop, seconds).per_second
+                sustainable = max(closed, len(_offer(cluster, shape, 2 * closed).latencies) / seconds)
                 outcomes = {}
                 for multiple in MULTIPLES:
                     tell(f"overload: round {number} of {runs}, {multiple} times {sustainable:,.0f} requests a second")
-                    routes, born = kv.routes(cluster, 1) * CONNECTIONS, cluster.order(Ticks(1)).first
-                    load = OpenLoop(routes, kv.KEYS_PER_RANGE, operation, born, multiple * sustainable)
-                    outcomes[multiple] = load.run(seconds, DEADLINE_SECONDS)
+                    outcomes[multiple] = _offer(cluster, shape, multiple * sustainable)
                 rounds.append(Round(sustainable, outcomes))
     return [summarize(shape, multiple, rounds) for multiple in MULTIPLES]
+
+
+def _offer(cluster: Cluster, shape: kv.Shape, rate: float) -> Outcome:
+    routes, born = kv.routes(cluster, 1) * CONNECTIONS, cluster.order(Ticks(1)).first
+    return OpenLoop(routes, kv.KEYS_PER_RANGE, shape.operation, born, rate).run(shape.seconds, DEADLINE_SECONDS)
 
 
 def summarize(shape: kv.Shape, multiple: int, rounds: list[Round]) -> Row:

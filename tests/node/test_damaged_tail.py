@@ -65,7 +65,6 @@ def test_remains_of_earlier_passes_are_not_logged(tmp_path: Path, caplog):
 
 def test_a_flipped_transaction_number_never_shortens_the_journal(tmp_path: Path):
     opened = Opened(tmp_path / "journal", front_bytes=FRONT_BYTES)
-    rollbacks = 0
     for index in range(1, 5):  # Each record is too large for the write-ahead log, so only LMDB holds it.
         opened.write(GroupRecord(1, (1, 0, 0), index, entries(index, 1, FRONT_BYTES << index)))
         for place in TRANSACTION_AT:
@@ -74,10 +73,19 @@ def test_a_flipped_transaction_number_never_shortens_the_journal(tmp_path: Path)
                 flip(copy / "data.mdb", place, bit)
                 outcome = count_entries(copy)
                 assert outcome == index or isinstance(outcome, str)
-                rollbacks += "were durable and are missing" in str(outcome)
                 shutil.rmtree(copy)
     opened.journal.close()
-    assert rollbacks, "some flips pass the page check"
+
+
+def test_a_journal_that_passes_the_page_check_at_an_older_commit_is_refused(tmp_path: Path):
+    opened = Opened(tmp_path / "journal", front_bytes=FRONT_BYTES)
+    opened.write(GroupRecord(1, (1, 0, 0), 1, entries(1, 1, 2 * FRONT_BYTES)))
+    older = (tmp_path / "journal" / "data.mdb").read_bytes()
+    opened.write(GroupRecord(1, (1, 0, 0), 2, entries(2, 1, 2 * FRONT_BYTES)))
+    copy = killed(tmp_path / "journal", 0)
+    opened.journal.close()
+    (copy / "data.mdb").write_bytes(older)
+    assert "were durable and are missing" in count_entries(copy)
 
 
 def count_entries(folder: Path) -> int | str:

@@ -155,6 +155,7 @@ def test_another_version(place: Path, monkeypatch: pytest.MonkeyPatch, version: 
     with pytest.raises(DirectoryError, match=f"format version {version}; this version of Argosy knows 6: use {use}"):
         open_directory(place)
     monkeypatch.setattr(directory_module, "FORMAT_VERSION", version)
+    monkeypatch.setattr(directory_module, "FORMAT_VERSION_MIN", version)
     open_directory(place).close()
 
 

@@ -206,6 +206,6 @@ def test_a_majority_is_needed_in_both_halves_of_a_joint_configuration():
 @pytest.mark.parametrize("seed", range(4))
 def test_frequent_corruption_among_splits_merges_and_crashes_loses_nothing(seed):
     run = Simulation(seed, "bank", seconds=30.0, nodes=4)
-    weights = {"rotten disk": 4, "split": 3, "merge": 3, "move replica": 1, "crash": 1}
+    weights = {"rotten disk": 10, "split": 3, "merge": 3, "move replica": 1, "crash": 1}
     run.nemesis = Nemesis(run.cluster, schedule(seed, 30.0, weights))
     assert run.run().nemesis.counts["rotten disk"] > 0

@@ -109,10 +109,15 @@ def test_a_flipped_bit_is_found_before_anything_is_answered(formed: Formed, seed
     formed.world.run(2.0)
     rotten = formed.cluster.nodes[seed % 3]
     rotten.crash()
-    rotten.doomed = bool(rotten.disk.flip(Random(seed).randrange))
+    hit = rotten.disk.flip(Random(seed).randrange)
+    rotten.doomed = True
     rotten.restart()
-    assert rotten.dead
-    assert "is torn" in formed.notes[-1]
+    if hit.startswith("an entry"):
+        assert rotten.dead
+        assert "is torn" in formed.notes[-1]
+    else:
+        (group,) = rotten.host.replicas.quarantined
+        assert group not in rotten.host.replicas.groups
     formed.put(b"second", b"row")
     assert formed.get(b"second") == b"row", "the others go on without it"
 

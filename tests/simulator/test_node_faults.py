@@ -139,8 +139,14 @@ def loses_disk(formed: Formed) -> NodeStation:
 
 
 def rots(formed: Formed) -> NodeStation:
-    """A bit may change in what is written anew, or goes, before anybody reads it."""
+    """A bit may change in what is written anew, or goes, before anybody reads it. Only a corrupt log costs the
+    whole node, so the logs are filled first."""
     for seed in range(20):
+        assert formed.world.run(60.0, lambda: formed.spread() and not formed.cluster.awaits_repair())
+        for node in formed.cluster.nodes:
+            node.unflushed_until = formed.world.now + 10.0
+        for number in range(30):
+            formed.put(b"logged", b"%d" % number)
         node = named(formed, formed.strike(disk_faults.rotten_disk, seed))
         assert node.doomed
         assert not formed.strike(node_faults.lose_disk), "whoever is doomed counts as lost"
@@ -275,7 +281,7 @@ def test_a_stalled_sync_takes_seconds_and_the_leader_steps_aside(formed: Formed)
     goes_on(formed)
 
 
-def test_rot_that_a_dump_finds_ends_the_node(formed: Formed) -> None:
+def test_corruption_that_a_snapshot_export_finds_ends_the_replica(formed: Formed) -> None:
     formed.world.run(2.0)
     node = formed.leader()
     row = next(rows[0] for head, rows in node.disk.rows.items() if head.startswith(b"\x10"))
@@ -283,8 +289,7 @@ def test_rot_that_a_dump_finds_ends_the_node(formed: Formed) -> None:
     node.doomed = True
     first, last = node.host.replicas.groups[RANGE].machine.span()
     node.state.dump(99, RANGE, first, last)
-    formed.world.run(5.0)
-    assert node.dead
+    assert formed.world.run(5.0, lambda: node.up and RANGE in node.host.replicas.quarantined)
     goes_on(formed)
 
 

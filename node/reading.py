@@ -24,6 +24,7 @@ _ABSENT: Any = object()
 WALKED_ROWS = 8  # of one head that a descending scan steps over; where there are more, it goes on by a seek
 LARGE_ROW_BYTES: Final = 4 << 10  # A larger row is checked as a neighbour only once per read transaction.
 LARGE_ROWS_MAX: Final = 4096
+LANDINGS_MAX: Final = 32_768  # about 5 MiB with short keys
 DAMAGE: Final = (CorruptionError, *UNREADABLE)
 EVERYTHING: Final = (b"", KEYS_END)
 
@@ -53,6 +54,7 @@ class Reading(Overlay):
         self._all_verified = False
         self._verifier: Verifier | None = None  # It keeps branch pages for as long as the read transaction lasts.
         self._large_rows: set[bytes] = set()
+        self._landings: dict[bytes, bytes] = {}  # where checked seeks of this read transaction landed, by target
         self.corrupt = False
 
     def _begin(self) -> Any:
@@ -68,6 +70,7 @@ class Reading(Overlay):
             self._transaction.abort()
             self._transaction = self._cursor = None
             self._large_rows.clear()
+            self._landings.clear()
             self._verifier = None
 
     # -- integrity ------------------------------------------------------------------------------------------------
@@ -112,6 +115,8 @@ class Reading(Overlay):
         if not self._all_verified:
             self._cover(target, target)
         key: bytes | None = cursor.key() if cursor.set_range(target) else None
+        if key is not None and self._landings.get(target) == key:
+            return key
         if cursor.last() if key is None else cursor.prev():
             before = cursor.key()
             self._check(cursor, before)
@@ -122,6 +127,8 @@ class Reading(Overlay):
             cursor.first()
         if key is not None and key < target:
             raise corrupt(self._path, f"the rows after the key {target!r} are out of order")
+        if key is not None and len(self._landings) < LANDINGS_MAX:
+            self._landings[target] = key
         return key
 
     def _check(self, cursor: Any, key: bytes) -> None:

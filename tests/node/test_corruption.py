@@ -90,6 +90,7 @@ def test_damage_from_before_the_start_is_never_served(path, opened, harm):
 def test_a_key_that_changes_while_the_node_runs_hides_no_row(path, opened, mask):
     state = opened()
     assert state.verify(b"", KEYS_END, 1000) == (KEYS_END, COUNT // 2)
+    assert state.first(VICTIM) == (TAIL, VALUE)  # The same seek lands elsewhere below, and is checked again.
     damage.flip_key(path, VICTIM, mask)
     for read in READS.values():
         with pytest.raises(CorruptionError):

@@ -35,7 +35,8 @@ if TYPE_CHECKING:
     from node.host import Host
 
 FIRST_PASS_SECONDS: Final = 5.0  # from the start of a node to its first pass over its rows
-SEGMENT_PAUSE_SECONDS: Final = 0.05  # One segment per pause takes about 2 % of a core.
+SEGMENTS_PER_STEP: Final = 4  # of the background pass, which takes about 1 % of a core with the pause below
+STEP_PAUSE_SECONDS: Final = 0.5
 COMPARISONS_PER_PERIOD: Final = 720  # at most, per node, because each one makes every replica commit its state
 SEGMENTS_PER_REQUEST: Final = 16
 DIGEST_SECONDS: Final = 3.0  # for a replica to apply the checkpoint and commit it
@@ -78,10 +79,10 @@ class Scrubber:
             key = b""
             while key < KEYS_END:
                 try:
-                    key, _ = self._host.state.verify(key, KEYS_END, 1)
+                    key, _ = self._host.state.verify(key, KEYS_END, SEGMENTS_PER_STEP)
                 except CorruptionError:
                     return  # The state store stops the node.
-                yield Sleep(SEGMENT_PAUSE_SECONDS)
+                yield Sleep(STEP_PAUSE_SECONDS)
             yield Sleep(period)
 
     def compare_forever(self) -> Flow[None]:

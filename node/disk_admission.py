@@ -42,7 +42,7 @@ ROW_OVERHEAD_BYTES: Final = 64
 COPIES: Final = 3  # A command is stored in the log, and then in pages that may be half empty.
 
 
-class Verdict(IntEnum):
+class Decision(IntEnum):
     """The result of checking a command against one node's budget. A larger value takes precedence."""
 
     ADMIT = 0
@@ -72,20 +72,20 @@ def demand_of(request: Request) -> Demand | None:
     return Demand(rows, size, peak, getattr(message, "only_deletes", False), getattr(message, "ends", False))
 
 
-def judge(budget: DiskReport, demand: Demand) -> Verdict:
+def judge(budget: DiskReport, demand: Demand) -> Decision:
     """Check a command against one node's budget."""
     adds = not (demand.deletes or demand.essential)
     if (adds and budget.why) or (demand.deletes and not demand.essential and budget.delete_room <= 0):
-        return Verdict.FULL
+        return Decision.FULL
     if demand.rows > INDIVISIBLE_ROWS and demand.peak > budget.delete_room // 3:
-        return Verdict.DIVIDE
+        return Decision.DIVIDE
     if not demand.essential and demand.size > budget.delete_room // 2:
-        return Verdict.FULL
+        return Decision.FULL
     # New data in flight must also fit if fragmentation makes every reusable page useless to it.
     window = min(budget.write_room, budget.free) // 2 if adds else budget.delete_room // 4
     if budget.stalled or budget.in_flight <= IDLE_BYTES or budget.in_flight + demand.peak <= window:
-        return Verdict.ADMIT  # Waiting for a stalled node would never end.
-    return Verdict.WAIT
+        return Decision.ADMIT  # Waiting for a stalled node would never end.
+    return Decision.WAIT
 
 
 class DiskAdmission:
@@ -223,8 +223,8 @@ class DiskAdmission:
     def _decide(self, group: Group, demand: Demand) -> Busy | DiskFull | None:
         configuration, own = group.raft.configuration, self._host.identity.node
         live = {each.node for each in (*configuration.voters, *configuration.outgoing) if self._is_live(each.node)}
-        verdicts = {node: judge(self._budgets[node], demand) for node in sorted(live) if node in self._budgets}
-        full = [node for node, verdict in verdicts.items() if verdict == Verdict.FULL]
+        decisions = {node: judge(self._budgets[node], demand) for node in sorted(live) if node in self._budgets}
+        full = [node for node, decision in decisions.items() if decision == Decision.FULL]
         if full:
             able = live.difference(full)
             reachable = agreed(configuration, lambda each: each.node in live)
@@ -233,12 +233,12 @@ class DiskAdmission:
             if own in full:
                 why = self._explain([own], demand)
                 return Busy(why) if self._budgets[own].why else DiskFull(why)  # A full node transfers its leaderships.
-        worst = max([verdict for verdict in verdicts.values() if verdict != Verdict.FULL], default=Verdict.ADMIT)
-        if worst == Verdict.ADMIT:
+        worst = max([decision for decision in decisions.values() if decision != Decision.FULL], default=Decision.ADMIT)
+        if worst == Decision.ADMIT:
             return None
-        node = min([node for node, verdict in verdicts.items() if verdict == worst])
+        node = min([node for node, decision in decisions.items() if decision == worst])
         why = f"the disk of node {node} is almost full, so writes are committed in small steps"
-        return DiskFull(why, divisible=True) if worst == Verdict.DIVIDE else Busy(why)
+        return DiskFull(why, divisible=True) if worst == Decision.DIVIDE else Busy(why)
 
     def _is_live(self, node: int) -> bool:
         host = self._host

@@ -175,7 +175,7 @@ class Fragments:
 
 
 def shortage(path: Path) -> str:
-    """What people are told of a disk with too little room for a new node; empty if there is enough."""
+    """Return the error text for a disk with too little space for a new node, or an empty string."""
     free, total = _free_and_total(path, None)
     return _almost_full(path, free, _reserve(total)) if free < _reserve(total) else ""
 

@@ -77,7 +77,7 @@ class SendWindows:
 
     @property
     def wake_at(self) -> float:
-        """When `release` is due even if no reply arrives."""
+        """The time at which `release` is due even if no reply arrives."""
         first = inf
         for window in self.backlogged.values():
             first = min(first, window.grow_at, window.queue[0][1] + QUEUE_SECONDS)

@@ -1,4 +1,4 @@
-"""What a connection with a client certificate may send."""
+"""The requests that a connection with a client certificate may send."""
 
 from pathlib import Path
 from typing import Any

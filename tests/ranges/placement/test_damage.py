@@ -1,4 +1,4 @@
-"""Which replicas are quarantined for a set of lost keys."""
+"""The choice of the replicas to quarantine for a set of lost keys."""
 
 from node.mark import encode_mark, encode_tombstone
 from node.raft.membership import NOBODY

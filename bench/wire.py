@@ -144,7 +144,7 @@ class Connection:
             pass
 
     def replies(self, returned: bool = True) -> list[tuple[int, bytes]]:
-        """What has come: (copy, body). Without `returned`, frames that the node has sent back are skipped."""
+        """Return the received (copy, body) pairs. Without `returned`, frames that the node sent back are skipped."""
         try:
             frames = self._decoder.feed(self._receive())
         except BlockingIOError:

@@ -76,7 +76,7 @@ class Outbox:
     def unreachable(self, now: float, seconds: float) -> tuple[int, ...]:
         """Return the known nodes to which there has been no link for so many seconds.
 
-        Each lost node is dialled again, so that one that shares no group with this node does not stay listed for ever.
+        Each lost node is dialled again. Otherwise a node that shares no group with this one would stay listed.
         """
         for node in [node for node in self._lost if self._address(node) is None]:
             del self._lost[node]

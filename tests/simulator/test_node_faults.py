@@ -139,8 +139,7 @@ def loses_disk(formed: Formed) -> NodeStation:
 
 
 def rots(formed: Formed) -> NodeStation:
-    """A bit may change in what is written anew, or goes, before anybody reads it. Only a corrupt log costs the
-    whole node, so the logs are filled first."""
+    """Flip bits until a node is lost. Only a corrupt log costs the whole node, so the logs are filled first."""
     for seed in range(20):
         assert formed.world.run(60.0, lambda: formed.spread() and not formed.cluster.awaits_repair())
         for node in formed.cluster.nodes:

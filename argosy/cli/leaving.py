@@ -7,13 +7,13 @@ the plan (ranges/placement/plans.py). Interrupted, it goes on in the cluster. Re
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any
 
 import click
 from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 
 from argosy import remote
 from argosy.cli import shown
+from argosy.cli.json_output import plan_json
 from argosy.cli.orders import Session
 from argosy.cli.shown import count_text
 from node.flow import Flow, Sleep
@@ -86,17 +86,10 @@ def _agreed() -> bool:
 
 def _show(session: Session, found: PlanIs) -> None:
     if session.as_json:
-        shown.print_json(_plan_row(found))
+        shown.print_json(plan_json(found))
         return
     for line in plan_lines(found):
         click.echo(line)
-
-
-def _plan_row(found: PlanIs) -> dict[str, Any]:
-    thing = "leaders" if found.order == "drain" else "replicas"
-    targets = [{"node": node, thing: count, "bytes": size} for node, count, size in found.targets]
-    stuck = [{"group": group, "why": why} for group, why in found.stuck]
-    return found.as_dict() | {"possible": not found.why, "targets": targets, "stuck": stuck}
 
 
 def plan_lines(found: PlanIs) -> list[str]:

@@ -13,6 +13,7 @@ import click
 
 from argosy import remote
 from argosy.cli import shown
+from argosy.cli.json_output import node_json, range_json, settings_json, status_json
 from node.flow import Flow, Sleep
 from node.messages import Refused
 from node.terminal import group_names, harmless
@@ -101,17 +102,7 @@ def status(session: Session) -> bool:
     found: StatusIs = session.ask(ClusterStatus())
     seen = _certificates(session, found)
     if session.as_json:
-        shown.print_json(
-            found.as_dict()
-            | {"leaving": [{"node": node, "replicas": left} for node, left in found.leaving]}
-            | {"splitting": [{"range": group, "by_load": busy} for group, busy in found.splitting]}
-            | {"merging": [{"range": right, "into": left} for left, right in found.merging]}
-            | {"quarantined": [{"range": group, "node": node} for group, node in found.quarantined]}
-            | {"replaced": [{"range": group, "node": node} for group, node in found.replaced]}
-            | {"broken_links": [{"nodes": list(pair)} for pair in found.broken_links]}
-            | {"rules": found.rules.as_dict()}
-            | {"certificates": [] if seen is None else seen.rows()}
-        )
+        shown.print_json(status_json(found) | {"certificates": [] if seen is None else seen.rows()})
         return found.healthy
     count, groups = shown.count_text, f"of {found.ranges + 1} groups (group 0, and one for each range)"
     how = "healthy" if found.healthy else "NOT HEALTHY"
@@ -201,7 +192,7 @@ def rules(session: Session, changes: dict[str, int]) -> None:
             raise click.ClickException(str(error)) from error
         session.ask(SetRules(found))
     if session.as_json:
-        shown.print_json(found.as_dict())
+        shown.print_json(settings_json(found))
         return
     never = "never"
     rows = (
@@ -217,7 +208,7 @@ def rules(session: Session, changes: dict[str, int]) -> None:
 def nodes(session: Session) -> None:
     """Print every node."""
     if session.as_json:
-        shown.print_json([_node_row(each) for each in session.ask(ListNodes()).nodes])
+        shown.print_json([node_json(each) for each in session.ask(ListNodes()).nodes])
         return
     shown.console().print(shown.table("", *node_listing(session.ask)))
 
@@ -225,11 +216,6 @@ def nodes(session: Session) -> None:
 def node_listing(ask: Ask) -> Listing:
     """The table of all nodes."""
     return NODE_COLUMNS, [_node_cells(each) for each in ask(ListNodes()).nodes]
-
-
-def _node_row(node: NodeStatus) -> dict[str, Any]:
-    row = node.as_dict()
-    return row | {"labels": dict(node.labels)}
 
 
 def _node_cells(node: NodeStatus) -> tuple[object, ...]:
@@ -252,7 +238,7 @@ def all_ranges(ask: Ask) -> list[RangeStatus]:
 def ranges(session: Session) -> None:
     """Print every range."""
     if session.as_json:
-        shown.print_json([_range_row(each) for each in all_ranges(session.ask)])
+        shown.print_json([range_json(each) for each in all_ranges(session.ask)])
         return
     shown.console().print(shown.table("", *range_listing(session.ask)))
 
@@ -260,23 +246,6 @@ def ranges(session: Session) -> None:
 def range_listing(ask: Ask) -> Listing:
     """The table of all ranges."""
     return RANGE_COLUMNS, [range_cells(each) for each in all_ranges(ask)]
-
-
-def _range_row(found: RangeStatus) -> dict[str, Any]:
-    descriptor = found.descriptor
-    return {
-        "range": descriptor.group,
-        "start": range_key_text(descriptor.start),
-        "end": range_key_text(descriptor.end),
-        "start_hex": descriptor.start.hex(),
-        "end_hex": descriptor.end.hex(),
-        "span_version": descriptor.span_version,
-        "configuration_version": descriptor.configuration_version,
-        "replicas": [{"node": each.node, "replica": each.replica, "voter": each.voter} for each in descriptor.replicas],
-        "leader": found.leader,
-        "size": found.size,
-        "load": found.load,
-    }
 
 
 def range_cells(found: RangeStatus) -> tuple[object, ...]:

@@ -12,7 +12,7 @@ from pathlib import Path
 import click
 
 from node.directory import FORMAT_VERSION
-from tests.compat import archives, contract, json_output, public_api
+from tests.compat import archives, contract, json_output, message_formats, public_api
 
 
 @click.group(context_settings={"help_option_names": ["-h", "--help"]})
@@ -47,6 +47,12 @@ def record_interfaces() -> None:
     with tempfile.TemporaryDirectory() as folder:
         _record("cli_json", json_output.describe_cli(Path(folder)))
     _record("bench_json", _run_benchmarks())
+
+
+@main.command()
+def record_messages() -> None:
+    """Add new messages and fields to their contract. Fails if a recorded one has changed."""
+    _record("message_formats", message_formats.describe())
 
 
 @main.command()

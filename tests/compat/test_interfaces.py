@@ -8,12 +8,17 @@ import click
 import pytest
 
 import bench
-from tests.compat import json_output, public_api
+from tests.compat import json_output, message_formats, public_api
 from tests.compat.contract import load, violations
 
 
 def test_public_names_and_flags() -> None:
     assert violations(load("public_api"), public_api.describe()) == []
+
+
+def test_message_formats() -> None:
+    """After adding a message or a field, run `python -m tests.compat record-messages`."""
+    assert message_formats.describe() == load("message_formats")
 
 
 def test_json_keys_of_the_command_line(tmp_path: Path) -> None:

@@ -14,20 +14,19 @@ While all disks have ample space, `DiskAdmission.active` is False and commands b
 
 from collections.abc import Sequence
 from enum import IntEnum
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from node.config import SPACE_LOOK_SECONDS
+from node.context import PeerLinks, StoreContext
 from node.disk_messages import DiskFull, DiskReport
 from node.flow import Flow, Send, Sleep
 from node.group import Group
 from node.machine import Request
 from node.messages import Busy, Done
+from node.raft.leases import Support as Table
 from node.raft.membership import members
 from node.raft.quorum import agreed
 from node.space import PAGE_BYTES, Space, space_of
-
-if TYPE_CHECKING:
-    from node.host import Host
 
 AMPLE_BYTES: Final = 512 << 20  # More than a node can write between two measurements.
 TIGHT_LOOK_SECONDS: Final = 0.1  # between measurements and reports while space is not ample
@@ -88,6 +87,18 @@ def judge(budget: DiskReport, demand: Demand) -> Decision:
     return Decision.WAIT
 
 
+class DispatchQueues:
+    """The requests that have passed disk admission and have not reached their replica. The dispatcher extends it."""
+
+    def __init__(self) -> None:
+        self.held: dict[int, list[Request]] = {}  # Commands that wait to share a log entry, by group.
+        self.ticking: list[tuple[Group, Request]] = []  # Requests that wait for a timestamp.
+
+    def take(self, request: Request) -> None:
+        """Dispatch a request from the beginning, which includes disk admission."""
+        raise NotImplementedError
+
+
 class DiskAdmission:
     """The disk budgets of a node and of its peers.
 
@@ -95,8 +106,11 @@ class DiskAdmission:
     replaces them. `_charged` holds the groups that may have admitted commands which are not applied yet.
     """
 
-    def __init__(self, host: "Host") -> None:
+    def __init__(self, host: StoreContext, queues: DispatchQueues, peers: PeerLinks, support: Table) -> None:
         self._host = host
+        self._dispatch = queues
+        self._peers = peers
+        self._support = support
         self._spaces: Sequence[Space] = ()
         self._budgets: dict[int, DiskReport] = {}  # of the nodes that are low on space, possibly including this one
         self._updated: dict[int, float] = {}  # The time at which each budget was measured or received.
@@ -118,7 +132,7 @@ class DiskAdmission:
                 state.release_ballast()  # The journal keeps its ballast until it needs it: reads depend on it.
             tight = _is_tight(budget)
             if tight or was_tight:
-                for node in list(host.outbox.link_of):
+                for node in list(self._peers.link_of):
                     host.start(_send(node, budget))
             was_tight = tight
             for node in [node for node, at in self._updated.items() if at + REPORT_VALID_SECONDS <= host.now]:
@@ -129,7 +143,7 @@ class DiskAdmission:
     def on_report(self, request: Request) -> Flow[Done]:
         """Serve a `DiskReport`."""
         report: DiskReport = request.message
-        if report.node in self._host.outbox.link_of:
+        if report.node in self._peers.link_of:
             self._set_budget(report.node, report if _is_tight(report) else None)
         yield from ()
         return Done()
@@ -173,7 +187,7 @@ class DiskAdmission:
         """Return the peak demand of the commands that were admitted here and are not applied yet."""
         host, total = self._host, 0
         for number in list(self._charged):
-            requests = list(host.intake.held.get(number, ()))
+            requests = list(self._dispatch.held.get(number, ()))
             group = host.replicas.groups.get(number)
             if group is not None:
                 requests += [request for _, request in group.desk().proposals]
@@ -183,7 +197,7 @@ class DiskAdmission:
                 self._charged.discard(number)
             total += sum([demand.peak for demand in map(demand_of, requests) if demand is not None])
         return total + sum(
-            [each.peak for _, request in host.intake.ticking if (each := demand_of(request)) is not None]
+            [each.peak for _, request in self._dispatch.ticking if (each := demand_of(request)) is not None]
         )
 
     def intercept(self, request: Request) -> bool:
@@ -218,7 +232,7 @@ class DiskAdmission:
             self._measure()
         queue, self._queue = self._queue, []
         for request in queue:
-            self._host.intake.take(request)
+            self._dispatch.take(request)
 
     def _decide(self, group: Group, demand: Demand) -> Busy | DiskFull | None:
         configuration, own = group.raft.configuration, self._host.identity.node
@@ -244,11 +258,11 @@ class DiskAdmission:
         host = self._host
         if node == host.identity.node:
             return True
-        if node not in host.outbox.link_of:
+        if node not in self._peers.link_of:
             return False
         if node in self._budgets and host.now - self._updated[node] < SPACE_LOOK_SECONDS:
             return True  # A node that has just started sends reports before it gives support.
-        return not host.settings.leases or host.liveness.table.runs(node, host.now)
+        return not host.settings.leases or self._support.runs(node, host.now)
 
     def _explain(self, nodes: Sequence[int], demand: Demand) -> str:
         """Return the error text for a command that does not fit on these nodes."""

@@ -24,17 +24,15 @@ Real time holds, for T is a tick asked for after the query came (O3), or one tha
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from node.config import LOOKS_PER_STEP
+from node.context import StoreContext
 from node.flow import Behind, Flow, Send, Sleep
 from node.group import Group
 from node.machine import Request
 from node.messages import Permitted
 from node.raft.messages import AskLeader
-
-if TYPE_CHECKING:
-    from node.host import Host
 
 ASKED_AT_ONCE = 256  # queries that one question stands for
 LEAVE_SECONDS = 0.35  # for the leader's answer, and again for its index: then the client asks the leader itself
@@ -57,7 +55,7 @@ class Following:
     3. `awaited` holds a group exactly while an index is waited for there.
     """
 
-    def __init__(self, host: "Host") -> None:
+    def __init__(self, host: StoreContext) -> None:
         self._host = host
         self._asking: dict[Group, list[Request]] = {}
         self.awaited: dict[Group, list[_Leave]] = {}
@@ -126,7 +124,7 @@ class Following:
         host = self._host
         if host.budget.total and host.rejects_read(request):
             return True
-        if host.looks >= LOOKS_PER_STEP and host.intake.postpones(request):
+        if host.looks >= LOOKS_PER_STEP and host.postpones(request):
             return True
         reply = request.message.answer(group.machine, request, granted)
         host.looks += request.looks

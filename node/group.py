@@ -7,7 +7,7 @@ links or the disk: they are reached through the host. Read next: node/machine.py
 from collections.abc import Hashable, Sequence
 from itertools import chain
 from math import inf
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from node.config import (
     ENTRY_BYTES_MAX,
@@ -18,6 +18,7 @@ from node.config import (
     PARKED_REQUESTS_MAX,
     REQUEST_SECONDS,
 )
+from node.context import StoreContext
 from node.desk import Desk
 from node.joining import Company, entries, outcomes
 from node.machine import Answer, Applied, Machine, Permit, Proposal, Request, StartGroup, Wait
@@ -40,9 +41,6 @@ from node.raft.messages import (
 )
 from node.space import refusal
 
-if TYPE_CHECKING:
-    from node.host import Host
-
 SERVES: Final = ("serves",)  # the token of requests that came before L1 was fulfilled
 LED: Final = ("led",)  # of queries that came while nobody was known to lead
 
@@ -61,7 +59,7 @@ class Group:
         "marked", "moves", "number", "placed", "raft", "replica", "restoring", "round", "scheduled", "sequence",
     )  # fmt: skip
 
-    def __init__(self, host: "Host", number: int, replica: int, raft: Raft, machine: Machine | None) -> None:
+    def __init__(self, host: StoreContext, number: int, replica: int, raft: Raft, machine: Machine | None) -> None:
         self._desk: Desk | None = None
         self.host = host
         self.number, self.replica = number, replica
@@ -118,7 +116,7 @@ class Group:
                 raft.step(Wake())  # Z4: it may be that nobody leads any more
             if raft.leader or request.since < host.now or request.message.sort == "command":
                 host.reply(request, self.not_leader())  # a command's sender must know at once that nothing comes of it
-            elif host.intake.is_cut_off():  # It would not hear of the next leader.
+            elif host.is_cut_off():  # It would not hear of the next leader.
                 host.reply(request, self.not_leader())
             else:  # who asks again and again finds the next leader no sooner
                 self.park(request, Wait(LED, seconds=LEADERLESS_SECONDS))
@@ -155,7 +153,7 @@ class Group:
         assert machine is not None, "a leader has a machine"
         if host.budget.total and host.rejects_read(request):
             return
-        if host.looks >= LOOKS_PER_STEP and host.intake.postpones(request):
+        if host.looks >= LOOKS_PER_STEP and host.postpones(request):
             return
         outcome = machine.read(request, host.now)
         host.looks += request.looks
@@ -205,7 +203,7 @@ class Group:
             if reply is not None:
                 self.host.reply(request, reply)
             elif request.since >= oldest:
-                self.host.intake.hand_over(request)
+                self.host.hand_over(request)
         self.host.touch(self)
 
     def stop(self) -> None:

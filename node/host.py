@@ -11,9 +11,10 @@ from typing import Any
 from mypy_extensions import mypyc_attr
 
 from node.admission import LIGHT_STEP_EVENTS, Admission
-from node.budget import LARGE_REPLY_BYTES, ReplyBudget
+from node.budget import LARGE_REPLY_BYTES
 from node.codec import encode
 from node.config import DISK_SILENT_SECONDS, FLUSH_LOAD, INBOX_REQUESTS_MAX, Settings
+from node.context import StoreContext
 from node.delivery import deliver
 from node.flow import HERE, Done, Flow, Flows, Send
 from node.group import Group
@@ -45,6 +46,7 @@ from node.ports import (
 )
 from node.raft.messages import Message, Tick
 from node.records import Records
+from node.relief import relieve
 from node.replicas import Replicas
 from node.scrub import Scrubber
 from node.snapshots import Snapshots
@@ -57,7 +59,7 @@ Move = tuple[Callable[..., None], Any, Any]
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)  # the simulated world listens to hosts
-class Host:
+class Host(StoreContext):
     """All groups of one node.
 
     1. A step never blocks and never loses an event.
@@ -75,23 +77,19 @@ class Host:
         settings: Settings,
         now: float,
     ) -> None:
-        self.identity = identity
-        self.state = state
+        super().__init__(identity, settings, state, now)
         self.assembly = assembly
-        self.settings = settings
-        self.now, self.steps, self.looks = now, 0, 0
         self.stopped: str | None = None
         self.outlived = ""  # the address of another process that runs as this node, if it stopped for that
         self.left = False  # stopped because the node is of the cluster no more: nothing has failed
         self.outbox = Outbox(assembly.routes.address)
         self.admission = Admission()
-        self.budget = ReplyBudget()
         self.here = Here(self)
         self.flows = Flows(self._send_wish, self.here.answer)
         self.flows.now = now
-        self.liveness = Liveness(self, now)
-        self.replicas = Replicas(self, journal, state, chance)
-        self.snapshots = Snapshots(self, self.replicas, state)
+        self.liveness = Liveness(self, self.outbox, now)
+        self.replicas = Replicas(self, journal, state, assembly, self.liveness, chance)
+        self.snapshots = Snapshots(self, self.outbox, self.replicas, state, assembly)
         self._inbox: list[Request] = []
         self._moves: list[Move] = []  # of flows: they never run inside of a group's cycle
         self._due = False  # a flow has sent something since the last step ended
@@ -104,6 +102,10 @@ class Host:
         self._behind: dict[Group, None] = {}  # groups with entries to apply
         self.timers = Timers(self.replicas.groups.get)
         self.replicas.recover()
+        monitors = self.replicas.disk_monitors
+        if monitors:
+            self.start(self.intake.disk.run(monitors))
+            self.start(relieve(self, self.outbox, monitors, self.intake.refuse_held))
 
     @property
     def wake_at(self) -> float:
@@ -360,6 +362,18 @@ class Host:
             return False
         self.reply(request, OVERLOADED)
         return True
+
+    def postpones(self, request: Request) -> bool:
+        """Defer a long query to the next step. Returns False if the query must run now."""
+        return self.intake.postpones(request)
+
+    def hand_over(self, request: Request) -> None:
+        """Dispatch a request to its replica again."""
+        self.intake.hand_over(request)
+
+    def is_cut_off(self) -> bool:
+        """Return whether this node cannot reach a majority of the placement driver's members."""
+        return self.intake.is_cut_off()
 
     def redirect(self, group: int, node: int) -> NotLeader:
         """The reply that names who may lead a group, with the address where that is known."""

@@ -10,11 +10,10 @@ from math import inf
 from typing import TYPE_CHECKING, Any
 
 from node.config import FLUSH_AGAIN_SECONDS, INBOX_REQUESTS_MAX, POSTPONED_MAX, REQUEST_SECONDS
-from node.disk_admission import DiskAdmission
+from node.disk_admission import DiskAdmission, DispatchQueues
 from node.disk_messages import DiskReport
 from node.flow import Flow
 from node.following import Following
-from node.group import Group
 from node.machine import Request
 from node.messages import OVERLOADED, Busy, NoGroup, NotLeader, Refused
 from node.orders import carry_out
@@ -26,7 +25,7 @@ if TYPE_CHECKING:
 CLOSED_LINKS_MAX = 4_096
 
 
-class Intake:
+class Intake(DispatchQueues):
     """The requests of one node that have not reached their group yet.
 
     1. `ticking` is emptied once in each round of a step: one question for all that came before it (O3, C2a).
@@ -43,13 +42,12 @@ class Intake:
         services: Mapping[type, Callable[[Request], Flow[Any]]],
         ticks: Callable[[int], Flow[int | None]],
     ) -> None:
+        super().__init__()
         self._host = host
-        self.disk = DiskAdmission(host)
+        self.disk = DiskAdmission(host, self, host.outbox, host.liveness.table)
         self._services = {PassOn: self._pass_on, DiskReport: self.disk.on_report, **services}
         self._ticks = ticks
-        self.ticking: list[tuple[Group, Request]] = []
         self.postponed: list[Request] = []
-        self.held: dict[int, list[Request]] = {}
         self._held_count = 0
         self._answered = -1  # the step in which the journal answered last
         self.following = Following(host)

@@ -5,19 +5,17 @@ stand in node/support.py, the rest in node/raft/. Nothing here runs for a group 
 """
 
 from collections import deque
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from node.codec import encode
 from node.config import CONTROL_GROUP
+from node.context import PeerLinks, StoreContext
 from node.group import Group
 from node.raft.leases import Support as Table
 from node.raft.membership import members
 from node.raft.messages import Configuration, Lapsed, Role, Supported, Tick, Wake
 from node.raft.quorum import agreed
 from node.support import Doubtful, Support, SupportInput, SupportMessage, Unsupported
-
-if TYPE_CHECKING:
-    from node.host import Host
 
 GROUPS_TOLD_MAX = 256  # in one step; some 5 ms
 
@@ -40,9 +38,10 @@ class Liveness:
        heard of the lapse before it (P2); until then the table holds no promise, so nothing is bound or counted.
     """
 
-    def __init__(self, host: "Host", now: float) -> None:
+    def __init__(self, host: StoreContext, peers: PeerLinks, now: float) -> None:
         identity = host.identity
         self._host = host
+        self._peers = peers
         self.table = Table()
         self._support = Support(identity.node, identity.life, host.settings, self.table, now, identity.life > 1)
         self.table.quiet_until = self._support.quiet_until
@@ -66,7 +65,7 @@ class Liveness:
         for each in ready.inputs:
             self._tell(each)
         for node, message in ready.messages:
-            host.outbox.support(node, encode(message), host.now)
+            self._peers.support(node, encode(message), host.now)
         if self._telling:
             self._tell_on()
         self.wake_at = host.now if self._telling else self._support.wake_at

@@ -11,6 +11,7 @@ from typing import Any
 
 from node.codec import encode
 from node.config import DIAL_SLOW_SECONDS, FRAME_BYTES_MAX
+from node.context import PeerLinks
 from node.heartbeat import ALIVE, FailureDetector
 from node.messages import OVERLOADED, Refused
 from node.passing import around
@@ -26,7 +27,7 @@ WAITING_REQUESTS_MAX = 10_000  # per node that is being dialled
 OVERLOADED_BODY = encode(OVERLOADED)
 
 
-class Outbox:
+class Outbox(PeerLinks):
     """Frames on their way out of one step, and the links that they go by.
 
     1. A request is sent once or not at all, on one link, and its copy is told lost with that link.
@@ -36,8 +37,8 @@ class Outbox:
     """
 
     def __init__(self, address: Callable[[int], str | None]) -> None:
+        super().__init__()
         self._address = address
-        self.link_of: dict[int, int] = {}
         self.node_of: dict[int, int] = {}
         self._replies: dict[int, list[tuple[int, bytes]]] = {}  # by link; what follows, by node
         self._raft: dict[int, list[Row]] = {}

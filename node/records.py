@@ -5,14 +5,12 @@ Does not own the disk (node/journal.py) nor what a group persists (node/group.py
 """
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from node.context import StoreContext
 from node.group import Group
 from node.ports import GroupRecord, Record
 from node.raft.messages import Message
-
-if TYPE_CHECKING:
-    from node.host import Host
 
 RECORDS_AHEAD: Final = 4  # with fewer all wait for one disk at a time; without a limit a dead disk is fed for ever
 Rows = list[tuple[Group, int, int, Sequence[tuple[int, Message]]]]  # group, its last term and index then, promises
@@ -25,7 +23,7 @@ class Records:
     2. Records are synced in their order; `_pending` holds what waits for those that are not yet.
     """
 
-    def __init__(self, host: "Host") -> None:
+    def __init__(self, host: StoreContext) -> None:
         self._host = host
         self.gathered: list[GroupRecord] = []  # what this step has to persist
         self.busy = False  # the journal has so many records to answer for that commands had better gather for the next

@@ -5,23 +5,25 @@ can be late, so a group is handed on at most once in RELIEF_SECONDS. Does not ow
 nor the transfer (node/raft/orders.py). Read next: node/space.py.
 """
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from itertools import islice
 from typing import TYPE_CHECKING
 
 from node.config import RELIEF_SECONDS, RETIRE_LOOK_SECONDS, RETIRE_SECONDS, SPACE_LOOK_SECONDS
+from node.context import PeerLinks, StoreContext
 from node.flow import Flow, Sleep
 from node.raft.messages import Role
 from node.space import Space
 
 if TYPE_CHECKING:
     from node.group import Group
-    from node.host import Host
 
 GROUPS_PER_LOOK_MAX = 100
 
 
-def relieve(host: "Host", spaces: Sequence[Space]) -> Flow[None]:
+def relieve(
+    host: StoreContext, peers: PeerLinks, spaces: Sequence[Space], refuse_held: Callable[[str], None]
+) -> Flow[None]:
     """Look after the room that a node has, for as long as it lives."""
     tried: dict[int, float] = {}
     while True:
@@ -31,10 +33,10 @@ def relieve(host: "Host", spaces: Sequence[Space]) -> Flow[None]:
             tried.clear()
             continue
         if any(space.refused for space in spaces):  # the journal may wait: so does who waits for it
-            host.intake.refuse_held(why)
+            refuse_held(why)
         due = (
             each
-            for each in _successors(host, spaces[0].full_nodes)
+            for each in _successors(host, peers, spaces[0].full_nodes)
             if host.now - tried.get(each[0].number, float("-inf")) >= RELIEF_SECONDS
         )
         for group, target in islice(due, GROUPS_PER_LOOK_MAX):
@@ -42,10 +44,10 @@ def relieve(host: "Host", spaces: Sequence[Space]) -> Flow[None]:
             group.hand_on(target)
 
 
-def retire(host: "Host") -> Flow[int]:
+def retire(host: StoreContext, peers: PeerLinks) -> Flow[int]:
     """Before a node stops: hand on all that others can lead, so that nobody waits for an election. How many groups."""
     until, told = host.now + RETIRE_SECONDS, set()
-    while host.now < until and (led := list(islice(_successors(host), GROUPS_PER_LOOK_MAX))):
+    while host.now < until and (led := list(islice(_successors(host, peers), GROUPS_PER_LOOK_MAX))):
         for group, target in led:
             group.hand_on(target)
             told.add(group.number)
@@ -53,15 +55,15 @@ def retire(host: "Host") -> Flow[int]:
     return len(told)
 
 
-def _successors(host: "Host", full: Collection[int] = ()) -> "Iterator[tuple[Group, int]]":
+def _successors(host: StoreContext, peers: PeerLinks, full: Collection[int] = ()) -> "Iterator[tuple[Group, int]]":
     """The groups that are led here and could be led elsewhere, each with the replica that would take it."""
     for group in list(host.replicas.groups.values()):
-        target = _successor(host, group, full)
+        target = _successor(host, peers, group, full)
         if target:
             yield group, target
 
 
-def _successor(host: "Host", group: "Group", full: Collection[int]) -> int:
+def _successor(host: StoreContext, peers: PeerLinks, group: "Group", full: Collection[int]) -> int:
     """The voter that is furthest, on a linked node that is not `full`; 0 if there is none, or nothing to hand on.
 
     A node that has just started may not lead yet, and gives no support either (P6).
@@ -72,6 +74,6 @@ def _successor(host: "Host", group: "Group", full: Collection[int]) -> int:
     others = [
         each for each in group.raft.configuration.voters if each.replica != group.replica and each.node not in full
     ]
-    linked = [each for each in others if each.node in host.outbox.link_of]
+    linked = [each for each in others if each.node in peers.link_of]
     able = [each.replica for each in linked if not host.settings.leases or group.raft.support.runs(each.node, host.now)]
     return max(able, key=lambda replica: match.get(replica, 0), default=0)

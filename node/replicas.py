@@ -8,7 +8,6 @@ A replica id is never used twice: what a tombstone covers creates nothing (traps
 from collections.abc import Callable
 from dataclasses import replace
 from math import inf
-from typing import TYPE_CHECKING
 
 from node.config import (
     LOG_KEPT_BYTES,
@@ -17,12 +16,14 @@ from node.config import (
     LOGS_KEPT_TIMES,
     Settings,
 )
+from node.context import StoreContext
 from node.errors import RECOVER, DiskError
 from node.flow import Flow, Sleep
 from node.group import Group
+from node.liveness import Liveness
 from node.machine import Machine, StartGroup, StopGroup
 from node.mark import decode_mark, encode_mark, encode_quarantine, encode_tombstone, read_quarantine, read_tombstone
-from node.ports import GroupRecord, JournalPort, Recovered, StatePort
+from node.ports import Assembly, GroupRecord, JournalPort, Recovered, StatePort
 from node.raft.core import Raft
 from node.raft.membership import NOBODY, decode_configuration, members
 from node.raft.messages import (
@@ -35,11 +36,7 @@ from node.raft.messages import (
     Role,
 )
 from node.raft.settings import RaftSettings
-from node.relief import relieve
 from node.space import Space, space_of
-
-if TYPE_CHECKING:
-    from node.host import Host
 
 IDLE_SECONDS = 0.2  # until a group with nothing to do sleeps: to wake it costs nothing
 GATHERED_ENTRIES_MAX = 10  # that a follower applies together
@@ -63,10 +60,20 @@ class Replicas:
        remaining members have removed it. Its log stays in the journal until then.
     """
 
-    def __init__(self, host: "Host", journal: JournalPort, state: StatePort, chance: Callable[[], float]) -> None:
+    def __init__(
+        self,
+        host: StoreContext,
+        journal: JournalPort,
+        state: StatePort,
+        assembly: Assembly,
+        liveness: Liveness,
+        chance: Callable[[], float],
+    ) -> None:
         self._host = host
         self._journal = journal
         self._state = state
+        self._assembly = assembly
+        self._liveness = liveness
         self._chance = chance
         self._settings = raft_settings(host.settings)
         self._first_settings = replace(
@@ -118,9 +125,11 @@ class Replicas:
         self._spaces = tuple(each for each in map(space_of, (self._journal, self._state)) if each is not None)
         for space in self._spaces:
             space.node = self._host.identity.node
-        if self._spaces:
-            self._host.start(self._host.intake.disk.run(self._spaces))
-            self._host.start(relieve(self._host, self._spaces))
+
+    @property
+    def disk_monitors(self) -> tuple[Space, ...]:
+        """The free space monitors of the log store and the state store. Empty before `recover`, or without a disk."""
+        return self._spaces
 
     def short(self) -> str:
         """Why this node takes no writes, for want of room; empty if it does."""
@@ -163,9 +172,9 @@ class Replicas:
         host = self._host
         raft = Raft(
             replica, configuration, HardState(*log.hard), Position(*log.base), log.entries, applied,
-            self._settings if number else self._first_settings, self._chance, host.now, host.liveness.table,
+            self._settings if number else self._first_settings, self._chance, host.now, self._liveness.table,
         )  # fmt: skip
-        made = None if machine is None else host.assembly.machine(number, machine, self._state)
+        made = None if machine is None else self._assembly.machine(number, machine, self._state)
         group = Group(host, number, replica, raft, made)
         before = self.groups.get(number)
         if before is not None:  # uninitialised: its place in the books of support is this one's
@@ -290,7 +299,7 @@ class Replicas:
         self.gone[number] = replica + 1
         self._going[number] = 0
         self._caught_up(number)
-        self._host.liveness.gone(group)
+        self._liveness.gone(group)
         return encode_tombstone(replica + 1)
 
     def synced(self, upto: int) -> None:

@@ -6,7 +6,6 @@ follower needs one: the core says so. Read next: node/state.py.
 
 from collections import defaultdict, deque
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from node.config import (
     CONTROL_GROUP,
@@ -16,18 +15,16 @@ from node.config import (
     SNAPSHOTS_AT_ONCE,
     TAKEN_LOOK_SECONDS,
 )
+from node.context import PeerLinks, StoreContext
 from node.flow import Flow, Send, Sleep
 from node.group import Group
 from node.machine import Machine
 from node.mark import decode_mark, encode_mark
 from node.messages import AskProgress
-from node.ports import Dumped, StatePort
+from node.ports import Assembly, Dumped, StatePort
 from node.raft.messages import Configuration, NotRestored, Position, Restored, Role, SnapshotOffer, SnapshotSent
 from node.raft.progress import Sending
 from node.replicas import Replicas, machines
-
-if TYPE_CHECKING:
-    from node.host import Host
 
 
 @dataclass(eq=False, slots=True)
@@ -66,8 +63,12 @@ class Snapshots:
        come. No other node waits for that: on a full disk nothing becomes durable for as long as it is full.
     """
 
-    def __init__(self, host: "Host", replicas: Replicas, state: StatePort) -> None:
+    def __init__(
+        self, host: StoreContext, peers: PeerLinks, replicas: Replicas, state: StatePort, assembly: Assembly
+    ) -> None:
         self._host = host
+        self._peers = peers
+        self._assembly = assembly
         self._replicas = replicas
         self._state = state
         self._dumps: dict[int, _Outgoing] = {}  # by ticket
@@ -133,7 +134,7 @@ class Snapshots:
     def _send(self, out: _Outgoing, base: Position, found: Dumped) -> Flow[None]:
         """Each chunk is read when its turn has come: together they may be larger than memory. The follower holds all of
         them until they are durable there, which is waited for."""
-        group, node, outbox = out.group, out.node, self._host.outbox
+        group, node, outbox = out.group, out.node, self._peers
         whole, last = True, len(found.chunks)
         for count in range(last + 1):
             if count and count % SNAPSHOT_CHUNKS_AHEAD == 0:
@@ -154,7 +155,7 @@ class Snapshots:
 
         Without a link to it others may answer in its place (node/passing.py), and what it held on the way is gone.
         """
-        lead = out.group.raft.leadership if self._leads(out) and out.node in self._host.outbox.link_of else None
+        lead = out.group.raft.leadership if self._leads(out) and out.node in self._peers.link_of else None
         standing = None if lead is None else lead.standing(out.follower)
         return standing is not None and standing.sending is Sending.PROBE
 
@@ -203,7 +204,7 @@ class Snapshots:
             group.raft.step(NotRestored())  # the chunks went by another link than the offer, and were lost with it
             return
         _, configuration, machine, _ = decode_mark(incoming.mark)
-        made = self._host.assembly.machine(number, machine, self._state)
+        made = self._assembly.machine(number, machine, self._state)
         first, last = made.span()
         others = [
             pair for pair in machines(self._replicas.groups) if pair[0] is not group and _overlap(first, last, pair[1])

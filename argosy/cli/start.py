@@ -168,7 +168,7 @@ async def _serve(node: LocalNode, log: Any, others: list[str], reach: Reach, ren
                 if retires:
                     nursery.cancel_scope.cancel()
                 retires = True
-                node.host.start(retire(node.host), retired)
+                node.host.start(retire(node.host, node.host.outbox), retired)
                 node.engine.links.wake()
 
 

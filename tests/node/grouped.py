@@ -135,7 +135,7 @@ class Keeper:
 
     def __init__(self, settings: Settings) -> None:
         self.now, self.steps, self.looks = 0.0, 0, 0
-        self.intake = self.records = self.replicas = self.snapshots = self.timers = self
+        self.records = self.replicas = self.snapshots = self.timers = self
         self.did: Did = []
         self.state = Rows(self.did)
         self.budget = ReplyBudget()

@@ -64,8 +64,8 @@ class House:
         self.groups: dict[int, Group] = {}
         self.touched: list[int] = []
         self.sent: list[tuple[int, Any]] = []
-        self.replicas = self.outbox = self
-        self.liveness = Liveness(self, self.now)  # type: ignore[arg-type]
+        self.replicas = self
+        self.liveness = Liveness(self, self, self.now)  # type: ignore[arg-type]
 
     def touch(self, group: Group) -> None:
         self.touched.append(group.number)

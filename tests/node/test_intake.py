@@ -65,7 +65,7 @@ class Desk(Keeper):
         self.records, self.busy = self, False
         self.seen: list[tuple[Any, ...]] = []
         self.groups: dict[int, Any] = {number: Door(number, self.seen) for number in (0, 5, 6)}
-        self.replicas = self.assembly = self.routes = self
+        self.replicas = self.assembly = self.routes = self.outbox = self.liveness = self.table = self
         self.members: tuple[tuple[int, str], ...] = ((1, "n1"), (3, "n3"), (4, "n4"))
         self.errand = Signal()
         self.asked: list[tuple[int, Signal]] = []

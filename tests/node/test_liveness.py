@@ -81,7 +81,7 @@ class Node:
         self.scheduled: list[int] = []
         self.ticked: list[FakeRaft] = []
         self.timers = SimpleNamespace(cycled=lambda group: self.scheduled.append(group.number))
-        self.liveness = Liveness(self, 0.0)  # type: ignore[arg-type]
+        self.liveness = Liveness(self, self.outbox, 0.0)  # type: ignore[arg-type]
         for number in range(groups):
             follow = Follow(2, 2, 1) if number % 3 == 0 else Follow(3, 3, 1) if number % 3 == 1 else None
             group = FakeGroup(number, FakeRaft(host=self, follow=follow))

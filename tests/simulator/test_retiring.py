@@ -15,7 +15,7 @@ def test_a_node_retires_and_another_leads_at_once():
         node = c.leader("key")
         host = c._node(node).host
         groups, handed = led(host), []
-        host.start(retire(host), lambda result, error: handed.append(result))
+        host.start(retire(host, host.outbox), lambda result, error: handed.append(result))
         c.run_for(1.0)
         assert handed == [len(groups)]
         assert led(host) == []
@@ -29,7 +29,7 @@ def test_a_node_retires_and_another_leads_at_once():
 def test_who_has_no_successor_stops_at_once():
     with argosy.testing.cluster(nodes=1, seed=1) as c:
         host, handed = c._node(1).host, []
-        host.start(retire(host), lambda result, error: handed.append(result))
+        host.start(retire(host, host.outbox), lambda result, error: handed.append(result))
         c.run_for(1.0)
         assert handed == [0]
 
@@ -45,6 +45,6 @@ def test_a_node_that_has_just_started_is_no_successor():
         c.run_for(0.4)
         host, handed = c._node(node).host, []
         assert first in host.outbox.link_of
-        host.start(retire(host), lambda result, error: handed.append(result))
+        host.start(retire(host, host.outbox), lambda result, error: handed.append(result))
         c.run_for(0.7)
         assert handed, "it may not lead yet, and another one can"

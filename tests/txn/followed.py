@@ -99,7 +99,7 @@ class FollowedStage(Stage):
         self.ranges[0].open()
         self.questions: list[tuple[int, Send]] = []
         self.lines: list[str] = []
-        self.now, self.looks, self.intake = 0.0, 0, self
+        self.now, self.looks = 0.0, 0
         self.postponed: list[Request] = []
         self.budget = ReplyBudget()
         self.flows = Flows(self._send)

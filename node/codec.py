@@ -10,7 +10,7 @@ Does not own frames (node/frame.py) or what a message means. Read next: node/mac
 import os
 from collections.abc import Callable
 from functools import lru_cache
-from typing import Annotated, Any, Self, Union
+from typing import Annotated, Any, ClassVar, Literal, Self, Union
 
 import cbor2
 import msgspec
@@ -20,10 +20,34 @@ from node.errors import Malformed
 DEPTH_MAX = 12
 NUMBER_MAX = (1 << 63) - 1
 Natural = Annotated[int, msgspec.Meta(ge=0, le=NUMBER_MAX)]
+RequestKind = Literal["command", "query", "nearby", "service"]
 _classes: list[type["Message"]] = []
 
 
-class Message(msgspec.Struct, array_like=True, frozen=True, gc=False, forbid_unknown_fields=True):
+class Dispatchable:
+    """The attributes that a node may read on any message, with their defaults.
+
+    A peer can send any decodable message as a request, including a reply, so every `Message` has these attributes.
+    The request base classes in node/requests.py derive from this class too, and add the attributes of each kind.
+    """
+
+    __slots__ = ()
+    # The dispatch path, which the request base class sets. None for admin requests and for messages that are no
+    # requests.
+    sort: ClassVar[RequestKind | None] = None
+    # Whether the node fetches a timestamp into `Request.tick` before it evaluates this command or query.
+    wants_tick: ClassVar[bool] = False
+    # Whether this request must not be proxied through a third node, where it could overtake earlier frames.
+    keeps_order: ClassVar[bool] = False
+    # Whether the sender of this command usually sends another to the same group as soon as it is answered. The next
+    # proposal then waits briefly for it. The message of a batched entry sets this for all commands in the batch.
+    returns: ClassVar[bool] = False
+    # Whether this reply only carries rows that were read. It may then be replaced by `OVERLOADED` if it is too large
+    # for the reply budget.
+    holds_rows: ClassVar[bool] = False
+
+
+class Message(msgspec.Struct, Dispatchable, array_like=True, frozen=True, gc=False, forbid_unknown_fields=True):
     """What somebody says to somebody else: `class Ping(Message, frozen=True, tag=300)`.
 
     A tag is never used for anything else again. What an own program makes is right already; what comes from outside

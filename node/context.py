@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from mypy_extensions import mypyc_attr
 
 from node.budget import ReplyBudget
+from node.codec import Dispatchable
 from node.config import Settings
 from node.flow import Done, Flow
 from node.machine import Request
@@ -76,7 +77,7 @@ class StoreContext:
         """Send a Raft message to another replica of the group when this step ends."""
         raise NotImplementedError
 
-    def reply(self, request: Request, reply: Any) -> None:
+    def reply(self, request: Request, reply: Dispatchable) -> None:
         """Answer a request."""
         raise NotImplementedError
 

@@ -8,13 +8,13 @@ its budget to its peers, and the leader checks every command against the budget 
 - All three kinds are paced. LMDB copies every page that a commit touches and reuses the old copy two commits later, so
   even a delete can need as much space as the rows that it removes. Small commits keep that need within the reserve.
 
-A command takes part by having `row_count`. It sets `only_deletes` or `ends` to be of the second or third kind.
+A command takes part by setting `row_count`. It sets `only_deletes` or `ends` to be of the second or third kind.
 While all disks have ample space, `DiskAdmission.active` is False and commands bypass this module.
 """
 
 from collections.abc import Sequence
 from enum import IntEnum
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, cast
 
 from node.config import SPACE_LOOK_SECONDS
 from node.context import PeerLinks, StoreContext
@@ -26,6 +26,7 @@ from node.messages import Busy, Done
 from node.raft.leases import Support as Table
 from node.raft.membership import members
 from node.raft.quorum import agreed
+from node.requests import CommandRequest
 from node.space import PAGE_BYTES, Space, space_of
 
 AMPLE_BYTES: Final = 512 << 20  # More than a node can write between two measurements.
@@ -63,12 +64,14 @@ class Demand(NamedTuple):
 def demand_of(request: Request) -> Demand | None:
     """Return the demand of a command, or None if the command is not subject to admission control."""
     message = request.message
-    rows = getattr(message, "row_count", None)
+    if not isinstance(message, CommandRequest):
+        return None
+    rows = message.row_count
     if rows is None:
         return None
     size = len(request.body) + rows * ROW_OVERHEAD_BYTES
     peak = COPIES * len(request.body) + rows * PAGE_BYTES
-    return Demand(rows, size, peak, getattr(message, "only_deletes", False), getattr(message, "ends", False))
+    return Demand(rows, size, peak, message.only_deletes, message.ends)
 
 
 def judge(budget: DiskReport, demand: Demand) -> Decision:
@@ -142,7 +145,7 @@ class DiskAdmission:
 
     def on_report(self, request: Request) -> Flow[Done]:
         """Serve a `DiskReport`."""
-        report: DiskReport = request.message
+        report = cast(DiskReport, request.message)
         if report.node in self._peers.link_of:
             self._set_budget(report.node, report if _is_tight(report) else None)
         yield from ()

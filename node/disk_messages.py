@@ -1,8 +1,7 @@
 """Messages about full disks."""
 
-from typing import ClassVar
-
 from node.codec import Message
+from node.requests import ServiceRequest
 
 REASON_CHARACTERS_MAX = 8192
 
@@ -17,7 +16,7 @@ class DiskFull(Message, frozen=True, tag=44):
     divisible: bool = False
 
 
-class DiskReport(Message, frozen=True, tag=45):
+class DiskReport(ServiceRequest, Message, frozen=True, tag=45):
     """Service: a node's disk budget, which it sends to its peers while it is low on space. The reply is `Done`.
 
     All sizes are in bytes, and the first two may be negative.
@@ -30,7 +29,6 @@ class DiskReport(Message, frozen=True, tag=45):
     in_flight: int  # An upper estimate of the space that accepted, uncommitted commands will need.
     why: str  # The reason why the node takes no writes, or empty.
     stalled: bool  # A commit has failed for lack of space and waits for a retry.
-    sort: ClassVar[str] = "service"
 
     def check(self) -> None:
         """Validate the sizes."""

@@ -20,6 +20,8 @@ from functools import partial
 from math import inf
 from typing import Any, TypeVar
 
+from node.codec import Dispatchable
+
 T = TypeVar("T")
 Flow = Generator[Any, Any, T]
 Done = Callable[[Any, BaseException | None], None]
@@ -41,10 +43,10 @@ class Send:
     node: int
     group: int
     span: int
-    message: Any
+    message: Dispatchable
     seconds: float
 
-    def __init__(self, node: int, group: int, span: int, message: Any, seconds: float) -> None:
+    def __init__(self, node: int, group: int, span: int, message: Dispatchable, seconds: float) -> None:
         self.node, self.group, self.span, self.message, self.seconds = node, group, span, message, seconds
 
 

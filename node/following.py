@@ -24,7 +24,7 @@ Real time holds, for T is a tick asked for after the query came (O3), or one tha
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, cast
 
 from node.config import LOOKS_PER_STEP
 from node.context import StoreContext
@@ -33,6 +33,7 @@ from node.group import Group
 from node.machine import Request
 from node.messages import Permitted
 from node.raft.messages import AskLeader
+from node.requests import FollowerReadRequest
 
 ASKED_AT_ONCE = 256  # queries that one question stands for
 LEAVE_SECONDS = 0.35  # for the leader's answer, and again for its index: then the client asks the leader itself
@@ -88,7 +89,7 @@ class Following:
         if not node or not self._readable(group):
             self._refuse(group, requests)
             return
-        question = requests[0].message.ask(group.machine, requests)
+        question = cast(FollowerReadRequest, requests[0].message).ask(group.machine, requests)
         reply = yield Send(node, group.number, span, question, LEAVE_SECONDS)
         if type(reply) is not Permitted:
             self._refuse(group, requests)
@@ -126,7 +127,8 @@ class Following:
             return True
         if host.looks >= LOOKS_PER_STEP and host.postpones(request):
             return True
-        reply = request.message.answer(group.machine, request, granted)
+        query: FollowerReadRequest = request.message  # type: ignore[assignment]
+        reply = query.answer(group.machine, request, granted)
         host.looks += request.looks
         if reply is not None:
             host.reply(request, reply)

@@ -39,6 +39,7 @@ from node.raft.messages import (
     Transfer,
     Wake,
 )
+from node.requests import CommandRequest
 from node.space import refusal
 
 SERVES: Final = ("serves",)  # the token of requests that came before L1 was fulfilled
@@ -132,7 +133,8 @@ class Group:
     def _take_command(self, request: Request) -> None:
         host, machine = self.host, self.machine
         assert machine is not None, "a leader has a machine"
-        full = refusal(host.state, self.number, request.message)
+        command: CommandRequest = request.message  # type: ignore[assignment]
+        full = refusal(host.state, self.number, command)
         if full or len(request.body) > ENTRY_BYTES_MAX or not self.raft.accepts_proposals:
             host.reply(request, Busy(full))
             return

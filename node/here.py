@@ -4,11 +4,12 @@ Owns the one door to such answers. They are those of `Group.take` for a leader w
 wait, and every command, goes the ordinary way (`Host`). Does not own what a query means. Read next: node/flow.py.
 """
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from node.config import LOOKS_PER_STEP
 from node.flow import HERE, Send
 from node.machine import Answer, Machine, Request
+from node.requests import QueryRequest
 
 if TYPE_CHECKING:
     from node.host import Host
@@ -38,9 +39,9 @@ class Here:
     def answer(self, wish: Send) -> Any:
         """The reply to a query for a group that this node leads under a lease; None if it must be asked otherwise."""
         host, message = self._host, wish.message
-        if wish.node not in (HERE, host.identity.node) or getattr(message, "sort", None) != "query":
+        if wish.node not in (HERE, host.identity.node) or message.sort != "query":
             return None
-        if host.looks >= LOOKS_PER_STEP and getattr(message, "is_long", False):
+        if host.looks >= LOOKS_PER_STEP and cast(QueryRequest, message).is_long:
             return None
         machine = self.led(wish.group)
         tick = host.assembly.tick() if machine is not None and message.wants_tick else 0

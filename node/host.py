@@ -12,7 +12,7 @@ from mypy_extensions import mypyc_attr
 
 from node.admission import LIGHT_STEP_EVENTS, Admission
 from node.budget import LARGE_REPLY_BYTES
-from node.codec import encode
+from node.codec import Dispatchable, encode
 from node.config import DISK_SILENT_SECONDS, FLUSH_LOAD, INBOX_REQUESTS_MAX, Settings
 from node.context import StoreContext
 from node.delivery import deliver
@@ -48,6 +48,7 @@ from node.raft.messages import Message, Tick
 from node.records import Records
 from node.relief import relieve
 from node.replicas import Replicas
+from node.requests import QueryRequest
 from node.scrub import Scrubber
 from node.snapshots import Snapshots
 from node.timers import Timers
@@ -341,7 +342,7 @@ class Host(StoreContext):
 
     # -- what groups and flows need --------------------------------------------------------------------------------
 
-    def reply(self, request: Request, reply: Any) -> None:
+    def reply(self, request: Request, reply: Dispatchable) -> None:
         """Answer one request."""
         if request.link == FLOWS_LINK:
             self._moves.append((self.flows.replied, request.copy, reply))
@@ -349,7 +350,7 @@ class Host(StoreContext):
         body = encode(reply)
         if len(body) >= LARGE_REPLY_BYTES:
             # A proxied read is a service here, and only its reply shows that it has changed nothing.
-            refusable = getattr(reply, "holds_rows", False) or getattr(request.message, "sort", None) == "query"
+            refusable = reply.holds_rows or request.message.sort == "query"
             if not self.budget.take(request.link, len(body), refusable):
                 body = OVERLOADED_BODY
         if self.admission.total:
@@ -358,7 +359,8 @@ class Host(StoreContext):
 
     def rejects_read(self, request: Request) -> bool:
         """Answer a read with `OVERLOADED` if its connection has no room for rows. Returns whether it did."""
-        if not getattr(request.message, "returns_rows", False) or self.budget.has_room(request.link):
+        query: QueryRequest = request.message  # type: ignore[assignment]
+        if not query.returns_rows or self.budget.has_room(request.link):
             return False
         self.reply(request, OVERLOADED)
         return True
@@ -387,14 +389,14 @@ class Host(StoreContext):
     def _send_wish(self, copy: int, wish: Send) -> None:
         self._due, node = True, wish.node
         if node in (HERE, self.identity.node):
-            command = getattr(wish.message, "sort", None) == "command"
+            command = wish.message.sort == "command"
             body = encode(wish.message) if command else b""
             self.flows.weigh(node, len(body))
             self._inbox.append(Request(FLOWS_LINK, copy, wish.group, wish.span, body, wish.message, self.now))
         else:
             body = encode(wish.message)
             self.flows.weigh(node, len(body))
-            direct = getattr(wish.message, "keeps_order", False)
+            direct = wish.message.keeps_order
             self.outbox.request(node, (copy, wish.group, wish.span, body), self.now, direct)
 
     def send_raft(self, group: Group, target: int, message: Message) -> None:

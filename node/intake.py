@@ -7,7 +7,7 @@ with it (node/group.py). Read next: node/group.py.
 from collections.abc import Callable, Mapping
 from itertools import filterfalse
 from math import inf
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from node.config import FLUSH_AGAIN_SECONDS, INBOX_REQUESTS_MAX, POSTPONED_MAX, REQUEST_SECONDS
 from node.disk_admission import DiskAdmission, DispatchQueues
@@ -18,6 +18,7 @@ from node.machine import Request
 from node.messages import OVERLOADED, Busy, NoGroup, NotLeader, Refused
 from node.orders import carry_out
 from node.passing import PassOn, pass_on
+from node.requests import QueryRequest, ServiceRequest
 
 if TYPE_CHECKING:
     from node.host import Host
@@ -88,7 +89,7 @@ class Intake(DispatchQueues):
 
     def postpones(self, request: Request) -> bool:
         """Where a step has done enough: a long query begins again with the next one, if not too many wait for that."""
-        if not getattr(request.message, "is_long", False):
+        if not cast(QueryRequest, request.message).is_long:
             return False
         if len(self.postponed) < POSTPONED_MAX:
             self.postponed.append(request)
@@ -140,7 +141,7 @@ class Intake(DispatchQueues):
 
     def take(self, request: Request) -> None:
         """Send a request on its way."""
-        sort = getattr(request.message, "sort", None)
+        sort = request.message.sort
         if sort == "service":
             self._serve(request)
         elif self.disk.active and sort == "command" and self.disk.intercept(request):
@@ -162,7 +163,7 @@ class Intake(DispatchQueues):
         if request.link in self._closed:
             host.admission.answered.append(request)
             return
-        sort = getattr(message, "sort", None)
+        sort = message.sort
         group = host.replicas.groups.get(request.group)
         if group is None:
             host.reply(request, self._elsewhere(request))
@@ -195,7 +196,7 @@ class Intake(DispatchQueues):
             return
         key, interruptible = (
             (request.link, request.copy),
-            getattr(request.message, "reply_if_cut_off", None) is not None,
+            cast(ServiceRequest, request.message).reply_if_cut_off is not None,
         )
         if interruptible:
             if self.is_cut_off():
@@ -220,7 +221,9 @@ class Intake(DispatchQueues):
         if self.is_cut_off():
             requests, self.interruptible = self.interruptible, {}
             for request in requests.values():
-                self._host.reply(request, request.message.reply_if_cut_off)
+                reply = cast(ServiceRequest, request.message).reply_if_cut_off
+                assert reply is not None, "only a service with such a reply is interruptible"
+                self._host.reply(request, reply)
 
     def is_cut_off(self) -> bool:
         """Return whether this node cannot reach a majority of the placement driver's members."""

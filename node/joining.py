@@ -8,8 +8,9 @@ bytes are. Read next: node/group.py.
 from collections.abc import Iterable, Sequence
 from typing import Final
 
+from node.codec import Dispatchable
 from node.config import COMPANY_SHARE, GATHER_SECONDS
-from node.machine import Applied, Proposal, Request
+from node.machine import Applied, Joint, Proposal, Request
 
 REQUESTS_MAX: Final = 512  # in one entry
 BYTES_MAX: Final = 256 << 10  # of their bodies, but for a single larger one
@@ -53,7 +54,8 @@ def _joined(run: Sequence[Admitted]) -> tuple[bytes, Request]:
         return proposal.stamp + first.body, first
     joins = proposal.joins
     assert joins is not None, "only what joins is gathered"
-    body, message = joins(run)
+    body, joint = joins(run)
+    message: Dispatchable = joint  # type: ignore[assignment]  # Every `Joint` is a message.
     shares = [request for _, request in run]
     return body, Request(first.link, 0, first.group, first.span, b"", message, first.since, shares=shares)
 
@@ -62,7 +64,8 @@ def outcomes(request: Request, applied: Applied) -> Iterable[tuple[Request, Appl
     """What each request of an entry is to be answered."""
     if not request.shares:
         return ((request, applied),)
-    return zip(request.shares, request.message.outcomes(applied, request.shares), strict=True)
+    joint: Joint = request.message  # type: ignore[assignment]
+    return zip(request.shares, joint.outcomes(applied, request.shares), strict=True)
 
 
 class Company:
@@ -89,7 +92,7 @@ class Company:
         A message `returns` if its sender, once answered, sends the like to the same group again: what follows others
         goes to other groups too.
         """
-        if getattr(request.message, "returns", False):
+        if request.message.returns:
             self._answered += len(request.shares) or 1
         self._answered_at = now
         self._step = step

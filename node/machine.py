@@ -9,7 +9,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Seq
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from node.codec import Value
+from node.codec import Dispatchable, Value
 from node.flow import Flow
 from node.raft.messages import Configuration
 
@@ -55,7 +55,7 @@ class Request(Value):
     group: int
     span: int
     body: bytes
-    message: Any
+    message: Dispatchable
     since: float
     tick: int = 0
     shares: "Sequence[Request]" = ()

@@ -7,6 +7,7 @@ Owns the replies of routing and the orders that change a group. Raft's own messa
 from typing import ClassVar
 
 from node.codec import Message
+from node.requests import AdminRequest
 
 
 class Done(Message, frozen=True, tag=16):
@@ -51,7 +52,7 @@ class Busy(Message, frozen=True, tag=20):
 OVERLOADED = Busy("", overloaded=True)
 
 
-class ChangeMembers(Message, frozen=True, tag=24):
+class ChangeMembers(AdminRequest, Message, frozen=True, tag=24):
     """Order to a group's leader: these nodes shall be its voters and learners. Done when it is applied.
 
     `before`: the nodes whose replicas voted when it was decided; Refused where others do by now.
@@ -62,13 +63,13 @@ class ChangeMembers(Message, frozen=True, tag=24):
     before: tuple[int, ...]
 
 
-class TransferLeader(Message, frozen=True, tag=25):
+class TransferLeader(AdminRequest, Message, frozen=True, tag=25):
     """Order to a group's leader: hand leadership to the replica on this node. Done when it has been asked."""
 
     node: int
 
 
-class AskProgress(Message, frozen=True, tag=26):
+class AskProgress(AdminRequest, Message, frozen=True, tag=26):
     """Query to a group's leader: how far is each member? The answer is `ProgressIs`."""
 
     # Snapshots use the reply for flow control, so this request must not overtake their chunks through a third node.
@@ -82,7 +83,7 @@ class ProgressIs(Message, frozen=True, tag=27):
     match: tuple[tuple[int, int], ...]
 
 
-class AskDurable(Message, frozen=True, tag=29):
+class AskDurable(AdminRequest, Message, frozen=True, tag=29):
     """Question to a node, not to a leader: what does its replica of this group hold durably? -> DurableIs | NoGroup"""
 
 

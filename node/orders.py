@@ -4,7 +4,7 @@ Owns which of them are taken, and the reply to each. Does not own what the core 
 gives orders (ranges/placement/). Read next: node/raft/orders.py.
 """
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from node.messages import AskDurable, AskProgress, ChangeMembers, Done, DurableIs, ProgressIs, Refused, TransferLeader
 from node.raft.messages import Change, Role
@@ -31,7 +31,7 @@ def carry_out(group: "Group", request: "Request") -> Any:
 
 
 def _change(group: "Group", request: "Request") -> Any:
-    order, raft = request.message, group.raft
+    order, raft = cast(ChangeMembers, request.message), group.raft
     if raft.role != Role.LEADER or not group.leading:
         return group.not_leader()
     why = _why_not(group, order) or raft.step(Change(order.voters, order.learners))

@@ -7,7 +7,7 @@ txn/client.py). Read next: ranges/router.py.
 """
 
 from collections.abc import Callable, Iterable
-from typing import Any, ClassVar
+from typing import Any, cast
 
 from node.codec import Message, Natural, decode, encode
 from node.config import REQUEST_SECONDS
@@ -15,11 +15,12 @@ from node.errors import Malformed
 from node.flow import Flow, Send
 from node.machine import Request
 from node.messages import NotLeader, Refused
+from node.requests import ServiceRequest
 
 Row = tuple[int, int, int, bytes]  # copy, group, span, body
 
 
-class PassOn(Message, frozen=True, tag=32):
+class PassOn(ServiceRequest, Message, frozen=True, tag=32):
     """Service: send this request to another node.
 
     -> what that node answers; NotLeader, if there is no link to it from here either. Its silence is silence.
@@ -29,7 +30,6 @@ class PassOn(Message, frozen=True, tag=32):
     group: Natural  # as of any request
     span: Natural
     body: bytes
-    sort: ClassVar[str] = "service"
 
 
 def around(node: int, row: Row, others: Iterable[int]) -> tuple[int, Row]:
@@ -40,7 +40,7 @@ def around(node: int, row: Row, others: Iterable[int]) -> tuple[int, Row]:
 
 def pass_on(request: Request, reaches: Callable[[int], bool]) -> Flow[Any]:
     """The service. `reaches` tells whether this node has a working connection to another."""
-    order: PassOn = request.message
+    order = cast(PassOn, request.message)
     if not reaches(order.node):
         return NotLeader(order.group, 0)
     try:

@@ -9,7 +9,7 @@ A replica that differs from a majority is quarantined. If there is no majority, 
 """
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from node.btree import KEYS_END
 from node.errors import CorruptionError
@@ -141,15 +141,19 @@ class Scrubber:
 
     def _replica(self, request: Request) -> Group | None:
         group = self._host.replicas.groups.get(request.group)
-        return group if group is not None and group.replica == request.message.replica else None
+        return (
+            group
+            if group is not None and group.replica == cast(GetDigest | ComparisonResult, request.message).replica
+            else None
+        )
 
     def _get_digest(self, request: Request) -> Any:
         if self._replica(request) is None:
             return NoGroup(request.group)
-        return DigestResponse(self._digests.get((request.group, request.message.index), ()))
+        return DigestResponse(self._digests.get((request.group, cast(GetDigest, request.message).index), ()))
 
     def _take_result(self, request: Request) -> Any:
-        result: ComparisonResult = request.message
+        result = cast(ComparisonResult, request.message)
         if self._replica(request) is None:
             return NoGroup(request.group)
         if result.inconsistent:
@@ -166,7 +170,9 @@ class Scrubber:
             return NoGroup(request.group)
         first, last = group.machine.span()
         try:
-            end, rows = self._host.state.verify(max(first, request.message.start), last, SEGMENTS_PER_REQUEST)
+            end, rows = self._host.state.verify(
+                max(first, cast(VerifyRows, request.message).start), last, SEGMENTS_PER_REQUEST
+            )
         except CorruptionError as error:
             return RowsVerified(0, None, error.problem[:PROBLEM_CHARACTERS_MAX])
         return RowsVerified(rows, end if end < last else None)

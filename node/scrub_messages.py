@@ -1,16 +1,13 @@
 """The messages with which replicas are verified and compared. Each request names its group in the frame."""
 
-from typing import ClassVar
-
 from node.codec import Message, Natural
+from node.requests import ServiceRequest
 
 
-class Service:
+class Service(ServiceRequest):
     """A request that the node serves with a coroutine."""
 
     __slots__ = ()
-    sort: ClassVar[str] = "service"
-    wants_tick: ClassVar[bool] = False
 
 
 class VerifyRows(Service, Message, frozen=True, tag=190):

@@ -23,6 +23,7 @@ from node.ballast import Ballast
 from node.clock import Clock, ClockPort
 from node.config import SPACE_BYTES_MIN, SPACE_LOOK_SECONDS
 from node.durability import extend, sync_data
+from node.requests import CommandRequest
 
 SPACE_PART_MIN = 8  # of a small disk, one part in so many is kept free
 JOURNAL_RESERVE_DIVISOR = 4  # The journal needs less: it keeps only entries that the state has not committed.
@@ -211,7 +212,7 @@ def space_of(part: object) -> Space | None:
     return getattr(part, "space", None)
 
 
-def refusal(state: object, group: int, message: object) -> str:
+def refusal(state: object, group: int, message: CommandRequest) -> str:
     """Why a leader does not take a command; empty where there is no disk, or room enough.
 
     Group 0 is small, and everybody waits for what it does. A message that `ends` something lets others go on, readers
@@ -219,7 +220,7 @@ def refusal(state: object, group: int, message: object) -> str:
     """
     space = space_of(state)
     why = space.short() if space is not None and group else ""
-    return "" if not why or getattr(message, "ends", False) or getattr(message, "only_deletes", False) else why
+    return "" if not why or message.ends or message.only_deletes else why
 
 
 class Guard:

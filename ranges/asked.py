@@ -5,21 +5,24 @@ Owns their form, and what many of them have in common. Most are defined on floor
 """
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING
 
 from node.machine import Answer, Applied, Permit, Proposal, Request, Wait
+from node.requests import CommandRequest, QueryRequest
 from ranges.floors import LeaderMemory
 
 if TYPE_CHECKING:
     from ranges.machine import RangeMachine
 
 
-class Command:
-    """A command of a range. `commit`, `tick` and `commits` come from the stamp that its `admit` made."""
+class Command(CommandRequest):
+    """A command of a range. `commit`, `tick` and `commits` come from the stamp that its `admit` made.
+
+    A subclass implements the methods below. It also overrides each attribute whose default does not fit: `row_count`,
+    `only_deletes` and `ends` (see `CommandRequest`), and `wants_tick` and `returns` (see `Dispatchable`).
+    """
 
     __slots__ = ()
-    sort: ClassVar[str] = "command"
-    wants_tick: ClassVar[bool] = False
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Do all keys that it must have here lie in [start, end)?"""
@@ -38,13 +41,10 @@ class Command:
         return ()
 
 
-class Query:
+class Query(QueryRequest):
     """A query of a range, answered by its leader in one step (L4)."""
 
     __slots__ = ()
-    sort: ClassVar[str] = "query"
-    wants_tick: ClassVar[bool] = False
-    is_long: ClassVar[bool] = False  # may it look at thousands of keys? It says then at how many it has (Request.looks)
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Do all keys and spans that it asks for lie in [start, end)?"""

@@ -183,7 +183,7 @@ class RangeMachine:
 
     def admit(self, request: Request, now: float) -> Proposal | Answer | Wait:
         """M1, M3 and L2, then the command's own rules."""
-        command: Command = request.message
+        command: Command = request.message  # type: ignore[assignment]
         if request.span != self.span_version or not command.within(self.start, self.end):
             return Answer(self.refusal(request.span))
         if self.frozen and not isinstance(command, WhileFrozen):
@@ -197,7 +197,7 @@ class RangeMachine:
 
     def read(self, request: Request, now: float) -> Answer | Wait | Permit:
         """M1 and M3, then the query's own rules."""
-        query: Query = request.message
+        query: Query = request.message  # type: ignore[assignment]
         if request.span != self.span_version or not query.within(self.start, self.end):
             return Answer(self.refusal(request.span))
         if self.frozen:
@@ -241,7 +241,7 @@ class RangeMachine:
         """
         commit, tick, span_version, count = _stamp.unpack_from(body)
         commits = unpack_from(f">{count}Q", body, _stamp.size) if count else ()
-        command: Command = request.message if request is not None else decode_own(body[_stamp.size + 8 * count :])
+        command: Command = request.message if request is not None else decode_own(body[_stamp.size + 8 * count :])  # type: ignore[assignment]
         if span_version == self.span_version and command.within(self.start, self.end):
             applied = command.apply(self, commit, tick, commits)
         else:

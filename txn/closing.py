@@ -73,7 +73,7 @@ class Collect(Collecting, Message, frozen=True, tag=136):
         require(0 < self.limit <= COLLECT_ROWS, f"a limit is 1 to {COLLECT_ROWS} rows")
 
     @property
-    def row_count(self) -> int:
+    def row_count(self) -> int:  # type: ignore[override]
         """The number of rows that it may change (node/disk_admission.py)."""
         return self.limit
 

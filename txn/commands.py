@@ -52,12 +52,12 @@ class Write(Command, Keyed, Message, frozen=True, tag=129):
         require(whole, "a write needs keys and values within the limits, in the order of the keys")
 
     @property
-    def row_count(self) -> int:
+    def row_count(self) -> int:  # type: ignore[override]
         """The number of rows that it may change (node/disk_admission.py)."""
         return len(self.writes)
 
     @property
-    def only_deletes(self) -> bool:
+    def only_deletes(self) -> bool:  # type: ignore[override]
         """Whether a full disk accepts it, because it leads to free space."""
         return only_deletes(self.writes, complete=True)
 
@@ -202,12 +202,12 @@ class Prewrite(Command, Keyed, Message, frozen=True, tag=130):
         require(whole and bool(self.keys) == (self.primary in keys), "the primary, and only it, carries all keys")
 
     @property
-    def row_count(self) -> int:
+    def row_count(self) -> int:  # type: ignore[override]
         """The number of rows that it may change (node/disk_admission.py)."""
         return len(self.writes)
 
     @property
-    def only_deletes(self) -> bool:
+    def only_deletes(self) -> bool:  # type: ignore[override]
         """Whether a full disk accepts it, because it leads to free space."""
         return only_deletes(self.writes, complete=False)
 
@@ -274,5 +274,6 @@ def join_prewrites(rows: Sequence[tuple[Proposal, Request]]) -> tuple[bytes, Pre
     """The entry of admitted Prewrites, and its message."""
     first = len(stamp(0))  # the C_k stand behind what every stamp has
     commits = b"".join([proposal.stamp[first:] for proposal, _ in rows])
-    joint = Prewrites(unpack(f">{len(commits) // 8}Q", commits), tuple([request.message for _, request in rows]))
+    prewrites: list[Prewrite] = [request.message for _, request in rows]  # type: ignore[misc]
+    joint = Prewrites(unpack(f">{len(commits) // 8}Q", commits), tuple(prewrites))
     return stamp(rows[0][1].span) + encode(joint), joint

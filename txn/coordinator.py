@@ -12,7 +12,7 @@ many are decided. Memory only: if the node dies, whoever meets an intent settles
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import Any
+from typing import Any, cast
 
 from node.disk_messages import DiskFull
 from node.flow import Behind, Flow, Gather, Sleep
@@ -60,7 +60,7 @@ class Coordinator:
         return {Commit: self._on_commit, Part: self._parts.on_part}
 
     def _on_commit(self, request: Request) -> Flow[Any]:
-        order: Commit = request.message
+        order = cast(Commit, request.message)
         if order.parts:
             return self._parts.carry_out(order, self.commit)
         return self.commit(coordinated(order, self._router.now() + order.seconds))

@@ -8,7 +8,7 @@ Does not own who runs the flows (txn/client.py, node/host.py). Read next: txn/tr
 from collections.abc import Callable, Generator, Iterable
 from copy import copy
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 from mypy_extensions import mypyc_attr
 
@@ -132,7 +132,7 @@ class Database:
             return None
         reply = yield wish
         values = self.values_in(reply)
-        found = self.router.directory.find(wish.message.keys[0]) if values is None else None
+        found = self.router.directory.find(cast(Read, wish.message).keys[0]) if values is None else None
         if found is not None:
             self.router.note(found, wish.node, reply)
         return values

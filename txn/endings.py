@@ -127,7 +127,7 @@ class Settle(Ending, Message, frozen=True, tag=133):
         require(are_numbers(self.S, *self.commits), "a settling's times are wrong")
 
     @property
-    def row_count(self) -> int:
+    def row_count(self) -> int:  # type: ignore[override]
         """The number of rows that it may change (node/disk_admission.py)."""
         return len(self.keys)
 

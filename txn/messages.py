@@ -5,9 +5,8 @@ handed out once; a `Part` may be sent again. Does not own the commands that a co
 Read next: txn/coordinator.py.
 """
 
-from typing import ClassVar
-
 from node.codec import Message
+from node.requests import ServiceRequest
 from txn.config import COMMIT_SECONDS_MAX, TRANSACTION_BYTES_MAX
 from txn.valid import are_keys, are_numbers, are_spans, are_writes, is_id, require
 
@@ -21,7 +20,7 @@ def _require_load(reads: object, spans: object, writes: tuple[tuple[bytes, bytes
     require(are_writes(writes), "a commit's keys and values are beyond the limits, or not in order")
 
 
-class Commit(Message, frozen=True, tag=176):
+class Commit(ServiceRequest, Message, frozen=True, tag=176):
     """Service: carry this attempt through C3 to C5, and answer as soon as its fate is certain.
 
     The reads, spans and writes of `parts` earlier messages come before those given here; all writes together are in
@@ -37,7 +36,6 @@ class Commit(Message, frozen=True, tag=176):
     reads: tuple[bytes, ...]
     spans: tuple[tuple[bytes, bytes], ...]
     writes: tuple[tuple[bytes, bytes | None], ...]
-    sort: ClassVar[str] = "service"
 
     def check(self) -> None:
         """Its limits."""
@@ -55,12 +53,12 @@ class Commit(Message, frozen=True, tag=176):
         return not self.parts and len(self.writes) <= SMALL_COMMIT_KEYS
 
     @property
-    def reply_if_cut_off(self) -> "OutcomeIsUnknown | None":
+    def reply_if_cut_off(self) -> "OutcomeIsUnknown | None":  # type: ignore[override]
         """The reply of a coordinator that a partition has cut off from the majority (node/intake.py)."""
         return OutcomeIsUnknown() if self.is_small else None
 
 
-class Part(Message, frozen=True, tag=177):
+class Part(ServiceRequest, Message, frozen=True, tag=177):
     """Service: keep this for the commit of `id`, of which it is the part `number`, counted from 0.
 
     -> Done, or Busy where too much is kept already.
@@ -71,7 +69,6 @@ class Part(Message, frozen=True, tag=177):
     reads: tuple[bytes, ...]
     spans: tuple[tuple[bytes, bytes], ...]
     writes: tuple[tuple[bytes, bytes | None], ...]
-    sort: ClassVar[str] = "service"
 
     def check(self) -> None:
         """Its limits."""

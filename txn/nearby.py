@@ -19,6 +19,7 @@ from typing import Any, ClassVar
 from node.codec import Message
 from node.machine import Answer, Machine, Permit, Request, Wait
 from node.messages import Refused
+from node.requests import FollowerReadRequest
 from ranges.asked import Query
 from ranges.machine import RangeMachine
 from ranges.messages import NotYet
@@ -29,14 +30,13 @@ from txn.valid import are_keys, are_numbers, are_spans, require
 KEYS_ASKED_MAX = 16  # a read of more keys asks for the span from its first to its last: few bytes, and one floor
 
 
-class Nearby(Query, Message, frozen=True, tag=163):
+class Nearby(FollowerReadRequest, Query, Message, frozen=True, tag=163):
     """A query whose time is settled as for the leader's (0: the tick that its node takes), to any replica.
 
     `past`: others of the same time will follow, so the range is made quiet.
     -> what the query is answered; NotYet, NotLeader or StaleSpan where the leader has to be asked.
     """
 
-    sort: ClassVar[str] = "nearby"
     returns_rows: ClassVar[bool] = True
     query: Read | Scan
     past: bool
@@ -87,10 +87,11 @@ class Nearby(Query, Message, frozen=True, tag=163):
         spans: dict[tuple[bytes, bytes], int] = {}
         quiet = 0
         for request in requests:
-            query, at = request.message.query, request.message.query.at or request.tick
-            if request.message.past:
+            message: Nearby = request.message  # type: ignore[assignment]
+            query, at = message.query, message.query.at or request.tick
+            if message.past:
                 quiet = max(quiet, at)
-            elif type(query) is Scan:
+            elif isinstance(query, Scan):
                 span = query.part(machine)
                 spans[span] = max(at, spans.get(span, 0))
             elif len(query.keys) > KEYS_ASKED_MAX:

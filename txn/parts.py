@@ -6,7 +6,7 @@ Read next: txn/coordinated.py.
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, cast
 
 from node.flow import Behind, Flow, Sleep
 from node.machine import Request
@@ -38,7 +38,7 @@ class Parts:
 
     def on_part(self, request: Request) -> Flow[Any]:
         """The service behind `Part`."""
-        part: Part = request.message
+        part = cast(Part, request.message)
         size = len(request.body)
         kept = self._parts.get(part.id)
         if kept is not None and part.number in kept.rows:

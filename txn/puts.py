@@ -47,12 +47,12 @@ class Put(Command, Keyed, Message, frozen=True, tag=128):
             raise ValueError("a put needs an id of 16 bytes, its born, and a key and value within their limits")
 
     @property
-    def only_deletes(self) -> bool:
+    def only_deletes(self) -> bool:  # type: ignore[override]
         """Whether a full disk accepts it, because it leads to free space."""
         return self.value is None
 
     @property
-    def ends(self) -> bool:
+    def ends(self) -> bool:  # type: ignore[override]
         """Whether it is never refused: garbage collection records its progress in the system key space."""
         return self.key.startswith(SYSTEM)
 
@@ -117,7 +117,7 @@ class Puts(Message, frozen=True, tag=143):
 
 def join_puts(rows: Sequence[tuple[Proposal, Request]]) -> tuple[bytes, Puts]:
     """The entry of admitted puts, and its message."""
-    puts = [request.message for _, request in rows]
+    puts: list[Put] = [request.message for _, request in rows]  # type: ignore[misc]
     joint = Puts(
         b"".join([put.id for put in puts]),
         tuple([put.born for put in puts]),

@@ -29,6 +29,7 @@ INTERPRETED = {
     "node/errors.py": "exceptions of several kinds at once",
     "node/machine.py": "msgspec makes its values",
     "node/ports.py": "the same",
+    "node/requests.py": "message classes derive from its classes",
     "node/verify.py": "none of it is hot",
     "node/inspection.py": "the same",
     "node/repair.py": "the same",

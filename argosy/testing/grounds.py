@@ -18,7 +18,7 @@ Does not own what is said ahead of the disk (promises.py). Read next: argosy/tes
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any
+from typing import Any, cast
 
 from argosy.testing.cluster import Cluster, NodeStation
 from argosy.testing.linear import Violation
@@ -80,7 +80,7 @@ class Grounds:
         return ""
 
     def _check_absorbed(self, group: Any, request: Request, answer: Any) -> str:
-        read = self._read.get(request.message.right.group, 0)
+        read = self._read.get(cast(Absorb, request.message).right.group, 0)
         if type(answer) is Absorbed and group.machine.memory.low < read:
             return f"lets in writes below {read}, at which its right side was read"
         return ""
@@ -114,27 +114,28 @@ class Grounds:
 
 def _check_passed(host: Any, _: Any, request: Request, answer: Any) -> str:
     """What finds no link is refused in the step that it came in; a later refusal has come by the link."""
-    node = request.message.node
+    node = cast(PassOn, request.message).node
     if type(answer) is NotLeader and request.since < host.now and node not in host.outbox.link_of:
         return f"refuses a copy that it has passed on to node {node}"
     return ""
 
 
 def _check_forgone(group: Any, request: Request, answer: Any) -> str:
-    if type(answer) is Done and group.machine.ended < request.message.merge:
-        return f"forgoes merge {request.message.merge}, and would still carry it out"
+    asked = cast(Forgo, request.message)
+    if type(answer) is Done and group.machine.ended < asked.merge:
+        return f"forgoes merge {asked.merge}, and would still carry it out"
     return ""
 
 
 def _check_fate(group: Any, request: Request, answer: Any) -> str:
-    asked, undecided = request.message, type(answer) is FateIs and answer.commit is None
+    asked, undecided = cast(Fate, request.message), type(answer) is FateIs and answer.commit is None
     if undecided and group.machine.rows.version_by(asked.primary, asked.id, asked.S):
         return f"knows no fate of the attempt {asked.id.hex()}, whose primary has its version"
     return ""
 
 
 def _check_write(group: Any, request: Request, answer: Any) -> str:
-    asked = request.message
+    asked = cast(Write, request.message)
     if type(answer) is Conflict and group.machine.rows.view.get(head(asked.writes[0][0]), BAR_TAIL + asked.id):
         return f"goes on with the attempt {asked.id.hex()}, which is barred"
     return _check_pushed(group, request, answer)
@@ -145,7 +146,8 @@ def _check_pushed(group: Any, request: Request, answer: Any) -> str:
     that comes of an intent meanwhile is settled behind them. So the same check at application is never to refuse."""
     if type(answer) is not Pushed:
         return ""
-    asked, memory = request.message, group.machine.memory
+    asked: Any = request.message
+    memory = group.machine.memory
     for key in [asked.key] if type(asked) is Put else [key for key, *_ in asked.writes]:
         newest = group.machine.rows.standing(head(key))[1]
         if memory is not None and not above(max(memory.floor(key), newest, *memory.pending.get(key, ()))):

@@ -17,7 +17,7 @@ Does not own what clients see (workloads/). Read next: txn/replies.py.
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Any
+from typing import Any, cast
 
 from argosy.testing.linear import Violation
 from argosy.testing.rows import Row
@@ -28,7 +28,7 @@ from ranges.keys import INTENT_TAIL, VERSION_TAIL, unhead, version_commit
 from ranges.messages import Intent
 from ranges.mvcc import VALUE, WRITER, intent_from
 from txn.closing import Close, RaiseSafe
-from txn.commands import Write
+from txn.commands import Prewrite, Write
 from txn.messages import Commit
 from txn.nearby import Nearby
 from txn.puts import Put
@@ -133,14 +133,14 @@ class Timeline:
         self._reads.append((asked.query if type(asked) is Nearby else asked, answer))
 
     def _on_prewritten(self, request: Request, _: Any) -> None:
-        asked = request.message
+        asked = cast(Prewrite, request.message)
         for key, *_ in asked.writes:
             if (key, asked.id) in self._prewritten:
                 self._repeated.add(asked.id)
             self._prewritten.add((key, asked.id))
 
     def _on_committed(self, request: Request, answer: Any) -> None:
-        asked = request.message
+        asked: Any = request.message
         if type(asked) is not Put and self._spans.setdefault(asked.id, request.span) != request.span:
             raise Violation(f"the attempt {asked.id.hex()} is committed, and sent again after its range has changed")
         implicit = type(asked) is Commit and asked.id not in self._fates
@@ -150,20 +150,23 @@ class Timeline:
         self._decide(asked.id, answer.commit)
 
     def _on_fate(self, request: Request, answer: Any) -> None:
+        asked: Any = request.message
         if answer.commit is not None:
-            self._decide(request.message.id, answer.commit)
+            self._decide(asked.id, answer.commit)
 
     def _on_refused(self, request: Request, answer: Any) -> None:
+        asked: Any = request.message
         if answer.commit:
-            self._decide(request.message.id, answer.commit)
+            self._decide(asked.id, answer.commit)
 
     def _on_barred(self, request: Request, _: Any) -> None:
-        asked = request.message
+        asked: Any = request.message
         self._decide(asked.id, 0)
         self._barring.setdefault(request.group, []).append((asked.key, asked.id))
 
     def _on_aborted(self, request: Request, _: Any) -> None:
-        self._decide(request.message.id, 0)
+        asked: Any = request.message
+        self._decide(asked.id, 0)
 
     def _decide(self, name: bytes, commit: int) -> None:
         first = self._fates.setdefault(name, commit)

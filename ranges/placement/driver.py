@@ -8,7 +8,7 @@ Does not own what is decided (policy.py). Read next: ranges/placement/merger.py,
 """
 
 from collections.abc import Callable
-from typing import Any
+from typing import Any, cast
 
 from node.config import CONTROL_GROUP
 from node.flow import Behind, Flow, Sleep
@@ -91,7 +91,7 @@ class Driver:
             return NotLeader(CONTROL_GROUP, self._router.directory.leaders.get(CONTROL_GROUP, 0))
         if isinstance(request.message, PlanNode | OrderNode):
             return (yield from self._departures.serve(leadership, request.message))
-        move = checked(leadership.catalog, request.message)
+        move = checked(leadership.catalog, cast(SplitRange | MergeRange | MoveReplica | MoveLeader, request.message))
         if move is None:
             return Done()
         if isinstance(move, Refused):

@@ -4,8 +4,7 @@ Owns the three sorts and the checks that run when a message is made, so that non
 `apply`; types are checked where bytes become messages (node/codec.py). Read next: ranges/placement/messages.py.
 """
 
-from typing import ClassVar
-
+from node.requests import CommandRequest, QueryRequest, ServiceRequest
 from ranges.placement.config import ADDRESS_CHARACTERS_MAX, LABELS_MAX, RANGES_PER_REPORT_MAX
 
 
@@ -19,28 +18,22 @@ class Central:
         return False
 
 
-class Command(Central):
+class Command(Central, CommandRequest):
     """Goes through group 0's log."""
 
     __slots__ = ()
-    sort: ClassVar[str] = "command"
-    wants_tick: ClassVar[bool] = False
 
 
-class Query(Central):
+class Query(Central, QueryRequest):
     """Answered by the leader of group 0, under its lease."""
 
     __slots__ = ()
-    sort: ClassVar[str] = "query"
-    wants_tick: ClassVar[bool] = False
 
 
-class Service:
+class Service(ServiceRequest):
     """Run as a flow on the node that leads group 0; others answer `NotLeader`."""
 
     __slots__ = ()
-    sort: ClassVar[str] = "service"
-    wants_tick: ClassVar[bool] = False
 
 
 def require(fact: bool, text: str) -> None:

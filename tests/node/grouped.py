@@ -29,6 +29,7 @@ from node.raft.messages import (
     VoteReply,
 )
 from node.raft.settings import RaftSettings
+from node.requests import CommandRequest, QueryRequest
 
 GROUP = 7
 FIRST = Position(1, 1)
@@ -38,7 +39,7 @@ Did = list[tuple[Any, ...]]
 
 
 @dataclass(frozen=True, slots=True)
-class Saying:
+class Saying(CommandRequest, QueryRequest):
     """A message of which nobody needs to know more."""
 
     sort: str | None

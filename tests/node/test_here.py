@@ -14,7 +14,7 @@ from node.group import encode_mark
 from node.here import Here
 from node.host import FLOW_ROUNDS_MAX, Host
 from node.machine import Answer, Applied, Proposal, Wait
-from node.messages import OVERLOADED, Done
+from node.messages import OVERLOADED, AskProgress, Done
 from node.ports import Assembly, Effects, Frame, Hello, Identity, Kind, LinkUp, Role, Synced
 from node.raft.messages import Configuration, Member
 from node.replicas import FIRST
@@ -103,7 +103,8 @@ def test_what_is_not_for_this_node_or_is_no_query_leaves() -> None:
     assert fake.answer(STATED, node=1) is None
     assert fake.answer(STATED, group=6) is None
     assert fake.answer(COMMAND) is None
-    assert fake.answer("an order without a sort") is None
+    assert fake.answer(AskProgress()) is None
+    assert fake.answer(Done()) is None
     assert fake.machine.asked == []
 
 

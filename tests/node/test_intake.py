@@ -25,16 +25,15 @@ from node.messages import (
 )
 from node.ports import Identity
 from node.raft.messages import Member
+from node.requests import ServiceRequest
 from tests.node.grouped import Keeper, Saying, Signal, Stage, put, until
 
 TICK = 1 << 16
 
 
 @dataclass(frozen=True, slots=True)
-class Errand:
+class Errand(ServiceRequest):
     """A message to a service."""
-
-    sort = "service"
 
 
 VOTERS = (11, 12, 13)

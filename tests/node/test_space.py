@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from node.config import SPACE_BYTES_MIN, SPACE_LOOK_SECONDS
+from node.requests import CommandRequest
 from node.space import Guard, Space, Usage, refusal
 from tests.node.full import no_room
 from tests.node.test_host import Node
@@ -94,16 +95,16 @@ class State:
         self.space = space
 
 
-class Ending:
+class Ending(CommandRequest):
     ends = True
 
 
 def test_a_leader_short_of_room_takes_group_0_s_commands_and_what_ends_something(disk: Disk, space: Space) -> None:
     disk.free = 0
-    assert "node 3" in refusal(State(space), 1, object())
-    assert refusal(State(space), 0, object()) == ""
+    assert "node 3" in refusal(State(space), 1, CommandRequest())
+    assert refusal(State(space), 0, CommandRequest()) == ""
     assert refusal(State(space), 1, Ending()) == ""
-    assert refusal(object(), 1, object()) == "", "no disk, no shortage"
+    assert refusal(object(), 1, CommandRequest()) == "", "no disk, no shortage"
 
 
 class Store:

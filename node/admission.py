@@ -10,7 +10,8 @@ from typing import Final
 
 from node.config import ADMITTED_BYTES_MAX, CONTROL_GROUP, REQUEST_COST_BYTES
 from node.machine import Request
-from node.passing import Row
+
+EncodedRequest = tuple[int, int, int, bytes]  # The request id, group id, range version and body, as in a frame.
 
 # Services are addressed to group 0. The costly one, a commit over several ranges, sends several requests of its own.
 SERVICE_COST_BYTES: Final = 4 * REQUEST_COST_BYTES
@@ -39,7 +40,7 @@ class Admission:
         self._previous: dict[int, int] = {}
         self._previous_start = 0.0
 
-    def admit(self, link: int, rows: Sequence[Row], now: float) -> int:
+    def admit(self, link: int, rows: Sequence[EncodedRequest], now: float) -> int:
         """Return how many of a frame's requests are admitted, counted from the first."""
         if now - self._period_start >= PERIOD_SECONDS:
             self._begin_period(now)

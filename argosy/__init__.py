@@ -27,21 +27,21 @@ if not __debug__:
     raise ImportError("argosy does not run under python -O: its safety checks are assert statements (unset -O)")
 
 
-def _refuse_strangers() -> None:
+def _check_package_conflicts() -> None:
     """Our root packages have plain names: say so clearly where a foreign package stands in for one of them."""
-    home = Path(__file__).resolve().parent.parent
+    root = Path(__file__).resolve().parent.parent
     for name in ("node", "ranges", "txn", "sql_lite_frontend", "bench"):
-        found = importlib.util.find_spec(name)
-        places = [Path(each).resolve().parent for each in (found.submodule_search_locations or ())] if found else []
-        if home not in places:
-            where = (found.origin or str(list(found.submodule_search_locations or ()))) if found else "nowhere"
+        spec = importlib.util.find_spec(name)
+        locations = [Path(each).resolve().parent for each in (spec.submodule_search_locations or ())] if spec else []
+        if root not in locations:
+            where = (spec.origin or str(list(spec.submodule_search_locations or ()))) if spec else "nowhere"
             raise ImportError(
-                f"argosy needs its own package {name!r} from {home}, but finds {name!r} at {where}: "
+                f"argosy needs its own package {name!r} from {root}, but finds {name!r} at {where}: "
                 "rename or uninstall the other one, or change the order of sys.path"
             )
 
 
-_refuse_strangers()
+_check_package_conflicts()
 
 from argosy.asynchronous import AsyncDatabase, AsyncTransaction  # noqa: E402
 from argosy.blocking import Database, Transaction  # noqa: E402

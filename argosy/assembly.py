@@ -8,142 +8,152 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 import ranges.renewal  # noqa: F401  (registers what a recovery puts at the end of a range's log)
-from node.config import CONTROL_GROUP, Settings
-from node.flow import Behind, Flow
-from node.host import Host
-from node.machine import Machine
-from node.ports import Assembly, Identity, JournalPort, StatePort
+from node.config import PD_GROUP_ID, NodeSettings
+from node.flow import Coro, Spawn
+from node.host import Store
+from node.machine import StateMachine
+from node.ports import LogStorePort, NodeIdentity, StateStorePort, StoreHooks
 from node.raft.messages import Configuration, Member
-from node.replicas import first_mark
-from ranges.directory import Directory
-from ranges.keys import FIRST_KEY, LAST_KEY
-from ranges.machine import RangeMachine
-from ranges.marks import Mark
-from ranges.placement.catalog import Catalog, Drive
-from ranges.placement.config import COLD_SECONDS
-from ranges.placement.driver import Driver
-from ranges.placement.holdings import Holdings
-from ranges.placement.messages import Rules
-from ranges.placement.reporter import Reporter
-from ranges.placement.rows import Row, bootstrap_rows
+from node.replicas import initial_replica_state
+from ranges.directory import RangeCache
+from ranges.keys import MAX_KEY, MIN_KEY
+from ranges.machine import RangeStateMachine
+from ranges.marks import RangeState
+from ranges.placement.catalog import ClusterCatalog, RunController
+from ranges.placement.config import MERGE_IDLE_SECONDS
+from ranges.placement.driver import OperatorController
+from ranges.placement.holdings import LocalReplicas
+from ranges.placement.messages import ClusterSettings
+from ranges.placement.reporter import HeartbeatSender
+from ranges.placement.rows import CatalogRow, bootstrap_rows
 from ranges.router import Router
-from txn.aging import Aging
-from txn.collection import Collection
-from txn.config import PATIENCE_SECONDS, USUALLY_KEPT, Retention
-from txn.coordinator import Coordinator
-from txn.settling import Settling
+from txn.aging import SafePointTracker
+from txn.collection import GcWorker
+from txn.config import DEFAULT_RETENTION, TXN_LIVENESS_SECONDS, Retention
+from txn.coordinator import TxnCoordinator
+from txn.settling import IntentResolver
 
 FIRST_NODE = 1
 FIRST_RANGE = 1
 
 
 @dataclass(frozen=True, slots=True)
-class Beginning:
+class BootstrapData:
     """What stands on the disk of a fresh cluster's first node: rows, and each group's (applied index, mark)."""
 
-    rows: tuple[Row, ...]
-    marks: dict[int, tuple[int, bytes]]
+    rows: tuple[CatalogRow, ...]
+    replica_states: dict[int, tuple[int, bytes]]
 
 
-def beginning(
-    cluster: bytes, address: str, rules: Rules | None = None, labels: tuple[tuple[str, str], ...] = ()
-) -> Beginning:
+def bootstrap_data(
+    cluster: bytes, address: str, rules: ClusterSettings | None = None, labels: tuple[tuple[str, str], ...] = ()
+) -> BootstrapData:
     """Group 0 with the catalog, group 1 over all keys, each with one voter on node 1, which has these labels."""
-    alone = Configuration(1, 2, (Member(1, FIRST_NODE),))
-    marks = {
-        CONTROL_GROUP: (1, first_mark(alone, b"")),
-        FIRST_RANGE: (1, first_mark(alone, Mark(FIRST_KEY, LAST_KEY).packed())),
+    single_voter = Configuration(1, 2, (Member(1, FIRST_NODE),))
+    replica_states = {
+        PD_GROUP_ID: (1, initial_replica_state(single_voter, b"")),
+        FIRST_RANGE: (1, initial_replica_state(single_voter, RangeState(MIN_KEY, MAX_KEY).pack())),
     }
-    return Beginning(tuple(bootstrap_rows(cluster, address, labels, rules)), marks)
+    return BootstrapData(tuple(bootstrap_rows(cluster, address, labels, rules)), replica_states)
 
 
-def assemble(
-    identity: Identity,
-    journal: JournalPort,
-    state: StatePort,
-    chance: Callable[[], float],
-    settings: Settings,
+def build_store(
+    identity: NodeIdentity,
+    log_store: LogStorePort,
+    state_store: StateStorePort,
+    rng: Callable[[], float],
+    settings: NodeSettings,
     now: float,
-    calendar: Callable[[], float],
-    control: Sequence[tuple[int, str]],
-    learned: Callable[[tuple[tuple[int, str], ...]], None] = lambda _: None,
-    retention: Retention = USUALLY_KEPT,
-    patience: float = PATIENCE_SECONDS,
-    cold_seconds: float = COLD_SECONDS,
-    make: type[Host] = Host,
-) -> Host:
+    wall_clock: Callable[[], float],
+    pd_members: Sequence[tuple[int, str]],
+    on_pd_members_changed: Callable[[tuple[tuple[int, str], ...]], None] = lambda _: None,
+    retention: Retention = DEFAULT_RETENTION,
+    intent_timeout: float = TXN_LIVENESS_SECONDS,
+    cold_seconds: float = MERGE_IDLE_SECONDS,
+    store_class: type[Store] = Store,
+) -> Store:
     """A host over these ports, with everything that runs on a node.
 
     `control` are the last known (node, address) of group 0's members; `learned` is told when they change, so that the
     disk may keep them. `calendar` is the time of day in seconds, for `retention`; `patience` is X3's (txn/settling.py).
     Small neighbours merge that were left alone for `cold_seconds`. `make` is `Host`, or a kind of it."""
-    router = Router(_known(identity, control), chance, lambda: host.now)
+    router = Router(_initial_range_cache(identity, pd_members), rng, lambda: store.now)
     silent: dict[int, float] = {}  # nodes, and for how many seconds
-    directory, settling, driver = router.directory, Settling(router, patience), Driver(router)
-    drive = _drive(driver, Aging(router, Collection(router, settling), retention, calendar, identity.cluster))
-    settle, ticks = settling.settle, router.ticks  # bound once: each range keeps them
+    range_cache, resolver, controller = (
+        router.range_cache,
+        IntentResolver(router, intent_timeout),
+        OperatorController(router),
+    )
+    drive = _placement_leader_task(
+        controller, SafePointTracker(router, GcWorker(router, resolver), retention, wall_clock, identity.cluster)
+    )
+    settle, ticks = resolver.resolve, router.get_timestamps  # bound once: each range keeps them
 
-    def machine(number: int, mark: bytes, view: StatePort) -> Machine:
-        if number == CONTROL_GROUP:
-            catalog = Catalog(view, mark, drive, identity.node)
-            catalog.stale, catalog.kept, catalog.silent = retention.stale_seconds, retention.seconds, silent
-            catalog.picture.cold_seconds = cold_seconds
-            catalog.linked = lambda node: node == identity.node or node in host.outbox.link_of
-            _learn_members(directory, catalog)
+    def machine(group_id: int, replica_state: bytes, view: StateStorePort) -> StateMachine:
+        if group_id == PD_GROUP_ID:
+            catalog = ClusterCatalog(view, replica_state, drive, identity.node)
+            catalog.max_staleness_seconds, catalog.retention_seconds, catalog.inherited_silence = (
+                retention.max_staleness_seconds,
+                retention.seconds,
+                silent,
+            )
+            catalog.cluster_view.merge_idle_seconds = cold_seconds
+            catalog.is_connected = lambda node: node == identity.node or node in store.outbox.connection_by_node
+            _learn_member_addresses(range_cache, catalog)
             return catalog
-        return RangeMachine(number, view, mark, settle, ticks)
+        return RangeStateMachine(group_id, view, replica_state, settle, ticks)
 
-    services = {**Coordinator(router, settling).services(), **driver.services}
-    assembly = Assembly(machine, services, ticks, lambda: _tick(host, router), directory)
-    host = make(identity, journal, state, assembly, chance, settings, now)
+    services = {**TxnCoordinator(router, resolver).services(), **controller.services}
+    hooks = StoreHooks(machine, services, ticks, lambda: _local_timestamp(store, router), range_cache)
+    store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
 
     def learn(addresses: tuple[tuple[int, str], ...], routes: tuple[tuple[int, str], ...]) -> None:
-        nonlocal control
-        directory.learn_nodes(addresses)
-        directory.learn_control(routes)
-        if routes and routes != control:  # the directory may have heard of it before, from another node
-            control = routes
-            learned(routes)
+        nonlocal pd_members
+        range_cache.replace_addresses(addresses)
+        range_cache.update_pd_nodes(routes)
+        if routes and routes != pd_members:  # the directory may have heard of it before, from another node
+            pd_members = routes
+            on_pd_members_changed(routes)
 
-    _start_tasks(host, Reporter(Holdings(host, learn, silent), router.control))
-    return host
+    _start_tasks(store, HeartbeatSender(LocalReplicas(store, learn, silent), router.call_pd))
+    return store
 
 
-def _start_tasks(host: Host, reporter: Reporter) -> None:
+def _start_tasks(store: Store, reporter: HeartbeatSender) -> None:
     """Start the background tasks that every node runs."""
-    for task in (reporter.run(), host.scrubber.verify_forever(), host.scrubber.compare_forever()):
-        host.start(task)
+    for task in (reporter.run(), store.scrubber.verify_forever(), store.scrubber.compare_forever()):
+        store.start_task(task)
 
 
-def _known(identity: Identity, control: Sequence[tuple[int, str]]) -> Directory:
+def _initial_range_cache(identity: NodeIdentity, pd_members: Sequence[tuple[int, str]]) -> RangeCache:
     """What a node knows of others when it starts."""
-    directory = Directory()
-    directory.learn_control(control)
-    directory.learn_addresses([(identity.node, identity.address)])  # last: it may have moved since
-    return directory
+    range_cache = RangeCache()
+    range_cache.update_pd_nodes(pd_members)
+    range_cache.update_addresses([(identity.node, identity.address)])  # last: it may have moved since
+    return range_cache
 
 
-def _learn_members(directory: Directory, catalog: Catalog) -> None:
+def _learn_member_addresses(range_cache: RangeCache, catalog: ClusterCatalog) -> None:
     """All of group 0 may have begun anew, before any of them was told where the others are."""
     living = [row for row in catalog.nodes.values() if row.state != "removed"]
-    unknown = [row for row in living if directory.address(row.node) is None]
-    directory.learn_addresses((row.node, row.address) for row in unknown)
+    unknown = [row for row in living if range_cache.address(row.node) is None]
+    range_cache.update_addresses((row.node, row.address) for row in unknown)
 
 
-def _drive(driver: Driver, aging: Aging) -> Drive:
+def _placement_leader_task(controller: OperatorController, safe_point_tracker: SafePointTracker) -> RunController:
     """What runs where group 0 is led: the collecting beside the moves."""
 
-    def drive(catalog: Catalog, term: int) -> Flow[None]:
-        yield Behind(aging.run(lambda: catalog.leads(term)))
-        yield from driver.run(catalog, term)
+    def drive(catalog: ClusterCatalog, term: int) -> Coro[None]:
+        yield Spawn(safe_point_tracker.run(lambda: catalog.is_leader_in(term)))
+        yield from controller.run(catalog, term)
 
     return drive
 
 
-def _tick(host: Host, router: Router) -> int | None:
+def _local_timestamp(store: Store, router: Router) -> int | None:
     """A tick at once, where this node leads group 0."""
-    catalog = host.here.led(CONTROL_GROUP)
-    found = catalog.take_tick(host.now) if isinstance(catalog, Catalog) else None
-    if found is not None:
-        router.hear(found)
-    return found
+    catalog = store.local_reader.leased_machine(PD_GROUP_ID)
+    timestamp = catalog.allocate_timestamp(store.now) if isinstance(catalog, ClusterCatalog) else None
+    if timestamp is not None:
+        router.observe_timestamp(timestamp)
+    return timestamp

@@ -9,58 +9,58 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
 from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
 
-from argosy.portions import portions
-from argosy.text import Given, as_bytes, as_keys, as_span
-from argosy.trying import Tries
-from node.flow import Flow
-from txn.database import Database as Core
+from argosy.portions import chunk_rows
+from argosy.text import BytesOrStr, as_bytes, as_keys, as_span
+from argosy.trying import RetryLoop
+from node.flow import Coro
+from txn.database import KvDatabase as Core
 from txn.errors import Aborted
-from txn.transaction import Transaction as Attempt
+from txn.transaction import KvTransaction as Attempt
 
 T = TypeVar("T")
 P = ParamSpec("P")
 Row = tuple[bytes, bytes]
 
 
-class Runner(Protocol):
+class AsyncRunner(Protocol):
     """Carries flows to their end while the calling task waits."""
 
-    async def run(self, flow: Flow[T]) -> T:
+    async def run(self, coroutine: Coro[T]) -> T:
         """The flow's result, or its exception. A cancelled caller's flow ends."""
         ...
 
 
-class AsyncKeys:
+class AsyncKeyValueBase:
     """What a database and a transaction have in common: reads."""
 
-    _runner: Runner
-    _reads: Core | Attempt  # what is asked for a single key
+    _runner: AsyncRunner
+    _reader: Core | Attempt  # what is asked for a single key
 
-    def _attempt(self) -> Attempt:
+    def _read_txn(self) -> Attempt:
         """The snapshot of reads of several keys."""
         raise NotImplementedError
 
     @overload
-    async def get(self, key: Given) -> bytes | None: ...
+    async def get(self, key: BytesOrStr) -> bytes | None: ...
 
     @overload
-    async def get(self, key: Given, default: T) -> bytes | T: ...
+    async def get(self, key: BytesOrStr, default: T) -> bytes | T: ...
 
-    async def get(self, key: Given, default: Any = None) -> Any:
+    async def get(self, key: BytesOrStr, default: Any = None) -> Any:
         """The value, or `default`."""
-        value = await self._runner.run(self._reads.get(as_bytes(key)))
+        value = await self._runner.run(self._reader.get(as_bytes(key)))
         return default if value is None else value
 
-    async def get_many(self, keys: Iterable[Given]) -> list[bytes | None]:
+    async def get_many(self, keys: Iterable[BytesOrStr]) -> list[bytes | None]:
         """The values, in the order of the keys, all of one moment."""
-        return await self._runner.run(self._attempt().get_many(as_keys(keys)))
+        return await self._runner.run(self._read_txn().get_many(as_keys(keys)))
 
     async def scan(
         self,
-        start: Given = b"",
-        end: Given | None = None,
+        start: BytesOrStr = b"",
+        end: BytesOrStr | None = None,
         *,
-        prefix: Given | None = None,
+        prefix: BytesOrStr | None = None,
         reverse: bool = False,
         limit: int | None = None,
     ) -> AsyncIterator[Row]:
@@ -69,30 +69,30 @@ class AsyncKeys:
         With `prefix` only those whose key begins with it: `db.scan(prefix="user/")`.
         They are fetched page by page while you iterate, all from one snapshot.
         """
-        attempt, (first, last) = self._attempt(), as_span(start, end, prefix)
+        attempt, (first, last) = self._read_txn(), as_span(start, end, prefix)
         while True:
-            page = await self._runner.run(attempt.page(first, last, limit, reverse))
+            page = await self._runner.run(attempt.scan_page(first, last, limit, reverse))
             for row in page.rows:
                 yield row
             if limit is not None:
                 limit -= len(page.rows)
-            if page.more is None or limit == 0:
+            if page.resume_key is None or limit == 0:
                 return
             if reverse:
-                last = page.more
+                last = page.resume_key
             else:
-                first = page.more
+                first = page.resume_key
 
 
-class AsyncTransaction(AsyncKeys):
+class AsyncTransaction(AsyncKeyValueBase):
     """One attempt: reads one snapshot and its own writes; its writes show after the commit, all or nothing."""
 
-    def __init__(self, attempt: Attempt, runner: Runner) -> None:
-        self._own = self._reads = attempt
+    def __init__(self, attempt: Attempt, runner: AsyncRunner) -> None:
+        self._txn = self._reader = attempt
         self._runner = runner
 
-    def _attempt(self) -> Attempt:
-        return self._own
+    def _read_txn(self) -> Attempt:
+        return self._txn
 
     @property
     def timestamp(self) -> int:
@@ -100,18 +100,18 @@ class AsyncTransaction(AsyncKeys):
 
         `Database.snapshot` takes it as `at`.
         """
-        return self._own.timestamp
+        return self._txn.timestamp
 
-    def put(self, key: Given, value: Given) -> None:
+    def put(self, key: BytesOrStr, value: BytesOrStr) -> None:
         """Write a value at the commit. Raises BadInput, which names the limit."""
-        self._own.put(as_bytes(key), as_bytes(value))
+        self._txn.put(as_bytes(key), as_bytes(value))
 
-    def delete(self, key: Given) -> None:
+    def delete(self, key: BytesOrStr) -> None:
         """Remove a key at the commit, whether it is there or not."""
-        self._own.delete(as_bytes(key))
+        self._txn.delete(as_bytes(key))
 
 
-class AsyncDatabase(AsyncKeys):
+class AsyncDatabase(AsyncKeyValueBase):
     """A database; any number of tasks may use it at once.
 
     Every operation raises `Unavailable` if nobody can be asked in time; a write `OutcomeUnknown` if it may have
@@ -119,18 +119,18 @@ class AsyncDatabase(AsyncKeys):
     `put` or `delete` is a transaction of its own.
     """
 
-    def __init__(self, core: Core, runner: Runner) -> None:
-        self._core = self._reads = core
+    def __init__(self, core: Core, runner: AsyncRunner) -> None:
+        self._core = self._reader = core
         self._runner = runner
 
-    def _attempt(self) -> Attempt:
+    def _read_txn(self) -> Attempt:
         return self._core.begin()
 
-    async def put(self, key: Given, value: Given) -> None:
+    async def put(self, key: BytesOrStr, value: BytesOrStr) -> None:
         """Write a value."""
         await self._runner.run(self._core.put(as_bytes(key), as_bytes(value)))
 
-    async def delete(self, key: Given) -> None:
+    async def delete(self, key: BytesOrStr) -> None:
         """Remove a key, whether it is there or not."""
         await self._runner.run(self._core.delete(as_bytes(key)))
 
@@ -172,29 +172,31 @@ class AsyncDatabase(AsyncKeys):
 
         So it should do nothing but read, compute and write in the transaction. Returns what it returned.
         """
-        tries = Tries(self._core)
+        retries = RetryLoop(self._core)
         while True:
-            attempt = tries.begin()
+            attempt = retries.begin()
             try:
                 result = await function(AsyncTransaction(attempt, self._runner), *arguments, **named)
                 await self._runner.run(attempt.commit())
                 return result
             except Aborted as error:
-                pause = tries.again(attempt, error)
+                pause = retries.backoff_or_raise(attempt, error)
             finally:
                 attempt.rollback()
             await self._runner.run(pause)
 
-    async def batch(self, rows: Iterable[tuple[Given, Given]], progress: Callable[[int], None] | None = None) -> int:
+    async def batch(
+        self, rows: Iterable[tuple[BytesOrStr, BytesOrStr]], progress: Callable[[int], None] | None = None
+    ) -> int:
         """Write many rows, fastest if they ascend by key; not one transaction, but each row is safe when this returns.
 
         They are taken portion by portion. Of rows with the same key the last one stands. `progress` is told after each
         portion how many stand. Returns their number. After an exception some may stand; loading the same rows again is
         harmless.
         """
-        stands = 0
-        for portion in portions(rows):
-            stands += await self._runner.run(self._core.load(portion))
+        written = 0
+        for chunk in chunk_rows(rows):
+            written += await self._runner.run(self._core.bulk_load(chunk))
             if progress is not None:
-                progress(stands)
-        return stands
+                progress(written)
+        return written

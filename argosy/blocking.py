@@ -10,14 +10,14 @@ from contextlib import contextmanager
 from inspect import iscoroutine, isgeneratorfunction
 from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
 
-from argosy.portions import portions
-from argosy.text import Given, as_bytes, as_keys, as_span
-from argosy.trying import Tries
-from node.flow import Flow, Send
+from argosy.portions import chunk_rows
+from argosy.text import BytesOrStr, as_bytes, as_keys, as_span
+from argosy.trying import RetryLoop
+from node.flow import Coro, Send
 from ranges.router import Router
-from txn.database import Database as Core
+from txn.database import KvDatabase as Core
 from txn.errors import Aborted
-from txn.transaction import Transaction as Attempt
+from txn.transaction import KvTransaction as Attempt
 
 T = TypeVar("T")
 P = ParamSpec("P")
@@ -27,54 +27,54 @@ Row = tuple[bytes, bytes]
 class Runner(Protocol):
     """Carries flows to their end in the calling thread."""
 
-    def ask(self, wish: Send) -> Any:
+    def try_read(self, instruction: Send) -> Any:
         """The reply to a query, if it can be had at once; None where a flow has to ask."""
         ...
 
-    def run(self, flow: Flow[T]) -> T:
+    def run(self, coroutine: Coro[T]) -> T:
         """The flow's result, or its exception."""
         ...
 
 
-class Keys:
+class KeyValueBase:
     """What a database and a transaction have in common: reads, and keys in brackets."""
 
     _runner: Runner
-    _reads: Core | Attempt  # what is asked for a single key
+    _reader: Core | Attempt  # what is asked for a single key
 
     @overload
-    def get(self, key: Given) -> bytes | None: ...
+    def get(self, key: BytesOrStr) -> bytes | None: ...
 
     @overload
-    def get(self, key: Given, default: T) -> bytes | T: ...
+    def get(self, key: BytesOrStr, default: T) -> bytes | T: ...
 
-    def get(self, key: Given, default: Any = None) -> Any:
+    def get(self, key: BytesOrStr, default: Any = None) -> Any:
         """The value, or `default`."""
-        value = self._runner.run(self._reads.get(as_bytes(key)))
+        value = self._runner.run(self._reader.get(as_bytes(key)))
         return default if value is None else value
 
-    def put(self, key: Given, value: Given) -> None:
+    def put(self, key: BytesOrStr, value: BytesOrStr) -> None:
         """Write a value."""
         raise NotImplementedError
 
-    def delete(self, key: Given) -> None:
+    def delete(self, key: BytesOrStr) -> None:
         """Remove a key, whether it is there or not."""
         raise NotImplementedError
 
-    def _attempt(self) -> Attempt:
+    def _read_txn(self) -> Attempt:
         """The snapshot of reads of several keys."""
         raise NotImplementedError
 
-    def get_many(self, keys: Iterable[Given]) -> list[bytes | None]:
+    def get_many(self, keys: Iterable[BytesOrStr]) -> list[bytes | None]:
         """The values, in the order of the keys, all of one moment."""
-        return self._runner.run(self._attempt().get_many(as_keys(keys)))
+        return self._runner.run(self._read_txn().get_many(as_keys(keys)))
 
     def scan(
         self,
-        start: Given = b"",
-        end: Given | None = None,
+        start: BytesOrStr = b"",
+        end: BytesOrStr | None = None,
         *,
-        prefix: Given | None = None,
+        prefix: BytesOrStr | None = None,
         reverse: bool = False,
         limit: int | None = None,
     ) -> Iterator[Row]:
@@ -83,46 +83,46 @@ class Keys:
         With `prefix` only those whose key begins with it: `db.scan(prefix="user/")`.
         They are fetched page by page while you iterate, all from one snapshot.
         """
-        attempt, (first, last) = self._attempt(), as_span(start, end, prefix)
+        attempt, (first, last) = self._read_txn(), as_span(start, end, prefix)
         while True:
-            page = self._runner.run(attempt.page(first, last, limit, reverse))
+            page = self._runner.run(attempt.scan_page(first, last, limit, reverse))
             yield from page.rows
             if limit is not None:
                 limit -= len(page.rows)
-            if page.more is None or limit == 0:
+            if page.resume_key is None or limit == 0:
                 return
             if reverse:
-                last = page.more
+                last = page.resume_key
             else:
-                first = page.more
+                first = page.resume_key
 
-    def __getitem__(self, key: Given) -> bytes:
+    def __getitem__(self, key: BytesOrStr) -> bytes:
         value = self.get(key)
         if value is None:
             raise KeyError(key)
         return value
 
-    def __setitem__(self, key: Given, value: Given) -> None:
+    def __setitem__(self, key: BytesOrStr, value: BytesOrStr) -> None:
         self.put(key, value)
 
-    def __delitem__(self, key: Given) -> None:
+    def __delitem__(self, key: BytesOrStr) -> None:
         self.delete(key)
 
-    def __contains__(self, key: Given) -> bool:
+    def __contains__(self, key: BytesOrStr) -> bool:
         return self.get(key) is not None
 
     __iter__ = None  # else Python would ask for db[0], db[1] and so on: `scan` is what iterates
 
 
-class Transaction(Keys):
+class Transaction(KeyValueBase):
     """One attempt: reads one snapshot and its own writes; its writes show after the commit, all or nothing."""
 
     def __init__(self, attempt: Attempt, runner: Runner) -> None:
-        self._own = self._reads = attempt
+        self._txn = self._reader = attempt
         self._runner = runner
 
-    def _attempt(self) -> Attempt:
-        return self._own
+    def _read_txn(self) -> Attempt:
+        return self._txn
 
     @property
     def timestamp(self) -> int:
@@ -130,18 +130,18 @@ class Transaction(Keys):
 
         `Database.snapshot` takes it as `at`.
         """
-        return self._own.timestamp
+        return self._txn.timestamp
 
-    def put(self, key: Given, value: Given) -> None:
+    def put(self, key: BytesOrStr, value: BytesOrStr) -> None:
         """Write a value at the commit. Raises BadInput, which names the limit."""
-        self._own.put(as_bytes(key), as_bytes(value))
+        self._txn.put(as_bytes(key), as_bytes(value))
 
-    def delete(self, key: Given) -> None:
+    def delete(self, key: BytesOrStr) -> None:
         """Remove a key at the commit, whether it is there or not."""
-        self._own.delete(as_bytes(key))
+        self._txn.delete(as_bytes(key))
 
 
-class Database(Keys):
+class Database(KeyValueBase):
     """A database; any number of threads may use it at once.
 
     Every operation raises `Unavailable` if nobody can be asked in time; a write `OutcomeUnknown` if it may have
@@ -151,7 +151,7 @@ class Database(Keys):
     """
 
     def __init__(self, core: Core, runner: Runner) -> None:
-        self._core = self._reads = core
+        self._core = self._reader = core
         self._runner = runner
 
     @property
@@ -164,14 +164,14 @@ class Database(Keys):
         """What carries their flows to the end."""
         return self._runner
 
-    def _attempt(self) -> Attempt:
+    def _read_txn(self) -> Attempt:
         return self._core.begin()
 
-    def put(self, key: Given, value: Given) -> None:
+    def put(self, key: BytesOrStr, value: BytesOrStr) -> None:
         """Write a value."""
         self._runner.run(self._core.put(as_bytes(key), as_bytes(value)))
 
-    def delete(self, key: Given) -> None:
+    def delete(self, key: BytesOrStr) -> None:
         """Remove a key, whether it is there or not."""
         self._runner.run(self._core.delete(as_bytes(key)))
 
@@ -213,9 +213,9 @@ class Database(Keys):
         """
         if isgeneratorfunction(function):
             raise TypeError(f"{function} has a yield, so nothing of it would run: let it return")
-        tries = Tries(self._core)
+        retries = RetryLoop(self._core)
         while True:
-            attempt = tries.begin()
+            attempt = retries.begin()
             try:
                 result = function(Transaction(attempt, self._runner), *arguments, **named)
                 if iscoroutine(result):  # nothing of it has run
@@ -224,21 +224,23 @@ class Database(Keys):
                 self._runner.run(attempt.commit())
                 return result
             except Aborted as error:
-                pause = tries.again(attempt, error)
+                pause = retries.backoff_or_raise(attempt, error)
             finally:
                 attempt.rollback()
             self._runner.run(pause)
 
-    def batch(self, rows: Iterable[tuple[Given, Given]], progress: Callable[[int], None] | None = None) -> int:
+    def batch(
+        self, rows: Iterable[tuple[BytesOrStr, BytesOrStr]], progress: Callable[[int], None] | None = None
+    ) -> int:
         """Write many rows, fastest if they ascend by key; not one transaction, but each row is safe when this returns.
 
         They are taken portion by portion, and may come from this very database. Of rows with the same key the last one
         stands. `progress` is told after each portion how many stand. Returns their number. After an exception some may
         stand; loading the same rows again is harmless.
         """
-        stands = 0
-        for portion in portions(rows):
-            stands += self._runner.run(self._core.load(portion))
+        written = 0
+        for chunk in chunk_rows(rows):
+            written += self._runner.run(self._core.bulk_load(chunk))
             if progress is not None:
-                progress(stands)
-        return stands
+                progress(written)
+        return written

@@ -35,14 +35,14 @@ def transactional(function: Callable[..., Any]) -> Callable[..., Any]:
     """
 
     @wraps(function)
-    def call(where: Any, *arguments: Any, **named: Any) -> Any:
-        if isinstance(where, Database | AsyncDatabase):
-            return where.run(function, *arguments, **named)
-        if isinstance(where, Transaction | AsyncTransaction):
-            return function(where, *arguments, **named)
+    def call(target: Any, *arguments: Any, **named: Any) -> Any:
+        if isinstance(target, Database | AsyncDatabase):
+            return target.run(function, *arguments, **named)
+        if isinstance(target, Transaction | AsyncTransaction):
+            return function(target, *arguments, **named)
         raise TypeError(
             f"{function.__qualname__} is transactional: its first argument is a database or a transaction, not "
-            f"{type(where).__name__}; for a method call db.run(self.{function.__name__}, …) without the decorator"
+            f"{type(target).__name__}; for a method call db.run(self.{function.__name__}, …) without the decorator"
         )
 
     return call

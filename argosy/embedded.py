@@ -10,30 +10,30 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from argosy.blocking import Database
-from argosy.local import LocalNode, Place
-from node.config import Settings
+from argosy.local import LocalNode, NodeOptions
+from node.config import NodeSettings
 from node.drivers.blocking import BlockingDriver
-from ranges.directory import Directory
+from ranges.directory import RangeCache
 from ranges.router import Router
-from txn.database import Database as Core
+from txn.database import KvDatabase as Core
 
 
-def core_of(node: LocalNode, nearest: bool) -> Core:
+def make_core(node: LocalNode, nearest: bool) -> Core:
     """The operations, by the node's own routes; nothing is nearer than itself."""
-    routes, here = node.host.assembly.routes, node.identity.node
-    assert isinstance(routes, Directory), "a node's routes are its directory"
-    router = Router(routes, random.Random(os.urandom(16)).random, node.engine.clock.now)
-    router.near = lambda nodes: here if here in nodes else 0
+    routes, local_id = node.store.hooks.routes, node.identity.node
+    assert isinstance(routes, RangeCache), "a node's routes are its directory"
+    router = Router(routes, random.Random(os.urandom(16)).random, node.event_loop.clock.now)
+    router.nearest_node = lambda nodes: local_id if local_id in nodes else 0
     return Core(router, nearest=nearest)
 
 
 @contextmanager
-def open_blocking(place: Place, nearest: bool = False) -> Iterator[Database]:
+def open_blocking(options: NodeOptions, nearest: bool = False) -> Iterator[Database]:
     """The plain form."""
-    node = LocalNode(place, Settings())
-    driver = BlockingDriver(node.engine)
+    node = LocalNode(options, NodeSettings())
+    driver = BlockingDriver(node.event_loop)
     try:
         driver.start()
-        yield Database(core_of(node, nearest), driver)
+        yield Database(make_core(node, nearest), driver)
     finally:
         driver.close(node.close)

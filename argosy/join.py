@@ -9,15 +9,15 @@ from typing import Any
 
 from argosy import remote
 from node.clock import Clock
-from node.drivers.resolver import Resolver
+from node.drivers.resolver import DnsResolver
 from node.errors import AddressError
-from node.flow import Flow, Sleep
-from node.handshake import NO_NODE
-from node.link import Links
-from node.ports import Hello, LinkDown, LinkUp, Role
-from node.terminal import harmless
-from node.tls import UntrustingTls
-from ranges.placement.messages import Join
+from node.flow import Coro, Sleep
+from node.handshake import NOT_A_NODE_MESSAGE
+from node.link import Transport
+from node.ports import Connected, Disconnected, Hello, PeerRole
+from node.terminal import escape_control_chars
+from node.tls import ProbeTlsContexts
+from ranges.placement.messages import JoinCluster
 from txn.errors import Unavailable
 
 ATTEMPT_SECONDS = (1.0, 10.0)  # bounds of one attempt; within them, an attempt ends at the deadline
@@ -28,7 +28,7 @@ DIAGNOSIS_SECONDS = 1.0
 # A connection that failed with one of these phrases will fail again until a person changes something. A connection
 # that was merely closed is retried, because a proxy closes connections while its node is not running, unless a
 # second connection shows that only one of the two sides uses TLS.
-PERMANENT_FAILURES = ("TLS: ", "another version of Argosy", "are not a frame", NO_NODE)
+PERMANENT_FAILURES = ("TLS: ", "another version of Argosy", "are not a frame", NOT_A_NODE_MESSAGE)
 
 _log = logging.getLogger("argosy")
 
@@ -53,7 +53,7 @@ class JoinRetries:
 
     def pause_after(self, failure: JoinPending) -> float:
         """Return the seconds to wait before the next attempt. Raises `JoinPending` after the deadline."""
-        now, reason = self._clock.now(), harmless(str(failure))
+        now, reason = self._clock.now(), escape_control_chars(str(failure))
         if not self._seconds:
             raise failure
         if now >= self._deadline:
@@ -67,49 +67,51 @@ class JoinRetries:
 
 
 def request_join(
-    message: Join, seeds: Sequence[str], tls_dir: remote.Address | None, own: Links, seconds: float
+    message: JoinCluster, seeds: Sequence[str], tls_dir: remote.StrPath | None, transport: Transport, timeout: float
 ) -> Any:
     """Return the cluster's reply. `own` are the links on which the joining node already listens.
 
     Raises `JoinPending` if there is no reply within `seconds` (0: after one attempt), and `AddressError` at once for a
     failure that waiting cannot cure.
     """
-    retries, pause = JoinRetries(seconds), 0.0
+    retries, pause = JoinRetries(timeout), 0.0
     while True:
-        with remote.runner(",".join(seeds), tls_dir, "node") as (connection, calls):
-            connection.client.start(_refuse_callers(own, connection.clock))
+        with remote.open_connection(",".join(seeds), tls_dir, "node") as (connection, driver):
+            connection.client.start_task(_reject_incoming(transport, connection.clock))
             try:
-                calls.run(_sleep(pause))  # A signal interrupts a flow, but not other code within `argosy.open`.
-                return calls.run(connection.control(message, retries.attempt_seconds()))
+                driver.run(_sleep(pause))  # A signal interrupts a flow, but not other code within `argosy.open`.
+                return driver.run(connection.admin_request(message, retries.attempt_seconds()))
             except (AddressError, Unavailable) as error:
                 if _is_permanent(connection, set(seeds)):
                     raise
-                failure = JoinPending(_reason(connection, error))
+                failure = JoinPending(_failure_reason(connection, error))
         pause = retries.pause_after(failure)
 
 
-def _is_permanent(connection: remote.Connection, seeds: set[str]) -> bool:
+def _is_permanent(connection: remote.ClusterConnection, seeds: set[str]) -> bool:
     if connection.conflict is not None:
         return True
     reasons = list(connection.dial_failures.values())
-    if not connection.nobody or len(reasons) < len(seeds):
+    if not connection.connect_failed or len(reasons) < len(seeds):
         return False
-    if set(reasons) == {remote.HUNG_UP}:
-        return all(_answers(seed, with_tls=connection.links.tls is None) for seed in seeds)
-    return all(any(phrase in why for phrase in PERMANENT_FAILURES) for why in reasons)
+    if set(reasons) == {remote.CLOSED_BY_PEER}:
+        return all(_accepts_handshake(seed, with_tls=connection.transport.tls is None) for seed in seeds)
+    return all(any(phrase in reason for phrase in PERMANENT_FAILURES) for reason in reasons)
 
 
-def _answers(address: str, with_tls: bool) -> bool:
+def _accepts_handshake(address: str, with_tls: bool) -> bool:
     """Return whether the peer at `address` takes part in a handshake with TLS, or in one without it."""
-    clock, resolver = Clock(), Resolver()
-    links = Links(lambda: Hello(Role.CLIENT, b"", 0, 0, "", ()), UntrustingTls() if with_tls else None, resolver)
+    clock, resolver = Clock(), DnsResolver()
+    links = Transport(
+        lambda: Hello(PeerRole.CLIENT, b"", 0, 0, "", ()), ProbeTlsContexts() if with_tls else None, resolver
+    )
     deadline = clock.now() + DIAGNOSIS_SECONDS
     try:
         links.dial(0, address, clock.now())
         while (left := deadline - clock.now()) > 0:
             for event in links.poll(clock.now(), left):
-                if type(event) in (LinkUp, LinkDown):
-                    return type(event) is LinkUp or links.trouble.startswith("TLS: " if with_tls else "refused")
+                if type(event) in (Connected, Disconnected):
+                    return type(event) is Connected or links.last_error.startswith("TLS: " if with_tls else "refused")
             links.flush(clock.now())
         return False
     finally:
@@ -117,20 +119,20 @@ def _answers(address: str, with_tls: bool) -> bool:
         resolver.close()
 
 
-def _reason(connection: remote.Connection, error: Exception) -> str:
+def _failure_reason(connection: remote.ClusterConnection, error: Exception) -> str:
     reasons = sorted(set(connection.dial_failures.values()))
     if isinstance(error, Unavailable) or len(reasons) < 2:
         return str(error)
     return f"no node answers at {connection.addresses}: {'; '.join(reasons)}"
 
 
-def _sleep(seconds: float) -> Flow[None]:
+def _sleep(seconds: float) -> Coro[None]:
     yield Sleep(seconds)
 
 
-def _refuse_callers(own: Links, clock: Clock) -> Flow[None]:
+def _reject_incoming(transport: Transport, clock: Clock) -> Coro[None]:
     """Answer handshakes, so that a node that joins through this one learns at once why it has to wait."""
     while True:
-        own.poll(clock.now())
-        own.stranger = None  # The caller may be a member of the cluster that this node is about to join.
+        transport.poll(clock.now())
+        transport.foreign_hello = None  # The caller may be a member of the cluster that this node is about to join.
         yield Sleep(POLL_SECONDS)

@@ -9,19 +9,19 @@ from trio.lowlevel import enable_ki_protection
 
 from argosy.asynchronous import AsyncDatabase
 from argosy.join import JoinPending, JoinRetries
-from argosy.local import Place
+from argosy.local import NodeOptions
 from argosy.tasks import open_trio
 
 
 @asynccontextmanager
 @enable_ki_protection
-async def open_and_join(place: Place, nearest: bool) -> AsyncIterator[AsyncDatabase]:
+async def open_and_join(options: NodeOptions, nearest: bool) -> AsyncIterator[AsyncDatabase]:
     """Open a node. A node's start blocks the event loop, so each start makes only one attempt to join."""
-    retries = JoinRetries(place.join_seconds)
+    retries = JoinRetries(options.join_seconds)
     async with AsyncExitStack() as stack:
         while True:
             try:
-                database = await stack.enter_async_context(open_trio(replace(place, join_seconds=0.0), nearest))
+                database = await stack.enter_async_context(open_trio(replace(options, join_seconds=0.0), nearest))
                 break
             except JoinPending as failure:
                 pause = retries.pause_after(failure)

@@ -14,49 +14,49 @@ from os import PathLike
 from pathlib import Path
 
 from argosy import remote
-from argosy.assembly import FIRST_NODE, assemble, beginning
+from argosy.assembly import FIRST_NODE, bootstrap_data, build_store
 from argosy.join import request_join
 from node import tls
-from node.address import is_everywhere, parse, several, written
-from node.clock import Clock, calendar
-from node.config import Settings
-from node.directory import CLUSTER_BYTES, Directory, StoredIdentity, open_directory
-from node.drivers.engine import CLOSED, Engine
-from node.drivers.resolver import Resolver
+from node.address import format_address, is_wildcard, parse_address, parse_address_list
+from node.clock import Clock, wall_time
+from node.config import NodeSettings
+from node.directory import CLUSTER_ID_BYTES, DataDir, StoredIdentity, open_data_dir
+from node.drivers.engine import CLOSED_MESSAGE, EventLoop
+from node.drivers.resolver import DnsResolver
 from node.errors import AddressError, CorruptionError, DirectoryError, NodeError
-from node.handshake import call_text
-from node.host import Host
-from node.journal import Journal
-from node.link import Links
+from node.handshake import foreign_node_message
+from node.host import Store
+from node.journal import LogStore
+from node.link import Transport
 from node.messages import Refused
-from node.ports import Hello, Identity, Role
-from node.repair import open_state
-from node.state import State
-from ranges.placement.config import TOKEN_BYTES
+from node.ports import Hello, NodeIdentity, PeerRole
+from node.repair import open_state_store
+from node.state import StateStore
+from ranges.placement.config import JOIN_TOKEN_BYTES
 from ranges.placement.damage import affected_groups
 from ranges.placement.forms import require_labels
-from ranges.placement.leaving import twice
-from ranges.placement.messages import Join, Joined
-from txn.config import USUALLY_KEPT, Retention
+from ranges.placement.leaving import duplicate_node_message
+from ranges.placement.messages import JoinCluster, JoinResponse
+from txn.config import DEFAULT_RETENTION, Retention
 
-CALL_SECONDS = 1.0  # within which other nodes dial this one again, several times
-OTHER_SECONDS = 2.0  # for an answer from where this node was before
-NOT_YET = Hello(Role.NODE, b"", 0, 0, "", ())  # what a node says before it is one
-NOBODY = "127.0.0.1:0"  # the address of an embedded node, which listens to nobody
+INCOMING_DIAL_WAIT_SECONDS = 1.0  # within which other nodes dial this one again, several times
+OLD_ADDRESS_PROBE_SECONDS = 2.0  # for an answer from where this node was before
+UNINITIALIZED_HELLO = Hello(PeerRole.NODE, b"", 0, 0, "", ())  # what a node says before it is one
+EMBEDDED_ADDRESS = "127.0.0.1:0"  # the address of an embedded node, which listens to nobody
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class NodeOptions:
     """Where a node lives and how it is reached. `listen` None: not at all, callers are in the process itself."""
 
-    data: str | PathLike[str]
+    data_dir: str | PathLike[str]
     listen: str | None = None
     advertise: str | None = None
     join: str | None = None
     labels: tuple[tuple[str, str], ...] = ()
     tls_dir: str | PathLike[str] | None = None
     insecure: bool = False
-    retention: Retention = USUALLY_KEPT
+    retention: Retention = DEFAULT_RETENTION
     join_seconds: float = 0.0  # how long to keep trying to join; 0 means one attempt
 
 
@@ -71,20 +71,20 @@ class LocalNode:
 
     def __init__(
         self,
-        place: Place,
-        settings: Settings,
-        note: Callable[..., None] = lambda event, **facts: None,
+        options: NodeOptions,
+        settings: NodeSettings,
+        on_event: Callable[..., None] = lambda event, **facts: None,
         inspect_first: bool = False,
     ) -> None:
         self._closers: list[Callable[[], None]] = []
-        self._hello: Callable[[], Hello] = lambda: NOT_YET
+        self._hello: Callable[[], Hello] = lambda: UNINITIALIZED_HELLO
         self._started = False
         try:
             try:
-                self._open(place, settings, note, inspect_first)
+                self._open(options, settings, on_event, inspect_first)
             except CorruptionError:  # Found while the replicas were loaded: start again, with a repair.
                 self.close()
-                self._open(place, settings, note, inspect_first=True)
+                self._open(options, settings, on_event, inspect_first=True)
             self._started = True
         except BaseException:
             self.close()
@@ -93,129 +93,144 @@ class LocalNode:
     @property
     def corrupt(self) -> bool:
         """Whether the node has stopped because it found corruption. Its next start repairs what can be repaired."""
-        return self._state.corrupt
+        return self._state_store.is_corrupt
 
-    def _open(self, place: Place, settings: Settings, note: Callable[..., None], inspect_first: bool) -> None:
-        for address in (place.listen, place.advertise):
+    def _open(
+        self, options: NodeOptions, settings: NodeSettings, on_event: Callable[..., None], inspect_first: bool
+    ) -> None:
+        for address in (options.listen, options.advertise):
             if address is not None:
-                parse(address)
-        reached = place.advertise or place.listen
-        if reached is not None and is_everywhere(parse(reached)[0]):
+                parse_address(address)
+        advertised = options.advertise or options.listen
+        if advertised is not None and is_wildcard(parse_address(advertised)[0]):
             raise AddressError(
-                f"{reached} leads whoever dials it to himself: say by --advertise where this node is, or by advertise=…"
+                f"{advertised} leads whoever dials it to himself: say by --advertise where this node is, or by advertise=…"
             )
         try:
-            require_labels(place.labels)
+            require_labels(options.labels)
         except ValueError as error:
             raise NodeError(str(error)) from error
-        contexts = None if place.tls_dir is None else tls.Tls(place.tls_dir, serves=True)
+        contexts = None if options.tls_dir is None else tls.TlsContexts(options.tls_dir, is_node=True)
         clock = Clock()
-        resolver = Resolver()
+        resolver = DnsResolver()
         self._closers.append(resolver.close)
-        links = Links(lambda: self._hello(), contexts, resolver, note)
-        self.engine = Engine(links, clock)
-        self._closers.append(self.engine.close)
-        listening = NOBODY if place.listen is None else links.listen(place.listen, place.insecure)
-        self.address = written(*parse(place.advertise)) if place.advertise else listening
-        directory = open_directory(Path(place.data).absolute())  # its program may change the working directory
+        links = Transport(lambda: self._hello(), contexts, resolver, on_event)
+        self.event_loop = EventLoop(links, clock)
+        self._closers.append(self.event_loop.close)
+        listening = EMBEDDED_ADDRESS if options.listen is None else links.listen(options.listen, options.insecure)
+        self.address = format_address(*parse_address(options.advertise)) if options.advertise else listening
+        directory = open_data_dir(Path(options.data_dir).absolute())  # its program may change the working directory
         self._closers.append(directory.close)
-        state = self._state = open_state(directory.state_path, self.engine.notify, affected_groups, inspect_first)
-        self.fresh = directory.identity is None or not directory.identity.cluster
+        state_store = self._state_store = open_state_store(
+            directory.state_path, self.event_loop.notify, affected_groups, inspect_first
+        )
+        self.is_new = directory.identity is None or not directory.identity.cluster
         # A crash ends as a power cut.
-        self._closers.append(lambda: state.close(flush=self._started and self.engine.stopped in (None, CLOSED)))
+        self._closers.append(
+            lambda: state_store.close(flush=self._started and self.event_loop.stop_reason in (None, CLOSED_MESSAGE))
+        )
         directory.finish_upgrade()
-        stored = self._identity(directory, state, place)
-        journal = Journal(directory.journal_path, self.engine.notify)
-        self._closers.append(journal.close)
-        self.identity = Identity(stored.cluster, stored.node, stored.life, stored.address, place.labels)
+        stored = self._load_identity(directory, state_store, options)
+        log_store = LogStore(directory.log_path, self.event_loop.notify)
+        self._closers.append(log_store.close)
+        self.identity = NodeIdentity(stored.cluster, stored.node, stored.incarnation, stored.address, options.labels)
 
         def learned(routes: tuple[tuple[int, str], ...]) -> None:
             assert directory.identity is not None, "a running node has an identity"
             directory.write_identity(replace(directory.identity, routes=routes))
 
-        chance = random.Random(os.urandom(16)).random
+        rng = random.Random(os.urandom(16)).random
         control = stored.routes or ((stored.node, stored.address),)
-        self.host: Host = assemble(
-            self.identity, journal, state, chance, settings, clock.now(), calendar, control, learned, place.retention
+        self.store: Store = build_store(
+            self.identity,
+            log_store,
+            state_store,
+            rng,
+            settings,
+            clock.now(),
+            wall_time,
+            control,
+            learned,
+            options.retention,
         )
-        self._hello = self.host.hello
-        self._closers.append(lambda: self._remember_other(directory))
-        self.engine.attach(self.host, journal, state)
-        self._closers.append(links.hang_up_all)  # first: to write the state out may take a while
+        self._hello = self.store.hello
+        self._closers.append(lambda: self._record_superseding_address(directory))
+        self.event_loop.attach(self.store, log_store, state_store)
+        self._closers.append(links.disconnect_all)  # first: to write the state out may take a while
 
-    def _identity(self, directory: Directory, state: State, place: Place) -> StoredIdentity:
+    def _load_identity(self, directory: DataDir, state_store: StateStore, options: NodeOptions) -> StoredIdentity:
         """Who this node is: as it was, or new in its cluster or in a cluster of its own."""
         stored = directory.identity
-        names = [name for name, _ in place.labels]
+        names = [name for name, _ in options.labels]
         if (stored is None or not stored.cluster) and len(set(names)) < len(names):
-            raise NodeError(f"a label has one value: {', '.join(map('='.join, place.labels))}")
-        if stored is not None and place.listen is None and any(node != stored.node for node, _ in stored.routes):
+            raise NodeError(f"a label has one value: {', '.join(map('='.join, options.labels))}")
+        if stored is not None and options.listen is None and any(node != stored.node for node, _ in stored.routes):
             raise DirectoryError(f"{directory.path} belongs to a node among others: say where it is to listen")
-        if stored is None and place.join is None:
-            if place.listen is not None and parse(place.listen)[1]:  # a port that others can know
-                self._expect_no_call(directory)
-            cluster = os.urandom(CLUSTER_BYTES)
-            start = beginning(cluster, self.address, labels=place.labels)
-            state.bootstrap(start.rows, start.marks)
+        if stored is None and options.join is None:
+            if options.listen is not None and parse_address(options.listen)[1]:  # a port that others can know
+                self._check_address_unclaimed(directory)
+            cluster = os.urandom(CLUSTER_ID_BYTES)
+            start = bootstrap_data(cluster, self.address, labels=options.labels)
+            state_store.bootstrap(start.rows, start.replica_states)
             stored = StoredIdentity(cluster, FIRST_NODE, 1, b"", self.address, ((FIRST_NODE, self.address),))
         elif stored is None or not stored.cluster:
-            stored = self._join(directory, place)
+            stored = self._join(directory, options)
         elif stored.address != self.address:
-            self._expect_alone(stored, place)
+            self._check_not_duplicate(stored, options)
             stored = replace(stored, address=self.address)
         if stored != directory.identity:
             directory.write_identity(stored)
         return stored
 
-    def _expect_no_call(self, directory: Directory) -> None:
+    def _check_address_unclaimed(self, directory: DataDir) -> None:
         """Raises `DirectoryError` if a cluster looks for one of its nodes here: its disk is lost, or not mounted.
 
         A new cluster in its place would take, and so lose, what clients write who know the address.
         """
-        links, clock = self.engine.links, self.engine.clock
-        until = clock.now() + CALL_SECONDS
-        while links.stranger is None and clock.now() < until:
-            links.poll(clock.now(), until - clock.now())
-        if links.stranger is not None:
+        links, clock = self.event_loop.transport, self.event_loop.clock
+        deadline = clock.now() + INCOMING_DIAL_WAIT_SECONDS
+        while links.foreign_hello is None and clock.now() < deadline:
+            links.poll(clock.now(), deadline - clock.now())
+        if links.foreign_hello is not None:
             raise DirectoryError(
-                f"{call_text(links.stranger)}, and {directory.path} is empty: is its disk mounted? If the disk is "
-                f"lost, start with --join {links.stranger.address}; for a new cluster take another address"
+                f"{foreign_node_message(links.foreign_hello)}, and {directory.path} is empty: is its disk mounted? If the disk is "
+                f"lost, start with --join {links.foreign_hello.address}; for a new cluster take another address"
             )
 
-    def _expect_alone(self, stored: StoredIdentity, place: Place) -> None:
+    def _check_not_duplicate(self, stored: StoredIdentity, options: NodeOptions) -> None:
         """Raises `DirectoryError` if this node still runs where it was: then this directory is a copy.
 
         The others would take it for the node's next life, and the one that has all that it acknowledged would end.
         """
         if all(node == stored.node for node, _ in stored.routes):
             return  # a cluster by itself: there is nobody whom two could confuse
-        found = remote.who_answers(stored.address, place.tls_dir, OTHER_SECONDS)
-        if found is not None and (found.cluster, found.node) == (stored.cluster, stored.node):
-            raise DirectoryError(twice(stored.node, stored.address))
+        hello = remote.probe_node(stored.address, options.tls_dir, OLD_ADDRESS_PROBE_SECONDS)
+        if hello is not None and (hello.cluster, hello.node) == (stored.cluster, stored.node):
+            raise DirectoryError(duplicate_node_message(stored.node, stored.address))
 
-    def _remember_other(self, directory: Directory) -> None:
+    def _record_superseding_address(self, directory: DataDir) -> None:
         """Who ended because it runs elsewhere looks there before it starts again, whatever restarts it."""
-        if self.host.outlived and directory.identity is not None:
+        if self.store.superseded_by and directory.identity is not None:
             with suppress(DirectoryError):  # the disk is full
-                directory.write_identity(replace(directory.identity, address=self.host.outlived))
+                directory.write_identity(replace(directory.identity, address=self.store.superseded_by))
 
-    def _join(self, directory: Directory, place: Place) -> StoredIdentity:
+    def _join(self, directory: DataDir, options: NodeOptions) -> StoredIdentity:
         """Ask a node of the cluster for an id; the token, durable beforehand, makes it the same one if asked again."""
         stored = directory.identity
-        if place.join is None:
+        if options.join is None:
             raise DirectoryError(f"{directory.path} has begun to join a cluster and not finished: give --join again")
-        seeds = [each for each in several(place.join) if each not in (self.address, place.listen)]
+        seeds = [each for each in parse_address_list(options.join) if each not in (self.address, options.listen)]
         if not seeds:
-            raise AddressError(f"{place.join} is this node's own address: --join names another node, of the cluster")
+            raise AddressError(f"{options.join} is this node's own address: --join names another node, of the cluster")
         if stored is None:
-            stored = StoredIdentity(b"", 0, 1, os.urandom(TOKEN_BYTES), self.address)
+            stored = StoredIdentity(b"", 0, 1, os.urandom(JOIN_TOKEN_BYTES), self.address)
             directory.write_identity(stored)
-        request = Join(stored.token, self.address, place.labels)
-        reply = request_join(request, seeds, place.tls_dir, self.engine.links, place.join_seconds)
+        request = JoinCluster(stored.join_token, self.address, options.labels)
+        reply = request_join(request, seeds, options.tls_dir, self.event_loop.transport, options.join_seconds)
         if isinstance(reply, Refused):
-            raise NodeError(f"the cluster at {place.join} does not take this node: {reply.why}")
-        assert isinstance(reply, Joined), f"{reply} is no answer to Join"
-        return replace(stored, cluster=reply.cluster, node=reply.node, address=self.address, routes=reply.routes)
+            raise NodeError(f"the cluster at {options.join} does not take this node: {reply.reason}")
+        assert isinstance(reply, JoinResponse), f"{reply} is no answer to Join"
+        return replace(stored, cluster=reply.cluster, node=reply.node, address=self.address, routes=reply.pd_nodes)
 
     def close(self) -> None:
         """Close all of it, the last opened first, also the rest after an interrupt."""

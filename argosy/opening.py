@@ -11,20 +11,20 @@ from os import PathLike
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, get_args
 
-from node.drivers.interrupts import hold, let_go, whole
+from node.drivers.interrupts import defer_signals, restore_signals, uninterruptible
 
 if TYPE_CHECKING:
     from argosy.asynchronous import AsyncDatabase
     from argosy.blocking import Database
 
 
-ENTER = "`with … as db:` gives what has them; contextlib.ExitStack keeps that open for longer than a block"
-Reads = Literal["leader", "nearest"]
-Plain = TypeVar("Plain")
-Trio = TypeVar("Trio")
+ENTER_HINT = "`with … as db:` gives what has them; contextlib.ExitStack keeps that open for longer than a block"
+ReadMode = Literal["leader", "nearest"]
+SyncT = TypeVar("SyncT")
+AsyncT = TypeVar("AsyncT")
 
 
-class Opening(Generic[Plain, Trio]):
+class DatabaseContext(Generic[SyncT, AsyncT]):
     """What is not open yet: enter it with `with` (as `Plain`) or, under trio, with `async with` (as `Trio`).
 
     1. It is entered at most once, in one of the two forms.
@@ -32,55 +32,55 @@ class Opening(Generic[Plain, Trio]):
 
     def __init__(
         self,
-        blocking: Callable[[], AbstractContextManager[Plain]],
-        asynchronous: Callable[[], AbstractAsyncContextManager[Trio]],
+        open_sync: Callable[[], AbstractContextManager[SyncT]],
+        open_async: Callable[[], AbstractAsyncContextManager[AsyncT]],
     ) -> None:
-        self._blocking = blocking
-        self._asynchronous = asynchronous
-        self._entered: AbstractContextManager[Plain] | AbstractAsyncContextManager[Trio] | None = None
+        self._open_sync = open_sync
+        self._open_async = open_async
+        self._manager: AbstractContextManager[SyncT] | AbstractAsyncContextManager[AsyncT] | None = None
 
     if not TYPE_CHECKING:  # a checker knows without it what is missing
 
         def __getattr__(self, name: str) -> Any:
-            raise AttributeError(f"there is no {name!r} before it is entered: {ENTER}")
+            raise AttributeError(f"there is no {name!r} before it is entered: {ENTER_HINT}")
 
-        def _refuse(self, *_: Any) -> None:
-            raise TypeError(f"there are no keys before it is entered: {ENTER}")
+        def _raise_not_entered(self, *_: Any) -> None:
+            raise TypeError(f"there are no keys before it is entered: {ENTER_HINT}")
 
-        __getitem__ = __setitem__ = __delitem__ = __contains__ = _refuse
+        __getitem__ = __setitem__ = __delitem__ = __contains__ = _raise_not_entered
 
-    def _enter_once(self) -> None:
-        if self._entered is not None:
+    def _check_not_entered(self) -> None:
+        if self._manager is not None:
             raise RuntimeError("this was entered before: call again what made it, and enter that")
 
-    @whole
-    def __enter__(self) -> Plain:
-        hold()
-        self._enter_once()
-        self._entered = manager = self._blocking()
+    @uninterruptible
+    def __enter__(self) -> SyncT:
+        defer_signals()
+        self._check_not_entered()
+        self._manager = manager = self._open_sync()
         return manager.__enter__()
 
-    @whole
+    @uninterruptible
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> bool | None:
-        hold()
-        assert isinstance(self._entered, AbstractContextManager), "left in another form than it was entered"
+        defer_signals()
+        assert isinstance(self._manager, AbstractContextManager), "left in another form than it was entered"
         try:
-            return self._entered.__exit__(kind, error, trace)
+            return self._manager.__exit__(kind, error, trace)
         finally:
-            let_go()
+            restore_signals()
 
-    async def __aenter__(self) -> Trio:
-        self._enter_once()
-        self._entered = manager = self._asynchronous()
+    async def __aenter__(self) -> AsyncT:
+        self._check_not_entered()
+        self._manager = manager = self._open_async()
         return await manager.__aenter__()
 
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> bool | None:
-        assert isinstance(self._entered, AbstractAsyncContextManager), "left in another form than it was entered"
-        return await self._entered.__aexit__(kind, error, trace)
+        assert isinstance(self._manager, AbstractAsyncContextManager), "left in another form than it was entered"
+        return await self._manager.__aexit__(kind, error, trace)
 
 
 def open(
@@ -93,8 +93,8 @@ def open(
     tls_dir: str | PathLike[str] | None = None,
     insecure: bool = False,
     retention_seconds: float = 3_600.0,
-    reads: Reads = "leader",
-) -> "Opening[Database, AsyncDatabase]":
+    reads: ReadMode = "leader",
+) -> "DatabaseContext[Database, AsyncDatabase]":
     """The database in a directory, run by one node inside this process; made if it is absent.
 
     Without `listen` (`host:port`) nobody else reaches the node. With it, other nodes and clients do; `join`
@@ -107,9 +107,9 @@ def open(
     Raises `DirectoryError` if the directory is in use or belongs to something else, or an address is in its place.
     """
     from argosy.embedded import open_blocking
-    from argosy.local import Place
+    from argosy.local import NodeOptions
     from node.errors import DirectoryError
-    from txn.config import keep
+    from txn.config import retention_for
 
     if path == "" or is_address(path):
         raise DirectoryError(
@@ -117,20 +117,22 @@ def open(
         )
     if not isinstance(join_seconds, (int, float)) or not join_seconds >= 0:
         raise ValueError(f"join_seconds must be a number of seconds, 0 or more, not {join_seconds!r}")
-    place = Place(path, listen, advertise, join, (), tls_dir, bool(insecure), keep(retention_seconds), join_seconds)
+    options = NodeOptions(
+        path, listen, advertise, join, (), tls_dir, bool(insecure), retention_for(retention_seconds), join_seconds
+    )
     nearest = is_nearest(reads)
 
     def tasks() -> "AbstractAsyncContextManager[AsyncDatabase]":
         from argosy.join_trio import open_and_join
 
-        return open_and_join(place, nearest)
+        return open_and_join(options, nearest)
 
-    return Opening(lambda: open_blocking(place, nearest), tasks)
+    return DatabaseContext(lambda: open_blocking(options, nearest), tasks)
 
 
 def connect(
-    addresses: str, *, tls_dir: str | PathLike[str] | None = None, reads: Reads = "leader"
-) -> "Opening[Database, AsyncDatabase]":
+    addresses: str, *, tls_dir: str | PathLike[str] | None = None, reads: ReadMode = "leader"
+) -> "DatabaseContext[Database, AsyncDatabase]":
     """A client of a cluster: `host:port` of any of its nodes, several separated by commas.
 
     `tls_dir` holds the cluster's CA, and this client's certificate and key. `reads="nearest"` has what is read, also
@@ -147,16 +149,16 @@ def connect(
 
         return connect_trio(addresses, tls_dir, nearest)
 
-    return Opening(lambda: connect_blocking(addresses, tls_dir, nearest), tasks)
+    return DatabaseContext(lambda: connect_blocking(addresses, tls_dir, nearest), tasks)
 
 
-def is_address(place: object) -> bool:
+def is_address(target: object) -> bool:
     """Does this text name nodes, or anything else on a network, and not a directory?"""
-    return isinstance(place, str) and ("://" in place or (":" in place and "/" not in place))
+    return isinstance(target, str) and ("://" in target or (":" in target and "/" not in target))
 
 
 def is_nearest(reads: str) -> bool:
     """Is it the nearest replica that answers? Raises ValueError for what says neither."""
-    if reads not in get_args(Reads):
+    if reads not in get_args(ReadMode):
         raise ValueError(f"reads are answered by the 'leader' or by the 'nearest' replica, not by {reads!r}")
     return reads == "nearest"

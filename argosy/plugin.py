@@ -12,20 +12,20 @@ from zlib import crc32
 import pytest
 
 if TYPE_CHECKING:
-    from argosy.opening import Opening
+    from argosy.opening import DatabaseContext
     from argosy.testing import AsyncSimulatedCluster, SimulatedCluster
 
-SEED: "pytest.StashKey[int]" = pytest.StashKey()
+SEED_KEY: "pytest.StashKey[int]" = pytest.StashKey()
 T = TypeVar("T")
 
 
-class Clusters:
+class ClusterFactory:
     """Makes clusters with one test's `seed`."""
 
     def __init__(self, seed: int) -> None:
         self.seed = seed
 
-    def __call__(self, nodes: int = 3) -> "Opening[SimulatedCluster, AsyncSimulatedCluster]":
+    def __call__(self, nodes: int = 3) -> "DatabaseContext[SimulatedCluster, AsyncSimulatedCluster]":
         """As `argosy.testing.cluster`."""
         from argosy import testing
 
@@ -39,10 +39,10 @@ class Clusters:
 
 
 @pytest.fixture
-def argosy_cluster(request: pytest.FixtureRequest) -> Clusters:
+def argosy_cluster(request: pytest.FixtureRequest) -> ClusterFactory:
     """`with argosy_cluster(nodes=3) as c:`, or `async with`, or `argosy_cluster.run(main)`: see argosy.testing."""
-    seed = request.node.stash[SEED] = _seed(request)
-    return Clusters(seed)
+    seed = request.node.stash[SEED_KEY] = _choose_seed(request)
+    return ClusterFactory(seed)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -60,13 +60,13 @@ def pytest_configure(config: pytest.Config) -> None:
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, pytest.TestReport]:
     """A failure says how it is replayed."""
     report: pytest.TestReport = yield
-    if report.failed and SEED in item.stash:
-        seed = item.stash[SEED]
+    if report.failed and SEED_KEY in item.stash:
+        seed = item.stash[SEED_KEY]
         report.sections.append(("argosy", f"seed {seed}; again: pytest '{item.nodeid}' --argosy-seed={seed}"))
     return report
 
 
-def _seed(request: pytest.FixtureRequest) -> int:
+def _choose_seed(request: pytest.FixtureRequest) -> int:
     given: int | None = request.config.getoption("--argosy-seed")
     if given is not None:
         return given

@@ -6,25 +6,25 @@ portions. Owns their size. Does not own how a portion is written (txn/database.p
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from argosy.text import Given, as_bytes
+from argosy.text import BytesOrStr, as_bytes
 from txn.errors import BadType
 
-PORTION_BYTES = 16 << 20  # keys and values; after each portion nothing is under way, so few are better
-PORTION_ROWS = 100_000
+CHUNK_BYTES = 16 << 20  # keys and values; after each portion nothing is under way, so few are better
+CHUNK_ROWS = 100_000
 
 
-def portions(rows: Iterable[tuple[Given, Given]]) -> Iterator[list[tuple[bytes, bytes]]]:
+def chunk_rows(rows: Iterable[tuple[BytesOrStr, BytesOrStr]]) -> Iterator[list[tuple[bytes, bytes]]]:
     """The rows as bytes, each portion in the order of its keys. Of rows with the same key the last one counts."""
     if isinstance(rows, Mapping):  # whose keys of two letters would be taken for rows
         raise BadType("rows are pairs of a key and its value: give the mapping's items()")
-    some: dict[bytes, bytes] = {}
+    chunk: dict[bytes, bytes] = {}
     size = 0
     for key, value in rows:
-        own, content = as_bytes(key), as_bytes(value)
-        some[own] = content
-        size += len(own) + len(content)
-        if size >= PORTION_BYTES or len(some) >= PORTION_ROWS:
-            yield sorted(some.items())
-            some, size = {}, 0
-    if some:
-        yield sorted(some.items())
+        key_bytes, value_bytes = as_bytes(key), as_bytes(value)
+        chunk[key_bytes] = value_bytes
+        size += len(key_bytes) + len(value_bytes)
+        if size >= CHUNK_BYTES or len(chunk) >= CHUNK_ROWS:
+            yield sorted(chunk.items())
+            chunk, size = {}, 0
+    if chunk:
+        yield sorted(chunk.items())

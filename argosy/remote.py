@@ -16,190 +16,193 @@ from typing import Any
 from argosy.blocking import Database
 from argosy.seeds import SeedCheck
 from node import tls
-from node.address import several
+from node.address import parse_address_list
 from node.clock import Clock
 from node.drivers.blocking import BlockingDriver
-from node.drivers.engine import CLOSED
-from node.drivers.resolver import Resolver
+from node.drivers.engine import CLOSED_MESSAGE
+from node.drivers.resolver import DnsResolver
 from node.errors import AddressError, NodeError
-from node.flow import Done, Flow, Send
-from node.link import Links
-from node.ports import Hello, LinkDown, LinkUp, Role
-from ranges.placement.messages import Ticks
-from txn.client import SEED, Client
-from txn.database import Database as Core
+from node.flow import Coro, DoneCallback, Send
+from node.link import Transport
+from node.ports import Connected, Disconnected, Hello, PeerRole
+from ranges.placement.messages import GetTimestamps
+from txn.client import SEED_NODE, Client
+from txn.database import KvDatabase as Core
 from txn.errors import Unavailable
 
-CONNECT_SECONDS = 5.0  # for the first node to answer
-CONTROL_SECONDS = 10.0  # for group 0's answer to an order or question
+CONNECT_TIMEOUT_SECONDS = 5.0  # for the first node to answer
+ADMIN_TIMEOUT_SECONDS = 10.0  # for group 0's answer to an order or question
 DIAL_FAILURES_MAX = 256
-HUNG_UP = "the other side closed it"  # as a link's trouble: all that is seen where one side uses TLS and the other not
-Address = str | PathLike[str]
+# as a link's trouble: all that is seen where one side uses TLS and the other not
+CLOSED_BY_PEER = "the other side closed it"
+StrPath = str | PathLike[str]
 
 
-class Connection:
+class ClusterConnection:
     """A client, its links and its clock. Not for two threads at once.
 
     1. Everything the client asks for is carried out in the step that it asked in.
     2. `nobody` holds from when every seed has refused until the first node answers.
-    3. For plain threads it is moved as a node is (node/drivers/blocking.py:Moved). `stopped`: a step did not come to
+    3. For plain threads it is moved as a node is (node/drivers/blocking.py:Drivable). `stopped`: a step did not come to
        its end, or it was closed.
     4. With several seeds, the client gets no link until they are known to lead to one cluster (argosy/seeds.py).
        If they do not, `nobody` holds and `conflict` names the clusters.
     """
 
-    def __init__(self, addresses: str, tls_dir: Address | None, name: str = "client", nearest: bool = False) -> None:
-        self._seeds = seeds = list(dict.fromkeys(several(addresses)))
-        contexts = None if tls_dir is None else tls.Tls(tls_dir, name)
+    def __init__(
+        self, addresses: str, tls_dir: StrPath | None, cert_name: str = "client", nearest: bool = False
+    ) -> None:
+        self._seeds = seeds = list(dict.fromkeys(parse_address_list(addresses)))
+        contexts = None if tls_dir is None else tls.TlsContexts(tls_dir, cert_name)
         self.addresses = addresses
         self.clock = Clock()
-        self._resolver = Resolver()
+        self._resolver = DnsResolver()
         self.client = Client(seeds, random.Random(os.urandom(16)).random)
-        self.links = Links(self._hello, contexts, self._resolver, self._note)
+        self.transport = Transport(self._hello, contexts, self._resolver, self._on_transport_event)
         self.core = Core(self.client.router, nearest=nearest)
         self.dial_failures: dict[int, str] = {}  # by link: why it failed before any node answered
-        self._check: SeedCheck | None = None
-        self._unchecked = len(seeds) > 1
-        self._refused = False
-        self._met = False
-        self.stopped: str | None = None
-        self.lone = False
+        self._seed_check: SeedCheck | None = None
+        self._needs_seed_check = len(seeds) > 1
+        self._all_refused = False
+        self._ever_connected = False
+        self.stop_reason: str | None = None
+        self.write_inline = False
 
     def _hello(self) -> Hello:
         """Name no cluster while seeds are being checked, so that a node of another cluster still answers."""
         hello = self.client.hello()
-        return hello if self._check is None else replace(hello, cluster=b"")
+        return hello if self._seed_check is None else replace(hello, cluster=b"")
 
-    def _note(self, _event: str, why: str = "", link: int = 0, **_facts: Any) -> None:
-        if not self._met and len(self.dial_failures) < DIAL_FAILURES_MAX:
+    def _on_transport_event(self, _event: str, why: str = "", link: int = 0, **_facts: Any) -> None:
+        if not self._ever_connected and len(self.dial_failures) < DIAL_FAILURES_MAX:
             self.dial_failures[link] = why
 
     def step(self, events: Sequence[Any]) -> None:
         """Hand the client what happened, and do what it asks for."""
-        now, links = self.clock.now(), self.links
-        if self._check is not None:
-            events = self._check.filter(events, now)
-            self._refused = self._check.failed
-            if self._check.finished:
-                self._check = None
-        elif not self._met and len(self._seeds) == 1:
-            self._refused = self._refused or any(type(event) is LinkDown for event in events)
-        if not self._met:
-            self._met = any(type(event) is LinkUp for event in events)
+        now, links = self.clock.now(), self.transport
+        if self._seed_check is not None:
+            events = self._seed_check.filter(events, now)
+            self._all_refused = self._seed_check.failed
+            if self._seed_check.finished:
+                self._seed_check = None
+        elif not self._ever_connected and len(self._seeds) == 1:
+            self._all_refused = self._all_refused or any(type(event) is Disconnected for event in events)
+        if not self._ever_connected:
+            self._ever_connected = any(type(event) is Connected for event in events)
         effects = self.client.step(now, events)
         for link, kind, payload in effects.sends:
             links.send(link, kind, payload)
         for node, address in effects.dials:
-            if self._unchecked and node == SEED:
-                self._unchecked, self._check = False, SeedCheck(self._seeds, links, now)
-            elif self._check is None or self._check.decided:
+            if self._needs_seed_check and node == SEED_NODE:
+                self._needs_seed_check, self._seed_check = False, SeedCheck(self._seeds, links, now)
+            elif self._seed_check is None or self._seed_check.decided:
                 links.dial(node, address, now)
-        for link in effects.hangups:
-            links.hang_up(link)
+        for link in effects.disconnects:
+            links.disconnect(link)
         links.flush(now)
 
     @property
     def wake_at(self) -> float:
         """When the next step is due even if nothing happens."""
-        wake_at = min(self.client.wake_at, self.links.wake_at)
-        return wake_at if self._check is None else min(wake_at, self._check.wake_at)
+        wake_at = min(self.client.wake_at, self.transport.wake_at)
+        return wake_at if self._seed_check is None else min(wake_at, self._seed_check.wake_at)
 
     @property
-    def patience(self) -> float:
+    def poll_timeout(self) -> float:
         """Seconds until then; 0 if it is due now."""
         return max(0.0, self.wake_at - self.clock.now())
 
     # -- for plain threads -------------------------------------------------------------------------------------------
 
-    def begin(self, flow: Flow[Any], done: Done) -> bool:
+    def spawn(self, coroutine: Coro[Any], done: DoneCallback) -> bool:
         """Run a flow from the next turn on."""
-        self.client.start(flow, done)
+        self.client.start_task(coroutine, done)
         return True
 
-    def ask(self, now: float, wish: Send) -> Any:
+    def try_read(self, now: float, instruction: Send) -> Any:
         """Nothing can be had at once."""
 
-    def turn(self, seconds: float = 0.0) -> bool:
+    def run_once(self, timeout: float = 0.0) -> bool:
         """Wait up to `seconds` for something to happen, and step. Raises `AddressError` if nobody is there at all."""
-        patience = min(seconds, self.patience)
-        if patience > 0.0 and self.stopped is None:
-            self.links.look(patience)  # an interrupt here leaves all as it is
-        events = self._guarded(lambda: self.links.poll(self.clock.now()))
-        if self.nobody:
-            raise self.no_answer()
+        patience = min(timeout, self.poll_timeout)
+        if patience > 0.0 and self.stop_reason is None:
+            self.transport.prefetch(patience)  # an interrupt here leaves all as it is
+        events = self._guarded_step(lambda: self.transport.poll(self.clock.now()))
+        if self.connect_failed:
+            raise self.no_response_error()
         return bool(events)
 
-    def quick_turn(self) -> bool:
+    def run_without_poll(self) -> bool:
         """Send what has begun."""
-        return bool(self._guarded(list))
+        return bool(self._guarded_step(list))
 
-    def _guarded(self, come: Callable[[], list[Any]]) -> list[Any]:
-        if self.stopped is not None:
-            raise NodeError(self.stopped)
+    def _guarded_step(self, get_events: Callable[[], list[Any]]) -> list[Any]:
+        if self.stop_reason is not None:
+            raise NodeError(self.stop_reason)
         try:
-            events = come()
+            events = get_events()
             self.step(events)
         except BaseException as error:  # what is half done stays so
-            self.stopped = f"this connection ended within a step: {error!r}; connect again"
+            self.stop_reason = f"this connection ended within a step: {error!r}; connect again"
             raise
         return events
 
     # -- what went wrong ---------------------------------------------------------------------------------------------
 
     @property
-    def nobody(self) -> bool:
+    def connect_failed(self) -> bool:
         """Has every address refused, and no node ever answered?"""
-        return not self._met and self._refused
+        return not self._ever_connected and self._all_refused
 
     @property
     def conflict(self) -> str | None:
         """The description of the clusters that the seeds lead to, if there are several."""
-        return None if self._check is None else self._check.conflict
+        return None if self._seed_check is None else self._seed_check.conflict
 
-    def no_answer(self) -> Exception:
+    def no_response_error(self) -> Exception:
         """What to raise when nothing came back from group 0."""
         if self.conflict is not None:
             return AddressError(self.conflict)
-        if self._met:
-            lost = ", ".join(f"node {node} at {address}" for node, address in self.client.unreached())
+        if self._ever_connected:
+            unreachable = ", ".join(f"node {node} at {address}" for node, address in self.client.unconnected_pd_nodes())
             return Unavailable(
                 f"group 0 of the cluster at {self.addresses} does not answer: is a majority running? "
-                f"{f'Not reached: {lost}. ' if lost else ''}If it never comes back, see `argosy recover`"
+                f"{f'Not reached: {unreachable}. ' if unreachable else ''}If it never comes back, see `argosy recover`"
             )
-        why = self.links.trouble or "silence"
-        if why == HUNG_UP:
-            with_tls = self.links.tls is not None
-            why += "; maybe it uses no TLS" if with_tls else "; if it uses TLS, so must you: --tls-dir, or tls_dir=…"
-        return AddressError(f"no node answers at {self.addresses}: {why}")
+        reason = self.transport.last_error or "silence"
+        if reason == CLOSED_BY_PEER:
+            with_tls = self.transport.tls is not None
+            reason += "; maybe it uses no TLS" if with_tls else "; if it uses TLS, so must you: --tls-dir, or tls_dir=…"
+        return AddressError(f"no node answers at {self.addresses}: {reason}")
 
-    def control(self, message: Any, seconds: float) -> Flow[Any]:
+    def admin_request(self, message: Any, timeout: float) -> Coro[Any]:
         """Group 0's answer. Raises `AddressError` if no node answers, `Unavailable` if group 0 does not."""
-        reply = yield from self.core.router.control(message, seconds)
+        reply = yield from self.core.router.call_pd(message, timeout)
         if reply is None:
-            raise self.no_answer()
+            raise self.no_response_error()
         return reply
 
     def close(self) -> None:
         """End all links."""
-        self.stopped = self.stopped or CLOSED
-        self.links.close()
+        self.stop_reason = self.stop_reason or CLOSED_MESSAGE
+        self.transport.close()
         self._resolver.close()
 
 
 @contextmanager
-def connect_blocking(addresses: str, tls_dir: Address | None = None, nearest: bool = False) -> Iterator[Database]:
+def connect_blocking(addresses: str, tls_dir: StrPath | None = None, nearest: bool = False) -> Iterator[Database]:
     """The plain form. Raises `AddressError` if no node answers."""
-    with runner(addresses, tls_dir, nearest=nearest) as (connection, calls):
-        calls.run(connection.control(Ticks(1), CONNECT_SECONDS))
-        yield Database(connection.core, calls)
+    with open_connection(addresses, tls_dir, nearest=nearest) as (connection, driver):
+        driver.run(connection.admin_request(GetTimestamps(1), CONNECT_TIMEOUT_SECONDS))
+        yield Database(connection.core, driver)
 
 
 @contextmanager
-def runner(
-    addresses: str, tls_dir: Address | None, name: str = "client", nearest: bool = False
-) -> Iterator[tuple[Connection, BlockingDriver]]:
+def open_connection(
+    addresses: str, tls_dir: StrPath | None, cert_name: str = "client", nearest: bool = False
+) -> Iterator[tuple[ClusterConnection, BlockingDriver]]:
     """A connection and what runs flows over it; nobody has been asked anything yet."""
-    connection = Connection(addresses, tls_dir, name, nearest)
+    connection = ClusterConnection(addresses, tls_dir, cert_name, nearest)
     driver = BlockingDriver(connection)
     try:
         yield connection, driver
@@ -207,40 +210,44 @@ def runner(
         driver.close(connection.close)
 
 
-def who_answers(address: str, tls_dir: Address | None, seconds: float) -> Hello | None:
+def probe_node(address: str, tls_dir: StrPath | None, timeout: float) -> Hello | None:
     """What the node at an address says of itself; None if nobody answers in time."""
-    met = meet({SEED: address}, tls_dir, "node", seconds)
-    return met[0][0] if met else None
+    peers = probe_nodes({SEED_NODE: address}, tls_dir, "node", timeout)
+    return peers[0][0] if peers else None
 
 
-def meet(
-    addresses: Mapping[int, str], tls_dir: Address | None, name: str, seconds: float
+def probe_nodes(
+    addresses: Mapping[int, str], tls_dir: StrPath | None, cert_name: str, timeout: float
 ) -> list[tuple[Hello, bytes | None]]:
     """Dial these nodes at once: what those that answer in time say of themselves, and their certificates."""
-    clock, resolver = Clock(), Resolver()
-    contexts = None if tls_dir is None else tls.Tls(tls_dir, name)
-    links = Links(lambda: Hello(Role.CLIENT, b"", 0, 0, "", ()), contexts, resolver)
-    until, failed = clock.now() + seconds, 0
-    met: list[tuple[Hello, bytes | None]] = []
+    clock, resolver = Clock(), DnsResolver()
+    contexts = None if tls_dir is None else tls.TlsContexts(tls_dir, cert_name)
+    links = Transport(lambda: Hello(PeerRole.CLIENT, b"", 0, 0, "", ()), contexts, resolver)
+    deadline, failed = clock.now() + timeout, 0
+    peers: list[tuple[Hello, bytes | None]] = []
     try:
         for node, address in addresses.items():
             links.dial(node, address, clock.now())
-        while len(met) + failed < len(addresses) and (left := until - clock.now()) > 0:
+        while len(peers) + failed < len(addresses) and (left := deadline - clock.now()) > 0:
             events = links.poll(clock.now(), left)
-            met += [(event.hello, links.shown(event.link)) for event in events if type(event) is LinkUp]
-            failed += sum(type(event) is LinkDown and event.link == -1 for event in events)
+            peers += [
+                (event.hello, links.peer_certificate(event.conn_id)) for event in events if type(event) is Connected
+            ]
+            failed += sum(type(event) is Disconnected and event.conn_id == -1 for event in events)
             links.flush(clock.now())  # our own Hello
-        return met
+        return peers
     finally:
         links.close()
         resolver.close()
 
 
 @contextmanager
-def control(addresses: str, tls_dir: Address | None = None, name: str = "client") -> Iterator[Callable[[Any], Any]]:
+def admin_client(
+    addresses: str, tls_dir: StrPath | None = None, cert_name: str = "client"
+) -> Iterator[Callable[[Any], Any]]:
     """What asks group 0: `reply = control(message)`. `name` is that of the certificate in `tls_dir`.
 
     The call raises `AddressError` or `Unavailable`.
     """
-    with runner(addresses, tls_dir, name) as (connection, calls):
-        yield lambda message: calls.run(connection.control(message, CONTROL_SECONDS))
+    with open_connection(addresses, tls_dir, cert_name) as (connection, driver):
+        yield lambda message: driver.run(connection.admin_request(message, ADMIN_TIMEOUT_SECONDS))

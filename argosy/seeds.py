@@ -10,9 +10,9 @@ from collections.abc import Sequence
 from math import inf
 from typing import Any
 
-from node.link import Links
-from node.ports import LinkDown, LinkUp
-from txn.client import SEED
+from node.link import Transport
+from node.ports import Connected, Disconnected
+from txn.client import SEED_NODE
 
 # After the first answer, the other addresses have at least this long, and twice as long as the first answer took.
 GRACE_SECONDS = 0.25
@@ -28,7 +28,7 @@ class SeedCheck:
     that answered, or a failed dial if none did. With a `conflict` the check is never decided.
     """
 
-    def __init__(self, seeds: Sequence[str], links: Links, now: float) -> None:
+    def __init__(self, seeds: Sequence[str], links: Transport, now: float) -> None:
         self.conflict: str | None = None
         self.decided = False
         self.wake_at = inf
@@ -36,15 +36,15 @@ class SeedCheck:
         self._links = links
         self._started = now
         # A negative node id accepts any node, and identifies the dial if it fails.
-        self._position_of = {links.dial(-1 - at, address, now): at for at, address in enumerate(seeds)}
+        self._seed_index_by_link = {links.dial(-1 - index, address, now): index for index, address in enumerate(seeds)}
         self._pending = set(range(len(seeds)))
         self._clusters: dict[int, bytes] = {}
-        self._open: dict[int, LinkUp] = {}
+        self._connected: dict[int, Connected] = {}
 
     @property
     def finished(self) -> bool:
         """Whether no further event can concern this check."""
-        return self.decided and not self._position_of
+        return self.decided and not self._seed_index_by_link
 
     @property
     def failed(self) -> bool:
@@ -62,51 +62,53 @@ class SeedCheck:
         return passed
 
     def _consume(self, event: Any, now: float) -> bool:
-        if type(event) is LinkDown and event.link == FAILED_DIAL:
+        if type(event) is Disconnected and event.conn_id == FAILED_DIAL:
             if event.node >= 0:
                 return False
-            at = -1 - event.node
-            self._pending.discard(at)
-            self._position_of = {link: other for link, other in self._position_of.items() if other != at}
+            index = -1 - event.node
+            self._pending.discard(index)
+            self._seed_index_by_link = {
+                link: other for link, other in self._seed_index_by_link.items() if other != index
+            }
             return True
-        if event.link not in self._position_of:
+        if event.conn_id not in self._seed_index_by_link:
             return False
-        if type(event) is LinkUp:
-            self._on_answer(event, now)
-        elif type(event) is LinkDown:
-            self._open.pop(self._position_of.pop(event.link), None)
+        if type(event) is Connected:
+            self._on_connected(event, now)
+        elif type(event) is Disconnected:
+            self._connected.pop(self._seed_index_by_link.pop(event.conn_id), None)
         return True
 
-    def _on_answer(self, event: LinkUp, now: float) -> None:
-        at = self._position_of[event.link]
+    def _on_connected(self, event: Connected, now: float) -> None:
+        index = self._seed_index_by_link[event.conn_id]
         unknown = event.hello.cluster not in self._clusters.values()
         if not self._clusters:
             self.wake_at = now + max(GRACE_SECONDS, 2 * (now - self._started))
-        self._pending.discard(at)
-        self._clusters[at] = event.hello.cluster
+        self._pending.discard(index)
+        self._clusters[index] = event.hello.cluster
         if not self.decided:
-            self._open[at] = event
+            self._connected[index] = event
             return
-        self._links.hang_up(event.link)
+        self._links.disconnect(event.conn_id)
         if unknown:
             _log.warning(
-                "%s. %s answered late, and this client does not use it", self._describe_conflict(), self._seeds[at]
+                "%s. %s answered late, and this client does not use it", self._describe_conflict(), self._seeds[index]
             )
 
-    def _decide(self) -> LinkUp | LinkDown:
+    def _decide(self) -> Connected | Disconnected:
         self.decided = True
-        if not self._open:
-            return LinkDown(FAILED_DIAL, SEED)
-        chosen, *others = (event for _, event in sorted(self._open.items()))
-        del self._position_of[chosen.link]
+        if not self._connected:
+            return Disconnected(FAILED_DIAL, SEED_NODE)
+        chosen, *others = (event for _, event in sorted(self._connected.items()))
+        del self._seed_index_by_link[chosen.conn_id]
         for event in others:
-            self._links.hang_up(event.link)
+            self._links.disconnect(event.conn_id)
         return chosen
 
     def _describe_conflict(self) -> str | None:
         addresses: dict[bytes, list[str]] = {}
-        for at, cluster in sorted(self._clusters.items()):
-            addresses.setdefault(cluster, []).append(self._seeds[at])
+        for index, cluster in sorted(self._clusters.items()):
+            addresses.setdefault(cluster, []).append(self._seeds[index])
         if len(addresses) < 2:
             return None
         named = "; ".join(f"cluster {cluster.hex()[:8]} at {', '.join(found)}" for cluster, found in addresses.items())

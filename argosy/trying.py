@@ -4,14 +4,14 @@ Owns the count of one `run`; what is tried is the caller's function, so this can
 tried again, never an unknown outcome. Read next: txn/database.py.
 """
 
-from node.flow import Flow, Sleep
-from txn.database import Database as Core
-from txn.database import backoff
+from node.flow import Coro, Sleep
+from txn.database import KvDatabase as Core
+from txn.database import backoff_seconds
 from txn.errors import Aborted
-from txn.transaction import Transaction as Attempt
+from txn.transaction import KvTransaction as Attempt
 
 
-class Tries:
+class RetryLoop:
     """The attempts of one `run`; each has the age of the first, so that in the end it is the oldest and wins.
 
     Its time begins with the first failure: however long an attempt takes, it is tried again; and between two operations
@@ -20,25 +20,25 @@ class Tries:
 
     def __init__(self, core: Core) -> None:
         self._core = core
-        self._until = 0.0
-        self._age = self._failures = 0
+        self._deadline = 0.0
+        self._priority = self._failures = 0
 
     def begin(self) -> Attempt:
         """A new attempt."""
-        return self._core.begin(self._age)
+        return self._core.begin(self._priority)
 
-    def again(self, attempt: Attempt, error: Aborted) -> Flow[None]:
+    def backoff_or_raise(self, attempt: Attempt, error: Aborted) -> Coro[None]:
         """An attempt was aborted: a pause, to be run before the next. Raises the error if the time is over."""
         attempt.rollback()
-        self._age = attempt.age
+        self._priority = attempt.priority
         self._failures += 1
         now = self._core.router.now()
         if self._failures == 1:
-            self._until = now + self._core.seconds
-        elif now >= self._until:
+            self._deadline = now + self._core.timeout
+        elif now >= self._deadline:
             raise error
-        return _pause(backoff(self._failures, self._core.router.chance))
+        return _sleep(backoff_seconds(self._failures, self._core.router.rng))
 
 
-def _pause(seconds: float) -> Flow[None]:
+def _sleep(seconds: float) -> Coro[None]:
     yield Sleep(seconds)

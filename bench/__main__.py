@@ -16,34 +16,34 @@ from typing import Any
 
 import click
 
-from argosy.cli import Real
+from argosy.cli import StrictFloatRange
 from argosy.cli.streams import flushed_on_exit
 from argosy.testing.linear import Violation
 from argosy.testing.workloads import WORKLOADS
 from bench.cluster import BenchFailed
-from bench.figures import Row
-from bench.form import take_compiled
-from bench.options import NODES_MAX, SECONDS, json_option, refuse, seed_option, sizes
-from node.children import ROOT
+from bench.figures import ResultRow
+from bench.form import exec_compiled_build
+from bench.options import NODES_MAX, SECONDS_TYPE, json_option, parse_cluster_sizes, reject_ignored_options, seed_option
+from node.children import PACKAGE_ROOT
 
-INTERRUPTED = 130
-PART_NAMES = ("kv", "bank", "ycsb", "scale", "events", "embedded", "sql", "failover", "idle")
-Measure = Callable[[Callable[[str], None]], Iterable[Row]]
+EXIT_INTERRUPTED = 130
+SECTION_NAMES = ("kv", "bank", "ycsb", "scale", "events", "embedded", "sql", "failover", "idle")
+MeasureFn = Callable[[Callable[[str], None]], Iterable[ResultRow]]
 
 
-def measured(as_json: bool, measure: Measure) -> None:
+def run_and_print(as_json: bool, measure: MeasureFn) -> None:
     """Measure while telling of it, and print; JSON begins with a line on versions, machine, parameters and seed."""
-    from bench.about import about
-    from bench.report import show, telling
+    from bench.about import environment_row
+    from bench.report import print_rows, progress_reporter
 
     command = click.get_current_context()
     if as_json:
-        show([about(str(command.info_name), command.params)], as_json)
-    with telling() as tell:
-        show(measure(tell), as_json)
+        print_rows([environment_row(str(command.info_name), command.params)], as_json)
+    with progress_reporter() as progress:
+        print_rows(measure(progress), as_json)
 
 
-class Group(click.Group):
+class BenchGroup(click.Group):
     """Tells why a measurement cannot be trusted in one line; lists its commands as they stand below."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
@@ -52,29 +52,29 @@ class Group(click.Group):
 
     def invoke(self, ctx: click.Context) -> Any:
         """Run the command."""
-        signal.signal(signal.SIGTERM, _terminated)
+        signal.signal(signal.SIGTERM, _on_sigterm)
         failure: BaseExceptionGroup[BaseException] | None = None
         try:
             return super().invoke(ctx)
         except* (BenchFailed, Violation, KeyboardInterrupt) as errors:
             failure = errors
         if failure.subgroup(KeyboardInterrupt):
-            sys.exit(INTERRUPTED)
-        raise click.ClickException(str(_first(failure))) from failure
+            sys.exit(EXIT_INTERRUPTED)
+        raise click.ClickException(str(_first_leaf_error(failure))) from failure
 
 
-def _terminated(_: int, frame: FrameType | None) -> None:
+def _on_sigterm(_: int, frame: FrameType | None) -> None:
     """Whoever takes Ctrl-C just now takes this: trio and open databases must not be left in the middle of a step."""
-    taking = signal.getsignal(signal.SIGINT)
-    (taking if callable(taking) else signal.default_int_handler)(signal.SIGINT, frame)
+    handler = signal.getsignal(signal.SIGINT)
+    (handler if callable(handler) else signal.default_int_handler)(signal.SIGINT, frame)
 
 
-def _first(error: BaseException) -> BaseException:
+def _first_leaf_error(error: BaseException) -> BaseException:
     """What stands innermost, of groups of groups."""
-    return _first(error.exceptions[0]) if isinstance(error, BaseExceptionGroup) else error
+    return _first_leaf_error(error.exceptions[0]) if isinstance(error, BaseExceptionGroup) else error
 
 
-def _prepare(output: Path) -> None:
+def _prepare_output_dir(output: Path) -> None:
     """Before anything is measured for a report: its folder is there. Raises ClickException."""
     if find_spec("matplotlib") is None:
         text = "the report needs matplotlib for its pictures: pip install 'argosy[bench]'"
@@ -85,7 +85,7 @@ def _prepare(output: Path) -> None:
         raise click.ClickException(f"{output} cannot be made: {error.strerror}") from error
 
 
-@click.group(cls=Group, context_settings={"help_option_names": ["-h", "--help"], "show_default": True})
+@click.group(cls=BenchGroup, context_settings={"help_option_names": ["-h", "--help"], "show_default": True})
 def main() -> None:
     """Measure Argosy on this machine: real processes over loopback, every commit synced, every read verified.
 
@@ -102,8 +102,8 @@ def main() -> None:
 
 @main.command(short_help="Everything in ten minutes, and one report to read: begin here.")
 @click.option("--output", default="bench-report", type=click.Path(file_okay=False, path_type=Path), help="A folder.")
-@click.option("--minutes", default=10.0, type=Real(0.1), help="No part begins that would take longer.")
-@click.option("--only", multiple=True, type=click.Choice(PART_NAMES), help="This part; may be repeated. Else all.")
+@click.option("--minutes", default=10.0, type=StrictFloatRange(0.1), help="No part begins that would take longer.")
+@click.option("--only", multiple=True, type=click.Choice(SECTION_NAMES), help="This part; may be repeated. Else all.")
 @seed_option
 def suite(output: Path, minutes: float, only: tuple[str, ...], seed: int) -> None:
     """All parts in turn, with the peers that are installed, and one report: report.html, with its pictures inside.
@@ -111,18 +111,18 @@ def suite(output: Path, minutes: float, only: tuple[str, ...], seed: int) -> Non
     The folder also gets the pictures as PNG files and results.json, the rows that `compare` and `report` read. Ctrl-C
     stops cleanly: what was measured by then is reported, and the exit code is 130.
     """
-    _prepare(output)
-    from bench.about import about
-    from bench.report import telling
-    from bench.suite import Suite, chosen
+    _prepare_output_dir(output)
+    from bench.about import environment_row
+    from bench.report import progress_reporter
+    from bench.suite import Suite, select_sections
 
     parameters = {"minutes": minutes, "only": list(only), "seed": seed}
-    with telling() as tell:
-        found = Suite(output, minutes, seed, tell)
-        path = found.run(about("suite", parameters), chosen(only))
+    with progress_reporter() as progress:
+        bench_suite = Suite(output, minutes, seed, progress)
+        path = bench_suite.run(environment_row("suite", parameters), select_sections(only))
     click.echo(path)
-    if found.interrupted:
-        sys.exit(INTERRUPTED)
+    if bench_suite.interrupted:
+        sys.exit(EXIT_INTERRUPTED)
 
 
 @main.command(short_help="Make the report anew from the results of a suite.")
@@ -130,14 +130,14 @@ def suite(output: Path, minutes: float, only: tuple[str, ...], seed: int) -> Non
 @click.option("--output", default="bench-report", type=click.Path(file_okay=False, path_type=Path), help="A folder.")
 def report(results: Path, output: Path) -> None:
     """Make the report anew from the results.json of `suite`, without measuring."""
-    _prepare(output)
+    _prepare_output_dir(output)
     from bench import page
-    from bench.compare import read
+    from bench.compare import read_results
 
-    rows = read(results)
+    rows = read_results(results)
     if not any("part" in row for row in rows):
         raise click.ClickException(f"{results} has no results of `suite`")
-    click.echo(page.write(output, rows))
+    click.echo(page.write_report(output, rows))
 
 
 @main.command(short_help="Puts, gets, and YCSB's mixes A to F; puts and gets beside etcd.")
@@ -153,7 +153,7 @@ def report(results: Path, output: Path) -> None:
 )
 @click.option("--records", default=10_000, type=click.IntRange(100, 10_000_000), help="YCSB: records at first.")
 @click.option("--value-bytes", default=1_000, type=click.IntRange(100, 1 << 20), help="YCSB: size of a record.")
-@click.option("--seconds", default=5.0, type=SECONDS, help="Length of each run.")
+@click.option("--seconds", default=5.0, type=SECONDS_TYPE, help="Length of each run.")
 @click.option("--runs", default=3, type=click.IntRange(1), help="Runs; the medians are printed.")
 @click.option("--peer", type=click.Choice(["etcd"]), help="Take turns with etcd, and print the ratios. Not for YCSB.")
 @seed_option
@@ -170,23 +170,25 @@ def kv(as_json: bool, peer: str | None, operation: str, mixes: tuple[str, ...], 
     get is checked. YCSB goes through the client library, in this process; every value read must have been written for
     its key, scans miss nothing, and at the end all is read back. Several mixes follow each other on one cluster.
     """
-    refuse(("operation", "peer") if mixes else ("keys", "records", "value_bytes"), "with" if mixes else "without")
+    reject_ignored_options(
+        ("operation", "peer") if mixes else ("keys", "records", "value_bytes"), "with" if mixes else "without"
+    )
     if mixes:
         from bench import ycsb
 
-        measured(as_json, lambda tell: ycsb.run(ycsb.Shape(mixes, keys=keys or "", **shape), tell))
+        run_and_print(as_json, lambda progress: ycsb.run(ycsb.YcsbParams(mixes, keys=keys or "", **shape), progress))
         return
-    from bench.kv import Shape, run
+    from bench.kv import KvParams, run
 
     plain = {name: value for name, value in shape.items() if name not in ("records", "value_bytes")}
-    measured(as_json, lambda tell: run(Shape(operation=operation, **plain), peer, tell))
+    run_and_print(as_json, lambda progress: run(KvParams(operation=operation, **plain), peer, progress))
 
 
 @main.command(short_help="Measure goodput at 2 and 10 times the sustainable load.")
 @click.option("--nodes", default=3, type=click.IntRange(1, NODES_MAX), help="Node processes.")
 @click.option("--read", "operation", flag_value="get", help="Linearizable gets.")
 @click.option("--write", "operation", flag_value="put", default="put", help="Puts of 100 bytes.")
-@click.option("--seconds", default=4.0, type=SECONDS, help="Length of each run.")
+@click.option("--seconds", default=4.0, type=SECONDS_TYPE, help="Length of each run.")
 @click.option("--runs", default=3, type=click.IntRange(1), help="Rounds; the medians are printed.")
 @json_option
 def overload(nodes: int, operation: str, seconds: float, runs: int, as_json: bool) -> None:
@@ -197,11 +199,11 @@ def overload(nodes: int, operation: str, seconds: float, runs: int, as_json: boo
     """
     from bench.overload import run
 
-    measured(as_json, lambda tell: run(nodes, operation, seconds, runs, tell))
+    run_and_print(as_json, lambda progress: run(nodes, operation, seconds, runs, progress))
 
 
 @main.command(short_help="One node in this process, beside SQLite and bare LMDB.")
-@click.option("--seconds", default=2.0, type=SECONDS, help="Length of each run.")
+@click.option("--seconds", default=2.0, type=SECONDS_TYPE, help="Length of each run.")
 @click.option("--runs", default=3, type=click.IntRange(1), help="Runs of each store, in turns.")
 @seed_option
 @json_option
@@ -209,11 +211,11 @@ def embedded(seconds: float, runs: int, seed: int, as_json: bool) -> None:
     """One node in this process beside sqlite3 and bare LMDB on files: point gets and durable puts, in turns."""
     from bench.embedded import run
 
-    measured(as_json, lambda tell: run(seconds, runs, seed, tell))
+    run_and_print(as_json, lambda progress: run(seconds, runs, seed, progress))
 
 
 @main.command(short_help="SQL in this process through argosy.dbapi, beside SQLite.")
-@click.option("--seconds", default=1.0, type=SECONDS, help="Length of each run.")
+@click.option("--seconds", default=1.0, type=SECONDS_TYPE, help="Length of each run.")
 @click.option("--runs", default=3, type=click.IntRange(1), help="Runs of each store, in turns.")
 @seed_option
 @json_option
@@ -225,7 +227,7 @@ def sql(seconds: float, runs: int, seed: int, as_json: bool) -> None:
     """
     from bench.sql import run
 
-    measured(as_json, lambda tell: chain.from_iterable(run(seconds, runs, seed, tell)))
+    run_and_print(as_json, lambda progress: chain.from_iterable(run(seconds, runs, seed, progress)))
 
 
 @main.command(short_help="Transactions over several ranges; beside etcd's on one key.")
@@ -234,7 +236,7 @@ def sql(seconds: float, runs: int, seed: int, as_json: bool) -> None:
 @click.option("--connections", default=1, type=click.IntRange(1, 1024), help="Connections that our clients share.")
 @click.option("--ranges", default=2, type=click.IntRange(2, 64), help="Ranges that the accounts lie in.")
 @click.option("--accounts", default=10_000, type=click.IntRange(10, 1_000_000), help="Accounts in each range.")
-@click.option("--seconds", default=5.0, type=SECONDS, help="Length of each run.")
+@click.option("--seconds", default=5.0, type=SECONDS_TYPE, help="Length of each run.")
 @click.option("--runs", default=3, type=click.IntRange(1), help="Runs; the medians are printed.")
 @click.option("--peer", type=click.Choice(["etcd"]), help="Take turns with etcd, and print the ratios.")
 @seed_option
@@ -247,21 +249,21 @@ def bank(as_json: bool, peer: str | None, **shape: Any) -> None:
     beginning. With --peer etcd, etcd's compare-and-put transaction on one key is measured between our runs, from as
     many clients.
     """
-    from bench.bank import Shape, run
+    from bench.bank import BankParams, run
 
     if shape["clients"] % shape["connections"]:
         raise click.UsageError("--clients must be a multiple of --connections, which share them evenly")
-    measured(as_json, lambda tell: run(Shape(**shape), peer, tell))
+    run_and_print(as_json, lambda progress: run(BankParams(**shape), peer, progress))
 
 
 @main.command(short_help="What a request costs with 1, 3, 5, 7 and 9 nodes.")
-@click.option("--nodes", "sizes", default="1,3,5,7,9", callback=sizes, help="Sizes, in this order.")
+@click.option("--nodes", "sizes", default="1,3,5,7,9", callback=parse_cluster_sizes, help="Sizes, in this order.")
 @click.option("--connections", default=16, type=click.IntRange(1, 512), help="TCP connections for each node.")
 @click.option("--inflight", default=16, type=click.IntRange(1, 1024), help="Requests in flight on each.")
 @click.option("--ranges", default=2, type=click.IntRange(1, 64), help="Ranges for each node, spread over all.")
 @click.option("--read", "operation", flag_value="get", help="Linearizable gets.")
 @click.option("--write", "operation", flag_value="put", default="put", help="Puts of 100 bytes.")
-@click.option("--seconds", default=3.0, type=SECONDS, help="Length of each run.")
+@click.option("--seconds", default=3.0, type=SECONDS_TYPE, help="Length of each run.")
 @click.option("--runs", default=3, type=click.IntRange(1), help="Runs of each size; the medians are printed.")
 @seed_option
 @json_option
@@ -274,15 +276,15 @@ def scale(as_json: bool, **shape: Any) -> None:
     `cores_of_others` say who used the cores; `limit` is "cores" where these were full with nodes and load, "others"
     where somebody else took a good part of them, else "waiting": for disk and rounds.
     """
-    from bench.scale import Shape, run
+    from bench.scale import ScaleParams, run
 
-    measured(as_json, lambda tell: run(Shape(**shape), tell))
+    run_and_print(as_json, lambda progress: run(ScaleParams(**shape), progress))
 
 
 @main.command(short_help="Latency through a split, a move, a leader's death, a join.")
-@click.option("--per-second", default=300.0, type=Real(10), help="Requests a second.")
+@click.option("--per-second", default=300.0, type=StrictFloatRange(10), help="Requests a second.")
 @click.option("--ranges", default=4, type=click.IntRange(1, 64), help="Ranges at first.")
-@click.option("--calm", default=3.0, type=Real(0.5), help="Seconds after each event before the next.")
+@click.option("--calm", default=3.0, type=StrictFloatRange(0.5), help="Seconds after each event before the next.")
 @seed_option
 @json_option
 def events(as_json: bool, **shape: Any) -> None:
@@ -292,20 +294,20 @@ def events(as_json: bool, **shape: Any) -> None:
     it; every value read is verified. A line for each event tells how long it took to be complete, and the latencies
     until the next one. With --json a last line has the timeline: p50, p99 and max of every 100 ms.
     """
-    from bench.events import Shape, run
+    from bench.events import EventsParams, run
 
-    measured(as_json, lambda tell: run(Shape(**shape), tell))
+    run_and_print(as_json, lambda progress: run(EventsParams(**shape), progress))
 
 
 @main.command(short_help="What ranges cost that nobody asks for anything.")
 @click.option("--ranges", default=10_000, type=click.IntRange(10, 100_000), help="Idle ranges.")
-@click.option("--seconds", default=10.0, type=SECONDS, help="How long to watch them do nothing.")
+@click.option("--seconds", default=10.0, type=SECONDS_TYPE, help="How long to watch them do nothing.")
 @json_option
 def idle(ranges: int, seconds: float, as_json: bool) -> None:
     """What many ranges cost that nobody asks for anything."""
     from bench.idle import run
 
-    measured(as_json, lambda tell: run(ranges, seconds, tell))
+    run_and_print(as_json, lambda progress: run(ranges, seconds, progress))
 
 
 @main.command(short_help="From a leader's death to the next acknowledged write.")
@@ -315,11 +317,11 @@ def failover(trials: int, as_json: bool) -> None:
     """From the SIGKILL of a range's leader to the next acknowledged write."""
     from bench.failover import run
 
-    measured(as_json, lambda tell: run(trials, tell))
+    run_and_print(as_json, lambda progress: run(trials, progress))
 
 
 @main.command(short_help="How fast simulated time passes.")
-@click.option("--seconds", default=60.0, type=Real(1), help="Simulated seconds of faults.")
+@click.option("--seconds", default=60.0, type=StrictFloatRange(1), help="Simulated seconds of faults.")
 @click.option("--runs", default=3, type=click.IntRange(1), help="Seeds, each a run of its own.")
 @click.option("--profile", is_flag=True, help="Print where the time goes.")
 @json_option
@@ -327,7 +329,7 @@ def simulator(seconds: float, runs: int, profile: bool, as_json: bool) -> None:
     """How fast simulated time passes: three nodes, ten ranges, a hundred writes a second, under faults."""
     from bench.simulator import run
 
-    measured(as_json, lambda tell: run(seconds, runs, profile, tell))
+    run_and_print(as_json, lambda progress: run(seconds, runs, profile, progress))
 
 
 @main.command(short_help="The placement policy alone, with a hundred thousand ranges.")
@@ -339,23 +341,23 @@ def policy(nodes: int, ranges: int, mixed: bool, as_json: bool) -> None:
     """The placement policy alone: a node dies; rounds and moves until all is well, and what a round costs."""
     from bench.policy import run
 
-    measured(as_json, lambda tell: run(nodes, ranges, mixed))
+    run_and_print(as_json, lambda progress: run(nodes, ranges, mixed))
 
 
 @main.command(short_help="Do clients see what they were promised, also after a kill?")
 @click.option("--workload", default="bank", type=click.Choice(sorted(WORKLOADS)), help="What the clients do.")
 @click.option("--nodes", default=3, type=click.IntRange(1, NODES_MAX), help="Node processes.")
 @click.option("--clients", default=8, type=click.IntRange(1, 256), help="Clients, each with a connection.")
-@click.option("--seconds", default=10.0, type=SECONDS, help="Length of the run.")
+@click.option("--seconds", default=10.0, type=SECONDS_TYPE, help="Length of the run.")
 @click.option("--operations", default=0, type=click.IntRange(0), help="End after so many operations; 0: by time.")
 @click.option("--kill", is_flag=True, help="SIGKILL a leading node in the middle, and start it again.")
 @click.option("--seed", default=0, help="Of what the clients choose.")
 @json_option
 def check(as_json: bool, **shape: Any) -> None:
     """A workload that checks itself: does what the clients saw keep the promises?"""
-    from bench.check import Shape, run
+    from bench.check import CheckParams, run
 
-    measured(as_json, lambda tell: [run(Shape(**shape))])
+    run_and_print(as_json, lambda progress: [run(CheckParams(**shape))])
 
 
 @main.command(short_help="What changed beyond noise between two files of results.")
@@ -371,14 +373,14 @@ def compare(old: Path, new: Path, fail: bool, everything: bool, as_json: bool) -
     has changed if the ranges of its runs do not overlap and the medians are 5 % apart or more; with fewer than three
     runs in either file it is not judged.
     """
-    from bench.compare import compare as changed
-    from bench.compare import machines, read
-    from bench.report import show_changes
+    from bench.compare import compare_results as changed
+    from bench.compare import machine_mismatch_warning, read_results
+    from bench.report import print_changes
 
-    before, after = read(old), read(new)
-    changes, alone = changed(before, after)
-    show_changes(changes, as_json, everything)
-    for text in (*alone, machines(before, after)):
+    before, after = read_results(old), read_results(new)
+    changes, unmatched = changed(before, after)
+    print_changes(changes, as_json, everything)
+    for text in (*unmatched, machine_mismatch_warning(before, after)):
         if text:
             click.echo(text, err=True)
     if fail and any(each.verdict == "worse" for each in changes):
@@ -386,6 +388,6 @@ def compare(old: Path, new: Path, fail: bool, everything: bool, as_json: bool) -
 
 
 if __name__ == "__main__":
-    take_compiled(ROOT)
+    exec_compiled_build(PACKAGE_ROOT)
     with flushed_on_exit():
         sys.exit(main())

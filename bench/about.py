@@ -17,23 +17,23 @@ from typing import Any
 import node.host
 
 PACKAGES = ("argosy", "trio", "cbor2", "lmdb")
-ASK_SECONDS_MAX = 10.0
+COMMAND_TIMEOUT_SECONDS = 10.0
 
 
-def about(command: str, parameters: Mapping[str, Any]) -> dict[str, Any]:
+def environment_row(command: str, parameters: Mapping[str, Any]) -> dict[str, Any]:
     """The row of one invocation; a seed is one of its parameters."""
     return {
         "about": {
             "command": command,
             "parameters": dict(parameters),
             "time": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()),
-            "versions": versions(),
-            "machine": machine(),
+            "versions": software_versions(),
+            "machine": machine_info(),
         }
     }
 
 
-def versions() -> dict[str, str]:
+def software_versions() -> dict[str, str]:
     """Of Python, of what Argosy stands on, of the peers that are here, and the commit if this is a clone."""
     found = {"python": platform.python_version()}
     for name in PACKAGES:
@@ -44,22 +44,22 @@ def versions() -> dict[str, str]:
     if not str(node.host.__file__).endswith(".py"):
         found["argosy"] = f"{found.get('argosy', '')} compiled".strip()
     found["sqlite3"] = sqlite3.sqlite_version
-    commit = _first_line("git", "-C", str(Path(__file__).parent), "rev-parse", "--short", "HEAD")
-    etcd = _first_line("etcd", "--version")
+    commit = _first_output_line("git", "-C", str(Path(__file__).parent), "rev-parse", "--short", "HEAD")
+    etcd = _first_output_line("etcd", "--version")
     return found | {name: text for name, text in (("commit", commit), ("etcd", etcd.rpartition(" ")[2])) if text}
 
 
-def machine() -> dict[str, Any]:
+def machine_info() -> dict[str, Any]:
     """Processor, cores that this process may use, memory, system."""
     return {
-        "processor": _field("/proc/cpuinfo", "model name") or platform.machine(),
+        "processor": _read_proc_field("/proc/cpuinfo", "model name") or platform.machine(),
         "cores": len(os.sched_getaffinity(0)),
-        "memory_gib": round(int((_field("/proc/meminfo", "MemTotal") or "0").split()[0]) / (1 << 20), 1),
+        "memory_gib": round(int((_read_proc_field("/proc/meminfo", "MemTotal") or "0").split()[0]) / (1 << 20), 1),
         "system": f"{platform.system()} {platform.release()}",
     }
 
 
-def _field(path: str, name: str) -> str:
+def _read_proc_field(path: str, name: str) -> str:
     try:
         lines = Path(path).read_text(encoding="utf-8").splitlines()
     except OSError:
@@ -67,9 +67,9 @@ def _field(path: str, name: str) -> str:
     return next((line.partition(":")[2].strip() for line in lines if line.startswith(name)), "")
 
 
-def _first_line(*command: str) -> str:
+def _first_output_line(*command: str) -> str:
     """What a program says first; empty if it is not there or fails."""
     if shutil.which(command[0]) is None:
         return ""
-    done = subprocess.run(command, capture_output=True, text=True, timeout=ASK_SECONDS_MAX, check=False)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=COMMAND_TIMEOUT_SECONDS, check=False)
     return done.stdout.split("\n")[0].strip() if done.returncode == 0 else ""

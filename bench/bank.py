@@ -13,16 +13,16 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass
 
 from bench import peers, runner
-from bench.cluster import RULES, BenchFailed, Cluster, wait_for
-from bench.figures import Row, Run, ratios, summary
-from bench.report import Tell
-from bench.workloads.transfers import Transfers, borders
-from ranges.keys import USER
+from bench.cluster import RULES, BenchFailed, ProcessCluster, wait_for
+from bench.figures import ResultRow, RunResult, ratio_row, summary_row
+from bench.report import ProgressFn
+from bench.workloads.transfers import TransferWorkload, bank_split_keys
+from ranges.keys import USER_SPACE
 from ranges.placement.messages import MoveLeader, MoveReplica
 
 
 @dataclass(frozen=True, slots=True)
-class Shape:
+class BankParams:
     """What to measure. `accounts` are in each range."""
 
     nodes: int = 3
@@ -34,7 +34,7 @@ class Shape:
     runs: int = 3
     seed: int = 1
 
-    def told(self) -> dict[str, int]:
+    def to_json(self) -> dict[str, int]:
         """As a row has it: what makes two rows comparable."""
         shape = asdict(self)
         for name in ("seconds", "runs", "seed"):
@@ -42,65 +42,67 @@ class Shape:
         return shape
 
 
-def run(shape: Shape, peer: str | None, tell: Tell) -> list[Row]:
+def run(params: BankParams, baseline: str | None, progress: ProgressFn) -> list[ResultRow]:
     """All rows of one measurement."""
-    if peer != "etcd":
-        tell(f"{shape.nodes} nodes start")
-        ours, leaders = _measure(shape, tell, lambda: None)
-        return [summary("argosy", "transfer", shape.told(), ours, leaders=leaders)]
+    if baseline != "etcd":
+        progress(f"{params.nodes} nodes start")
+        ours, leaders = _measure(params, progress, lambda: None)
+        return [summary_row("argosy", "transfer", params.to_json(), ours, leaders=leaders)]
     peers.require_etcd()
-    theirs: list[Run] = []
-    tell(f"{shape.nodes} nodes and {peers.MEMBERS} members of etcd start")
-    with peers.Etcd() as etcd:
-        etcd.warm("txn", shape.clients, 1)
+    theirs: list[RunResult] = []
+    progress(f"{params.nodes} nodes and {peers.MEMBERS} members of etcd start")
+    with peers.EtcdCluster() as etcd:
+        etcd.warm_up("txn", params.clients, 1)
 
         def turn() -> None:
-            tell("bank: etcd compares and puts")
-            theirs.append(etcd.run_for("txn", shape.clients, 1, shape.seconds))
+            progress("bank: etcd compares and puts")
+            theirs.append(etcd.run_for("txn", params.clients, 1, params.seconds))
 
-        ours, leaders = _measure(shape, tell, turn)
-    first = summary("argosy", "transfer", shape.told(), ours, leaders=leaders)
-    widths = {"clients": shape.clients, "connections": shape.clients}
-    second = summary("etcd", "compare-and-put", widths, theirs, leader=etcd.leader)
-    return [first, second, ratios(first, second)]
+        ours, leaders = _measure(params, progress, turn)
+    first = summary_row("argosy", "transfer", params.to_json(), ours, leaders=leaders)
+    widths = {"clients": params.clients, "connections": params.clients}
+    second = summary_row("etcd", "compare-and-put", widths, theirs, leader=etcd.leader)
+    return [first, second, ratio_row(first, second)]
 
 
-def _measure(shape: Shape, tell: Tell, between: Callable[[], None]) -> tuple[list[Run], list[int]]:
+def _measure(
+    params: BankParams, progress: ProgressFn, after_run: Callable[[], None]
+) -> tuple[list[RunResult], list[int]]:
     """The runs, after each of which `between` is called; and the places of the ranges' leaders, from 0."""
-    workload = Transfers(random.Random(shape.seed), time.perf_counter, shape.ranges, shape.accounts)
+    workload = TransferWorkload(random.Random(params.seed), time.perf_counter, params.ranges, params.accounts)
     runs = []
-    with Cluster() as cluster:
-        cluster.start(shape.nodes, RULES)
-        cluster.split_at(borders(shape.ranges))
-        cluster.wait_healthy(shape.nodes)
-        leaders = part_leaders(cluster, min(shape.nodes, shape.ranges))
+    with ProcessCluster() as cluster:
+        cluster.start(params.nodes, RULES)
+        cluster.split_at(bank_split_keys(params.ranges))
+        cluster.wait_healthy(params.nodes)
+        leaders = spread_leaders(cluster, min(params.nodes, params.ranges))
         runner.prepare(cluster, workload)
-        load = runner.Load(shape.connections, shape.clients // shape.connections, shape.seconds)
-        for _ in range(shape.runs):
-            runs.append(runner.measure(cluster, workload, load, tell))
-            between()
-        tell("bank: the accounts are added up, now and in the past")
+        load = runner.LoadConfig(params.connections, params.clients // params.connections, params.seconds)
+        for _ in range(params.runs):
+            runs.append(runner.measure(cluster, workload, load, progress))
+            after_run()
+        progress("bank: the accounts are added up, now and in the past")
         runner.finish(cluster, workload)
     workload.check()
     return runs, leaders
 
 
-def part_leaders(cluster: Cluster, wanted: int) -> list[int]:
+def spread_leaders(cluster: ProcessCluster, node_count: int) -> list[int]:
     """Let the ranges be led from so many nodes; the places of their leaders, from 0."""
 
     def apart() -> list[int]:
         leaders = cluster.leaders()
         if not all(leaders):
             return []
-        if len(set(leaders)) >= wanted:
+        if len(set(leaders)) >= node_count:
             return leaders
         crowded, _ = Counter(leaders).most_common(1)[0]
-        found = next(each for each in cluster.ranges() if each.leader == crowded and each.descriptor.end > USER)
-        group, idle = found.descriptor.group, {each.node for each in cluster.nodes()} - set(leaders)
+        found = next(each for each in cluster.ranges() if each.leader == crowded and each.descriptor.end > USER_SPACE)
+        group, idle = found.descriptor.group_id, {each.node for each in cluster.nodes()} - set(leaders)
         holders = idle.intersection(each.node for each in found.descriptor.replicas)
         order = MoveLeader(group, min(holders)) if holders else MoveReplica(group, crowded, min(idle))
         with suppress(BenchFailed):  # the range may have been changed a moment ago
-            cluster.order(order)
+            cluster.request(order)
         return []
 
-    return [cluster.place_of(node) - 1 for node in wait_for(f"ranges led from {wanted} nodes", apart)]
+    return [cluster.slot_of(node) - 1 for node in wait_for(f"ranges led from {node_count} nodes", apart)]

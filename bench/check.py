@@ -15,16 +15,16 @@ from typing import Any
 import trio
 
 from argosy.testing.workloads import WORKLOADS, Workload
-from bench.cluster import Cluster
-from bench.runner import connected, finish, prepare
+from bench.cluster import ProcessCluster
+from bench.runner import connect_client, finish, prepare
 
 SPLITS = 3  # of the workload's keys, spread over them
-KILL_AFTER = 1 / 3  # of the run
-RESTART_AFTER = 2 / 3
+KILL_AT_FRACTION = 1 / 3  # of the run
+RESTART_AT_FRACTION = 2 / 3
 
 
 @dataclass(frozen=True, slots=True)
-class Shape:
+class CheckParams:
     """What to run. It ends after `seconds`, or after `operations` if they are not 0."""
 
     workload: str
@@ -36,74 +36,74 @@ class Shape:
     seed: int = 0
 
 
-class Progress:
+class RunProgress:
     """How much of the run is over, from 0 to 1, and what is to be done when."""
 
-    def __init__(self, shape: Shape, plans: list[tuple[float, Callable[[], None]]]) -> None:
-        self._shape = shape
-        self._plans = plans
-        self._began = time.monotonic()
+    def __init__(self, params: CheckParams, scheduled: list[tuple[float, Callable[[], None]]]) -> None:
+        self._params = params
+        self._scheduled = scheduled
+        self._started = time.monotonic()
         self.steps = 0
 
     @property
-    def seconds(self) -> float:
+    def elapsed(self) -> float:
         """Since it began."""
-        return time.monotonic() - self._began
+        return time.monotonic() - self._started
 
-    def goes_on(self) -> bool:
+    def next_step(self) -> bool:
         """Is there one more step to take? Before it, what is due is done."""
-        shape = self._shape
-        part = self.steps / shape.operations if shape.operations else self.seconds / shape.seconds
-        while self._plans and part >= self._plans[0][0]:
-            self._plans.pop(0)[1]()
-        self.steps += part < 1.0
-        return part < 1.0
+        params = self._params
+        fraction = self.steps / params.operations if params.operations else self.elapsed / params.seconds
+        while self._scheduled and fraction >= self._scheduled[0][0]:
+            self._scheduled.pop(0)[1]()
+        self.steps += fraction < 1.0
+        return fraction < 1.0
 
 
-def run(shape: Shape) -> dict[str, Any]:
+def run(params: CheckParams) -> dict[str, Any]:
     """One row of figures. Raises `Violation` if a promise was broken."""
-    workload = WORKLOADS[shape.workload](random.Random(shape.seed), time.monotonic)
-    with Cluster() as cluster:
-        cluster.start(shape.nodes)
+    workload = WORKLOADS[params.workload](random.Random(params.seed), time.monotonic)
+    with ProcessCluster() as cluster:
+        cluster.start(params.nodes)
         step = max(1, len(workload.keys) // (SPLITS + 1))
-        cluster.split_at(workload.keys[step::step][:SPLITS], space=workload.space)
-        cluster.wait_healthy(shape.nodes)
+        cluster.split_at(workload.keys[step::step][:SPLITS], key_space=workload.keyspace)
+        cluster.wait_healthy(params.nodes)
         prepare(cluster, workload)
-        steps, seconds = trio.run(_load, cluster, workload, shape)
-        cluster.wait_healthy(shape.nodes)
+        steps, seconds = trio.run(_run_clients, cluster, workload, params)
+        cluster.wait_healthy(params.nodes)
         finish(cluster, workload)
-    began = time.process_time()
+    started = time.process_time()
     workload.check()
     return {
-        "workload": shape.workload,
-        "nodes": shape.nodes,
-        "clients": shape.clients,
-        "killed": int(shape.kill),
+        "workload": params.workload,
+        "nodes": params.nodes,
+        "clients": params.clients,
+        "killed": int(params.kill),
         "operations": steps,
         "per_second": round(steps / seconds),
         **dict(sorted(workload.outcomes.items())),
-        "check_ms": round((time.process_time() - began) * 1000),
+        "check_ms": round((time.process_time() - started) * 1000),
         "verdict": "ok",
     }
 
 
-async def _load(cluster: Cluster, workload: Workload, shape: Shape) -> tuple[int, float]:
+async def _run_clients(cluster: ProcessCluster, workload: Workload, params: CheckParams) -> tuple[int, float]:
     """All clients at once; how many steps they took, and in what time."""
-    progress = Progress(shape, _kill_and_restart(cluster) if shape.kill else [])
+    progress = RunProgress(params, _kill_and_restart(cluster) if params.kill else [])
     async with trio.open_nursery() as nursery:
-        for number in range(1, shape.clients + 1):
-            nursery.start_soon(_client, cluster.address(), workload, number, progress)
-    return progress.steps, progress.seconds
+        for number in range(1, params.clients + 1):
+            nursery.start_soon(_client_loop, cluster.address(), workload, number, progress)
+    return progress.steps, progress.elapsed
 
 
-def _kill_and_restart(cluster: Cluster) -> list[tuple[float, Callable[[], None]]]:
+def _kill_and_restart(cluster: ProcessCluster) -> list[tuple[float, Callable[[], None]]]:
     """SIGKILL the node that leads the most, and start it again on its directory."""
     leaders = [found.leader for found in cluster.ranges()]
-    place = cluster.place_of(max(leaders, key=leaders.count))
-    return [(KILL_AFTER, lambda: cluster.kill(place)), (RESTART_AFTER, lambda: cluster.restart(place))]
+    slot = cluster.slot_of(max(leaders, key=leaders.count))
+    return [(KILL_AT_FRACTION, lambda: cluster.kill(slot)), (RESTART_AT_FRACTION, lambda: cluster.restart(slot))]
 
 
-async def _client(address: str, workload: Workload, number: int, progress: Progress) -> None:
-    async with connected(address) as act:
-        while progress.goes_on():
-            await act(partial(workload.step, number))
+async def _client_loop(address: str, workload: Workload, number: int, progress: RunProgress) -> None:
+    async with connect_client(address) as execute:
+        while progress.next_step():
+            await execute(partial(workload.step, number))

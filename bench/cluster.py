@@ -16,33 +16,33 @@ from types import TracebackType
 from typing import Any, TypeVar
 
 from argosy import remote
-from argosy.cli.orders import Session, all_ranges
-from bench.processes import free_ports, remove
+from argosy.cli.orders import AdminSession, list_ranges
+from bench.processes import free_ports, kill_and_clean_up
 from node.errors import NodeError
-from node.flow import Flow, Gather, Sleep
+from node.flow import Coro, Gather, Sleep
 from node.messages import Done, Refused
-from ranges.keys import USER
+from ranges.keys import USER_SPACE
 from ranges.placement.messages import (
-    ClusterStatus,
+    AdminSplit,
+    ClusterSettings,
+    GetClusterStatus,
     ListNodes,
     NodeStatus,
     RangeStatus,
-    Rules,
-    SetRules,
-    SplitRange,
+    SetSettings,
 )
 from txn.errors import Unavailable
 
 START_SECONDS_MAX = 90.0  # nine nodes need thirty where a processor is slow
 POLL_SECONDS = 0.05
-PAUSE_SECONDS_MAX = 2.0  # between two orders of the same split
-CALL_SECONDS = 10.0
-LOG_LINES = 40  # of each node, shown when a measurement fails
-SPLITS_AT_ONCE = 64
-LOOK_SECONDS = 0.25
+BACKOFF_SECONDS_MAX = 2.0  # between two orders of the same split
+REQUEST_TIMEOUT_SECONDS = 10.0
+LOG_TAIL_LINES = 40  # of each node, shown when a measurement fails
+CONCURRENT_SPLITS = 64
+SETTLE_POLL_SECONDS = 0.25
 STABLE_SECONDS = 5.0  # longer than a range rests between two moves
 SETTLE_SECONDS_MAX = 90.0
-RULES = Rules(replicas=3, split_bytes=1 << 40)  # the ranges of a measurement are those asked for, and stay so
+RULES = ClusterSettings(replicas=3, split_bytes=1 << 40)  # the ranges of a measurement are those asked for, and stay so
 T = TypeVar("T")
 
 
@@ -50,50 +50,50 @@ class BenchFailed(Exception):
     """A measurement cannot be trusted; the text says why."""
 
 
-def wait_for(what: str, probe: Callable[[], T | None], seconds: float = START_SECONDS_MAX) -> T:
+def wait_for(description: str, probe: Callable[[], T | None], timeout: float = START_SECONDS_MAX) -> T:
     """Ask until there is an answer that is true; what is refused or out of reach counts as no answer."""
-    deadline = time.monotonic() + seconds
+    deadline = time.monotonic() + timeout
     last: object = "no answer"
     while time.monotonic() < deadline:
         try:
-            found = probe()
-            if found:
-                return found
-            last = found
+            result = probe()
+            if result:
+                return result
+            last = result
         except (NodeError, Unavailable) as error:
             last = error
         time.sleep(POLL_SECONDS)
-    raise BenchFailed(f"{what}: not within {seconds:.0f} s; last: {last}")
+    raise BenchFailed(f"{description}: not within {timeout:.0f} s; last: {last}")
 
 
-class Cluster:
+class ProcessCluster:
     """Node processes 1 … n, of which node k is `processes[k - 1]`; `addresses` likewise."""
 
-    def __init__(self, folder: str | None = None) -> None:
-        base = folder or os.environ.get("ARGOSY_BENCH_DIR")
-        self.folder = Path(tempfile.mkdtemp(prefix="argosy-", dir=base))
+    def __init__(self, directory: str | None = None) -> None:
+        base = directory or os.environ.get("ARGOSY_BENCH_DIR")
+        self.directory = Path(tempfile.mkdtemp(prefix="argosy-", dir=base))
         self.processes: list[subprocess.Popen[bytes]] = []
         self.addresses: list[str] = []
 
-    def __enter__(self) -> "Cluster":
+    def __enter__(self) -> "ProcessCluster":
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, _: TracebackType | None) -> None:
         if isinstance(error, Exception):  # not Ctrl-C
-            self._show_logs()
-        remove(self.processes, self.folder)
+            self._print_logs()
+        kill_and_clean_up(self.processes, self.directory)
 
-    def start(self, count: int, rules: Rules | None = None) -> None:
+    def start(self, count: int, rules: ClusterSettings | None = None) -> None:
         """Bring up that many nodes, and wait until group 0 knows all of them and all ranges are healthy."""
         self.add_node()
-        wait_for("the first node answers", lambda: self.order(ClusterStatus()))
+        wait_for("the first node answers", lambda: self.request(GetClusterStatus()))
         if rules is not None:
-            self.order(SetRules(rules))
+            self.request(SetSettings(rules))
         for _ in range(count - 1):
             self.add_node()
         self.wait_healthy(count)
 
-    def start_settled(self, count: int, keys: Sequence[bytes] = (), rules: Rules = RULES) -> None:
+    def start_settled(self, count: int, keys: Sequence[bytes] = (), rules: ClusterSettings = RULES) -> None:
         """Bring up that many nodes with ranges that begin at these keys, and wait until leaders move no more."""
         self.start(count, rules)
         self.split_at(keys, SETTLE_SECONDS_MAX)
@@ -104,13 +104,13 @@ class Cluster:
         """Wait until so many ranges of user keys have leaders, and neither these nor replicas move any more."""
 
         def placed() -> list[tuple[int, object]]:
-            return [(found.leader, found.descriptor) for found in self.ranges() if found.descriptor.end > USER]
+            return [(found.leader, found.descriptor) for found in self.ranges() if found.descriptor.end > USER_SPACE]
 
         last, since = placed(), time.monotonic()
 
         def settled() -> bool:
             nonlocal last, since
-            time.sleep(LOOK_SECONDS)
+            time.sleep(SETTLE_POLL_SECONDS)
             found = placed()
             if found != last:
                 last, since = found, time.monotonic()
@@ -121,76 +121,78 @@ class Cluster:
 
     def leaders(self) -> list[int]:
         """The node that leads each range of user keys, in key order; 0 where nobody has said so."""
-        return [found.leader for found in self.ranges() if found.descriptor.end > USER]
+        return [found.leader for found in self.ranges() if found.descriptor.end > USER_SPACE]
 
     def add_node(self) -> int:
         """Start one more node process, which joins the first node's cluster; returns its place, from 1."""
         address = f"127.0.0.1:{free_ports(1)[0]}"
-        join = ["--join", ",".join(self.living())] if self.addresses else []
+        join = ["--join", ",".join(self.live_addresses())] if self.addresses else []
         self.addresses.append(address)
-        self.processes.append(self._run(len(self.addresses), join))
+        self.processes.append(self._spawn(len(self.addresses), join))
         return len(self.addresses)
 
-    def _run(self, place: int, extra: list[str]) -> "subprocess.Popen[bytes]":
-        command = [sys.executable, "-m", "argosy.cli", "start", "--data", str(self.folder / f"n{place}")]
-        command += ["--listen", self.addresses[place - 1], *extra]
-        with open(self.folder / f"n{place}.log", "ab") as log:
+    def _spawn(self, slot: int, extra_args: list[str]) -> "subprocess.Popen[bytes]":
+        command = [sys.executable, "-m", "argosy.cli", "start", "--data", str(self.directory / f"n{slot}")]
+        command += ["--listen", self.addresses[slot - 1], *extra_args]
+        with open(self.directory / f"n{slot}.log", "ab") as log:
             return subprocess.Popen(command, stdout=log, stderr=log, stdin=subprocess.DEVNULL)
 
-    def restart(self, place: int, *extra: str) -> None:
+    def restart(self, slot: int, *extra_args: str) -> None:
         """Start a node that was killed again, on its directory; `extra` are options of `argosy start`."""
-        self.processes[place - 1] = self._run(place, list(extra))
+        self.processes[slot - 1] = self._spawn(slot, list(extra_args))
 
-    def kill(self, place: int) -> None:
+    def kill(self, slot: int) -> None:
         """SIGKILL a node, as a power cut would end it."""
-        process = self.processes[place - 1]
+        process = self.processes[slot - 1]
         process.send_signal(signal.SIGKILL)
         process.wait()
 
-    def living(self) -> list[str]:
+    def live_addresses(self) -> list[str]:
         """Addresses of the nodes whose processes run."""
         running = zip(self.addresses, self.processes, strict=False)
         return [address for address, process in running if process.poll() is None]
 
     def address(self) -> str:
         """All living nodes' addresses, as a client takes them. Raises BenchFailed if there are none."""
-        living = self.living()
+        living = self.live_addresses()
         if not living:
             raise BenchFailed("every node's process has ended")
         return ",".join(living)
 
-    def order(self, message: Any) -> Any:
+    def request(self, message: Any) -> Any:
         """Group 0's answer to a message. Raises `Unavailable`, or BenchFailed if it was refused."""
-        with remote.control(self.address(), None) as control:
+        with remote.admin_client(self.address(), None) as control:
             reply = control(message)
         if isinstance(reply, Refused):
-            raise BenchFailed(f"{message}: {reply.why}")
+            raise BenchFailed(f"{message}: {reply.reason}")
         return reply
 
-    def wait_healthy(self, nodes: int, seconds: float = START_SECONDS_MAX) -> None:
+    def wait_healthy(self, nodes: int, timeout: float = START_SECONDS_MAX) -> None:
         """Wait until so many nodes are known and every range has its replicas, alive."""
 
         def healthy() -> bool:
-            if len(self.living()) < nodes:
-                raise BenchFailed(f"{nodes} nodes are to be healthy, but only {len(self.living())} processes run")
-            status = self.order(ClusterStatus())
-            voters = (min(nodes, status.rules.replicas) - 1) // 2 * 2 + 1  # an odd number, as groups have it
-            whole = all(sum(each.voter for each in found.descriptor.replicas) >= voters for found in self.ranges())
-            safe = status.healthy and status.failures >= (voters - 1) // 2  # group 0 counts too
-            return bool(whole and safe and status.nodes >= nodes and not status.moving)
+            if len(self.live_addresses()) < nodes:
+                raise BenchFailed(
+                    f"{nodes} nodes are to be healthy, but only {len(self.live_addresses())} processes run"
+                )
+            status = self.request(GetClusterStatus())
+            voters = (min(nodes, status.settings.replicas) - 1) // 2 * 2 + 1  # an odd number, as groups have it
+            whole = all(sum(each.is_voter for each in found.descriptor.replicas) >= voters for found in self.ranges())
+            safe = status.healthy and status.fault_tolerance >= (voters - 1) // 2  # group 0 counts too
+            return bool(whole and safe and status.nodes >= nodes and not status.active_operators)
 
-        wait_for(f"{nodes} healthy nodes", healthy, seconds)
+        wait_for(f"{nodes} healthy nodes", healthy, timeout)
 
     def nodes(self) -> tuple[NodeStatus, ...]:
         """Every node as group 0 sees it."""
-        found: tuple[NodeStatus, ...] = self.order(ListNodes()).nodes
+        found: tuple[NodeStatus, ...] = self.request(ListNodes()).nodes
         return found
 
     def ranges(self) -> list[RangeStatus]:
         """Every range in key order."""
-        return all_ranges(Session(self.address(), None, as_json=False).ask)
+        return list_ranges(AdminSession(self.address(), None, as_json=False).request)
 
-    def place_of(self, node: int) -> int:
+    def slot_of(self, node: int) -> int:
         """Which process a node id is."""
         address = next(each.address for each in self.nodes() if each.node == node)
         return self.addresses.index(address) + 1
@@ -198,49 +200,51 @@ class Cluster:
     def split_at(
         self,
         keys: Sequence[bytes],
-        seconds: float = START_SECONDS_MAX,
-        tell: Callable[[int], None] = lambda done: None,
-        space: bytes = USER,
+        timeout: float = START_SECONDS_MAX,
+        progress: Callable[[int], None] = lambda done: None,
+        key_space: bytes = USER_SPACE,
     ) -> None:
         """Split so that a range begins at each of these keys of a space, in rounds that halve: all splits of a round
         meet different ranges, and go on at once. `tell` hears how many are done."""
         done = 0
-        with remote.runner(self.address(), None) as (connection, calls):
+        with remote.open_connection(self.address(), None) as (connection, driver):
 
-            def split_all(left: Iterator[bytes]) -> Flow[None]:
+            def split_all(left: Iterator[bytes]) -> Coro[None]:
                 nonlocal done
                 for key in left:
                     yield from split(key)
                     done += 1
-                    tell(done)
+                    progress(done)
 
-            def split(key: bytes) -> Flow[None]:
+            def split(key: bytes) -> Coro[None]:
                 reply: Any = None
                 pause = POLL_SECONDS
                 while not isinstance(reply, Done):
-                    if connection.clock.now() > until:
-                        raise BenchFailed(f"no split at {key!r} within {seconds:.0f} s; last: {reply}")
-                    reply = yield from connection.core.router.control(SplitRange(space + key), CALL_SECONDS)
+                    if connection.clock.now() > deadline:
+                        raise BenchFailed(f"no split at {key!r} within {timeout:.0f} s; last: {reply}")
+                    reply = yield from connection.core.router.call_pd(
+                        AdminSplit(key_space + key), REQUEST_TIMEOUT_SECONDS
+                    )
                     if not isinstance(reply, Done):
                         yield Sleep(pause)  # the range rests from another change, or the nodes are busy
-                        pause = min(2 * pause, PAUSE_SECONDS_MAX)
+                        pause = min(2 * pause, BACKOFF_SECONDS_MAX)
 
-            def everything() -> Flow[None]:
-                for level in _levels(keys):
+            def everything() -> Coro[None]:
+                for level in _bisection_levels(keys):
                     left = iter(level)
-                    yield from Gather(tuple(split_all(left) for _ in range(min(len(level), SPLITS_AT_ONCE))))
+                    yield from Gather(tuple(split_all(left) for _ in range(min(len(level), CONCURRENT_SPLITS))))
 
-            until = connection.clock.now() + seconds
-            calls.run(everything())
+            deadline = connection.clock.now() + timeout
+            driver.run(everything())
 
-    def _show_logs(self) -> None:
-        for path in sorted(self.folder.glob("*.log")):
-            tail = path.read_text(errors="replace").splitlines()[-LOG_LINES:]
+    def _print_logs(self) -> None:
+        for path in sorted(self.directory.glob("*.log")):
+            tail = path.read_text(errors="replace").splitlines()[-LOG_TAIL_LINES:]
             if tail:
                 print(f"--- {path.name}", *tail, sep="\n", file=sys.stderr)
 
 
-def _levels(keys: Sequence[bytes]) -> list[list[bytes]]:
+def _bisection_levels(keys: Sequence[bytes]) -> list[list[bytes]]:
     """The keys so that halves come first, each level between those before it."""
     levels, spans = [], [(0, len(keys))]
     while spans:

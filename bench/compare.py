@@ -13,16 +13,16 @@ from pathlib import Path
 from statistics import median
 
 from bench.cluster import BenchFailed
-from bench.figures import Row, identity
+from bench.figures import ResultRow, row_key
 
-RUNS_LEAST = 3
-CHANGE_LEAST = 0.05
-MORE_IS_BETTER = ("per_second", "per_cpu_second", "simulated_per_cpu_second")  # of all other figures less is
-Runs = dict[tuple[str, str], list[float]]  # of (identity, figure)
+RUNS_MIN = 3
+RELATIVE_CHANGE_MIN = 0.05
+HIGHER_IS_BETTER = ("per_second", "per_cpu_second", "simulated_per_cpu_second")  # of all other figures less is
+RunsByMetric = dict[tuple[str, str], list[float]]  # of (identity, figure)
 
 
 @dataclass(frozen=True, slots=True)
-class Change:
+class MetricChange:
     """One figure in both files. `verdict`: better, worse, same, or few (too few runs to say)."""
 
     what: str
@@ -31,7 +31,7 @@ class Change:
     new: list[float]
 
     @property
-    def part(self) -> float:
+    def relative_change(self) -> float:
         """How much the median rose, in parts of the old one."""
         before = median(self.old)
         return (median(self.new) - before) / before if before else 0.0
@@ -39,21 +39,21 @@ class Change:
     @property
     def verdict(self) -> str:
         """The rule."""
-        if min(len(self.old), len(self.new)) < RUNS_LEAST:
+        if min(len(self.old), len(self.new)) < RUNS_MIN:
             return "few"
         overlap = min(self.new) <= max(self.old) and min(self.old) <= max(self.new)
-        if overlap or abs(self.part) < CHANGE_LEAST:
+        if overlap or abs(self.relative_change) < RELATIVE_CHANGE_MIN:
             return "same"
-        return "better" if (self.part > 0) == (self.figure in MORE_IS_BETTER) else "worse"
+        return "better" if (self.relative_change > 0) == (self.figure in HIGHER_IS_BETTER) else "worse"
 
 
-def read(path: Path) -> list[Row]:
+def read_results(path: Path) -> list[ResultRow]:
     """The rows of a file: one JSON value, or one in each line. Raises BenchFailed."""
     try:
         text = path.read_text(encoding="utf-8")
         try:
-            whole = json.loads(text)
-            rows = whole if isinstance(whole, list) else [whole]
+            document = json.loads(text)
+            rows = document if isinstance(document, list) else [document]
         except json.JSONDecodeError:
             rows = [json.loads(line) for line in text.splitlines() if line.strip()]
     except ValueError as error:
@@ -63,25 +63,25 @@ def read(path: Path) -> list[Row]:
     return rows
 
 
-def gather(rows: Iterable[Row]) -> Runs:
+def collect_runs(rows: Iterable[ResultRow]) -> RunsByMetric:
     """All runs of each figure."""
-    found: Runs = {}
+    found: RunsByMetric = {}
     for row in rows:
         for figure, values in row.get("runs", {}).items():
-            found.setdefault((identity(row), figure), []).extend(values)
+            found.setdefault((row_key(row), figure), []).extend(values)
     return found
 
 
-def compare(old: Iterable[Row], new: Iterable[Row]) -> tuple[list[Change], list[str]]:
+def compare_results(old: Iterable[ResultRow], new: Iterable[ResultRow]) -> tuple[list[MetricChange], list[str]]:
     """What both have, and the identities that only one has (with which)."""
-    before, after = gather(old), gather(new)
-    changes = [Change(*key, before[key], after[key]) for key in before if key in after]
+    before, after = collect_runs(old), collect_runs(new)
+    changes = [MetricChange(*key, before[key], after[key]) for key in before if key in after]
     left, right = ({what for what, _ in found} for found in (before, after))
-    alone = [f"only in the old file: {what}" for what in sorted(left - right)]
-    return changes, alone + [f"only in the new file: {what}" for what in sorted(right - left)]
+    unmatched = [f"only in the old file: {what}" for what in sorted(left - right)]
+    return changes, unmatched + [f"only in the new file: {what}" for what in sorted(right - left)]
 
 
-def machines(old: Iterable[Row], new: Iterable[Row]) -> str:
+def machine_mismatch_warning(old: Iterable[ResultRow], new: Iterable[ResultRow]) -> str:
     """A warning if the files come from machines that differ; empty if they do not, or do not say."""
     first, second = (
         {json.dumps(row["about"]["machine"], sort_keys=True) for row in rows if "about" in row} for rows in (old, new)

@@ -19,18 +19,18 @@ from typing import Protocol
 import lmdb
 
 import argosy
-from bench.figures import Row, ratios
-from bench.keys import key_of
-from bench.report import Tell
+from bench.figures import ResultRow, ratio_row
+from bench.keys import numeric_key
+from bench.report import ProgressFn
 
 KEYS = 10_000
-BURST = 64  # operations between two looks at the clock
+OPS_PER_CLOCK_CHECK = 64  # operations between two looks at the clock
 MAP_BYTES = 1 << 30
-ROUND_FROM = 100  # operations a second; below, parts of one matter
+ROUNDING_THRESHOLD = 100  # operations a second; below, parts of one matter
 VALUE = b"v" * 100
 
 
-class Store(Protocol):
+class KvBackend(Protocol):
     """What is measured."""
 
     def get(self, number: int) -> None:
@@ -46,126 +46,130 @@ class Store(Protocol):
         ...
 
 
-def rate(act: Callable[[int], None], seconds: float, seed: int) -> float:
+def measure_rate(operation: Callable[[int], None], seconds: float, seed: int) -> float:
     """How often a second."""
-    chance = random.Random(seed)
-    numbers = [chance.randrange(KEYS) for _ in range(64 * BURST)]
-    done, began = 0, time.perf_counter()
-    while time.perf_counter() - began < seconds:
-        place = done % len(numbers)
-        for number in numbers[place : place + BURST]:
-            act(number)
-        done += BURST
-    return done / (time.perf_counter() - began)
+    rng = random.Random(seed)
+    numbers = [rng.randrange(KEYS) for _ in range(64 * OPS_PER_CLOCK_CHECK)]
+    done, started = 0, time.perf_counter()
+    while time.perf_counter() - started < seconds:
+        offset = done % len(numbers)
+        for number in numbers[offset : offset + OPS_PER_CLOCK_CHECK]:
+            operation(number)
+        done += OPS_PER_CLOCK_CHECK
+    return done / (time.perf_counter() - started)
 
 
-def _require(value: object) -> None:
+def _check_value(value: object) -> None:
     assert value == VALUE, "a wrong value was read"
 
 
-class Ours:
+class ArgosyBackend:
     """Argosy, embedded."""
 
-    def __init__(self, folder: Path) -> None:
-        self._opening = argosy.open(folder / "argosy")
-        self._db = self._opening.__enter__()
-        self._db.batch((key_of(number), VALUE) for number in range(KEYS))
+    def __init__(self, directory: Path) -> None:
+        self._context = argosy.open(directory / "argosy")
+        self._db = self._context.__enter__()
+        self._db.batch((numeric_key(number), VALUE) for number in range(KEYS))
 
     def get(self, number: int) -> None:
         """One point get."""
-        _require(self._db.get(key_of(number)))
+        _check_value(self._db.get(numeric_key(number)))
 
     def put(self, number: int) -> None:
         """One durable put."""
-        self._db.put(key_of(number), VALUE)
+        self._db.put(numeric_key(number), VALUE)
 
     def close(self) -> None:
         """End."""
-        self._opening.__exit__(None, None, None)
+        self._context.__exit__(None, None, None)
 
 
-class Sqlite:
+class SqliteBackend:
     """sqlite3, one table."""
 
-    def __init__(self, folder: Path) -> None:
-        self._connection = sqlite3.connect(folder / "peer.sqlite3", isolation_level=None)
+    def __init__(self, directory: Path) -> None:
+        self._connection = sqlite3.connect(directory / "peer.sqlite3", isolation_level=None)
         self._connection.execute("pragma journal_mode=wal")
         self._connection.execute("pragma synchronous=full")
         self._connection.execute("create table rows (key blob primary key, value blob) without rowid")
-        rows = [(key_of(number), VALUE) for number in range(KEYS)]
+        rows = [(numeric_key(number), VALUE) for number in range(KEYS)]
         self._connection.execute("begin")
         self._connection.executemany("insert into rows values (?, ?)", rows)
         self._connection.execute("commit")
 
     def get(self, number: int) -> None:
         """One point get."""
-        row = self._connection.execute("select value from rows where key = ?", (key_of(number),)).fetchone()
-        _require(row[0])
+        row = self._connection.execute("select value from rows where key = ?", (numeric_key(number),)).fetchone()
+        _check_value(row[0])
 
     def put(self, number: int) -> None:
         """One durable put."""
-        self._connection.execute("insert or replace into rows values (?, ?)", (key_of(number), VALUE))
+        self._connection.execute("insert or replace into rows values (?, ?)", (numeric_key(number), VALUE))
 
     def close(self) -> None:
         """End."""
         self._connection.close()
 
 
-class Lmdb:
+class LmdbBackend:
     """LMDB through py-lmdb, one transaction for each operation."""
 
-    def __init__(self, folder: Path) -> None:
-        self._environment = lmdb.open(str(folder / "lmdb"), map_size=MAP_BYTES)
+    def __init__(self, directory: Path) -> None:
+        self._environment = lmdb.open(str(directory / "lmdb"), map_size=MAP_BYTES)
         with self._environment.begin(write=True) as transaction:
             for number in range(KEYS):
-                transaction.put(key_of(number), VALUE)
+                transaction.put(numeric_key(number), VALUE)
 
     def get(self, number: int) -> None:
         """One point get."""
         with self._environment.begin() as transaction:
-            _require(transaction.get(key_of(number)))
+            _check_value(transaction.get(numeric_key(number)))
 
     def put(self, number: int) -> None:
         """One durable put."""
         with self._environment.begin(write=True) as transaction:
-            transaction.put(key_of(number), VALUE)
+            transaction.put(numeric_key(number), VALUE)
 
     def close(self) -> None:
         """End."""
         self._environment.close()
 
 
-STORES: dict[str, Callable[[Path], Store]] = {"argosy": Ours, "sqlite3": Sqlite, "lmdb": Lmdb}
+BACKENDS: dict[str, Callable[[Path], KvBackend]] = {
+    "argosy": ArgosyBackend,
+    "sqlite3": SqliteBackend,
+    "lmdb": LmdbBackend,
+}
 
 
-def run(seconds: float, runs: int, seed: int, tell: Tell) -> list[Row]:
+def run(seconds: float, runs: int, seed: int, progress: ProgressFn) -> list[ResultRow]:
     """Each store's rate, all in turns, and the ratios of the first to the others."""
-    rows: list[Row] = []
+    rows: list[ResultRow] = []
     with ExitStack() as stack:
         base = os.environ.get("ARGOSY_BENCH_DIR")
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="argosy-", dir=base)))
-        stores = {name: make(folder) for name, make in STORES.items()}
-        for store in stores.values():
-            stack.callback(store.close)
+        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="argosy-", dir=base)))
+        backends = {name: make(directory) for name, make in BACKENDS.items()}
+        for backend in backends.values():
+            stack.callback(backend.close)
         for operation in ("get", "put"):
-            rates: dict[str, list[float]] = {name: [] for name in stores}
+            rates: dict[str, list[float]] = {name: [] for name in backends}
             for number in range(runs):
-                for name, store in stores.items():
-                    tell(f"embedded: {operation}, run {number + 1} of {runs}: {name}")
-                    rates[name].append(rate(getattr(store, operation), seconds, seed))
+                for name, backend in backends.items():
+                    progress(f"embedded: {operation}, run {number + 1} of {runs}: {name}")
+                    rates[name].append(measure_rate(getattr(backend, operation), seconds, seed))
             shape = {"keys": KEYS}
-            ours, *theirs = (row(name, f"embedded-{operation}", shape, found) for name, found in rates.items())
-            rows += [ours, *theirs, *(ratios(ours, other) for other in theirs)]
+            ours, *theirs = (rate_row(name, f"embedded-{operation}", shape, found) for name, found in rates.items())
+            rows += [ours, *theirs, *(ratio_row(ours, other) for other in theirs)]
     return rows
 
 
-def row(name: str, operation: str, shape: Row, rates: list[float]) -> Row:
+def rate_row(name: str, operation: str, shape: ResultRow, rates: list[float]) -> ResultRow:
     """What one store did, each of the rates in a run of its own."""
-    middle, rounded = _rounded(median(rates)), list(map(_rounded, rates))
+    middle, rounded = _round_rate(median(rates)), list(map(_round_rate, rates))
     found = {"peer": name, "operation": operation, "shape": shape, "per_second": middle}
     found |= {"per_second_min": min(rounded), "per_second_max": max(rounded)}
     return found | {"us": round(1e6 / middle, 1), "runs": {"per_second": rounded}}
 
 
-def _rounded(rate: float) -> float:
-    return round(rate) if rate >= ROUND_FROM else round(rate, 2)
+def _round_rate(rate: float) -> float:
+    return round(rate) if rate >= ROUNDING_THRESHOLD else round(rate, 2)

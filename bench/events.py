@@ -13,29 +13,29 @@ from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from argosy.testing.history import Outcome
-from argosy.testing.workloads.workload import Told
+from argosy.testing.workloads.workload import OperationFields
 from bench import runner, timeline
-from bench.cluster import BenchFailed, Cluster, wait_for
-from bench.figures import Row
-from bench.keys import NUMBERS, borders, key_of
-from bench.report import Tell
-from bench.timeline import Event
+from bench.cluster import BenchFailed, ProcessCluster, wait_for
+from bench.figures import ResultRow
+from bench.keys import KEY_SPACE_SIZE, numeric_key, split_keys
+from bench.report import ProgressFn
+from bench.timeline import ClusterEvent
 from bench.workloads.choosers import uniform
-from bench.workloads.ycsb import MIXES, Records, Ycsb
-from node.flow import Flow
-from ranges.placement.messages import ClusterStatus, MoveReplica, RangeStatus, Rules
+from bench.workloads.ycsb import MIXES, RecordTracker, YcsbWorkload
+from node.flow import Coro
+from ranges.placement.messages import ClusterSettings, GetClusterStatus, MoveReplica, RangeStatus
 
 NODES = 4  # of which three hold each range, so that a replica can move
 RECORDS = 2_000
 VALUE_BYTES = 100
 CONNECTIONS = 4
-RULES = Rules(replicas=3, split_bytes=1 << 40, dead_milliseconds=3_000)
+RULES = ClusterSettings(replicas=3, split_bytes=1 << 40, dead_milliseconds=3_000)
 EVENT_SECONDS_MAX = 60.0
 T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
-class Shape:
+class EventsParams:
     """What to measure: so many requests a second, and so many seconds of calm after each event."""
 
     per_second: float = 300.0
@@ -44,58 +44,58 @@ class Shape:
     seed: int = 1
 
 
-class Steady(Ycsb):
+class SteadyWorkload(YcsbWorkload):
     """Half reads, half updates, of all records alike. `failed` has when a request ended badly, and how."""
 
-    def __init__(self, chance: random.Random) -> None:
-        records = Records(RECORDS, VALUE_BYTES)
-        super().__init__(chance, time.perf_counter, MIXES["A"], records, uniform(chance))
+    def __init__(self, rng: random.Random) -> None:
+        records = RecordTracker(RECORDS, VALUE_BYTES)
+        super().__init__(rng, time.perf_counter, MIXES["A"], records, uniform(rng))
         self.failed: list[tuple[float, str]] = []
 
-    def attempt(self, client: int, flow: Flow[T]) -> Generator[Any, Any, tuple[Told, T | None]]:
+    def run_operation(self, client: int, coroutine: Coro[T]) -> Generator[Any, Any, tuple[OperationFields, T | None]]:
         """As always, and take down what failed."""
-        told, result = yield from super().attempt(client, flow)
+        told, result = yield from super().run_operation(client, coroutine)
         if told[2] is not Outcome.OK:
             self.failed.append((told[1], told[2].value))
         return told, result
 
 
-class Story:
+class EventScenario:
     """What is done to the cluster, one event after the other, each followed by some calm."""
 
-    def __init__(self, cluster: Cluster, shape: Shape, tell: Tell) -> None:
-        self._cluster, self._shape, self._tell = cluster, shape, tell
-        self.events: list[Event] = []
+    def __init__(self, cluster: ProcessCluster, params: EventsParams, progress: ProgressFn) -> None:
+        self._cluster, self._params, self._progress = cluster, params, progress
+        self.events: list[ClusterEvent] = []
 
     def run(self) -> None:
         """All of it."""
-        chapters: tuple[tuple[str, Callable[[], object]], ...] = (
+        steps: tuple[tuple[str, Callable[[], object]], ...] = (
             ("calm", lambda: None),
             ("split", self._split),
             ("move", self._move),
             ("kill", self._kill),
             ("join", self._join),
         )
-        for name, act in chapters:
-            self._tell(f"events: {name}")
-            began = time.perf_counter()
-            act()
-            self.events.append(Event(name, began, time.perf_counter()))
-            time.sleep(self._shape.calm)
+        for name, action in steps:
+            self._progress(f"events: {name}")
+            started = time.perf_counter()
+            action()
+            self.events.append(ClusterEvent(name, started, time.perf_counter()))
+            time.sleep(self._params.calm)
 
-    def _first(self) -> RangeStatus:
+    def _first_range(self) -> RangeStatus:
         """The range with the smallest user keys."""
-        return next(each for each in self._cluster.ranges() if each.descriptor.end > key_of(0))
+        return next(each for each in self._cluster.ranges() if each.descriptor.end > numeric_key(0))
 
     def _split(self) -> None:
-        self._cluster.split_at([key_of(NUMBERS // self._shape.ranges // 2)], EVENT_SECONDS_MAX)
+        self._cluster.split_at([numeric_key(KEY_SPACE_SIZE // self._params.ranges // 2)], EVENT_SECONDS_MAX)
 
     def _move(self) -> None:
         """A replica of the first range, not its leader, to the node that has none."""
 
         def choose() -> tuple[int, int] | None:
             """Return the source and target. While another move is under way, every node may hold a replica."""
-            first = self._first()
+            first = self._first_range()
             holders = {each.node for each in first.descriptor.replicas}
             free = [each.node for each in self._cluster.nodes() if each.node not in holders]
             return (max(holders - {first.leader}), free[0]) if first.leader and free else None
@@ -103,10 +103,10 @@ class Story:
         source, target = wait_for("a known leader, and a node without a replica", choose)
 
         def moved() -> bool:
-            holding = {each.node for each in self._first().descriptor.replicas if each.voter}
+            holding = {each.node for each in self._first_range().descriptor.replicas if each.is_voter}
             if target not in holding:
                 with suppress(BenchFailed):  # the range may have been changed a moment ago
-                    self._cluster.order(MoveReplica(self._first().descriptor.group, source, target))
+                    self._cluster.request(MoveReplica(self._first_range().descriptor.group_id, source, target))
             return target in holding and source not in holding
 
         wait_for("a replica that has moved", moved, EVENT_SECONDS_MAX)
@@ -115,7 +115,7 @@ class Story:
         """The node that leads most ranges of the load, which is complete when others lead all of them."""
         cluster = self._cluster
         leader, _ = Counter(filter(None, cluster.leaders())).most_common(1)[0]
-        cluster.kill(cluster.place_of(leader))
+        cluster.kill(cluster.slot_of(leader))
         wait_for("other leaders", lambda: leader not in (found := cluster.leaders()) and all(found), EVENT_SECONDS_MAX)
 
     def _join(self) -> None:
@@ -123,43 +123,45 @@ class Story:
         self._cluster.add_node()
 
         def whole() -> bool:
-            status = self._cluster.order(ClusterStatus())
-            silent = set(status.silent)
+            status = self._cluster.request(GetClusterStatus())
+            silent = set(status.suspect_nodes)
             held = (each.node for found in self._cluster.ranges() for each in found.descriptor.replicas)
-            return not status.short and not status.moving and silent.isdisjoint(held)
+            return not status.under_replicated and not status.active_operators and silent.isdisjoint(held)
 
         wait_for("three living replicas of each range", whole, EVENT_SECONDS_MAX)
 
 
-def run(shape: Shape, tell: Tell) -> list[Row]:
+def run(params: EventsParams, progress: ProgressFn) -> list[ResultRow]:
     """A row for each event, and one with the whole timeline. Raises `Violation`."""
-    workload = Steady(random.Random(shape.seed))
-    with Cluster() as cluster:
-        tell(f"events: {NODES} nodes start, {shape.ranges} ranges")
-        cluster.start_settled(NODES, borders(shape.ranges), RULES)
+    workload = SteadyWorkload(random.Random(params.seed))
+    with ProcessCluster() as cluster:
+        progress(f"events: {NODES} nodes start, {params.ranges} ranges")
+        cluster.start_settled(NODES, split_keys(params.ranges), RULES)
         runner.prepare(cluster, workload)
-        story = Story(cluster, shape, tell)
-        samples = runner.paced(cluster, workload, CONNECTIONS, shape.per_second, story.run)
-        tell("events: all records are read back")
+        scenario = EventScenario(cluster, params, progress)
+        samples = runner.run_paced(cluster, workload, CONNECTIONS, params.per_second, scenario.run)
+        progress("events: all records are read back")
         runner.finish(cluster, workload)
     workload.check()
-    return _rows(shape, samples, story.events, workload.failed)
+    return _result_rows(params, samples, scenario.events, workload.failed)
 
 
-def _rows(
-    shape: Shape, samples: list[runner.Sample], events: list[Event], failed: list[tuple[float, str]]
-) -> list[Row]:
-    form = {"nodes": NODES, "ranges": shape.ranges, "requests_per_second": shape.per_second}
+def _result_rows(
+    params: EventsParams, samples: list[runner.Sample], events: list[ClusterEvent], failed: list[tuple[float, str]]
+) -> list[ResultRow]:
+    shape_json = {"nodes": NODES, "ranges": params.ranges, "requests_per_second": params.per_second}
     origin = events[0].begin
-    rows: list[Row] = []
-    for event, spread in timeline.spans(samples, events):
-        figures: Row = {"seconds": round(event.end - event.begin, 2), **spread}
-        single = {name: [figures[name]] for name in ("seconds", "p50_us", "p99_us", "max_us")}
-        rows.append({"peer": "argosy", "operation": f"event-{event.name}", "shape": form, **figures, "runs": single})
+    rows: list[ResultRow] = []
+    for event, stats in timeline.latencies_by_event(samples, events):
+        figures: ResultRow = {"seconds": round(event.end - event.begin, 2), **stats}
+        per_run = {name: [figures[name]] for name in ("seconds", "p50_us", "p99_us", "max_us")}
+        rows.append(
+            {"peer": "argosy", "operation": f"event-{event.name}", "shape": shape_json, **figures, "runs": per_run}
+        )
     marks = [
         {"name": each.name, "begin": round(each.begin - origin, 2), "end": round(each.end - origin, 2)}
         for each in events
     ]
-    whole: Row = {"peer": "argosy", "operation": "events", "shape": form, "count": len(samples)}
+    whole: ResultRow = {"peer": "argosy", "operation": "events", "shape": shape_json, "count": len(samples)}
     whole |= {"failed": [{"at": round(at - origin, 2), "outcome": outcome} for at, outcome in failed]}
-    return [*rows, whole | {"events": marks, "timeline": timeline.buckets(samples, origin)}]
+    return [*rows, whole | {"events": marks, "timeline": timeline.latency_timeline(samples, origin)}]

@@ -8,31 +8,31 @@ import time
 from statistics import median
 
 import argosy
-from bench.cluster import RULES, Cluster, wait_for
-from bench.figures import Row
-from bench.report import Tell
-from ranges.keys import USER
+from bench.cluster import RULES, ProcessCluster, wait_for
+from bench.figures import ResultRow
+from bench.report import ProgressFn
+from ranges.keys import USER_SPACE
 from ranges.placement.messages import ListRanges
 
 NODES = 3
-QUIET_SECONDS = 1.0  # between trials, so that promises run and leases stand
+SETTLE_SECONDS = 1.0  # between trials, so that promises run and leases stand
 
 
-def leader_of_keys(cluster: Cluster) -> int:
+def leader_slot(cluster: ProcessCluster) -> int:
     """The place of the process that leads the range of the user keys."""
 
     def known() -> int:
-        leader = cluster.order(ListRanges(USER, 1)).ranges[0].leader
-        return cluster.place_of(leader) if leader else 0
+        leader = cluster.request(ListRanges(USER_SPACE, 1)).ranges[0].leader
+        return cluster.slot_of(leader) if leader else 0
 
     return wait_for("a known leader", known)
 
 
-def trial(cluster: Cluster, db: argosy.Database, number: int) -> float:
+def run_trial(cluster: ProcessCluster, db: argosy.Database, number: int) -> float:
     """Kill the leader once; the seconds without a write. The node is back afterwards."""
-    place = leader_of_keys(cluster)
+    slot = leader_slot(cluster)
     db.put(b"before", b"%d" % number)
-    cluster.kill(place)
+    cluster.kill(slot)
     killed = time.monotonic()
     while True:
         try:
@@ -40,32 +40,32 @@ def trial(cluster: Cluster, db: argosy.Database, number: int) -> float:
             break
         except (argosy.Unavailable, argosy.OutcomeUnknown):
             continue
-    took = time.monotonic() - killed
-    cluster.restart(place)
+    elapsed = time.monotonic() - killed
+    cluster.restart(slot)
     cluster.wait_healthy(NODES)
-    time.sleep(QUIET_SECONDS)
-    return took
+    time.sleep(SETTLE_SECONDS)
+    return elapsed
 
 
-def run(trials: int, tell: Tell) -> list[Row]:
+def run(trials: int, progress: ProgressFn) -> list[ResultRow]:
     """The JSON line."""
-    with Cluster() as cluster:
-        tell(f"{NODES} nodes start")
+    with ProcessCluster() as cluster:
+        progress(f"{NODES} nodes start")
         cluster.start(NODES, RULES)
         with argosy.connect(cluster.address()) as db:
-            took = []
+            durations = []
             for number in range(trials):
-                tell(f"failover: leader {number + 1} of {trials} is killed")
-                took.append(trial(cluster, db, number))
+                progress(f"failover: leader {number + 1} of {trials} is killed")
+                durations.append(run_trial(cluster, db, number))
     return [
         {
             "peer": "argosy",
             "operation": "failover",
             "shape": {"nodes": NODES},
             "trials": trials,
-            "seconds_median": round(median(took), 2),
-            "seconds_min": round(min(took), 2),
-            "seconds_max": round(max(took), 2),
-            "runs": {"seconds": [round(each, 3) for each in took]},
+            "seconds_median": round(median(durations), 2),
+            "seconds_min": round(min(durations), 2),
+            "seconds_max": round(max(durations), 2),
+            "runs": {"seconds": [round(each, 3) for each in durations]},
         }
     ]

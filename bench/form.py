@@ -9,30 +9,36 @@ import sys
 from importlib.machinery import EXTENSION_SUFFIXES
 from pathlib import Path
 
-from node.children import own_environment
+from node.children import child_environment
 
-BUILT = "build/compiled"
-PLAIN = "ARGOSY_BENCH_PLAIN"  # where it is set, plain Python is measured in any case
+COMPILED_BUILD_DIR = "build/compiled"
+INTERPRETED_ENV_VAR = "ARGOSY_BENCH_PLAIN"  # where it is set, plain Python is measured in any case
 
 
-def take_compiled(home: Path) -> None:
+def exec_compiled_build(root: Path) -> None:
     """Begin this command anew in the compiled form of the clone at `home`, if it has one for this Python.
 
     One of other sources is left alone, and a line says so.
     """
-    built = home / BUILT
-    if os.environ.get(PLAIN) or not any((built / f"node/host{suffix}").is_file() for suffix in EXTENSION_SUFFIXES):
+    build_dir = root / COMPILED_BUILD_DIR
+    if os.environ.get(INTERPRETED_ENV_VAR) or not any(
+        (build_dir / f"node/host{suffix}").is_file() for suffix in EXTENSION_SUFFIXES
+    ):
         return
-    if not _is_same(home, built):
-        print(f"plain Python is measured: {BUILT} is of other sources; `make compiled` renews it", file=sys.stderr)
+    if not _is_up_to_date(root, build_dir):
+        print(
+            f"plain Python is measured: {COMPILED_BUILD_DIR} is of other sources; `make compiled` renews it",
+            file=sys.stderr,
+        )
         return
-    os.execve(sys.executable, [sys.executable, "-m", "bench", *sys.argv[1:]], own_environment(built))
+    os.execve(sys.executable, [sys.executable, "-m", "bench", *sys.argv[1:]], child_environment(build_dir))
 
 
-def _is_same(home: Path, built: Path) -> bool:
+def _is_up_to_date(root: Path, build_dir: Path) -> bool:
     """Were these modules made of those that lie in the clone now?"""
-    parts = [path.parent.name for path in built.glob("*/__init__.py")]
-    sources = [path.relative_to(home) for part in parts for path in (home / part).rglob("*.py")]
+    packages = [path.parent.name for path in build_dir.glob("*/__init__.py")]
+    sources = [path.relative_to(root) for package in packages for path in (root / package).rglob("*.py")]
     return all(
-        (built / each).is_file() and (built / each).read_bytes() == (home / each).read_bytes() for each in sources
+        (build_dir / each).is_file() and (build_dir / each).read_bytes() == (root / each).read_bytes()
+        for each in sources
     )

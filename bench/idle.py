@@ -7,11 +7,11 @@ range, then a hundred, with a write each that is read back. Read next: bench/clu
 import time
 
 import argosy
-from bench.cluster import RULES, BenchFailed, Cluster
-from bench.figures import Row
-from bench.keys import borders
+from bench.cluster import RULES, BenchFailed, ProcessCluster
+from bench.figures import ResultRow
+from bench.keys import split_keys
 from bench.processes import anonymous_bytes, cpu_seconds, resident_bytes
-from bench.report import Tell
+from bench.report import ProgressFn
 
 NODES = 3
 SETTLE_SECONDS = 5.0
@@ -20,26 +20,26 @@ SPLIT_SECONDS_MAX = 900.0
 RANGES_WOKEN = 100
 
 
-def run(ranges: int, seconds: float, tell: Tell) -> list[Row]:
+def run(ranges: int, seconds: float, progress: ProgressFn) -> list[ResultRow]:
     """The JSON line."""
-    with Cluster() as cluster:
-        tell(f"{NODES} nodes start")
+    with ProcessCluster() as cluster:
+        progress(f"{NODES} nodes start")
         cluster.start(NODES, RULES)
         time.sleep(SETTLE_SECONDS)
-        empty = _memory(cluster)
-        keys = borders(ranges)
-        began = time.monotonic()
-        cluster.split_at(keys, SPLIT_SECONDS_MAX, lambda done: tell(f"idle: {done:,} of {len(keys):,} splits"))
-        split_seconds = time.monotonic() - began
+        empty = _memory_usage(cluster)
+        keys = split_keys(ranges)
+        started = time.monotonic()
+        cluster.split_at(keys, SPLIT_SECONDS_MAX, lambda done: progress(f"idle: {done:,} of {len(keys):,} splits"))
+        split_seconds = time.monotonic() - started
         cluster.wait_healthy(NODES, HEALTHY_SECONDS_MAX)
         time.sleep(SETTLE_SECONDS)
-        full = _memory(cluster)
-        tell(f"idle: nothing happens for {seconds:g} s")
+        full = _memory_usage(cluster)
+        progress(f"idle: nothing happens for {seconds:g} s")
         before = [cpu_seconds(process.pid) for process in cluster.processes]
         time.sleep(seconds)
         after = [cpu_seconds(process.pid) for process in cluster.processes]
         with argosy.connect(cluster.address()) as db:
-            first, woken = _wake(db, keys)
+            first, woken = _measure_wakeup(db, keys)
     growth = [
         [round((new - old) / ranges) for new, old in zip(*pair, strict=True)] for pair in zip(full, empty, strict=True)
     ]
@@ -60,13 +60,13 @@ def run(ranges: int, seconds: float, tell: Tell) -> list[Row]:
     ]
 
 
-def _memory(cluster: Cluster) -> tuple[list[int], list[int]]:
+def _memory_usage(cluster: ProcessCluster) -> tuple[list[int], list[int]]:
     """What each node's process holds: in all, and of its own, without pages of its files."""
     processes = [process.pid for process in cluster.processes]
     return [resident_bytes(each) for each in processes], [anonymous_bytes(each) for each in processes]
 
 
-def _wake(db: argosy.Database, keys: list[bytes]) -> tuple[float, float]:
+def _measure_wakeup(db: argosy.Database, keys: list[bytes]) -> tuple[float, float]:
     """Seconds of the first write of all, and of one write and one read in each of so many ranges after it.
 
     Raises BenchFailed if a read does not give what was written.
@@ -74,13 +74,13 @@ def _wake(db: argosy.Database, keys: list[bytes]) -> tuple[float, float]:
     step = max(1, len(keys) // RANGES_WOKEN)
     chosen = keys[step // 2 :: step][:RANGES_WOKEN]
     db.get(keys[0])
-    began = time.monotonic()
+    started = time.monotonic()
     db.put(keys[-1], b"awake")
-    first = time.monotonic() - began
-    began = time.monotonic()
+    first = time.monotonic() - started
+    started = time.monotonic()
     for key in chosen:
         db.put(key, b"awake " + key)
     for key in chosen:
         if db.get(key) != b"awake " + key:
             raise BenchFailed(f"{key!r} was written in a range that slept, and reads as {db.get(key)!r}")
-    return first, time.monotonic() - began
+    return first, time.monotonic() - started

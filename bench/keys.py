@@ -4,14 +4,14 @@ Owns their form, and where ranges begin that share the numbers evenly. Read next
 """
 
 KEY_DIGITS = 16
-NUMBERS = 10**KEY_DIGITS
+KEY_SPACE_SIZE = 10**KEY_DIGITS
 
 
-def key_of(number: int) -> bytes:
+def numeric_key(number: int) -> bytes:
     """The user key of this number."""
     return b"%016d" % number
 
 
-def borders(ranges: int) -> list[bytes]:
+def split_keys(ranges: int) -> list[bytes]:
     """The user keys at which so many ranges begin, the first one apart."""
-    return [key_of(NUMBERS * place // ranges) for place in range(1, ranges)]
+    return [numeric_key(KEY_SPACE_SIZE * index // ranges) for index in range(1, ranges)]

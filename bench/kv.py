@@ -12,21 +12,21 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from bench import peers
-from bench.cluster import BenchFailed, Cluster, wait_for
-from bench.figures import Row, Run, ratios, summary
-from bench.keys import KEY_DIGITS, NUMBERS, borders
-from bench.processes import busy_seconds, cpu_seconds
-from bench.report import Tell
-from bench.wire import Route
-from ranges.keys import LAST_KEY, USER
-from ranges.placement.messages import Lookup, RoutesAre, Ticks
+from bench.cluster import BenchFailed, ProcessCluster, wait_for
+from bench.figures import ResultRow, RunResult, ratio_row, summary_row
+from bench.keys import KEY_DIGITS, KEY_SPACE_SIZE, split_keys
+from bench.processes import cpu_seconds, system_busy_seconds
+from bench.report import ProgressFn
+from bench.wire import LoadRoute
+from ranges.keys import MAX_KEY, USER_SPACE
+from ranges.placement.messages import GetRoutes, GetTimestamps, RoutesResponse
 
 KEYS_PER_RANGE = 10_000
-WARM_SECONDS = 1.0
+WARMUP_SECONDS = 1.0
 
 
 @dataclass(frozen=True, slots=True)
-class Shape:
+class KvParams:
     """What to measure."""
 
     nodes: int
@@ -38,40 +38,40 @@ class Shape:
     runs: int
     seed: int = 1
 
-    def told(self) -> dict[str, int]:
+    def to_json(self) -> dict[str, int]:
         """As a row has it: what makes two rows comparable."""
         names = ("nodes", "connections", "inflight", "ranges")
         return {name: getattr(self, name) for name in names}
 
 
-class Generator:
+class GeneratorProcess:
     """The load generator's process."""
 
-    def __init__(self, cluster: Cluster, shape: Shape) -> None:
-        self._order = {
-            "operation": shape.operation,
-            "connections": shape.connections,
-            "inflight": shape.inflight,
+    def __init__(self, cluster: ProcessCluster, params: KvParams) -> None:
+        self._config = {
+            "operation": params.operation,
+            "connections": params.connections,
+            "inflight": params.inflight,
             "keys": KEYS_PER_RANGE,
-            "seed": shape.seed,
-            "born": cluster.order(Ticks(1)).first,
-            "routes": [asdict(each) for each in routes(cluster, shape.ranges)],
+            "seed": params.seed,
+            "created_ts": cluster.request(GetTimestamps(1)).first,
+            "routes": [asdict(each) for each in lookup_routes(cluster, params.ranges)],
         }
         command = [sys.executable, "-m", "bench.generator"]
         self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
-    def __enter__(self) -> "Generator":
+    def __enter__(self) -> "GeneratorProcess":
         try:
-            self._say(json.dumps(self._order))
+            self._exchange(json.dumps(self._config))
         except BaseException:  # Ctrl-C too: nothing is left behind
-            self._end()
+            self._stop()
             raise
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._end()
+        self._stop()
 
-    def _end(self) -> None:
+    def _stop(self) -> None:
         self._process.kill()
         self._process.wait()
         for pipe in (self._process.stdin, self._process.stdout):
@@ -80,12 +80,12 @@ class Generator:
 
     def run(self, seconds: float) -> dict[str, Any]:
         """Keep the load up for so long. Raises BenchFailed if a reply was wrong, or refused."""
-        row = self._say(str(seconds))
+        row = self._exchange(str(seconds))
         if row["refused"]:
             raise BenchFailed(f"{row['refused']} of {row['requests']} requests were refused: a leader moved in the run")
         return row
 
-    def _say(self, line: str) -> dict[str, Any]:
+    def _exchange(self, line: str) -> dict[str, Any]:
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         self._process.stdin.write(line + "\n")
@@ -97,87 +97,95 @@ class Generator:
         return found
 
 
-def routes(cluster: Cluster, ranges: int) -> list[Route]:
+def lookup_routes(cluster: ProcessCluster, ranges: int) -> list[LoadRoute]:
     """Where each part of the keys is led from, when every range has a known leader."""
 
-    def known() -> list[Route]:
-        found: RoutesAre = cluster.order(Lookup(USER, ranges))
+    def known() -> list[LoadRoute]:
+        found: RoutesResponse = cluster.request(GetRoutes(USER_SPACE, ranges))
         addresses = dict(found.addresses)
         if len(found.descriptors) != ranges or not addresses.keys() >= set(found.leaders):
             return []
         return [
-            Route(addresses[leader], each.group, each.span_version, _number(each.start), _number(each.end))
+            LoadRoute(
+                addresses[leader],
+                each.group_id,
+                each.range_version,
+                _boundary_key_number(each.start),
+                _boundary_key_number(each.end),
+            )
             for each, leader in zip(found.descriptors, found.leaders, strict=True)
         ]
 
     return wait_for(f"{ranges} ranges with known leaders", known)
 
 
-def _number(key: bytes) -> int:
+def _boundary_key_number(key: bytes) -> int:
     """The load's number at a range's border."""
     digits = key[1:]
-    if len(digits) == KEY_DIGITS and key[:1] == USER and digits.isdigit():
+    if len(digits) == KEY_DIGITS and key[:1] == USER_SPACE and digits.isdigit():
         return int(digits)
-    return 0 if key <= USER + b"0" * KEY_DIGITS else NUMBERS
+    return 0 if key <= USER_SPACE + b"0" * KEY_DIGITS else KEY_SPACE_SIZE
 
 
-def measure(cluster: Cluster, generator: Generator, seconds: float) -> Run:
+def measure_run(cluster: ProcessCluster, generator: GeneratorProcess, seconds: float) -> RunResult:
     """One run."""
-    before, busy = [cpu_seconds(process.pid) for process in cluster.processes], busy_seconds()
+    before, busy = [cpu_seconds(process.pid) for process in cluster.processes], system_busy_seconds()
     row = generator.run(seconds)
-    after, busy = [cpu_seconds(process.pid) for process in cluster.processes], busy_seconds() - busy
+    after, busy = [cpu_seconds(process.pid) for process in cluster.processes], system_busy_seconds() - busy
     used = [(end - start) * 1e6 / row["requests"] for start, end in zip(before, after, strict=True)]
     others = max(0.0, (busy - sum(after) + sum(before)) / row["seconds"] - row["generator_share"])
-    return Run(row["requests"], row["seconds"], row["latencies"], used, row["generator_share"], others)
+    return RunResult(row["requests"], row["seconds"], row["latencies"], used, row["generator_share"], others)
 
 
-def start(cluster: Cluster, shape: Shape) -> int:
+def start_cluster(cluster: ProcessCluster, params: KvParams) -> int:
     """Bring the cluster into the shape that is to be measured; the place of the first range's leader, from 0."""
-    cluster.start_settled(shape.nodes, borders(shape.ranges))
-    return cluster.addresses.index(routes(cluster, shape.ranges)[0].address)
+    cluster.start_settled(params.nodes, split_keys(params.ranges))
+    return cluster.addresses.index(lookup_routes(cluster, params.ranges)[0].address)
 
 
-def measured(cluster: Cluster, shape: Shape, tell: Tell, between: Callable[[], None] = lambda: None) -> list[Run]:
+def measure_runs(
+    cluster: ProcessCluster, params: KvParams, progress: ProgressFn, after_run: Callable[[], None] = lambda: None
+) -> list[RunResult]:
     """The runs, behind a first one that nobody counts; after each of them `between` is called."""
     runs = []
-    with Generator(cluster, shape) as generator:
-        generator.run(WARM_SECONDS)
-        for number in range(shape.runs):
-            tell(f"run {number + 1} of {shape.runs}")
-            runs.append(measure(cluster, generator, shape.seconds))
-            between()
+    with GeneratorProcess(cluster, params) as generator:
+        generator.run(WARMUP_SECONDS)
+        for number in range(params.runs):
+            progress(f"run {number + 1} of {params.runs}")
+            runs.append(measure_run(cluster, generator, params.seconds))
+            after_run()
     return runs
 
 
-def run(shape: Shape, peer: str | None, tell: Tell) -> list[Row]:
+def run(params: KvParams, baseline: str | None, progress: ProgressFn) -> list[ResultRow]:
     """All rows of one measurement: of Argosy by itself, or beside etcd, with the ratios."""
-    if peer == "etcd":
-        return _beside_etcd(shape, tell)
-    with Cluster() as cluster:
-        tell(f"{shape.nodes} nodes start, {shape.ranges} ranges")
-        leader = start(cluster, shape)
-        ours = measured(cluster, shape, lambda text: tell(f"kv: {shape.operation}, {text}"))
-    return [summary("argosy", shape.operation, shape.told(), ours, leader=leader)]
+    if baseline == "etcd":
+        return _compare_with_etcd(params, progress)
+    with ProcessCluster() as cluster:
+        progress(f"{params.nodes} nodes start, {params.ranges} ranges")
+        leader = start_cluster(cluster, params)
+        ours = measure_runs(cluster, params, lambda text: progress(f"kv: {params.operation}, {text}"))
+    return [summary_row("argosy", params.operation, params.to_json(), ours, leader=leader)]
 
 
-def _beside_etcd(shape: Shape, tell: Tell) -> list[Row]:
+def _compare_with_etcd(params: KvParams, progress: ProgressFn) -> list[ResultRow]:
     """In turns, A B A B, so that the machine's moods meet both. Both run all the time; who is not asked is idle."""
     peers.require_etcd()
-    theirs: list[Run] = []
-    asked = shape.operation, shape.connections, shape.inflight
-    tell(f"{shape.nodes} nodes and {peers.MEMBERS} members of etcd start")
-    with Cluster() as cluster, peers.Etcd() as etcd:
+    theirs: list[RunResult] = []
+    load = params.operation, params.connections, params.inflight
+    progress(f"{params.nodes} nodes and {peers.MEMBERS} members of etcd start")
+    with ProcessCluster() as cluster, peers.EtcdCluster() as etcd:
 
         def turn() -> None:
-            tell(f"kv: {shape.operation}, run {len(theirs) + 1} of {shape.runs}: etcd")
-            theirs.append(etcd.run_for(*asked, shape.seconds))
+            progress(f"kv: {params.operation}, run {len(theirs) + 1} of {params.runs}: etcd")
+            theirs.append(etcd.run_for(*load, params.seconds))
 
-        leader = start(cluster, shape)
-        etcd.warm(*asked)
-        ours = measured(cluster, shape, lambda text: tell(f"kv: {shape.operation}, {text}: argosy"), turn)
-    first = summary("argosy", shape.operation, shape.told(), ours, leader=leader)
-    second = summary("etcd", shape.operation, shape.told(), theirs, leader=etcd.leader)
-    return [first, second, ratios(first, second)]
+        leader = start_cluster(cluster, params)
+        etcd.warm_up(*load)
+        ours = measure_runs(cluster, params, lambda text: progress(f"kv: {params.operation}, {text}: argosy"), turn)
+    first = summary_row("argosy", params.operation, params.to_json(), ours, leader=leader)
+    second = summary_row("etcd", params.operation, params.to_json(), theirs, leader=etcd.leader)
+    return [first, second, ratio_row(first, second)]
 
 
-assert USER + b"9" * KEY_DIGITS < LAST_KEY, "the load's keys lie within the key space"
+assert USER_SPACE + b"9" * KEY_DIGITS < MAX_KEY, "the load's keys lie within the key space"

@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 import click
 from click.core import ParameterSource
 
-from argosy.cli import Real
+from argosy.cli import StrictFloatRange
 
 NODES_MAX = 9
 Command = TypeVar("Command", bound=Callable[..., Any])
@@ -26,20 +26,20 @@ def seed_option(command: Command) -> Command:
     return click.option("--seed", default=1, help="Of what the clients choose.")(command)
 
 
-SECONDS = Real(0.01)  # of a run
+SECONDS_TYPE = StrictFloatRange(0.01)  # of a run
 
 
-def sizes(command: click.Context, option: click.Parameter, text: str) -> tuple[int, ...]:
+def parse_cluster_sizes(command: click.Context, option: click.Parameter, text: str) -> tuple[int, ...]:
     """Numbers between commas."""
-    found = tuple(int(part) if part.isdecimal() else 0 for part in text.split(","))
-    if not all(1 <= size <= NODES_MAX for size in found):
+    node_counts = tuple(int(part) if part.isdecimal() else 0 for part in text.split(","))
+    if not all(1 <= size <= NODES_MAX for size in node_counts):
         raise click.BadParameter(f"{text!r} is not numbers from 1 to {NODES_MAX}, separated by commas")
-    return found
+    return node_counts
 
 
-def refuse(names: Sequence[str], where: str) -> None:
+def reject_ignored_options(names: Sequence[str], condition: str) -> None:
     """Raises UsageError if one of these options was given, which would be ignored with --ycsb, or without."""
     command = click.get_current_context()
     for option in command.command.params:
         if option.name in names and command.get_parameter_source(option.name) is ParameterSource.COMMANDLINE:
-            raise click.UsageError(f"{' and '.join(option.opts)} says nothing {where} --ycsb")
+            raise click.UsageError(f"{' and '.join(option.opts)} says nothing {condition} --ycsb")

@@ -13,12 +13,12 @@ from pathlib import Path
 from typing import Any
 
 from bench import plots
-from bench.figures import Row
-from bench.parts import PARTS, Goal, Part
-from bench.report import flat
-from bench.scale import LIMITS
+from bench.figures import ResultRow
+from bench.parts import SECTIONS, Goal, Section
+from bench.report import flatten_row
+from bench.scale import BOTTLENECKS
 
-REPORT = "report.html"
+REPORT_FILE = "report.html"
 STYLE = """
 body { font: 16px/1.5 system-ui, sans-serif; color: #22282d; max-width: 68rem; margin: 2rem auto; padding: 0 1rem }
 h1 { font-size: 1.7rem } h2 { font-size: 1.25rem; margin-top: 2.6rem; padding-top: 1.2rem }
@@ -30,7 +30,7 @@ td.number { text-align: right; font-variant-numeric: tabular-nums; white-space: 
 .note { background: #fff4e0; border-left: 4px solid #d9822b; padding: .4rem .8rem }
 .yes { color: #2c7a4b } .no { color: #c23b22 }
 """
-WORDS = (
+GLOSSARY = (
     ("a second", "Requests answered in a second: the median of the runs, with the least and the best run beside it."),
     ("p50, p99", "Half, and 99 of 100, of the requests were answered within this time, as the client saw it."),
     (
@@ -59,63 +59,63 @@ WORDS = (
 )
 
 
-def write(folder: Path, rows: Sequence[Row]) -> Path:
+def write_report(directory: Path, rows: Sequence[ResultRow]) -> Path:
     """Write the report and its pictures into a folder; where the report is."""
-    pictures = {}
-    for part in PARTS:
-        figure = part.draw(_of(part, rows))
+    images = {}
+    for section in SECTIONS:
+        figure = section.draw(_section_rows(section, rows))
         if figure is not None:
-            pictures[part.name] = plots.png(figure)
-            (folder / f"{part.name}.png").write_bytes(pictures[part.name])
-    path = folder / REPORT
-    path.write_text(page(rows, pictures), encoding="utf-8")
+            images[section.name] = plots.to_png(figure)
+            (directory / f"{section.name}.png").write_bytes(images[section.name])
+    path = directory / REPORT_FILE
+    path.write_text(render_page(rows, images), encoding="utf-8")
     return path
 
 
-def page(rows: Sequence[Row], pictures: dict[str, bytes]) -> str:
+def render_page(rows: Sequence[ResultRow], images: dict[str, bytes]) -> str:
     """The whole file."""
-    about: Row = next((row["about"] for row in rows if "about" in row), {})
-    shown = [part for part in PARTS if any(row.get("part") == part.name for row in rows)]
+    environment: ResultRow = next((row["about"] for row in rows if "about" in row), {})
+    shown = [section for section in SECTIONS if any(row.get("part") == section.name for row in rows)]
     body = [
         "<h1>Argosy, measured</h1>",
         _paragraph("Argosy is a distributed, transactional, ordered key-value database in Python. This page says "
                    "what it did on one machine, what that cost, and how it compares. Everything ran there: nodes, "
                    "peers and the load share its cores, over the loopback network. Every commit was synced to disk, "
                    "and every value read was verified."),
-        _facts(about),
-        _summary(shown, rows),
+        _render_environment(environment),
+        _render_summary(shown, rows),
         "<h2>How to read this</h2>",
-        "<dl>" + "".join(f"<dt>{escape(word)}</dt><dd>{escape(text)}</dd>" for word, text in WORDS) + "</dl>",
+        "<dl>" + "".join(f"<dt>{escape(word)}</dt><dd>{escape(text)}</dd>" for word, text in GLOSSARY) + "</dl>",
         _paragraph("In pictures a bar or line is the median, which the number above a bar tells; each dot is a run."),
-        *(_section(part, rows, pictures.get(part.name)) for part in shown),
+        *(_render_section(section, rows, images.get(section.name)) for section in shown),
     ]  # fmt: skip
     head = f'<meta charset="utf-8" /><title>Argosy, measured</title><style>{STYLE}</style>'
     return f'<!DOCTYPE html>\n<html lang="en"><head>{head}</head>\n<body>\n{chr(10).join(body)}\n</body></html>\n'
 
 
-def _of(part: Part, rows: Iterable[Row]) -> list[Row]:
+def _section_rows(section: Section, rows: Iterable[ResultRow]) -> list[ResultRow]:
     """The part's rows with figures."""
-    return [row for row in rows if row.get("part") == part.name and "note" not in row]
+    return [row for row in rows if row.get("part") == section.name and "note" not in row]
 
 
-def _facts(about: Row) -> str:
-    machine, versions = about.get("machine", {}), about.get("versions", {})
+def _render_environment(environment: ResultRow) -> str:
+    machine, versions = environment.get("machine", {}), environment.get("versions", {})
     facts = [
-        ("when", about.get("time", "")),
+        ("when", environment.get("time", "")),
         ("machine", f"{machine.get('processor', '')}, {machine.get('cores', '')} cores, "
                     f"{machine.get('memory_gib', '')} GiB of memory, {machine.get('system', '')}"),
         ("versions", ", ".join(f"{name} {text}" for name, text in versions.items())),
-        ("command", f"python -m bench {about.get('command', '')}: "
-                    + ", ".join(f"{name} {value}" for name, value in about.get("parameters", {}).items())),
+        ("command", f"python -m bench {environment.get('command', '')}: "
+                    + ", ".join(f"{name} {value}" for name, value in environment.get("parameters", {}).items())),
     ]  # fmt: skip
     return _table(("", ""), [[name, text] for name, text in facts])
 
 
-def _summary(parts: Sequence[Part], rows: Sequence[Row]) -> str:
+def _render_summary(sections: Sequence[Section], rows: Sequence[ResultRow]) -> str:
     """The ratios of all parts with their spread, and whether goals were reached."""
     cells: list[list[Any]] = []
-    for part in parts:
-        for row in _of(part, rows):
+    for section in sections:
+        for row in _section_rows(section, rows):
             if "ratio" not in row:
                 continue
             name = "per_cpu_second" if "per_cpu_second" in row else "per_second"
@@ -126,38 +126,42 @@ def _summary(parts: Sequence[Part], rows: Sequence[Row]) -> str:
             what = "throughput" if name == "per_second" else "requests for each CPU second"
             spread = f"{row.get(f'{name}_min', '')} to {row.get(f'{name}_max', '')}"
             cpu = row.get("cpu_us_per_request_all", "")
-            cells.append([part.title, f"{row['operation']}{form}", row["ratio"], what, row[name], spread, cpu])
+            cells.append([section.title, f"{row['operation']}{form}", row["ratio"], what, row[name], spread, cpu])
     found = "<h2>In short</h2>"
     if cells:
-        heads = ("part", "operation", "ratio", "of", "median", "runs, least to best", "CPU a request")
-        found += _table(heads, cells)
-    goals = [_goal(goal, rows) for part in parts for goal in part.goals]
+        headings = ("part", "operation", "ratio", "of", "median", "runs, least to best", "CPU a request")
+        found += _table(headings, cells)
+    goals = [_render_goal(goal, rows) for section in sections for goal in section.goals]
     return found + "".join(goals)
 
 
-def _goal(goal: Goal, rows: Sequence[Row]) -> str:
+def _render_goal(goal: Goal, rows: Sequence[ResultRow]) -> str:
     row = next((row for row in rows if "ratio" in row and row["operation"] == goal.operation), None)
-    text = f"Goal: at least {goal.least:g} {goal.text}. "
+    text = f"Goal: at least {goal.minimum:g} {goal.text}. "
     if row is None:
         return f"<p>{escape(text)}Not measured.</p>"
-    reached = row[goal.figure] >= goal.least
+    reached = row[goal.metric] >= goal.minimum
     word = "reached" if reached else "missed"
-    return f'<p>{escape(text)}<b class="{"yes" if reached else "no"}">{row[goal.figure]:g}: {word}.</b></p>'
+    return f'<p>{escape(text)}<b class="{"yes" if reached else "no"}">{row[goal.metric]:g}: {word}.</b></p>'
 
 
-def _section(part: Part, rows: Sequence[Row], picture: bytes | None) -> str:
-    mine = _of(part, rows)
-    pieces = [f'<h2 id="{part.name}">{escape(part.title)}</h2>', *map(_paragraph, part.text)]
-    notes = [row["note"] for row in rows if row.get("part") == part.name and "note" in row]
+def _render_section(section: Section, rows: Sequence[ResultRow], image: bytes | None) -> str:
+    section_rows = _section_rows(section, rows)
+    pieces = [f'<h2 id="{section.name}">{escape(section.title)}</h2>', *map(_paragraph, section.text)]
+    notes = [row["note"] for row in rows if row.get("part") == section.name and "note" in row]
     pieces += [f'<p class="note">{escape(note)}</p>' for note in notes]
-    if picture is not None:
-        text = base64.b64encode(picture).decode("ascii")
-        pieces.append(f'<p><img alt="{escape(part.title)}" src="data:image/png;base64,{text}" /></p>')
-    limits = sorted({row["limit"] for row in mine if "limit" in row})
-    pieces += [_paragraph(f"What limits, where it says “{each}”: {LIMITS[each]}.") for each in limits]
-    if mine:
-        columns = {name: head for name, head in part.columns.items() if any(name in flat(row) for row in mine)}
-        lines = [flat(row) for row in mine]
+    if image is not None:
+        text = base64.b64encode(image).decode("ascii")
+        pieces.append(f'<p><img alt="{escape(section.title)}" src="data:image/png;base64,{text}" /></p>')
+    limits = sorted({row["limit"] for row in section_rows if "limit" in row})
+    pieces += [_paragraph(f"What limits, where it says “{each}”: {BOTTLENECKS[each]}.") for each in limits]
+    if section_rows:
+        columns = {
+            name: head
+            for name, head in section.columns.items()
+            if any(name in flatten_row(row) for row in section_rows)
+        }
+        lines = [flatten_row(row) for row in section_rows]
         table = [[line.get(name, "") for name in columns] for line in lines if any(name in line for name in columns)]
         pieces.append(_table(tuple(columns.values()), table))
     return "\n".join(pieces)
@@ -167,9 +171,9 @@ def _paragraph(text: str) -> str:
     return f"<p>{escape(text)}</p>"
 
 
-def _table(heads: Sequence[str], rows: Iterable[Sequence[Any]]) -> str:
-    top = "".join(f"<th>{escape(head)}</th>" for head in heads)
-    first = f"<thead><tr>{top}</tr></thead>" if any(heads) else ""
+def _table(headings: Sequence[str], rows: Iterable[Sequence[Any]]) -> str:
+    top = "".join(f"<th>{escape(head)}</th>" for head in headings)
+    first = f"<thead><tr>{top}</tr></thead>" if any(headings) else ""
     body = "".join("<tr>" + "".join(map(_cell, row)) + "</tr>" for row in rows)
     return f'<div class="scroll"><table>{first}<tbody>{body}</tbody></table></div>'
 

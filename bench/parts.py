@@ -10,16 +10,16 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from bench import bank, embedded, events, failover, idle, kv, peers, scale, sql, ycsb
-from bench.figures import Row
-from bench.report import Tell
+from bench.figures import ResultRow
+from bench.report import ProgressFn
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
-Rows = Generator[Sequence[Row], None, None]  # each time what was measured together, and says little apart
-SECONDS = 2.0  # of a run
+RowBatches = Generator[Sequence[ResultRow], None, None]  # each time what was measured together, and says little apart
+RUN_SECONDS = 2.0  # of a run
 RUNS = 3
-KV_SHAPES = (("put", 64, 1), ("put", 8, 32), ("get", 64, 1))  # operation, connections, in flight on each
+KV_LOADS = (("put", 64, 1), ("put", 8, 32), ("get", 64, 1))  # operation, connections, in flight on each
 IDLE_RANGES = 300
 
 
@@ -28,13 +28,13 @@ class Goal:
     """What a ratio row is to reach: a figure of it, and the least that is good."""
 
     operation: str
-    figure: str
-    least: float
+    metric: str
+    minimum: float
     text: str
 
 
 @dataclass(frozen=True, slots=True)
-class Part:
+class Section:
     """One section of the report. `seconds`: about what it takes, and it is not begun with less time left.
 
     `columns` maps fields of rows to headings. `plot` names a function of bench/plots.py.
@@ -44,81 +44,83 @@ class Part:
     title: str
     text: tuple[str, ...]
     columns: dict[str, str]
-    seconds: float
-    run: Callable[[int, Tell], Rows]
+    estimated_seconds: float
+    run: Callable[[int, ProgressFn], RowBatches]
     plot: str = ""
     goals: tuple[Goal, ...] = ()
-    peers: tuple[str, ...] = ()
+    baselines: tuple[str, ...] = ()
 
-    def missing(self) -> str:
+    def missing_baselines(self) -> str:
         """Peers that are not installed."""
-        return ", ".join(each for each in self.peers if each == "etcd" and peers.missing_tools())
+        return ", ".join(each for each in self.baselines if each == "etcd" and peers.missing_tools())
 
-    def draw(self, rows: Sequence[Row]) -> "Figure | None":
+    def draw(self, rows: Sequence[ResultRow]) -> "Figure | None":
         """The picture, if there is one and there are rows for it."""
         from bench import plots
 
-        return plots.PICTURES[self.plot](rows) if self.plot and rows else None
+        return plots.PLOTS[self.plot](rows) if self.plot and rows else None
 
 
-def _peer() -> str | None:
+def _available_baseline() -> str | None:
     return None if peers.missing_tools() else "etcd"
 
 
-def _apart(rows: Generator[Row, None, None]) -> Rows:
+def _single_row_batches(rows: Generator[ResultRow, None, None]) -> RowBatches:
     """Each was measured after those before it."""
     with closing(rows):
         for row in rows:
             yield [row]
 
 
-def _kv(seed: int, tell: Tell) -> Rows:
-    for operation, connections, inflight in KV_SHAPES:
-        shape = kv.Shape(3, connections, inflight, 1, operation, SECONDS, RUNS, seed)
-        yield kv.run(shape, _peer(), tell)
+def _run_kv(seed: int, progress: ProgressFn) -> RowBatches:
+    for operation, connections, inflight in KV_LOADS:
+        params = kv.KvParams(3, connections, inflight, 1, operation, RUN_SECONDS, RUNS, seed)
+        yield kv.run(params, _available_baseline(), progress)
 
 
-def _bank(seed: int, tell: Tell) -> Rows:
-    yield bank.run(bank.Shape(seconds=SECONDS, runs=RUNS, seed=seed), _peer(), tell)
+def _run_bank(seed: int, progress: ProgressFn) -> RowBatches:
+    yield bank.run(bank.BankParams(seconds=RUN_SECONDS, runs=RUNS, seed=seed), _available_baseline(), progress)
 
 
-def _ycsb(seed: int, tell: Tell) -> Rows:
-    yield from _apart(ycsb.run(ycsb.Shape(tuple("ABCDEF"), seconds=SECONDS, runs=RUNS, seed=seed), tell))
+def _run_ycsb(seed: int, progress: ProgressFn) -> RowBatches:
+    yield from _single_row_batches(
+        ycsb.run(ycsb.YcsbParams(tuple("ABCDEF"), seconds=RUN_SECONDS, runs=RUNS, seed=seed), progress)
+    )
 
 
-def _scale(seed: int, tell: Tell) -> Rows:
-    yield from _apart(scale.run(scale.Shape(seconds=SECONDS, runs=RUNS, seed=seed), tell))
+def _run_scale(seed: int, progress: ProgressFn) -> RowBatches:
+    yield from _single_row_batches(scale.run(scale.ScaleParams(seconds=RUN_SECONDS, runs=RUNS, seed=seed), progress))
 
 
-def _events(seed: int, tell: Tell) -> Rows:
-    yield events.run(events.Shape(seed=seed), tell)
+def _run_events(seed: int, progress: ProgressFn) -> RowBatches:
+    yield events.run(events.EventsParams(seed=seed), progress)
 
 
-def _embedded(seed: int, tell: Tell) -> Rows:
-    yield embedded.run(0.5, RUNS, seed, tell)
+def _run_embedded(seed: int, progress: ProgressFn) -> RowBatches:
+    yield embedded.run(0.5, RUNS, seed, progress)
 
 
-def _sql(seed: int, tell: Tell) -> Rows:
-    yield from sql.run(0.5, RUNS, seed, tell)
+def _run_sql(seed: int, progress: ProgressFn) -> RowBatches:
+    yield from sql.run(0.5, RUNS, seed, progress)
 
 
-def _failover(seed: int, tell: Tell) -> Rows:
-    yield failover.run(RUNS, tell)
+def _run_failover(seed: int, progress: ProgressFn) -> RowBatches:
+    yield failover.run(RUNS, progress)
 
 
-def _idle(seed: int, tell: Tell) -> Rows:
-    yield idle.run(IDLE_RANGES, 5.0, tell)
+def _run_idle(seed: int, progress: ProgressFn) -> RowBatches:
+    yield idle.run(IDLE_RANGES, 5.0, progress)
 
 
-THROUGHPUT = {"per_second": "a second, median", "per_second_min": "least run", "per_second_max": "best run"}
-LATENCY = {"p50_us": "p50 µs", "p99_us": "p99 µs"}
-COST = {"cpu_us_per_request_all": "CPU µs a request, all servers"}
-CLIENT = {"generator_cpu_share": "cores of the client", "cores_of_others": "cores of other programs"}
-FORM = {"connections": "connections", "inflight": "in flight on each"}
-WHO = {"peer": "who", "ratio": "ratio", "operation": "operation"}
+THROUGHPUT_COLUMNS = {"per_second": "a second, median", "per_second_min": "least run", "per_second_max": "best run"}
+LATENCY_COLUMNS = {"p50_us": "p50 µs", "p99_us": "p99 µs"}
+CPU_COLUMNS = {"cpu_us_per_request_all": "CPU µs a request, all servers"}
+CLIENT_COLUMNS = {"generator_cpu_share": "cores of the client", "cores_of_others": "cores of other programs"}
+LOAD_COLUMNS = {"connections": "connections", "inflight": "in flight on each"}
+ID_COLUMNS = {"peer": "who", "ratio": "ratio", "operation": "operation"}
 
-PARTS: tuple[Part, ...] = (
-    Part(
+SECTIONS: tuple[Section, ...] = (
+    Section(
         "kv",
         "Single reads and writes, beside etcd",
         (
@@ -128,13 +130,13 @@ PARTS: tuple[Part, ...] = (
             "(h2load) asks for one and the same key, which costs etcd little; ours are spread over 10,000 keys.",
             "64 × 1 is 64 connections with one request in flight on each; 8 × 32 is 8 connections with 32 on each.",
         ),
-        WHO | FORM | THROUGHPUT | LATENCY | COST | CLIENT,
+        ID_COLUMNS | LOAD_COLUMNS | THROUGHPUT_COLUMNS | LATENCY_COLUMNS | CPU_COLUMNS | CLIENT_COLUMNS,
         60.0,
-        _kv,
+        _run_kv,
         "beside",
-        peers=("etcd",),
+        baselines=("etcd",),
     ),
-    Part(
+    Section(
         "bank",
         "Transactions over two ranges, beside etcd's on one key",
         (
@@ -144,14 +146,19 @@ PARTS: tuple[Part, ...] = (
             "of one key and puts the same key. Both are asked in turns, run by run, by 64 clients.",
             "Our client is a Python program with one connection; its share of a core is told beside the nodes' CPU.",
         ),
-        WHO | {"clients": "clients", "connections": "connections"} | THROUGHPUT | LATENCY | COST | CLIENT,
+        ID_COLUMNS
+        | {"clients": "clients", "connections": "connections"}
+        | THROUGHPUT_COLUMNS
+        | LATENCY_COLUMNS
+        | CPU_COLUMNS
+        | CLIENT_COLUMNS,
         30.0,
-        _bank,
+        _run_bank,
         "beside",
         goals=(Goal("transfer", "per_second", 0.5, "transfers over two ranges, of etcd's compare-and-put on one key"),),
-        peers=("etcd",),
+        baselines=("etcd",),
     ),
-    Part(
+    Section(
         "ycsb",
         "YCSB's mixes A to F",
         (
@@ -163,12 +170,12 @@ PARTS: tuple[Part, ...] = (
             "Every value read must have been written for its key, scans must be in order and miss nothing, and at the "
             "end all records are read back. An operation of E returns 50 records on average.",
         ),
-        WHO | {"mix": "mix"} | THROUGHPUT | LATENCY | COST | CLIENT,
+        ID_COLUMNS | {"mix": "mix"} | THROUGHPUT_COLUMNS | LATENCY_COLUMNS | CPU_COLUMNS | CLIENT_COLUMNS,
         60.0,
-        _ycsb,
+        _run_ycsb,
         "ycsb",
     ),
-    Part(
+    Section(
         "scale",
         "The size of the cluster",
         (
@@ -187,7 +194,7 @@ PARTS: tuple[Part, ...] = (
             "nodes": "nodes",
             "per_cpu_second": "requests for each CPU second of the nodes",
             "per_second": "a second, median",
-            **LATENCY,
+            **LATENCY_COLUMNS,
             "cpu_us_per_request": "CPU µs a request, each node",
             "cores_of_nodes": "cores: nodes",
             "cores_of_load": "cores: load",
@@ -196,11 +203,11 @@ PARTS: tuple[Part, ...] = (
             "limit": "what limits",
         },
         60.0,
-        _scale,
+        _run_scale,
         "scale",
         goals=(Goal("scale-put", "per_cpu_second", 0.8, "requests for each CPU second, nine nodes to three"),),
     ),
-    Part(
+    Section(
         "events",
         "Latency while the cluster changes",
         (
@@ -216,14 +223,14 @@ PARTS: tuple[Part, ...] = (
             "operation": "event",
             "seconds": "seconds until complete",
             "count": "requests",
-            **LATENCY,
+            **LATENCY_COLUMNS,
             "max_us": "longest µs",
         },
         45.0,
-        _events,
+        _run_events,
         "events",
     ),
-    Part(
+    Section(
         "embedded",
         "Inside one process, beside SQLite and LMDB",
         (
@@ -232,12 +239,12 @@ PARTS: tuple[Part, ...] = (
             "synchronous=FULL) and bare LMDB through py-lmdb, in turns. LMDB is what Argosy keeps rows in: it shows "
             "what versions, a log and transactions cost on top of it.",
         ),
-        WHO | THROUGHPUT | {"us": "µs each"},
+        ID_COLUMNS | THROUGHPUT_COLUMNS | {"us": "µs each"},
         15.0,
-        _embedded,
+        _run_embedded,
         "embedded",
     ),
-    Part(
+    Section(
         "sql",
         "SQL inside one process, beside SQLite",
         (
@@ -251,16 +258,16 @@ PARTS: tuple[Part, ...] = (
             "on pages in memory; here each row passes through Python, and each statement through transactions that "
             "could span a cluster.",
         ),
-        WHO | THROUGHPUT | {"us": "µs each"},
+        ID_COLUMNS | THROUGHPUT_COLUMNS | {"us": "µs each"},
         30.0,
-        _sql,
+        _run_sql,
         "embedded",
         goals=(
             Goal("sql-select", "per_second", 0.1, "SELECTs of a row by its primary key, of sqlite3's"),
             Goal("sql-aggregate", "per_second", 0.02, "aggregates over 100,000 rows, of sqlite3's"),
         ),
     ),
-    Part(
+    Section(
         "failover",
         "A killed leader",
         (
@@ -275,9 +282,9 @@ PARTS: tuple[Part, ...] = (
             "seconds_max": "longest",
         },
         25.0,
-        _failover,
+        _run_failover,
     ),
-    Part(
+    Section(
         "idle",
         "Ranges that nobody asks for anything",
         (
@@ -293,6 +300,6 @@ PARTS: tuple[Part, ...] = (
             "woken_seconds": "seconds to wake them, a write and a read each",
         },
         25.0,
-        _idle,
+        _run_idle,
     ),
 )

@@ -14,16 +14,16 @@ from pathlib import Path
 from types import TracebackType
 
 from bench.cluster import BenchFailed
-from bench.figures import Run
-from bench.processes import cpu_seconds, free_ports, remove
+from bench.figures import RunResult
+from bench.processes import cpu_seconds, free_ports, kill_and_clean_up
 
 MEMBERS = 3
 KEY = b"key-000000000001"
 VALUE = b"v" * 100
 START_SECONDS_MAX = 30.0
 REQUESTS_MIN = 1000
-TRIAL_REQUESTS = 200  # to each member, to find the leader
-DEADLINE_SECONDS = 300.0
+PROBE_REQUESTS = 200  # to each member, to find the leader
+LOAD_TIMEOUT_SECONDS = 300.0
 
 # Protobuf by hand: (field number << 3 | 2), length, bytes. All lengths here are below 128.
 _RANGE_BODY = b"\x0a" + bytes([len(KEY)]) + KEY
@@ -50,60 +50,60 @@ def require_etcd() -> None:
         raise BenchFailed(f"not installed: {', '.join(missing)} (Debian: etcd-server, nghttp2-client)")
 
 
-class Etcd:
+class EtcdCluster:
     """A running cluster of etcd; `leader` is the member that answers writes fastest.
 
     1. `_rates` has how many requests a second were last done of each operation, connections and inflight.
     """
 
     def __init__(self) -> None:
-        self._folder = Path(tempfile.mkdtemp(prefix="argosy-etcd-", dir=os.environ.get("ARGOSY_BENCH_DIR")))
+        self._directory = Path(tempfile.mkdtemp(prefix="argosy-etcd-", dir=os.environ.get("ARGOSY_BENCH_DIR")))
         ports = free_ports(2 * MEMBERS)
-        self._client_ports, self._member_ports = ports[:MEMBERS], ports[MEMBERS:]
+        self._client_ports, self._peer_ports = ports[:MEMBERS], ports[MEMBERS:]
         self._processes: list[subprocess.Popen[bytes]] = []
         self._rates: dict[tuple[str, int, int], float] = {}
         self.leader = 0
 
-    def __enter__(self) -> "Etcd":
+    def __enter__(self) -> "EtcdCluster":
         try:
-            self._begin()
+            self._start_cluster()
         except BaseException:  # Ctrl-C too: nothing is left behind
-            self._end()
+            self._stop_cluster()
             raise
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, _: TracebackType | None) -> None:
-        self._end()
+        self._stop_cluster()
 
-    def _begin(self) -> None:
+    def _start_cluster(self) -> None:
         """Start the members, wait until they serve, and find the leader."""
-        for place in range(MEMBERS):
-            self._processes.append(self._start(place))
+        for index in range(MEMBERS):
+            self._processes.append(self._start_member(index))
         deadline = time.monotonic() + START_SECONDS_MAX
         while True:
-            trials = [self._load(place, "put", TRIAL_REQUESTS, 1, 1) for place in range(MEMBERS)]
+            trials = [self._run_h2load(index, "put", PROBE_REQUESTS, 1, 1) for index in range(MEMBERS)]
             if all(trials):
                 break
             if time.monotonic() > deadline:
                 raise BenchFailed(f"etcd did not serve within {START_SECONDS_MAX:.0f} s")
             time.sleep(0.2)
-        self.leader = min(range(MEMBERS), key=lambda place: _median(trials[place]))
+        self.leader = min(range(MEMBERS), key=lambda index: _median_latency(trials[index]))
 
-    def _end(self) -> None:
-        remove(self._processes, self._folder)
+    def _stop_cluster(self) -> None:
+        kill_and_clean_up(self._processes, self._directory)
 
-    def _start(self, place: int) -> "subprocess.Popen[bytes]":
-        client = f"http://127.0.0.1:{self._client_ports[place]}"
-        member = f"http://127.0.0.1:{self._member_ports[place]}"
-        everybody = ",".join(f"m{at}=http://127.0.0.1:{port}" for at, port in enumerate(self._member_ports))
+    def _start_member(self, index: int) -> "subprocess.Popen[bytes]":
+        client = f"http://127.0.0.1:{self._client_ports[index]}"
+        member = f"http://127.0.0.1:{self._peer_ports[index]}"
+        initial_cluster = ",".join(f"m{at}=http://127.0.0.1:{port}" for at, port in enumerate(self._peer_ports))
         options = {
-            "name": f"m{place}",
-            "data-dir": str(self._folder / f"m{place}"),
+            "name": f"m{index}",
+            "data-dir": str(self._directory / f"m{index}"),
             "listen-client-urls": client,
             "advertise-client-urls": client,
             "listen-peer-urls": member,
             "initial-advertise-peer-urls": member,
-            "initial-cluster": everybody,
+            "initial-cluster": initial_cluster,
             "initial-cluster-state": "new",
             "log-level": "error",
             "logger": "zap",
@@ -112,47 +112,61 @@ class Etcd:
         command = ["etcd", *(part for name, value in options.items() for part in (f"--{name}", value))]
         return subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
-    def warm(self, operation: str, connections: int, inflight: int) -> None:
+    def warm_up(self, operation: str, connections: int, inflight: int) -> None:
         """A first run that nobody counts, and that tells how many requests a second there will be."""
         self._run(operation, connections, inflight, REQUESTS_MIN)
 
-    def run_for(self, operation: str, connections: int, inflight: int, seconds: float) -> Run:
+    def run_for(self, operation: str, connections: int, inflight: int, seconds: float) -> RunResult:
         """As many requests as will take about so long, by the run of the same before."""
         rate = self._rates[operation, connections, inflight]
         return self._run(operation, connections, inflight, max(REQUESTS_MIN, int(rate * seconds)))
 
-    def _run(self, operation: str, connections: int, inflight: int, requests: int) -> Run:
+    def _run(self, operation: str, connections: int, inflight: int, requests: int) -> RunResult:
         """Send so many requests to the leader. Raises BenchFailed unless every one of them succeeds."""
         before = [cpu_seconds(process.pid) for process in self._processes]
-        began = time.monotonic()
-        latencies = self._load(self.leader, operation, requests, connections, inflight)
-        seconds = time.monotonic() - began
+        started = time.monotonic()
+        latencies = self._run_h2load(self.leader, operation, requests, connections, inflight)
+        seconds = time.monotonic() - started
         if latencies is None:
             raise BenchFailed(f"etcd: some of {requests} {operation} requests failed")
         used = [cpu_seconds(each.pid) - start for each, start in zip(self._processes, before, strict=True)]
         span = (latencies[-1][0] - latencies[0][0]) / 1e6  # h2load's own clock, without its start-up
-        spent = sorted(each[1] for each in latencies)
-        taken = Run(requests, span if span > 0 else seconds, spent, [each * 1e6 / requests for each in used])
-        self._rates[operation, connections, inflight] = taken.per_second
-        return taken
+        sorted_latencies = sorted(each[1] for each in latencies)
+        result = RunResult(
+            requests, span if span > 0 else seconds, sorted_latencies, [each * 1e6 / requests for each in used]
+        )
+        self._rates[operation, connections, inflight] = result.per_second
+        return result
 
-    def _load(self, place: int, operation: str, requests: int, width: int, depth: int) -> list[tuple[int, int]] | None:
+    def _run_h2load(
+        self, index: int, operation: str, requests: int, connections: int, inflight: int
+    ) -> list[tuple[int, int]] | None:
         """(start, latency) in microseconds of each request, in order; None if any failed."""
         method, message = METHODS[operation]
-        body, log = self._folder / "body", self._folder / "load.log"
+        body, log = self._directory / "body", self._directory / "load.log"
         body.write_bytes(b"\0" + len(message).to_bytes(4, "big") + message)  # gRPC: not compressed, length, message
         log.unlink(missing_ok=True)
-        command = ["h2load", "-t", "1", "-n", str(max(requests, width * depth)), "-c", str(width), "-m", str(depth)]
+        command = [
+            "h2load",
+            "-t",
+            "1",
+            "-n",
+            str(max(requests, connections * inflight)),
+            "-c",
+            str(connections),
+            "-m",
+            str(inflight),
+        ]
         command += ["-d", str(body), "--log-file", str(log), "-H", "content-type: application/grpc"]
-        command += ["-H", "te: trailers", f"http://127.0.0.1:{self._client_ports[place]}/etcdserverpb.KV/{method}"]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE_SECONDS, check=False)
-        if done.returncode or f"{max(requests, width * depth)} 2xx" not in done.stdout or not log.exists():
+        command += ["-H", "te: trailers", f"http://127.0.0.1:{self._client_ports[index]}/etcdserverpb.KV/{method}"]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=LOAD_TIMEOUT_SECONDS, check=False)
+        if done.returncode or f"{max(requests, connections * inflight)} 2xx" not in done.stdout or not log.exists():
             return None
         rows = [tuple(map(int, line.split("\t"))) for line in log.read_text().splitlines()]
         return sorted((row[0], row[2]) for row in rows)
 
 
-def _median(rows: list[tuple[int, int]] | None) -> float:
+def _median_latency(rows: list[tuple[int, int]] | None) -> float:
     if not rows:
         return float("inf")
     return sorted(row[1] for row in rows)[len(rows) // 2]

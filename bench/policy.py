@@ -14,188 +14,197 @@ from statistics import median
 from typing import Any
 
 from bench.cluster import BenchFailed
-from node.config import CONTROL_GROUP
-from ranges.placement.cells import Cell
-from ranges.placement.config import DECIDE_SECONDS, REST_SECONDS
-from ranges.placement.known import Facts
-from ranges.placement.messages import MoveLeader, Rules
-from ranges.placement.moves import ChangeReplicas, Move
-from ranges.placement.picture import NodeView, Picture
-from ranges.placement.policy import decide
+from node.config import PD_GROUP_ID
+from ranges.placement.cells import Placement
+from ranges.placement.config import COOLDOWN_SECONDS, SCHEDULE_INTERVAL_SECONDS
+from ranges.placement.known import RangeStats
+from ranges.placement.messages import ClusterSettings, MoveLeader
+from ranges.placement.moves import ChangeReplicas, Operator
+from ranges.placement.picture import ClusterView, NodeView
+from ranges.placement.policy import schedule
 
 REPLICAS = 3
 PERMUTATIONS = 4  # each gives a node two partners: as many as the policy wants in all
 RANGE_BYTES = 12 << 20  # two of them are too large to merge
-HOSTS_SHARED = 2  # of the labelled half of the nodes, so many share a host
+NODES_PER_HOST = 2  # of the labelled half of the nodes, so many share a host
 CHANGE_ROUNDS = 4  # a learner comes, catches up, and votes
-REST_ROUNDS = int(REST_SECONDS / DECIDE_SECONDS)
-QUIET_ROUNDS = 100
+COOLDOWN_ROUNDS = int(COOLDOWN_SECONDS / SCHEDULE_INTERVAL_SECONDS)
+IDLE_ROUNDS = 100
 ROUNDS_MAX = 100_000
 SILENT_SECONDS = 1e6
-TOLD_EVERY_SECONDS = 2.0
+PROGRESS_INTERVAL_SECONDS = 2.0
 SEED = 1
 
 
-class Model:
+class PlacementModel:
     """Nodes, ranges, and orders that are under way; `step` is one round."""
 
     def __init__(self, nodes: int, ranges: int, mixed: bool) -> None:
-        self.picture = Picture(Rules(replicas=REPLICAS))
+        self.cluster_view = ClusterView(ClusterSettings(replicas=REPLICAS))
         self.now = 1e4
-        self.views = {node: NodeView(node, _host(node, nodes), "up", 0.0) for node in range(1, nodes + 1)}
-        self.seconds: list[float] = []
-        self.moves = 0
-        self._due: defaultdict[int, list[tuple[Move, bool]]] = defaultdict(list)
+        self.node_views = {node: NodeView(node, _host_label(node, nodes), "up", 0.0) for node in range(1, nodes + 1)}
+        self.round_seconds: list[float] = []
+        self.operator_count = 0
+        self._due: defaultdict[int, list[tuple[Operator, bool]]] = defaultdict(list)
         self._terms: Counter[int] = Counter()
-        self._chance = random.Random(SEED)
-        self._look()
-        places = self._mixed() if mixed else self._gathered()
-        self.picture.place(CONTROL_GROUP, next(places))
-        for group in range(1, ranges + 1):
-            voters = next(places)
-            self.picture.place(group, voters)
-            self._lead(group, self._chance.choice(voters))
-            self.picture.adjoin(group, group - 1)
+        self._rng = random.Random(SEED)
+        self._advance_time()
+        placements = self._random_placements() if mixed else self._copyset_placements()
+        self.cluster_view.set_members(PD_GROUP_ID, next(placements))
+        for group_id in range(1, ranges + 1):
+            voters = next(placements)
+            self.cluster_view.set_members(group_id, voters)
+            self._set_leader(group_id, self._rng.choice(voters))
+            self.cluster_view.set_left_neighbor(group_id, group_id - 1)
 
     def kill(self, node: int) -> None:
         """The node falls silent for longer than the grace; others lead its ranges."""
-        self.views[node] = NodeView(node, self.views[node].host, "up", SILENT_SECONDS)
-        for group in range(len(self.picture)):
-            cell = self.picture.cell(group)
-            if cell is not None and cell.leader == node:
-                self._lead(group, self._chance.choice([each for each in cell.voters if each != node]))
+        self.node_views[node] = NodeView(node, self.node_views[node].host, "up", SILENT_SECONDS)
+        for group_id in range(len(self.cluster_view)):
+            placement = self.cluster_view.placement(group_id)
+            if placement is not None and placement.set_leader == node:
+                self._set_leader(group_id, self._rng.choice([each for each in placement.voters if each != node]))
 
     def step(self) -> int:
         """Decide, and let every order go on by a round; how many were decided, under way or at rest."""
-        self._look()
-        began = time.process_time()  # a decision only computes: what else this machine does is no part of it
-        moves = decide(self.picture)
-        self.seconds.append(time.process_time() - began)
-        self.moves += len(moves)
-        rounds = len(self.seconds)
-        for move in moves:
-            self.picture.begin(move.group, self._goal(move))
-            self._due[rounds + (CHANGE_ROUNDS if isinstance(move, ChangeReplicas) else 1)].append((move, False))
+        self._advance_time()
+        started = time.process_time()  # a decision only computes: what else this machine does is no part of it
+        moves = schedule(self.cluster_view)
+        self.round_seconds.append(time.process_time() - started)
+        self.operator_count += len(moves)
+        rounds = len(self.round_seconds)
+        for operator in moves:
+            self.cluster_view.begin_operator(operator.group_id, self._target_placement(operator))
+            self._due[rounds + (CHANGE_ROUNDS if isinstance(operator, ChangeReplicas) else 1)].append((operator, False))
         due = self._due.pop(rounds, [])
-        for move, rested in due:
-            if rested:
-                self.picture.release(move.group)
+        for operator, cooled_down in due:
+            if cooled_down:
+                self.cluster_view.release(operator.group_id)
             else:
-                self._carry_out(move)
-                self._due[rounds + REST_ROUNDS].append((move, True))
+                self._apply(operator)
+                self._due[rounds + COOLDOWN_ROUNDS].append((operator, True))
         return len(moves) + len(due) + len(self._due)
 
     def check(self, dead: int) -> None:
         """Raises BenchFailed unless each group is whole, off the dead node, on hosts of its own."""
-        self.picture.check()
-        for cell in self.picture.cells:
-            hosts = {self.views[node].host or str(node) for node in cell.voters}
-            if len(cell.voters) != REPLICAS or len(hosts) != REPLICAS or dead in cell.voters or cell.learners:
-                raise BenchFailed(f"a range ends on {cell}, which is not what is wanted")
+        self.cluster_view.check()
+        for placement in self.cluster_view.groups_by_placement:
+            hosts = {self.node_views[node].host or str(node) for node in placement.voters}
+            if (
+                len(placement.voters) != REPLICAS
+                or len(hosts) != REPLICAS
+                or dead in placement.voters
+                or placement.learners
+            ):
+                raise BenchFailed(f"a range ends on {placement}, which is not what is wanted")
 
     def counts(self) -> tuple[Counter[int], Counter[int], int]:
         """Replicas and leaders by node, and the largest number of partners that a node has."""
         replicas: Counter[int] = Counter()
         leaders: Counter[int] = Counter()
         partners: defaultdict[int, set[int]] = defaultdict(set)
-        for cell, members in self.picture.cells.items():
-            leaders[cell.leader] += len(members)
-            for node in cell.voters:
+        for placement, members in self.cluster_view.groups_by_placement.items():
+            leaders[placement.set_leader] += len(members)
+            for node in placement.voters:
                 replicas[node] += len(members)
-                partners[node].update(cell.voters)
+                partners[node].update(placement.voters)
         return replicas, leaders, max(len(each) - 1 for each in partners.values())
 
-    def _look(self) -> None:
-        self.now += DECIDE_SECONDS
-        self.picture.see(self.views, self.now)
+    def _advance_time(self) -> None:
+        self.now += SCHEDULE_INTERVAL_SECONDS
+        self.cluster_view.update_nodes(self.node_views, self.now)
 
-    def _gathered(self) -> Iterator[tuple[int, ...]]:
+    def _copyset_placements(self) -> Iterator[tuple[int, ...]]:
         """Few partners for each node, as the policy wants it (copysets)."""
         found: list[tuple[int, ...]] = []
-        while len(found) < PERMUTATIONS * (len(self.views) // REPLICAS):
-            left = self._chance.sample(sorted(self.views), len(self.views))
+        while len(found) < PERMUTATIONS * (len(self.node_views) // REPLICAS):
+            left = self._rng.sample(sorted(self.node_views), len(self.node_views))
             triples = [tuple(left[first : first + REPLICAS]) for first in range(0, len(left), REPLICAS)]
             whole = [each for each in triples if len(each) == REPLICAS]
-            found += whole if all(map(self._apart, whole)) else []
+            found += whole if all(map(self._on_distinct_hosts, whole)) else []
         while True:
             yield from found
 
-    def _mixed(self) -> Iterator[tuple[int, ...]]:
+    def _random_placements(self) -> Iterator[tuple[int, ...]]:
         """Any nodes with any others: nearly as many different placements as ranges."""
-        nodes = sorted(self.views)
+        nodes = sorted(self.node_views)
         while True:
-            voters = tuple(self._chance.sample(nodes, REPLICAS))
-            if self._apart(voters):
+            voters = tuple(self._rng.sample(nodes, REPLICAS))
+            if self._on_distinct_hosts(voters):
                 yield voters
 
-    def _apart(self, voters: tuple[int, ...]) -> bool:
-        return len({self.views[node].host or str(node) for node in voters}) == len(voters)
+    def _on_distinct_hosts(self, voters: tuple[int, ...]) -> bool:
+        return len({self.node_views[node].host or str(node) for node in voters}) == len(voters)
 
-    def _lead(self, group: int, node: int) -> None:
-        self._terms[group] += 1
-        self.picture.report(group, Facts(self._terms[group], node, RANGE_BYTES, 0))
+    def _set_leader(self, group_id: int, node: int) -> None:
+        self._terms[group_id] += 1
+        self.cluster_view.update_stats(group_id, RangeStats(self._terms[group_id], node, RANGE_BYTES, 0))
 
-    def _goal(self, move: Move) -> Cell | None:
-        cell = self.picture.cell(move.group)
-        if cell is None or not isinstance(move, ChangeReplicas | MoveLeader):
-            raise BenchFailed(f"{move} is decided, of which there is no need")
-        if isinstance(move, MoveLeader):
-            return cell._replace(leader=move.node)
-        return Cell(move.voters, (), cell.leader if cell.leader in move.voters else 0)
+    def _target_placement(self, operator: Operator) -> Placement | None:
+        placement = self.cluster_view.placement(operator.group_id)
+        if placement is None or not isinstance(operator, ChangeReplicas | MoveLeader):
+            raise BenchFailed(f"{operator} is decided, of which there is no need")
+        if isinstance(operator, MoveLeader):
+            return placement._replace(set_leader=operator.node)
+        return Placement(operator.voters, (), placement.set_leader if placement.set_leader in operator.voters else 0)
 
-    def _carry_out(self, move: Move) -> None:
-        cell = self.picture.cell(move.group)
-        if isinstance(move, ChangeReplicas) and cell is not None:
-            self.picture.place(move.group, move.voters)
-            if cell.leader not in move.voters:
-                self._lead(move.group, next(node for node in move.voters if node in cell.voters))
-        elif isinstance(move, MoveLeader):
-            self._lead(move.group, move.node)
-        self.picture.rest(move.group, done=True)
+    def _apply(self, operator: Operator) -> None:
+        placement = self.cluster_view.placement(operator.group_id)
+        if isinstance(operator, ChangeReplicas) and placement is not None:
+            self.cluster_view.set_members(operator.group_id, operator.voters)
+            if placement.set_leader not in operator.voters:
+                self._set_leader(operator.group_id, next(node for node in operator.voters if node in placement.voters))
+        elif isinstance(operator, MoveLeader):
+            self._set_leader(operator.group_id, operator.node)
+        self.cluster_view.end_operator(operator.group_id, done=True)
 
 
 def run(nodes: int, ranges: int, mixed: bool) -> list[dict[str, Any]]:
     """A JSON line for the cluster before the death, one for what follows it."""
-    model = Model(nodes, ranges, mixed)
-    rows = [_settled(model, "spread", 0)]
+    model = PlacementModel(nodes, ranges, mixed)
+    rows = [_run_until_settled(model, "spread", 0)]
     dead = nodes // 2
     model.kill(dead)
-    rows.append(_settled(model, "death", dead))
+    rows.append(_run_until_settled(model, "death", dead))
     return [{"peer": "argosy", "nodes": nodes, "ranges": ranges, **row} for row in rows]
 
 
-def _settled(model: Model, operation: str, dead: int) -> dict[str, Any]:
+def _run_until_settled(model: PlacementModel, operation: str, dead: int) -> dict[str, Any]:
     """Rounds until nothing is to be done, then as many again to see that it stays so."""
-    model.seconds, model.moves = [], 0
-    told = time.monotonic()
+    model.round_seconds, model.operator_count = [], 0
+    reported_at = time.monotonic()
     while model.step():
-        if len(model.seconds) >= ROUNDS_MAX:
+        if len(model.round_seconds) >= ROUNDS_MAX:
             raise BenchFailed(f"moves have not come to an end after {ROUNDS_MAX} rounds")
-        if time.monotonic() - told >= TOLD_EVERY_SECONDS:
-            told = time.monotonic()
-            print(f"{operation}: {len(model.seconds)} rounds, {model.moves} moves", file=sys.stderr, flush=True)
-    busy, moves = model.seconds, model.moves
-    model.seconds = []
-    for _ in range(QUIET_ROUNDS):
+        if time.monotonic() - reported_at >= PROGRESS_INTERVAL_SECONDS:
+            reported_at = time.monotonic()
+            print(
+                f"{operation}: {len(model.round_seconds)} rounds, {model.operator_count} moves",
+                file=sys.stderr,
+                flush=True,
+            )
+    busy, moves = model.round_seconds, model.operator_count
+    model.round_seconds = []
+    for _ in range(IDLE_ROUNDS):
         if model.step():
             raise BenchFailed("something moves although all was done")
     model.check(dead)
     replicas, leaders, partners = model.counts()
-    living = [node for node in sorted(model.views) if node != dead]
+    living = [node for node in sorted(model.node_views) if node != dead]
     return {
         "operation": operation,
-        "placements": len(model.picture.cells),
+        "placements": len(model.cluster_view.groups_by_placement),
         "rounds": len(busy),
         "moves": moves,
         "slowest_round_ms": round(max(busy) * 1e3, 2),
         "median_round_ms": round(median(busy) * 1e3, 2),
-        "quiet_round_ms": round(median(model.seconds) * 1e3, 3),
+        "quiet_round_ms": round(median(model.round_seconds) * 1e3, 3),
         "replicas_per_node": [min(replicas[node] for node in living), max(replicas[node] for node in living)],
         "leaders_per_node": [min(leaders[node] for node in living), max(leaders[node] for node in living)],
         "partners_max": partners,
     }
 
 
-def _host(node: int, nodes: int) -> str:
+def _host_label(node: int, nodes: int) -> str:
     """Half of the nodes share hosts, the others have no label."""
-    return f"host {node // HOSTS_SHARED}" if node <= nodes // 2 else ""
+    return f"host {node // NODES_PER_HOST}" if node <= nodes // 2 else ""

@@ -14,41 +14,41 @@ from pathlib import Path
 TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 
 
-def children(process: int) -> list[int]:
+def child_pids(pid: int) -> list[int]:
     """The ids of the living children of a process."""
-    found: list[int] = []
-    for thread in Path(f"/proc/{process}/task").glob("*/children"):
-        found += map(int, thread.read_text().split())
-    return found
+    pids: list[int] = []
+    for thread in Path(f"/proc/{pid}/task").glob("*/children"):
+        pids += map(int, thread.read_text().split())
+    return pids
 
 
-def cpu_seconds(process: int) -> float:
+def cpu_seconds(pid: int) -> float:
     """User and system time of a process, its living children, and those it has waited for."""
-    stat = Path(f"/proc/{process}/stat").read_text().rsplit(")", 1)[1].split()
+    stat = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
     own = sum(map(int, stat[11:15])) / TICKS_PER_SECOND  # utime, stime, cutime, cstime
-    return own + sum(cpu_seconds(child) for child in children(process))
+    return own + sum(cpu_seconds(child) for child in child_pids(pid))
 
 
-def resident_bytes(process: int) -> int:
+def resident_bytes(pid: int) -> int:
     """Memory that a process holds."""
-    pages = int(Path(f"/proc/{process}/statm").read_text().split()[1])
+    pages = int(Path(f"/proc/{pid}/statm").read_text().split()[1])
     return pages * os.sysconf("SC_PAGE_SIZE")
 
 
-def anonymous_bytes(process: int) -> int:
+def anonymous_bytes(pid: int) -> int:
     """Memory that a process holds of its own: without pages of files, which the kernel may take back."""
-    status = Path(f"/proc/{process}/status").read_text().splitlines()
+    status = Path(f"/proc/{pid}/status").read_text().splitlines()
     return next(int(line.split()[1]) for line in status if line.startswith("RssAnon")) * 1024
 
 
-def remove(processes: Iterable["subprocess.Popen[bytes]"], folder: Path) -> None:
+def kill_and_clean_up(processes: Iterable["subprocess.Popen[bytes]"], directory: Path) -> None:
     """End processes and take their folder away. Who presses Ctrl-C once more meanwhile does not cut that short."""
     before = [(each, signal.signal(each, signal.SIG_IGN)) for each in (signal.SIGINT, signal.SIGTERM)]
     try:
         for process in processes:
             process.kill()
             process.wait()
-        shutil.rmtree(folder, ignore_errors=True)
+        shutil.rmtree(directory, ignore_errors=True)
     finally:
         for number, handler in before:
             signal.signal(number, handler)
@@ -66,7 +66,7 @@ def free_ports(count: int) -> list[int]:
             each.close()
 
 
-def busy_seconds() -> float:
+def system_busy_seconds() -> float:
     """For how long all cores of the machine have been busy, with whatever it was."""
     user, nice, system, _, _, interrupts, soft = map(int, Path("/proc/stat").read_text().split()[1:8])
     return (user + nice + system + interrupts + soft) / TICKS_PER_SECOND

@@ -18,48 +18,57 @@ from rich.progress import Progress, SpinnerColumn, TextColumn, TimeElapsedColumn
 from rich.text import Text
 
 from argosy.cli import shown
-from bench.compare import Change
-from bench.figures import Row
+from bench.compare import MetricChange
+from bench.figures import ResultRow
 
-Tell = Callable[[str], None]
-NUMBERS = re.compile(r"[\d,.]+")
+ProgressFn = Callable[[str], None]
+NUMBER_PATTERN = re.compile(r"[\d,.]+")
 
 
-def show(rows: Iterable[Row], as_json: bool) -> None:
+def print_rows(rows: Iterable[ResultRow], as_json: bool) -> None:
     """Print results: JSON lines with all there is, or name and value without the single runs."""
     for row in rows:
         if as_json:
             print(json.dumps(row), flush=True)
         elif "about" not in row:
-            print("  ".join(f"{name}={_text(value)}" for name, value in flat(row).items()), flush=True)
+            print("  ".join(f"{name}={_format_value(value)}" for name, value in flatten_row(row).items()), flush=True)
 
 
-def flat(row: Row) -> Row:
+def flatten_row(row: ResultRow) -> ResultRow:
     """A row as people read it: the shape beside the figures, no single runs and no timeline."""
     left = {name: value for name, value in row.items() if name not in ("shape", "runs", "timeline")}
-    first: Row = {name: left.pop(name) for name in ("peer", "ratio", "operation") if name in left}
-    shape: Row = row.get("shape", {})
+    first: ResultRow = {name: left.pop(name) for name in ("peer", "ratio", "operation") if name in left}
+    shape: ResultRow = row.get("shape", {})
     return first | shape | left
 
 
-def _text(value: Any) -> str:
+def _format_value(value: Any) -> str:
     return json.dumps(value) if isinstance(value, dict | list) else str(value)
 
 
-def show_changes(changes: Sequence[Change], as_json: bool, everything: bool) -> None:
+def print_changes(changes: Sequence[MetricChange], as_json: bool, include_unchanged: bool) -> None:
     """Print what changed between two files, and how many figures did not; or all figures."""
     if as_json:
         for each in changes:
-            print(json.dumps(asdict(each) | {"part": round(each.part, 4), "verdict": each.verdict}), flush=True)
+            print(
+                json.dumps(asdict(each) | {"part": round(each.relative_change, 4), "verdict": each.verdict}), flush=True
+            )
         return
     rows = [
-        (each.verdict, each.what, each.figure, _range(each.old), _range(each.new), f"{each.part:+.0%}")
+        (
+            each.verdict,
+            each.what,
+            each.figure,
+            _format_spread(each.old),
+            _format_spread(each.new),
+            f"{each.relative_change:+.0%}",
+        )
         for each in changes
-        if everything or each.verdict in ("better", "worse")
+        if include_unchanged or each.verdict in ("better", "worse")
     ]
     if rows:
         columns = ("verdict", "of", "figure", "old median (range)", "new median (range)", "change")
-        shown.console().print(shown.table("", columns, rows))
+        shown.console().print(shown.make_table("", columns, rows))
     counts = Counter(each.verdict for each in changes)
     print(
         f"{counts['better']} better, {counts['worse']} worse, {counts['same']} the same within noise, "
@@ -67,12 +76,12 @@ def show_changes(changes: Sequence[Change], as_json: bool, everything: bool) -> 
     )
 
 
-def _range(values: Sequence[float]) -> str:
+def _format_spread(values: Sequence[float]) -> str:
     return f"{median(values):,g} ({min(values):,g} to {max(values):,g})"
 
 
 @contextmanager
-def telling() -> Iterator[Tell]:
+def progress_reporter() -> Iterator[ProgressFn]:
     """Tell what is going on: one moving line at a terminal, elsewhere lines with their seconds.
 
     Of those that differ in numbers only there is one a second.
@@ -83,7 +92,7 @@ def telling() -> Iterator[Tell]:
 
         def tell(text: str) -> None:
             nonlocal last, due
-            passed, form = time.monotonic() - began, NUMBERS.sub("", text)
+            passed, form = time.monotonic() - began, NUMBER_PATTERN.sub("", text)
             if form != last or passed >= due:
                 last, due = form, passed + 1.0
                 console.print(Text(f"{passed:6.1f} s  {text}"), soft_wrap=True)

@@ -17,172 +17,176 @@ import trio
 from trio.lowlevel import enable_ki_protection
 
 from argosy import remote
-from argosy.parking import beside
-from argosy.tasks import TrioRunner
+from argosy.parking import background_tasks
+from argosy.tasks import RemoteTrioRunner
 from argosy.testing.workloads import Workload
-from bench.cluster import BenchFailed, Cluster
-from bench.figures import Run
-from bench.processes import busy_seconds, cpu_seconds
-from bench.report import Tell
+from bench.cluster import BenchFailed, ProcessCluster
+from bench.figures import RunResult
+from bench.processes import cpu_seconds, system_busy_seconds
+from bench.report import ProgressFn
 from node.clock import Clock
-from node.drivers.collector import Collector
-from node.flow import Flow
-from txn.database import Database
+from node.drivers.collector import GcTuner
+from node.flow import Coro
+from txn.database import KvDatabase
 
-WARM_SECONDS = 0.5  # of each run, before the clock starts: routes are learned
-TOLD_EVERY_SECONDS = 1.0
+WARMUP_SECONDS = 0.5  # of each run, before the clock starts: routes are learned
+PROGRESS_INTERVAL_SECONDS = 1.0
 FINISH_SECONDS_MAX = 60.0
 
-Work = Callable[[Database], Flow[Any]]
-Act = Callable[[Work], Awaitable[Any]]
+Operation = Callable[[KvDatabase], Coro[Any]]
+ExecuteFn = Callable[[Operation], Awaitable[Any]]
 
 
 @asynccontextmanager
 @enable_ki_protection
-async def connected(address: str) -> AsyncIterator[Act]:
+async def connect_client(address: str) -> AsyncIterator[ExecuteFn]:
     """A connection: what runs flows on it. Ctrl-C comes between its steps."""
-    connection = remote.Connection(address, None)
-    calls = TrioRunner(connection)
+    connection = remote.ClusterConnection(address, None)
+    runner = RemoteTrioRunner(connection)
     try:
-        async with beside(calls.send, calls.receive):
-            await calls.meet()
-            yield lambda work: calls.run(work(connection.core))
+        async with background_tasks(runner.send_loop, runner.receive_loop):
+            await runner.wait_connected()
+            yield lambda operation: runner.run(operation(connection.core))
     finally:
         connection.close()
 
 
-def prepare(cluster: Cluster, workload: Workload) -> None:
+def prepare(cluster: ProcessCluster, workload: Workload) -> None:
     """What the workload's steps start from."""
-    trio.run(_alone, cluster.address(), workload.prepare)
+    trio.run(_run_once, cluster.address(), workload.prepare)
 
 
-def finish(cluster: Cluster, workload: Workload) -> None:
+def finish(cluster: ProcessCluster, workload: Workload) -> None:
     """The workload's last look."""
-    trio.run(_alone, cluster.address(), workload.finish)
+    trio.run(_run_once, cluster.address(), workload.finish)
 
 
-async def _alone(address: str, work: Work) -> None:
-    async with connected(address) as act:
+async def _run_once(address: str, operation: Operation) -> None:
+    async with connect_client(address) as execute:
         with trio.fail_after(FINISH_SECONDS_MAX):
-            await act(work)
+            await execute(operation)
 
 
 @dataclass(slots=True)
-class Taken:
+class LatencyRecorder:
     """Latencies of one run in microseconds, by operation; they count from when `open` holds."""
 
-    doing: Mapping[int, str]
+    current_operations: Mapping[int, str]
     latencies: dict[str, list[float]] = field(default_factory=dict)
-    done: int = 0
-    open: bool = False
-    over: bool = False
+    completed: int = 0
+    recording: bool = False
+    stopped: bool = False
 
-    def take(self, client: int, seconds: float) -> None:
+    def record(self, client: int, seconds: float) -> None:
         """One more is done."""
-        self.done += 1
-        self.latencies.setdefault(self.doing.get(client, ""), []).append(seconds * 1e6)
+        self.completed += 1
+        self.latencies.setdefault(self.current_operations.get(client, ""), []).append(seconds * 1e6)
 
 
 @dataclass(frozen=True, slots=True)
-class Load:
+class LoadConfig:
     """How much there is to do at once, and for how long. `doing` tells what each client does just now, of a mix."""
 
     connections: int
     inflight: int
     seconds: float
-    doing: Mapping[int, str] = field(default_factory=dict)
+    current_operations: Mapping[int, str] = field(default_factory=dict)
 
 
-def measure(cluster: Cluster, workload: Workload, load: Load, tell: Tell) -> Run:
+def measure(cluster: ProcessCluster, workload: Workload, load: LoadConfig, progress: ProgressFn) -> RunResult:
     """One run. Raises BenchFailed if a step failed, which it does not where nothing is broken."""
-    collector = Collector(Clock())  # as nodes have it: else it takes a tenth of the client's time
-    collector.settle()
+    gc_tuner = GcTuner(Clock())  # as nodes have it: else it takes a tenth of the client's time
+    gc_tuner.install()
     try:
-        return trio.run(_measure, cluster, workload, load, tell)
+        return trio.run(_measure, cluster, workload, load, progress)
     finally:
-        collector.release()
+        gc_tuner.uninstall()
 
 
-async def _measure(cluster: Cluster, workload: Workload, load: Load, tell: Tell) -> Run:
-    taken = Taken(load.doing)
+async def _measure(cluster: ProcessCluster, workload: Workload, load: LoadConfig, progress: ProgressFn) -> RunResult:
+    recorder = LatencyRecorder(load.current_operations)
     async with AsyncExitStack() as stack:
-        acts = [await stack.enter_async_context(connected(cluster.address())) for _ in range(load.connections)]
+        executors = [
+            await stack.enter_async_context(connect_client(cluster.address())) for _ in range(load.connections)
+        ]
         async with trio.open_nursery() as nursery:
             for number in range(load.connections * load.inflight):
-                nursery.start_soon(_client, acts[number % load.connections], workload, number + 1, taken)
-            await trio.sleep(WARM_SECONDS)
-            before, busy = _cpu(cluster), busy_seconds()
-            own, began = time.process_time(), time.perf_counter()
-            taken.open = True
-            while (gone := time.perf_counter() - began) < load.seconds or not taken.done:
-                tell(f"{workload.name}: {gone:.1f} s of {load.seconds:g}, {taken.done:,} done")
-                await trio.sleep(min(TOLD_EVERY_SECONDS, max(0.01, load.seconds - gone)))
-            taken.over = True
-        took = time.perf_counter() - began
+                nursery.start_soon(_client_loop, executors[number % load.connections], workload, number + 1, recorder)
+            await trio.sleep(WARMUP_SECONDS)
+            before, busy = _node_cpu_seconds(cluster), system_busy_seconds()
+            own, started = time.process_time(), time.perf_counter()
+            recorder.recording = True
+            while (elapsed := time.perf_counter() - started) < load.seconds or not recorder.completed:
+                progress(f"{workload.name}: {elapsed:.1f} s of {load.seconds:g}, {recorder.completed:,} done")
+                await trio.sleep(min(PROGRESS_INTERVAL_SECONDS, max(0.01, load.seconds - elapsed)))
+            recorder.stopped = True
+        took = time.perf_counter() - started
         share = (time.process_time() - own) / took
-        after, busy = _cpu(cluster), busy_seconds() - busy
+        after, busy = _node_cpu_seconds(cluster), system_busy_seconds() - busy
     _require_success(workload)
-    used = [(end - start) * 1e6 / taken.done for start, end in zip(before, after, strict=True)]
-    everything = sorted(each for latencies in taken.latencies.values() for each in latencies)
+    used = [(end - start) * 1e6 / recorder.completed for start, end in zip(before, after, strict=True)]
+    everything = sorted(each for latencies in recorder.latencies.values() for each in latencies)
     others = max(0.0, (busy - sum(after) + sum(before)) / took - share)
-    return Run(taken.done, took, everything, used, share, others, taken.latencies if load.doing else {})
+    return RunResult(
+        recorder.completed, took, everything, used, share, others, recorder.latencies if load.current_operations else {}
+    )
 
 
-async def _client(act: Act, workload: Workload, number: int, taken: Taken) -> None:
+async def _client_loop(execute: ExecuteFn, workload: Workload, number: int, recorder: LatencyRecorder) -> None:
     step = partial(workload.step, number)
-    while not taken.over:
-        began = time.perf_counter()
-        await act(step)
-        if taken.open:
-            taken.take(number, time.perf_counter() - began)
+    while not recorder.stopped:
+        started = time.perf_counter()
+        await execute(step)
+        if recorder.recording:
+            recorder.record(number, time.perf_counter() - started)
 
 
 Sample = tuple[float, float]  # when a request was due, and for how long it took from then, in seconds
 IN_FLIGHT_MAX = 20_000
 
 
-def paced(
-    cluster: Cluster, workload: Workload, connections: int, per_second: float, story: Callable[[], None]
+def run_paced(
+    cluster: ProcessCluster, workload: Workload, connections: int, per_second: float, scenario: Callable[[], None]
 ) -> list[Sample]:
     """Steps at a steady pace, however long they take, while the story runs in a thread of its own.
 
     Nobody waits for an answer before asking again, so a pause is seen by all who ask in it. Times are of
     `time.perf_counter`.
     """
-    return trio.run(_paced, cluster, workload, connections, per_second, story)
+    return trio.run(_run_paced, cluster, workload, connections, per_second, scenario)
 
 
-async def _paced(
-    cluster: Cluster, workload: Workload, connections: int, per_second: float, story: Callable[[], None]
+async def _run_paced(
+    cluster: ProcessCluster, workload: Workload, connections: int, per_second: float, scenario: Callable[[], None]
 ) -> list[Sample]:
     samples: list[Sample] = []
     sent = 0
 
-    async def one(act: Act, client: int, due: float) -> None:
-        await act(partial(workload.step, client))
+    async def one(execute: ExecuteFn, client: int, due: float) -> None:
+        await execute(partial(workload.step, client))
         samples.append((due, time.perf_counter() - due))
 
-    async def keep_asking(acts: Sequence[Act], requests: trio.Nursery) -> None:
+    async def keep_asking(executors: Sequence[ExecuteFn], requests: trio.Nursery) -> None:
         nonlocal sent
-        began = time.perf_counter()
+        started = time.perf_counter()
         while True:
-            while (due := began + sent / per_second) <= time.perf_counter():
+            while (due := started + sent / per_second) <= time.perf_counter():
                 if sent - len(samples) > IN_FLIGHT_MAX:
                     raise BenchFailed(f"{IN_FLIGHT_MAX} requests wait for their answers: the pace is too high")
-                requests.start_soon(one, acts[sent % len(acts)], sent, due)
+                requests.start_soon(one, executors[sent % len(executors)], sent, due)
                 sent += 1
             await trio.sleep(max(0.0, due - time.perf_counter()))
 
     async with AsyncExitStack() as stack:
-        acts = [await stack.enter_async_context(connected(cluster.address())) for _ in range(connections)]
+        executors = [await stack.enter_async_context(connect_client(cluster.address())) for _ in range(connections)]
         async with trio.open_nursery() as requests, trio.open_nursery() as asking:
-            asking.start_soon(keep_asking, acts, requests)
-            await trio.to_thread.run_sync(story, abandon_on_cancel=True)
+            asking.start_soon(keep_asking, executors, requests)
+            await trio.to_thread.run_sync(scenario, abandon_on_cancel=True)
             asking.cancel_scope.cancel()
     return sorted(samples)
 
 
-def _cpu(cluster: Cluster) -> Sequence[float]:
+def _node_cpu_seconds(cluster: ProcessCluster) -> Sequence[float]:
     return [cpu_seconds(process.pid) for process in cluster.processes]
 
 

@@ -15,13 +15,13 @@ from statistics import median
 from typing import Any
 
 from bench import kv
-from bench.cluster import Cluster
-from bench.figures import Row, Run, summary
-from bench.report import Tell
+from bench.cluster import ProcessCluster
+from bench.figures import ResultRow, RunResult, summary_row
+from bench.report import ProgressFn
 
-FULL_SHARE = 0.9  # of the cores in use: then they are what limits
-OTHERS_SHARE = 0.2  # of the cores, used by somebody else
-LIMITS = {
+SATURATION_FRACTION = 0.9  # of the cores in use: then they are what limits
+OTHER_LOAD_FRACTION = 0.2  # of the cores, used by somebody else
+BOTTLENECKS = {
     "cores": "the cores of this machine are full with the nodes and the load",
     "others": "the cores are full, and programs that do not belong to the bench took more than a fifth of them",
     "waiting": "the cores are not full: requests wait for the disk and for rounds between nodes",
@@ -29,7 +29,7 @@ LIMITS = {
 
 
 @dataclass(frozen=True, slots=True)
-class Shape:
+class ScaleParams:
     """What to measure. `connections` and `ranges` are for each node."""
 
     sizes: tuple[int, ...] = (1, 3, 5, 7, 9)
@@ -41,24 +41,24 @@ class Shape:
     runs: int = 3
     seed: int = 1
 
-    def of(self, nodes: int) -> kv.Shape:
+    def for_size(self, nodes: int) -> kv.KvParams:
         """The shape of one size."""
         width, ranges = nodes * self.connections, nodes * self.ranges
-        return kv.Shape(nodes, width, self.inflight, ranges, self.operation, self.seconds, self.runs, self.seed)
+        return kv.KvParams(nodes, width, self.inflight, ranges, self.operation, self.seconds, self.runs, self.seed)
 
 
-def run(shape: Shape, tell: Tell) -> Generator[Row, None, None]:
+def run(params: ScaleParams, progress: ProgressFn) -> Generator[ResultRow, None, None]:
     """A row for each size, then the ratio of the largest to the one of three nodes."""
     rows = []
-    for nodes in shape.sizes:
-        rows.append(_one_size(shape, nodes, tell))
+    for nodes in params.sizes:
+        rows.append(_measure_size(params, nodes, progress))
         yield rows[-1]
     base = next((row for row in rows if row["shape"]["nodes"] == 3), rows[0])
     if rows[-1] is not base:
-        yield ratio(rows[-1], base)
+        yield scaling_ratio(rows[-1], base)
 
 
-def ratio(large: Row, small: Row) -> Row:
+def scaling_ratio(large: ResultRow, small: ResultRow) -> ResultRow:
     """Requests for each CPU second, the larger cluster's over the smaller one's; the ends of its spread too."""
     sizes = large["shape"]["nodes"], small["shape"]["nodes"]
     more, less = large["runs"]["per_cpu_second"], small["runs"]["per_cpu_second"]
@@ -72,23 +72,23 @@ def ratio(large: Row, small: Row) -> Row:
     }
 
 
-def _one_size(shape: Shape, nodes: int, tell: Tell) -> Row:
-    sized = shape.of(nodes)
-    tell(f"scale: {nodes} nodes start, {sized.ranges} ranges")
-    with Cluster() as cluster:
-        kv.start(cluster, sized)
+def _measure_size(params: ScaleParams, nodes: int, progress: ProgressFn) -> ResultRow:
+    kv_params = params.for_size(nodes)
+    progress(f"scale: {nodes} nodes start, {kv_params.ranges} ranges")
+    with ProcessCluster() as cluster:
+        kv.start_cluster(cluster, kv_params)
         leaders = Counter(cluster.leaders())
-        runs = kv.measured(cluster, sized, lambda text: tell(f"scale: {nodes} nodes, {text}"))
-    return _row(shape, nodes, runs, sorted(leaders.values(), reverse=True))
+        runs = kv.measure_runs(cluster, kv_params, lambda text: progress(f"scale: {nodes} nodes, {text}"))
+    return _result_row(params, nodes, runs, sorted(leaders.values(), reverse=True))
 
 
-def _row(shape: Shape, nodes: int, runs: list[Run], leaders: list[int]) -> Row:
+def _result_row(params: ScaleParams, nodes: int, runs: list[RunResult], leaders: list[int]) -> ResultRow:
     cores = len(os.sched_getaffinity(0))
-    per_cpu_second = [round(1e6 / each.cpu_all) for each in runs]
-    used, load = median(each.servers for each in runs), median(each.generator_share for each in runs)
-    others = median(each.others for each in runs)
-    form = {"nodes": nodes, "connections_per_node": shape.connections, "inflight": shape.inflight}
-    form |= {"ranges_per_node": shape.ranges}
+    per_cpu_second = [round(1e6 / each.cpu_total) for each in runs]
+    used, load = median(each.server_cores for each in runs), median(each.generator_share for each in runs)
+    others = median(each.other_cores for each in runs)
+    shape_json = {"nodes": nodes, "connections_per_node": params.connections, "inflight": params.inflight}
+    shape_json |= {"ranges_per_node": params.ranges}
     more: dict[str, Any] = {
         "per_cpu_second": round(median(per_cpu_second)),
         "cores_of_nodes": round(used, 2),
@@ -96,15 +96,15 @@ def _row(shape: Shape, nodes: int, runs: list[Run], leaders: list[int]) -> Row:
         "cores_of_others": round(others, 2),
         "cores": cores,
         "leaders_per_node": leaders,
-        "limit": limit(used, load, others, cores),
+        "limit": bottleneck(used, load, others, cores),
     }
-    row = summary("argosy", f"scale-{shape.operation}", form, runs, **more)
+    row = summary_row("argosy", f"scale-{params.operation}", shape_json, runs, **more)
     row["runs"]["per_cpu_second"] = per_cpu_second
     return row
 
 
-def limit(nodes: float, load: float, others: float, cores: int) -> str:
+def bottleneck(node_cores: float, load_cores: float, other_cores: float, cores: int) -> str:
     """What sets the limit of a closed loop: a word for each of the cases that `LIMITS` explains."""
-    if nodes + load + others < FULL_SHARE * cores:
+    if node_cores + load_cores + other_cores < SATURATION_FRACTION * cores:
         return "waiting"
-    return "others" if others > OTHERS_SHARE * cores else "cores"
+    return "others" if other_cores > OTHER_LOAD_FRACTION * cores else "cores"

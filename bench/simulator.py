@@ -12,56 +12,58 @@ from collections.abc import Callable
 from random import Random
 from statistics import median
 
-from argosy.testing.faults import schedule
+from argosy.testing.faults import generate_schedule
 from argosy.testing.simulation import Simulation
 from argosy.testing.workloads.workload import Workload
 from bench.cluster import BenchFailed
-from bench.figures import Row
-from bench.report import Tell
-from node.flow import Flow, Sleep
-from txn.database import Database
+from bench.figures import ResultRow
+from bench.report import ProgressFn
+from node.flow import Coro, Sleep
+from txn.database import KvDatabase
 
 NODES = 3
-GROWTH = "join"  # the one fault that is left out, or there would be more than NODES; the dead are replaced all the same
+# the one fault that is left out, or there would be more than NODES; the dead are replaced all the same
+EXCLUDED_FAULT = "join"
 RANGES = 10
 CLIENTS = 10
-CALLERS = 10  # of each client
-CALLER_SECONDS = 1.0  # between two puts of one caller: a hundred in a second, however long each of them takes
+CALLERS_PER_CLIENT = 10  # of each client
+PUT_INTERVAL_SECONDS = 1.0  # between two puts of one caller: a hundred in a second, however long each of them takes
 KEYS = 1_000
 VALUE = bytes(100)
-LAP_PUTS = 10
-LINES = 40  # of a profile
+PUTS_PER_SAMPLE = 10
+PROFILE_LINES = 40  # of a profile
 
 
-class Puts(Workload):
+class PutWorkload(Workload):
     """One-shot puts to keys in all ranges, as many as are wanted: who was held up catches up."""
 
     name = "puts"
-    callers = CALLERS
-    rests = False
+    concurrency = CALLERS_PER_CLIENT
+    has_think_time = False
 
-    def __init__(self, chance: Random, clock: Callable[[], float]) -> None:
-        super().__init__(chance, clock)
+    def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
+        super().__init__(rng, clock)
         self.keys = [b"key-%03d" % number for number in range(KEYS)]
         self._due: dict[int, float] = {}
         self._puts = 0
-        self.times: list[tuple[float, float]] = []  # at every LAP_PUTS: simulated seconds, and those of the processor
+        # at every LAP_PUTS: simulated seconds, and those of the processor
+        self.time_samples: list[tuple[float, float]] = []
 
-    def step(self, client: int, database: Database) -> Flow[None]:
+    def step(self, client: int, database: KvDatabase) -> Coro[None]:
         """One put, when it is due."""
         now = self.clock()
-        if self._puts % LAP_PUTS == 0:
-            self.times.append((now, time.process_time()))
+        if self._puts % PUTS_PER_SAMPLE == 0:
+            self.time_samples.append((now, time.process_time()))
         self._puts += 1
         due = self._due.get(client, now)
-        self._due[client] = due + self.chance.expovariate(1 / CALLER_SECONDS)
+        self._due[client] = due + self.rng.expovariate(1 / PUT_INTERVAL_SECONDS)
         if due > now:
             yield Sleep(due - now)
-        yield from self.attempt(client, database.put(self.chance.choice(self.keys), VALUE))
+        yield from self.run_operation(client, database.put(self.rng.choice(self.keys), VALUE))
 
-    def finish(self, database: Database) -> Flow[None]:
+    def finish(self, database: KvDatabase) -> Coro[None]:
         """A look at one of them, which must succeed."""
-        yield from self.insist(lambda: database.get(self.keys[0]))
+        yield from self.retry_until_ok(lambda: database.get(self.keys[0]))
 
     def check(self) -> None:
         """Enough must have been written."""
@@ -69,11 +71,11 @@ class Puts(Workload):
             raise BenchFailed("next to nothing was written")
 
 
-def run(seconds: float, runs: int, profile: bool, tell: Tell) -> list[Row]:
+def run(seconds: float, runs: int, profile: bool, progress: ProgressFn) -> list[ResultRow]:
     """The JSON line: medians over the seeds 1 to `runs`; of whole runs, and of their time under load and faults."""
     rows = []
     for seed in range(1, runs + 1):
-        tell(f"simulator: seed {seed} of {runs}")
+        progress(f"simulator: seed {seed} of {runs}")
         rows.append(_measure(seed, seconds, profile))
     ratios = [row["simulated"] / row["cpu"] for row in rows]
     return [
@@ -96,8 +98,8 @@ def run(seconds: float, runs: int, profile: bool, tell: Tell) -> list[Row]:
 
 
 def _measure(seed: int, seconds: float, profile: bool) -> dict[str, float]:
-    faults = [fault.place for fault in schedule(seed, seconds) if fault.name != GROWTH]
-    simulation = Simulation(seed, Puts, seconds, NODES, CLIENTS, faults, RANGES)
+    faults = [fault.index for fault in generate_schedule(seed, seconds) if fault.name != EXCLUDED_FAULT]
+    simulation = Simulation(seed, PutWorkload, seconds, NODES, CLIENTS, faults, RANGES)
     profiler = cProfile.Profile()
     real, cpu = time.perf_counter(), time.process_time()
     if profile:
@@ -106,16 +108,16 @@ def _measure(seed: int, seconds: float, profile: bool) -> dict[str, float]:
         simulation.run()
     real, cpu = time.perf_counter() - real, time.process_time() - cpu
     if profile:
-        pstats.Stats(profiler, stream=sys.stderr).sort_stats("tottime").print_stats(LINES)
+        pstats.Stats(profiler, stream=sys.stderr).sort_stats("tottime").print_stats(PROFILE_LINES)
     totals = simulation.totals()
-    assert isinstance(simulation.workload, Puts)
-    times = simulation.workload.times
+    assert isinstance(simulation.workload, PutWorkload)
+    times = simulation.workload.time_samples
     loaded = times[-1][0] - times[0][0]
     if not loaded:
         raise BenchFailed("the load had hardly begun: give it more --seconds")
     return {
         "under_load": loaded / (times[-1][1] - times[0][1]),
-        "puts": LAP_PUTS * (len(times) - 1) / loaded,
+        "puts": PUTS_PER_SAMPLE * (len(times) - 1) / loaded,
         "simulated": simulation.world.now,
         "real": real,
         "cpu": cpu,

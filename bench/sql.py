@@ -18,14 +18,14 @@ from typing import Any
 
 from argosy import dbapi
 from bench.cluster import BenchFailed
-from bench.embedded import row
-from bench.figures import Row, ratios
-from bench.report import Tell
+from bench.embedded import rate_row
+from bench.figures import ResultRow, ratio_row
+from bench.report import ProgressFn
 
 CUSTOMERS = 10_000
 ORDERS = 100_000
-LOADED_AT_ONCE = 10_000  # rows of one executemany
-JOINED = 10  # rows that a join gives
+LOAD_BATCH_ROWS = 10_000  # rows of one executemany
+JOIN_ROWS = 10  # rows that a join gives
 AMOUNT_MAX = 1_000
 SETTLE_SECONDS = 2.0  # after the tables are filled: behind a load the node still moves rows to where they stay
 
@@ -54,12 +54,12 @@ def amount_of(order: int) -> int:
     return order * 31 % AMOUNT_MAX
 
 
-def orders(first: int, count: int) -> list[tuple[int, int, int, str]]:
+def order_rows(first: int, count: int) -> list[tuple[int, int, int, str]]:
     """Rows of orders."""
     return [(each, customer_of(each), amount_of(each), f"order {each}") for each in range(first, first + count)]
 
 
-class Store:
+class SqlBackend:
     """One database, with what was written to it."""
 
     def __init__(self, connection: Any) -> None:
@@ -67,16 +67,18 @@ class Store:
         self._execute = connection.execute
         self._visits: dict[int, int] = {}
         self._updates = self._loaded = 0
-        for text in TABLES:
-            self._execute(text)
-        self._many("INSERT INTO customers VALUES (?, ?, 0)", [(each, f"name {each}") for each in range(CUSTOMERS)])
-        for first in range(0, ORDERS, LOADED_AT_ONCE):
-            self._many("INSERT INTO orders VALUES (?, ?, ?, ?)", orders(first, LOADED_AT_ONCE))
+        for statement in TABLES:
+            self._execute(statement)
+        self._insert_many(
+            "INSERT INTO customers VALUES (?, ?, 0)", [(each, f"name {each}") for each in range(CUSTOMERS)]
+        )
+        for first in range(0, ORDERS, LOAD_BATCH_ROWS):
+            self._insert_many("INSERT INTO orders VALUES (?, ?, ?, ?)", order_rows(first, LOAD_BATCH_ROWS))
 
-    def _many(self, text: str, rows: Sequence[Any]) -> None:
+    def _insert_many(self, statement: str, rows: Sequence[Any]) -> None:
         """One transaction for all rows."""
         self._execute("BEGIN")
-        self._connection.executemany(text, rows)
+        self._connection.executemany(statement, rows)
         self._execute("COMMIT")
 
     def select(self, number: int) -> int:
@@ -95,89 +97,92 @@ class Store:
 
     def join(self, number: int) -> int:
         """Some rows, each with one of another table by that one's primary key."""
-        number %= ORDERS - JOINED
-        found = self._execute(JOIN, (number, number + JOINED)).fetchall()
-        _require(found == [(each, f"name {customer_of(each)}") for each in range(number, number + JOINED)])
+        number %= ORDERS - JOIN_ROWS
+        found = self._execute(JOIN, (number, number + JOIN_ROWS)).fetchall()
+        _require(found == [(each, f"name {customer_of(each)}") for each in range(number, number + JOIN_ROWS)])
         return 1
 
     def aggregate(self, number: int) -> int:
         """Count and sum over about half of the orders."""
         most = AMOUNT_MAX // 2 + number % 10
         each = ORDERS // AMOUNT_MAX  # orders of every amount
-        wanted = (each * most, each * most * (most - 1) // 2)
-        _require(self._execute(AGGREGATE, (most,)).fetchone() == wanted)
+        expected = (each * most, each * most * (most - 1) // 2)
+        _require(self._execute(AGGREGATE, (most,)).fetchone() == expected)
         return 1
 
     def load(self, _: int) -> int:
         """Fresh rows in one transaction; how many."""
-        self._many(LOAD, orders(self._loaded, LOADED_AT_ONCE))
-        self._loaded += LOADED_AT_ONCE
-        return LOADED_AT_ONCE
+        self._insert_many(LOAD, order_rows(self._loaded, LOAD_BATCH_ROWS))
+        self._loaded += LOAD_BATCH_ROWS
+        return LOAD_BATCH_ROWS
 
     def verify(self) -> None:
         """All that was written is there. Raises BenchFailed."""
         found = dict(self._execute("SELECT id, visits FROM customers WHERE visits > 0").fetchall())
         _require(found == self._visits)
-        wanted = sum(map(amount_of, range(self._loaded))) if self._loaded else None
-        _require(self._execute("SELECT count(*), sum(amount) FROM loaded").fetchone() == (self._loaded, wanted))
+        expected = sum(map(amount_of, range(self._loaded))) if self._loaded else None
+        _require(self._execute("SELECT count(*), sum(amount) FROM loaded").fetchone() == (self._loaded, expected))
 
 
-def _require(holds: bool) -> None:
-    if not holds:
+def _require(condition: bool) -> None:
+    if not condition:
         raise BenchFailed("a statement gave other rows than it should")
 
 
-def argosy_at(folder: Path) -> dbapi.Connection:
+def connect_argosy(directory: Path) -> dbapi.Connection:
     """A node in this process."""
-    return dbapi.connect(folder / "argosy", autocommit=True)
+    return dbapi.connect(directory / "argosy", autocommit=True)
 
 
-def sqlite_at(folder: Path) -> sqlite3.Connection:
+def connect_sqlite(directory: Path) -> sqlite3.Connection:
     """A file of sqlite3's."""
-    connection = sqlite3.connect(folder / "peer.sqlite3", isolation_level=None)
+    connection = sqlite3.connect(directory / "peer.sqlite3", isolation_level=None)
     connection.execute("PRAGMA journal_mode=wal")
     connection.execute("PRAGMA synchronous=full")
     return connection
 
 
-CONNECTS: dict[str, Callable[[Path], Any]] = {"argosy": argosy_at, "sqlite3": sqlite_at}
-BURSTS = {"select": 64, "update": 16, "join": 16, "aggregate": 1, "load": 1}  # statements between looks at the clock
+CONNECTORS: dict[str, Callable[[Path], Any]] = {"argosy": connect_argosy, "sqlite3": connect_sqlite}
+# statements between looks at the clock
+OPS_PER_CLOCK_CHECK = {"select": 64, "update": 16, "join": 16, "aggregate": 1, "load": 1}
 
 
-def run(seconds: float, runs: int, seed: int, tell: Tell) -> Generator[Sequence[Row], None, None]:
+def run(seconds: float, runs: int, seed: int, progress: ProgressFn) -> Generator[Sequence[ResultRow], None, None]:
     """Of each operation the stores' rates, all in turns, and the ratios of ours to the other's."""
     with ExitStack() as stack:
         base = os.environ.get("ARGOSY_BENCH_DIR")
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="argosy-", dir=base)))
-        stores = {}
-        for name, connect in CONNECTS.items():
-            tell(f"sql: {name} is filled")
-            connection = connect(folder)
+        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="argosy-", dir=base)))
+        backends = {}
+        for name, connect in CONNECTORS.items():
+            progress(f"sql: {name} is filled")
+            connection = connect(directory)
             stack.callback(connection.close)
-            stores[name] = Store(connection)
+            backends[name] = SqlBackend(connection)
         time.sleep(SETTLE_SECONDS)
-        for operation, burst in BURSTS.items():
-            rates: dict[str, list[float]] = {name: [] for name in stores}
+        for operation, burst in OPS_PER_CLOCK_CHECK.items():
+            rates: dict[str, list[float]] = {name: [] for name in backends}
             for number in range(runs):
-                for name, store in stores.items():
-                    tell(f"sql: {operation}, run {number + 1} of {runs}: {name}")
-                    rates[name].append(_rate(getattr(store, operation), burst, seconds, seed + number))
-            ours, theirs = (row(name, f"sql-{operation}", {"rows": ORDERS}, found) for name, found in rates.items())
-            yield ours, theirs, ratios(ours, theirs)
-        for store in stores.values():
-            store.verify()
+                for name, backend in backends.items():
+                    progress(f"sql: {operation}, run {number + 1} of {runs}: {name}")
+                    rates[name].append(_measure_rate(getattr(backend, operation), burst, seconds, seed + number))
+            ours, theirs = (
+                rate_row(name, f"sql-{operation}", {"rows": ORDERS}, found) for name, found in rates.items()
+            )
+            yield ours, theirs, ratio_row(ours, theirs)
+        for backend in backends.values():
+            backend.verify()
 
 
-def _rate(act: Callable[[int], int], burst: int, seconds: float, seed: int) -> float:
+def _measure_rate(operation: Callable[[int], int], burst: int, seconds: float, seed: int) -> float:
     """How many a second, after some that do not count: plans are made, and pages come into memory."""
-    chance = random.Random(seed)
-    numbers = [chance.randrange(ORDERS) for _ in range(64 * burst)]
+    rng = random.Random(seed)
+    numbers = [rng.randrange(ORDERS) for _ in range(64 * burst)]
     for number in numbers[:burst]:
-        act(number)
-    done = place = 0
-    began = time.perf_counter()
-    while (took := time.perf_counter() - began) < seconds or not done:
-        for number in numbers[place : place + burst]:
-            done += act(number)
-        place = (place + burst) % len(numbers)
-    return done / took
+        operation(number)
+    done = offset = 0
+    started = time.perf_counter()
+    while (elapsed := time.perf_counter() - started) < seconds or not done:
+        for number in numbers[offset : offset + burst]:
+            done += operation(number)
+        offset = (offset + burst) % len(numbers)
+    return done / elapsed

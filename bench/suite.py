@@ -15,74 +15,79 @@ from typing import Any
 from argosy.testing.linear import Violation
 from bench import page
 from bench.cluster import BenchFailed
-from bench.figures import Row
-from bench.parts import PARTS, Part
-from bench.report import Tell
+from bench.figures import ResultRow
+from bench.parts import SECTIONS, Section
+from bench.report import ProgressFn
 
-RESULTS = "results.json"
+RESULTS_FILE = "results.json"
 
 
 class Suite:
     """One run of the suite into a folder. `interrupted` says that somebody pressed Ctrl-C."""
 
-    def __init__(self, folder: Path, minutes: float, seed: int, tell: Tell) -> None:
-        self._folder, self._seed, self._tell = folder, seed, tell
-        self._end = time.monotonic() + minutes * 60
+    def __init__(self, directory: Path, minutes: float, seed: int, progress: ProgressFn) -> None:
+        self._directory, self._seed, self._progress = directory, seed, progress
+        self._deadline = time.monotonic() + minutes * 60
         self._minutes = minutes
         self.interrupted = False
-        self.rows: list[Row] = []
-        self._earlier = (folder / RESULTS).exists()  # those of another run stay until something is measured
+        self.rows: list[ResultRow] = []
+        # those of another run stay until something is measured
+        self._has_old_results = (directory / RESULTS_FILE).exists()
 
-    def run(self, about: Row, parts: Iterable[Part]) -> Path:
+    def run(self, environment: ResultRow, sections: Iterable[Section]) -> Path:
         """Measure, and write the report; where it is. A part that fails is told of there, and is not the end."""
-        self._keep(about)
-        for part in parts:
-            if part.missing():
-                self._note(part, f"Not compared with {part.missing()}, which is not installed here.")
+        self._add_row(environment)
+        for section in sections:
+            if section.missing_baselines():
+                self._add_note(
+                    section, f"Not compared with {section.missing_baselines()}, which is not installed here."
+                )
             if self.interrupted:
-                self._note(part, "Not measured: the run was stopped before.")
-            elif self._end - time.monotonic() < part.seconds:
-                self._note(part, f"Not measured: the {self._minutes:g} minutes of this run were over before.")
+                self._add_note(section, "Not measured: the run was stopped before.")
+            elif self._deadline - time.monotonic() < section.estimated_seconds:
+                self._add_note(section, f"Not measured: the {self._minutes:g} minutes of this run were over before.")
             else:
-                self._measure(part)
-        self._tell("the report is written")
-        return page.write(self._folder, self.rows)
+                self._measure(section)
+        self._progress("the report is written")
+        return page.write_report(self._directory, self.rows)
 
-    def _measure(self, part: Part) -> None:
+    def _measure(self, section: Section) -> None:
         try:
             # Closing it ends the nodes of a part that is left in the middle.
-            with closing(part.run(self._seed, self._tell)) as found:
-                for rows in found:
+            with closing(section.run(self._seed, self._progress)) as batches:
+                for rows in batches:
                     for row in rows:
-                        self._keep({"part": part.name, **row})
-                    if time.monotonic() > self._end:
-                        self._note(part, f"The {self._minutes:g} minutes of this run were over: it ended here.")
+                        self._add_row({"part": section.name, **row})
+                    if time.monotonic() > self._deadline:
+                        self._add_note(section, f"The {self._minutes:g} minutes of this run were over: it ended here.")
                         break
         except* KeyboardInterrupt:
             self.interrupted = True
-            self._note(part, "Stopped in the middle.")
+            self._add_note(section, "Stopped in the middle.")
         except* (BenchFailed, Violation) as errors:
-            self._note(part, f"Failed: {_texts(errors)}")
+            self._add_note(section, f"Failed: {_format_errors(errors)}")
 
-    def _note(self, part: Part, text: str) -> None:
-        self._keep({"part": part.name, "note": text})
+    def _add_note(self, section: Section, text: str) -> None:
+        self._add_row({"part": section.name, "note": text})
 
-    def _keep(self, row: Row) -> None:
+    def _add_row(self, row: ResultRow) -> None:
         self.rows.append(row)
-        if self._earlier and ("about" in row or "note" in row):
+        if self._has_old_results and ("about" in row or "note" in row):
             return
-        way, rows = ("w", self.rows) if self._earlier else ("a", [row])
-        self._earlier = False
-        with open(self._folder / RESULTS, way, encoding="utf-8") as file:
+        mode, rows = ("w", self.rows) if self._has_old_results else ("a", [row])
+        self._has_old_results = False
+        with open(self._directory / RESULTS_FILE, mode, encoding="utf-8") as file:
             file.writelines(json.dumps(each) + "\n" for each in rows)
 
 
-def _texts(errors: BaseExceptionGroup[Any]) -> str:
-    parts = (_texts(each) if isinstance(each, BaseExceptionGroup) else str(each) for each in errors.exceptions)
-    return "; ".join(parts)
+def _format_errors(errors: BaseExceptionGroup[Any]) -> str:
+    messages = (
+        _format_errors(each) if isinstance(each, BaseExceptionGroup) else str(each) for each in errors.exceptions
+    )
+    return "; ".join(messages)
 
 
-def chosen(names: Iterable[str]) -> list[Part]:
+def select_sections(names: Iterable[str]) -> list[Section]:
     """The parts of these names, in the suite's order; all, if there is no name."""
-    wanted = set(names) or {part.name for part in PARTS}
-    return [part for part in PARTS if part.name in wanted]
+    wanted = set(names) or {section.name for section in SECTIONS}
+    return [section for section in SECTIONS if section.name in wanted]

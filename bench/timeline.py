@@ -14,7 +14,7 @@ BUCKET_SECONDS = 0.1
 
 
 @dataclass(frozen=True, slots=True)
-class Event:
+class ClusterEvent:
     """Something that was done to the cluster, and the seconds from when it was ordered until it was complete."""
 
     name: str
@@ -22,27 +22,29 @@ class Event:
     end: float
 
 
-def buckets(samples: Sequence[Sample], origin: float) -> list[dict[str, Any]]:
+def latency_timeline(samples: Sequence[Sample], origin: float) -> list[dict[str, Any]]:
     """For each tenth of a second with a request due in it: count, p50, p99 and max, in microseconds."""
     found: dict[int, list[float]] = {}
-    for due, took in samples:
-        found.setdefault(int((due - origin) / BUCKET_SECONDS), []).append(took * 1e6)
-    return [{"at": round(place * BUCKET_SECONDS, 1), **spread(found[place])} for place in sorted(found)]
+    for due, latency in samples:
+        found.setdefault(int((due - origin) / BUCKET_SECONDS), []).append(latency * 1e6)
+    return [{"at": round(index * BUCKET_SECONDS, 1), **latency_stats(found[index])} for index in sorted(found)]
 
 
-def spread(latencies: Sequence[float]) -> dict[str, int]:
+def latency_stats(latencies: Sequence[float]) -> dict[str, int]:
     """Count, p50, p99 and max."""
     ascending = sorted(latencies)
     if not ascending:
         return {"count": 0, "p50_us": 0, "p99_us": 0, "max_us": 0}
-    middle, late = percentile(ascending, 0.50), percentile(ascending, 0.99)
-    return {"count": len(ascending), "p50_us": round(middle), "p99_us": round(late), "max_us": round(ascending[-1])}
+    p50, p99 = percentile(ascending, 0.50), percentile(ascending, 0.99)
+    return {"count": len(ascending), "p50_us": round(p50), "p99_us": round(p99), "max_us": round(ascending[-1])}
 
 
-def spans(samples: Sequence[Sample], events: Sequence[Event]) -> list[tuple[Event, dict[str, int]]]:
+def latencies_by_event(
+    samples: Sequence[Sample], events: Sequence[ClusterEvent]
+) -> list[tuple[ClusterEvent, dict[str, int]]]:
     """Each event and the latencies of what was due from its beginning to that of the next one."""
     ends = [each.begin for each in events[1:]] + [float("inf")]
     return [
-        (each, spread([took * 1e6 for due, took in samples if each.begin <= due < end]))
+        (each, latency_stats([latency * 1e6 for due, latency in samples if each.begin <= due < end]))
         for each, end in zip(events, ends, strict=True)
     ]

@@ -10,16 +10,16 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from bench import runner
-from bench.cluster import Cluster
-from bench.figures import Row, summary
-from bench.keys import borders
-from bench.report import Tell
-from bench.workloads.choosers import CHOOSERS
-from bench.workloads.ycsb import MIXES, Records, Ycsb
+from bench.cluster import ProcessCluster
+from bench.figures import ResultRow, summary_row
+from bench.keys import split_keys
+from bench.report import ProgressFn
+from bench.workloads.choosers import DISTRIBUTIONS
+from bench.workloads.ycsb import MIXES, RecordTracker, YcsbWorkload
 
 
 @dataclass(frozen=True, slots=True)
-class Shape:
+class YcsbParams:
     """What to measure. `keys` empty: as the mix has it."""
 
     mixes: tuple[str, ...]
@@ -34,33 +34,35 @@ class Shape:
     runs: int = 3
     seed: int = 1
 
-    def told(self, mix: str) -> dict[str, Any]:
+    def to_json(self, mix: str) -> dict[str, Any]:
         """As a row has it: what makes two rows comparable."""
         shape = asdict(self)
         for name in ("mixes", "seconds", "runs", "seed"):
             del shape[name]
-        return shape | {"keys": self.keys or MIXES[mix].keys}
+        return shape | {"keys": self.keys or MIXES[mix].distribution}
 
 
-def run(shape: Shape, tell: Tell) -> Generator[Row, None, None]:
+def run(params: YcsbParams, progress: ProgressFn) -> Generator[ResultRow, None, None]:
     """A row for each mix, one after the other on one cluster and over the same records. Raises `Violation`."""
-    records = Records(shape.records, shape.value_bytes)
-    with Cluster() as cluster:
-        tell(f"{shape.nodes} nodes start, {shape.ranges} ranges")
-        cluster.start_settled(shape.nodes, borders(shape.ranges))
-        for mix in shape.mixes:
-            yield _measure(cluster, shape, mix, records, tell)
+    records = RecordTracker(params.records, params.value_bytes)
+    with ProcessCluster() as cluster:
+        progress(f"{params.nodes} nodes start, {params.ranges} ranges")
+        cluster.start_settled(params.nodes, split_keys(params.ranges))
+        for mix in params.mixes:
+            yield _measure(cluster, params, mix, records, progress)
 
 
-def _measure(cluster: Cluster, shape: Shape, name: str, records: Records, tell: Tell) -> Row:
-    mix, chance = MIXES[name], random.Random(shape.seed)
-    choose = CHOOSERS[shape.keys or mix.keys](chance)
-    workload = Ycsb(chance, time.perf_counter, mix, records, choose)
-    tell(f"YCSB {name}: the records are loaded")
+def _measure(
+    cluster: ProcessCluster, params: YcsbParams, name: str, records: RecordTracker, progress: ProgressFn
+) -> ResultRow:
+    mix, rng = MIXES[name], random.Random(params.seed)
+    distribution = DISTRIBUTIONS[params.keys or mix.distribution](rng)
+    workload = YcsbWorkload(rng, time.perf_counter, mix, records, distribution)
+    progress(f"YCSB {name}: the records are loaded")
     runner.prepare(cluster, workload)
-    load = runner.Load(shape.connections, shape.inflight, shape.seconds, workload.doing)
-    runs = [runner.measure(cluster, workload, load, tell) for _ in range(shape.runs)]
-    tell(f"YCSB {name}: all records are read back")
+    load = runner.LoadConfig(params.connections, params.inflight, params.seconds, workload.current_operations)
+    runs = [runner.measure(cluster, workload, load, progress) for _ in range(params.runs)]
+    progress(f"YCSB {name}: all records are read back")
     runner.finish(cluster, workload)
     workload.check()
-    return summary("argosy", f"ycsb-{name}", shape.told(name), runs, mix=mix.what)
+    return summary_row("argosy", f"ycsb-{name}", params.to_json(name), runs, mix=mix.description)

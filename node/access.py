@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from node.codec import decode
 from node.errors import Malformed
-from node.passing import PassOn
+from node.passing import ProxyRequest
 
 CLIENT_TAGS: Final = frozenset(
     (
@@ -25,9 +25,9 @@ CLIENT_TAGS: Final = frozenset(
 )
 
 
-def reason_to_refuse(message: Any) -> str:
+def permission_denied_reason(message: Any) -> str:
     """Return why a client certificate does not permit this request, or an empty string if it does."""
-    if type(message) is PassOn:
+    if type(message) is ProxyRequest:
         try:
             message = decode(message.body)
         except Malformed:

@@ -8,7 +8,7 @@ from ipaddress import ip_address
 from node.errors import AddressError
 
 
-def parse(address: str) -> tuple[str, int]:
+def parse_address(address: str) -> tuple[str, int]:
     """Host and port. Raises `AddressError` for anything else."""
     host, colon, digits = address.rpartition(":") if isinstance(address, str) else ("", "", "")
     bracketed = host.startswith("[") and host.endswith("]")
@@ -22,20 +22,20 @@ def parse(address: str) -> tuple[str, int]:
     return host, port
 
 
-def several(addresses: str) -> list[str]:
+def parse_address_list(addresses: str) -> list[str]:
     """Addresses with commas between them, one at least. Raises `AddressError`."""
-    found = [each.strip() for each in addresses.split(",") if each.strip()] if isinstance(addresses, str) else []
-    for each in found or [addresses]:
-        parse(each)
-    return found
+    parts = [each.strip() for each in addresses.split(",") if each.strip()] if isinstance(addresses, str) else []
+    for each in parts or [addresses]:
+        parse_address(each)
+    return parts
 
 
-def written(host: str, port: int) -> str:
+def format_address(host: str, port: int) -> str:
     """The address as text."""
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
-def is_literal(host: str) -> bool:
+def is_ip_literal(host: str) -> bool:
     """Whether a host is a number and needs no look-up."""
     try:
         ip_address(host)
@@ -44,9 +44,9 @@ def is_literal(host: str) -> bool:
     return True
 
 
-def is_everywhere(host: str) -> bool:
+def is_wildcard(host: str) -> bool:
     """Whether a host stands for all addresses of a machine: one may listen there, and nobody can be reached there."""
-    return is_literal(host) and ip_address(host).is_unspecified
+    return is_ip_literal(host) and ip_address(host).is_unspecified
 
 
 def is_loopback(host: str) -> bool:

@@ -8,7 +8,7 @@ Requests from other nodes are not limited here, because they derive from request
 from collections.abc import Sequence
 from typing import Final
 
-from node.config import ADMITTED_BYTES_MAX, CONTROL_GROUP, REQUEST_COST_BYTES
+from node.config import ADMITTED_BYTES_MAX, PD_GROUP_ID, REQUEST_COST_BYTES
 from node.machine import Request
 
 EncodedRequest = tuple[int, int, int, bytes]  # The request id, group id, range version and body, as in a frame.
@@ -21,7 +21,7 @@ PERIOD_SECONDS: Final = 1.5
 LIGHT_STEP_EVENTS: Final = 128
 
 
-class Admission:
+class RequestAdmission:
     """The cost of the admitted and unanswered requests, by client connection.
 
     1. A request is admitted while the total is below ADMITTED_BYTES_MAX. Above that, a connection may still fill its
@@ -32,7 +32,7 @@ class Admission:
     """
 
     def __init__(self) -> None:
-        self.answered: list[Request] = []  # in this step
+        self.completed: list[Request] = []  # in this step
         self.is_light_step = True
         self.total = 0
         self._period_start = 0.0
@@ -40,31 +40,31 @@ class Admission:
         self._previous: dict[int, int] = {}
         self._previous_start = 0.0
 
-    def admit(self, link: int, rows: Sequence[EncodedRequest], now: float) -> int:
+    def admit(self, conn_id: int, rows: Sequence[EncodedRequest], now: float) -> int:
         """Return how many of a frame's requests are admitted, counted from the first."""
         if now - self._period_start >= PERIOD_SECONDS:
             self._begin_period(now)
         count = cost = 0
-        for _, group, _, body in rows:
-            more = len(body) + (SERVICE_COST_BYTES if group == CONTROL_GROUP else REQUEST_COST_BYTES)
-            if self.total + cost >= ADMITTED_BYTES_MAX and not self._is_within_share(link, cost, more):
+        for _, group_id, _, body in rows:
+            request_cost = len(body) + (SERVICE_COST_BYTES if group_id == PD_GROUP_ID else REQUEST_COST_BYTES)
+            if self.total + cost >= ADMITTED_BYTES_MAX and not self._is_within_share(conn_id, cost, request_cost):
                 break
-            cost += more
+            cost += request_cost
             count += 1
-        self._current[link] = self._current.get(link, 0) + cost
+        self._current[conn_id] = self._current.get(conn_id, 0) + cost
         self.total += cost
         return count
 
-    def is_full(self, link: int, now: float) -> bool:
+    def is_full(self, conn_id: int, now: float) -> bool:
         """Return whether no request of this connection would be admitted."""
         if now - self._period_start >= PERIOD_SECONDS:
             self._begin_period(now)
-        return self.total >= ADMITTED_BYTES_MAX and not self._is_within_share(link, 0, REQUEST_COST_BYTES)
+        return self.total >= ADMITTED_BYTES_MAX and not self._is_within_share(conn_id, 0, REQUEST_COST_BYTES)
 
-    def _is_within_share(self, link: int, taken: int, more: int) -> bool:
-        held = self._current.get(link, 0) + self._previous.get(link, 0) + taken
+    def _is_within_share(self, conn_id: int, frame_cost: int, request_cost: int) -> bool:
+        outstanding = self._current.get(conn_id, 0) + self._previous.get(conn_id, 0) + frame_cost
         connections = max(len(self._current), len(self._previous), 1)
-        return held + more <= max(ADMITTED_BYTES_MAX // (2 * connections), 2 * SERVICE_COST_BYTES)
+        return outstanding + request_cost <= max(ADMITTED_BYTES_MAX // (2 * connections), 2 * SERVICE_COST_BYTES)
 
     def _begin_period(self, now: float) -> None:
         if now - self._period_start >= 2 * PERIOD_SECONDS:
@@ -77,20 +77,20 @@ class Admission:
     def end_step(self) -> None:
         """Release the requests that this step has answered."""
         current, start, released = self._current, self._period_start, 0
-        for request in self.answered:
-            link, costs = request.link, current
-            if request.since < start:
-                if request.since < self._previous_start:
+        for request in self.completed:
+            conn_id, costs = request.conn_id, current
+            if request.arrived_at < start:
+                if request.arrived_at < self._previous_start:
                     continue
                 costs = self._previous
-            if link in costs:
+            if conn_id in costs:
                 cost = len(request.body) + (
-                    SERVICE_COST_BYTES if request.group == CONTROL_GROUP else REQUEST_COST_BYTES
+                    SERVICE_COST_BYTES if request.group_id == PD_GROUP_ID else REQUEST_COST_BYTES
                 )
-                held = costs[link]
-                if cost > held:  # The request was not counted.
-                    cost = held
-                costs[link] = held - cost
+                outstanding = costs[conn_id]
+                if cost > outstanding:  # The request was not counted.
+                    cost = outstanding
+                costs[conn_id] = outstanding - cost
                 released += cost
         self.total -= released
-        self.answered.clear()
+        self.completed.clear()

@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from node.durability import extend, sync_file
+from node.durability import preallocate, sync_file
 
 BALLAST_FILE: Final = "ballast"
 GROWTH_BYTES_MAX: Final = 4 << 20  # per call, because some systems allocate by writing zeros
@@ -18,8 +18,8 @@ GROWTH_BYTES_MAX: Final = 4 << 20  # per call, because some systems allocate by 
 class Ballast:
     """The ballast file in one folder. It holds no data, so errors are ignored and it need not survive a crash."""
 
-    def __init__(self, folder: Path) -> None:
-        self._path = folder / BALLAST_FILE
+    def __init__(self, directory: Path) -> None:
+        self._path = directory / BALLAST_FILE
 
     def size(self) -> int:
         """Return the number of bytes that `release` would free."""
@@ -31,20 +31,20 @@ class Ballast:
     def grow(self, count: int) -> None:
         """Occupy up to `count` more bytes."""
         with suppress(OSError):
-            file = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600)
+            fd = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600)
             try:
-                extend(file, min(count, GROWTH_BYTES_MAX))
+                preallocate(fd, min(count, GROWTH_BYTES_MAX))
             finally:
-                os.close(file)
+                os.close(fd)
 
     def release(self) -> bool:
         """Return the space to the file system. Returns False if the ballast held none."""
         if not self.size():
             return False
         with suppress(OSError):
-            file = os.open(self._path, os.O_WRONLY | os.O_TRUNC | os.O_CLOEXEC)
+            fd = os.open(self._path, os.O_WRONLY | os.O_TRUNC | os.O_CLOEXEC)
             try:
-                sync_file(file)  # A journaling file system reuses the blocks only after the truncation is durable.
+                sync_file(fd)  # A journaling file system reuses the blocks only after the truncation is durable.
             finally:
-                os.close(file)
+                os.close(fd)
         return not self.size()

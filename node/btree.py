@@ -21,8 +21,8 @@ from node.pages import (
     NO_PAGE,
     OVERFLOW,
     SUB_DATA,
+    CorruptPageError,
     Page,
-    Torn,
     Tree,
     parse_page,
     parse_tree,
@@ -38,11 +38,11 @@ _overflow_header: Final = Struct("=QHHI")  # page number, padding, flags, number
 class TreeReader:
     """The named trees of one commit. Methods raise `Torn` for damage and `OSError` for a failed read."""
 
-    def __init__(self, descriptor: int) -> None:
-        self._descriptor = descriptor
+    def __init__(self, fd: int) -> None:
+        self._fd = fd
         self._branches: dict[int, Page] = {}
         self._leaves: dict[int, Page] = {}
-        meta = read_metas(descriptor)[0]
+        meta = read_metas(fd)[0]
         self._page_bytes, self._last_page = meta.free_list.padding, meta.last_page
         self.trees: dict[bytes, Tree] = dict(self._named_trees(meta.main))
 
@@ -50,7 +50,7 @@ class TreeReader:
         """Return a named tree that must exist."""
         tree = self.trees.get(name)
         if tree is None or tree.flags:
-            raise Torn(f"the tree {name.decode()!r} is missing or has unexpected flags")
+            raise CorruptPageError(f"the tree {name.decode()!r} is missing or has unexpected flags")
         return tree
 
     def _named_trees(self, main: Tree) -> Iterator[tuple[bytes, Tree]]:
@@ -64,8 +64,8 @@ class TreeReader:
     def rows(self, tree: Tree, first: bytes, last: bytes) -> Iterator[tuple[bytes, bytes]]:
         """Yield the keys and values with `first <= key < last`, in order."""
         for page in self.leaves(tree, first, last):
-            for place in range(bisect_left(page.keys, first), bisect_left(page.keys, last)):
-                yield page.keys[place], self.value(page, place)
+            for slot in range(bisect_left(page.keys, first), bisect_left(page.keys, last)):
+                yield page.keys[slot], self.value(page, slot)
 
     def leaves(self, tree: Tree, first: bytes, last: bytes) -> Iterator[Page]:
         """Yield the leaves that cover a span, and one more on each side, where a cursor may also land."""
@@ -84,103 +84,107 @@ class TreeReader:
     def _descend(self, tree: Tree, key: bytes, before: bool = False) -> tuple[Page, bytes, bytes]:
         """Return the leaf for a key, or for the keys just `before` it, with the bounds that its parents give it."""
         if not 0 < tree.depth <= DEPTH_MAX:
-            raise Torn(f"the tree at page {tree.root} has the depth {tree.depth}")
-        number, low, high = tree.root, b"", KEYS_END
+            raise CorruptPageError(f"the tree at page {tree.root} has the depth {tree.depth}")
+        page_number, low, high = tree.root, b"", KEYS_END
         for _ in range(tree.depth - 1):
-            page = self._checked(number, BRANCH, low, high)
+            page = self._checked_page(page_number, BRANCH, low, high)
             keys = page.keys
-            place = (bisect_left if before else bisect_right)(keys, key, 1) - 1
-            number = _child(page, place)
-            low, high = keys[place] if place else low, keys[place + 1] if place + 1 < len(keys) else high
-        return self._checked(number, LEAF, low, high), low, high
+            slot = (bisect_left if before else bisect_right)(keys, key, 1) - 1
+            page_number = _child_page(page, slot)
+            low, high = keys[slot] if slot else low, keys[slot + 1] if slot + 1 < len(keys) else high
+        return self._checked_page(page_number, LEAF, low, high), low, high
 
-    def _checked(self, number: int, kind: int, low: bytes, high: bytes) -> Page:
+    def _checked_page(self, page_number: int, kind: int, low: bytes, high: bytes) -> Page:
         """Return a page whose layout is sound, and whose keys ascend within the given bounds."""
         cache, lowest = (self._leaves, 0) if kind == LEAF else (self._branches, 1)  # A branch's first key is unused.
-        page = cache.get(number)
+        page = cache.get(page_number)
         if page is None:
-            page = self._page(number, kind)
-            if page.flaw or not all(map(lt, page.keys[lowest:], page.keys[lowest + 1 :])):
-                raise Torn(page.flaw or f"the keys of page {number} are out of order")
+            page = self._read_page(page_number, kind)
+            if page.defect or not all(map(lt, page.keys[lowest:], page.keys[lowest + 1 :])):
+                raise CorruptPageError(page.defect or f"the keys of page {page_number} are out of order")
             if len(cache) >= CACHED_PAGES_MAX:
                 del cache[next(iter(cache))]
-            cache[number] = page
+            cache[page_number] = page
         if len(page.keys) > lowest and not (low <= page.keys[lowest] and page.keys[-1] < high):
-            raise Torn(f"page {number} holds keys that belong to another part of the tree")
+            raise CorruptPageError(f"page {page_number} holds keys that belong to another part of the tree")
         return page
 
-    def value(self, page: Page, place: int) -> bytes:
+    def value(self, page: Page, slot: int) -> bytes:
         """Return the value of one node of a leaf."""
-        offset, size, flags = page.nodes[place]
+        offset, size, flags = page.nodes[slot]
         if not flags:
             return page.data[offset : offset + size]
         if flags != BIG_DATA:
-            raise Torn(f"page {page.number} has a row with the flags {flags:#x}")
-        number, stored = self._overflow(page, place)
+            raise CorruptPageError(f"page {page.number} has a row with the flags {flags:#x}")
+        page_number, stored = self._read_overflow(page, slot)
         # A run has spare pages only if one transaction wrote its key twice, which no writer of these trees does.
         pages = (HEADER_BYTES + size + self._page_bytes - 1) // self._page_bytes
-        own, _, kind, count = _overflow_header.unpack_from(stored)
-        if (own, kind, count) != (number, OVERFLOW, pages):
-            raise Torn(f"overflow page {number} has a wrong header")
+        stored_number, _, kind, count = _overflow_header.unpack_from(stored)
+        if (stored_number, kind, count) != (page_number, OVERFLOW, pages):
+            raise CorruptPageError(f"overflow page {page_number} has a wrong header")
         return stored[HEADER_BYTES:]
 
     # -- reading what is left ------------------------------------------------------------------------------------
 
-    def remains(self, tree: Tree) -> Iterator[tuple[bytes, bytes] | None]:
+    def salvage_rows(self, tree: Tree) -> Iterator[tuple[bytes, bytes] | None]:
         """Yield every row that can be reached, unchecked, and None wherever rows may be missing."""
         if tree.root == NO_PAGE:
             return iter(())
-        return self._remains(tree.root, min(tree.depth, DEPTH_MAX), set())
+        return self._salvage_subtree(tree.root, min(tree.depth, DEPTH_MAX), set())
 
-    def _remains(self, number: int, depth: int, seen: set[int]) -> Iterator[tuple[bytes, bytes] | None]:
+    def _salvage_subtree(self, page_number: int, depth: int, seen: set[int]) -> Iterator[tuple[bytes, bytes] | None]:
         try:
-            page = None if number in seen or depth < 1 else self._page(number, LEAF if depth == 1 else BRANCH)
-        except (Torn, OSError):
+            page = (
+                None
+                if page_number in seen or depth < 1
+                else self._read_page(page_number, LEAF if depth == 1 else BRANCH)
+            )
+        except (CorruptPageError, OSError):
             page = None
         if page is None:
             yield None
             return
-        seen.add(number)
-        for place in range(len(page.keys)):
-            if page.flaw:
+        seen.add(page_number)
+        for slot in range(len(page.keys)):
+            if page.defect:
                 yield None
             if depth > 1:
-                yield from self._remains(_child(page, place), depth - 1, seen)
+                yield from self._salvage_subtree(_child_page(page, slot), depth - 1, seen)
             else:
-                yield self._unchecked_row(page, place)
-        if page.flaw:
+                yield self._unchecked_row(page, slot)
+        if page.defect:
             yield None
 
-    def _unchecked_row(self, page: Page, place: int) -> tuple[bytes, bytes] | None:
-        offset, size, flags = page.nodes[place]
+    def _unchecked_row(self, page: Page, slot: int) -> tuple[bytes, bytes] | None:
+        offset, size, flags = page.nodes[slot]
         if not flags & BIG_DATA:
-            return page.keys[place], page.data[offset : offset + size]
+            return page.keys[slot], page.data[offset : offset + size]
         try:
-            return page.keys[place], self._overflow(page, place)[1][HEADER_BYTES:]
-        except (Torn, OSError):
+            return page.keys[slot], self._read_overflow(page, slot)[1][HEADER_BYTES:]
+        except (CorruptPageError, OSError):
             return None
 
     # -- pages ---------------------------------------------------------------------------------------------------
 
-    def _overflow(self, page: Page, place: int) -> tuple[int, bytes]:
+    def _read_overflow(self, page: Page, slot: int) -> tuple[int, bytes]:
         """Return the number of a value's first overflow page, and its header followed by the value."""
-        offset, size, _ = page.nodes[place]
-        number: int = unpack_from("=Q", page.data, offset)[0]
-        return number, self._read(number, HEADER_BYTES + size)
+        offset, size, _ = page.nodes[slot]
+        page_number: int = unpack_from("=Q", page.data, offset)[0]
+        return page_number, self._read(page_number, HEADER_BYTES + size)
 
-    def _read(self, number: int, size: int) -> bytes:
-        offset = number * self._page_bytes
-        if number < 2 or offset + size > (self._last_page + 1) * self._page_bytes or offset + size >= 1 << 63:
-            raise Torn(f"a pointer leads to page {number}, which is outside the file")
-        data = os.pread(self._descriptor, size, offset)
+    def _read(self, page_number: int, size: int) -> bytes:
+        offset = page_number * self._page_bytes
+        if page_number < 2 or offset + size > (self._last_page + 1) * self._page_bytes or offset + size >= 1 << 63:
+            raise CorruptPageError(f"a pointer leads to page {page_number}, which is outside the file")
+        data = os.pread(self._fd, size, offset)
         if len(data) < size:
-            raise Torn(f"the file ends before page {number} does")
+            raise CorruptPageError(f"the file ends before page {page_number} does")
         return data
 
-    def _page(self, number: int, kind: int) -> Page:
-        return parse_page(number, kind, self._read(number, self._page_bytes))
+    def _read_page(self, page_number: int, kind: int) -> Page:
+        return parse_page(page_number, kind, self._read(page_number, self._page_bytes))
 
 
-def _child(page: Page, place: int) -> int:
-    _, low, high = page.nodes[place]
+def _child_page(page: Page, slot: int) -> int:
+    _, low, high = page.nodes[slot]
     return low | high << 32

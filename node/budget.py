@@ -6,8 +6,8 @@ not fit is answered with `OVERLOADED`, if possible before it is evaluated. Repli
 
 from typing import Final
 
-from node.config import LINK_STUCK_SECONDS, REPLY_BYTES_HARD_MAX, REPLY_BYTES_PER_LINK_MAX, REPLY_BYTES_SOFT_MAX
-from node.ports import Unsent
+from node.config import REPLY_BYTES_HARD_MAX, REPLY_BYTES_PER_CONNECTION_MAX, REPLY_BYTES_SOFT_MAX, SEND_STALL_SECONDS
+from node.ports import SendBacklog
 
 # Smaller replies are not counted until the transport reports them as unsent. Admission control bounds their number.
 LARGE_REPLY_BYTES: Final = 4 << 10
@@ -24,39 +24,39 @@ class ReplyBudget:
 
     def __init__(self) -> None:
         self.total = 0
-        self._unsent: dict[int, Unsent] = {}
-        self._gathered: dict[int, int] = {}
-        self._refused: set[int] = set()  # in this step; their further reads are not even evaluated
+        self._unsent: dict[int, SendBacklog] = {}
+        self._step_bytes: dict[int, int] = {}
+        self._rejected: set[int] = set()  # in this step; their further reads are not even evaluated
 
-    def has_room(self, link: int) -> bool:
+    def has_capacity(self, conn_id: int) -> bool:
         """Return whether a read that came by this connection should be evaluated."""
-        unsent = self._unsent.get(link)
-        held = self._gathered.get(link, 0) + (0 if unsent is None else unsent.size)
-        if held >= REPLY_BYTES_PER_LINK_MAX or link in self._refused:
+        unsent = self._unsent.get(conn_id)
+        buffered = self._step_bytes.get(conn_id, 0) + (0 if unsent is None else unsent.size)
+        if buffered >= REPLY_BYTES_PER_CONNECTION_MAX or conn_id in self._rejected:
             return False
-        return not held or self.total < REPLY_BYTES_SOFT_MAX
+        return not buffered or self.total < REPLY_BYTES_SOFT_MAX
 
-    def take(self, link: int, size: int, refusable: bool) -> bool:
+    def try_reserve(self, conn_id: int, size: int, rejectable: bool) -> bool:
         """Count a large reply. Returns False, and counts nothing, if it is `refusable` and does not fit."""
-        if refusable and (self.total >= REPLY_BYTES_HARD_MAX or not self.has_room(link)):
-            self._refused.add(link)
+        if rejectable and (self.total >= REPLY_BYTES_HARD_MAX or not self.has_capacity(conn_id)):
+            self._rejected.add(conn_id)
             return False
-        self._gathered[link] = self._gathered.get(link, 0) + size
+        self._step_bytes[conn_id] = self._step_bytes.get(conn_id, 0) + size
         self.total += size
         return True
 
-    def update(self, report: Unsent) -> None:
+    def update(self, report: SendBacklog) -> None:
         """Record what the transport still holds for a connection."""
-        before = self._unsent.pop(report.link, None)
-        self.total += report.size - (0 if before is None else before.size)
+        previous = self._unsent.pop(report.conn_id, None)
+        self.total += report.size - (0 if previous is None else previous.size)
         if report.size:
-            self._unsent[report.link] = report
+            self._unsent[report.conn_id] = report
 
     def end_step(self, now: float) -> list[int]:
         """Hand this step's replies over to the transport. Returns the stalled connections, if memory is short."""
-        self.total -= sum(self._gathered.values())
-        self._gathered.clear()
-        self._refused.clear()
+        self.total -= sum(self._step_bytes.values())
+        self._step_bytes.clear()
+        self._rejected.clear()
         if self.total < REPLY_BYTES_SOFT_MAX:
             return []
-        return [link for link, unsent in self._unsent.items() if now - unsent.moved >= LINK_STUCK_SECONDS]
+        return [conn_id for conn_id, unsent in self._unsent.items() if now - unsent.last_sent_at >= SEND_STALL_SECONDS]

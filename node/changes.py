@@ -8,22 +8,24 @@ they go on into the journal's environment. Does not own files (node/front.py) no
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from node.codec import encode, reader
-from node.errors import RECOVER, DiskError, Malformed
-from node.ports import GroupRecord, Recovered
+from node.codec import encode, typed_decoder
+from node.errors import RECOVERY_ADVICE, DiskError, Malformed
+from node.ports import GroupRecord, RecoveredLog
 from node.raft.messages import Entry
 
-_NOTHING: Final = (0, 0, 0)
+_EMPTY_HARD_STATE: Final = (0, 0, 0)
 # The fields of a GroupRecord, in their order.
-_read: Final = reader(list[tuple[int, tuple[int, int, int] | None, int, list[Entry], tuple[int, int] | None, bool]])
+_decode_group_records: Final = typed_decoder(
+    list[tuple[int, tuple[int, int, int] | None, int, list[Entry], tuple[int, int] | None, bool]]
+)
 
 
-def encode_changes(groups: Sequence[GroupRecord]) -> bytes:
+def encode_group_records(groups: Sequence[GroupRecord]) -> bytes:
     """The bytes of a record."""
     return encode(groups)
 
 
-class Changes:
+class LogBatch:
     """What records said of each group, one after the other, as one record would say it.
 
     1. Of each group there is one row, whose entries are its own list.
@@ -31,75 +33,75 @@ class Changes:
     3. A group in `cuts` needs no entry at or below that index, and of what it needs not nothing stays.
     """
 
-    def __init__(self, cuts: Mapping[int, int]) -> None:
-        self.cuts = cuts
-        self._rows: dict[int, GroupRecord] = {}
+    def __init__(self, compactions: Mapping[int, int]) -> None:
+        self.compactions = compactions
+        self._items: dict[int, GroupRecord] = {}
 
-    def take(self, number: int, value: bytes) -> None:
+    def add_record(self, number: int, value: bytes) -> None:
         """The next record. Raises `DiskError` if it is none."""
         try:
-            for fields in _read(value):
-                self._take(GroupRecord(*fields))
+            for fields in _decode_group_records(value):
+                self._merge(GroupRecord(*fields))
         except Malformed as error:
-            raise DiskError(f"journal record {number} is foreign: {error!r}; {RECOVER}") from error
+            raise DiskError(f"journal record {number} is foreign: {error!r}; {RECOVERY_ADVICE}") from error
 
-    def _take(self, row: GroupRecord) -> None:
-        before = self._rows.get(row.group)
-        if before is None or row.gone:
-            self._rows[row.group] = row
-        elif before.gone:  # the group has come back, and begins anew
-            row.hard, row.base = row.hard or _NOTHING, row.base or (0, 0)
-            self._rows[row.group] = row
-        elif row.base is not None:
-            row.hard = row.hard or before.hard
-            self._rows[row.group] = row
+    def _merge(self, item: GroupRecord) -> None:
+        previous = self._items.get(item.group_id)
+        if previous is None or item.destroyed:
+            self._items[item.group_id] = item
+        elif previous.destroyed:  # the group has come back, and begins anew
+            item.hard_state, item.base = item.hard_state or _EMPTY_HARD_STATE, item.base or (0, 0)
+            self._items[item.group_id] = item
+        elif item.base is not None:
+            item.hard_state = item.hard_state or previous.hard_state
+            self._items[item.group_id] = item
         else:
-            before.hard = row.hard or before.hard
-            if row.entries:
-                _append(before, row)
+            previous.hard_state = item.hard_state or previous.hard_state
+            if item.entries:
+                _append_entries(previous, item)
 
-    def rows(self) -> list[GroupRecord]:
+    def items(self) -> list[GroupRecord]:
         """All of it."""
-        for group, index in self.cuts.items():
-            if group in self._rows:
-                _cut(self._rows[group], index)
-        return list(self._rows.values())
+        for group_id, index in self.compactions.items():
+            if group_id in self._items:
+                _compact(self._items[group_id], index)
+        return list(self._items.values())
 
-    def upon(self, logs: Mapping[int, Recovered]) -> dict[int, Recovered]:
+    def apply_to(self, logs: Mapping[int, RecoveredLog]) -> dict[int, RecoveredLog]:
         """Logs as they were before, and then as they are with it. Raises `DiskError` if entries are missing."""
-        found = dict(logs)
-        for row in self.rows():
-            log = found.pop(row.group, None) or Recovered()
-            if row.gone:
+        result = dict(logs)
+        for item in self.items():
+            log = result.pop(item.group_id, None) or RecoveredLog()
+            if item.destroyed:
                 continue
-            if row.base is not None:
-                log = Recovered(log.hard, row.base)
-            if row.hard is not None:
-                log.hard = row.hard
-            if row.entries:
-                kept = row.first - log.base[0] - 1
-                if not 0 <= kept <= len(log.entries):
-                    raise DiskError(f"the journal misses entries before {row.first} of group {row.group}")
-                log.entries[kept:] = row.entries
-            found[row.group] = log
-        return dict(sorted(found.items()))
+            if item.base is not None:
+                log = RecoveredLog(log.hard_state, item.base)
+            if item.hard_state is not None:
+                log.hard_state = item.hard_state
+            if item.entries:
+                keep_count = item.first_index - log.base[0] - 1
+                if not 0 <= keep_count <= len(log.entries):
+                    raise DiskError(f"the journal misses entries before {item.first_index} of group {item.group_id}")
+                log.entries[keep_count:] = item.entries
+            result[item.group_id] = log
+        return dict(sorted(result.items()))
 
 
-def _append(row: GroupRecord, more: GroupRecord) -> None:
+def _append_entries(item: GroupRecord, later: GroupRecord) -> None:
     """Entries replace everything from their first index on (paper 5.3)."""
-    assert isinstance(row.entries, list), "each row has a list of its own"
-    kept = more.first - row.first
-    if not row.entries or kept <= 0:
-        row.first, row.entries = more.first, more.entries
+    assert isinstance(item.entries, list), "each row has a list of its own"
+    keep_count = later.first_index - item.first_index
+    if not item.entries or keep_count <= 0:
+        item.first_index, item.entries = later.first_index, later.entries
         return
-    if kept > len(row.entries):
-        raise Malformed(f"entries of group {row.group} do not follow its log at {more.first}")
-    row.entries[kept:] = more.entries
+    if keep_count > len(item.entries):
+        raise Malformed(f"entries of group {item.group_id} do not follow its log at {later.first_index}")
+    item.entries[keep_count:] = later.entries
 
 
-def _cut(row: GroupRecord, index: int) -> None:
+def _compact(item: GroupRecord, index: int) -> None:
     """Of what is cut off, the last position stays, as the base of the rest."""
-    count = min(index - row.first + 1, len(row.entries))
+    count = min(index - item.first_index + 1, len(item.entries))
     if count > 0:
-        row.base = row.first + count - 1, row.entries[count - 1].term
-        row.first, row.entries = row.first + count, row.entries[count:]
+        item.base = item.first_index + count - 1, item.entries[count - 1].term
+        item.first_index, item.entries = item.first_index + count, item.entries[count:]

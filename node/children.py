@@ -14,10 +14,10 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-ROOT = Path(__file__).resolve().parent.parent
+PACKAGE_ROOT = Path(__file__).resolve().parent.parent
 _PR_SET_PDEATHSIG = 1
 _FIRST_PRIVATE_DESCRIPTOR = 3
-_EXIT_SECONDS = 1.0
+_EXIT_TIMEOUT_SECONDS = 1.0
 INTERPRETER_ADVICE = (
     "Argosy runs its helper processes with sys.executable, which must be a Python interpreter that can import argosy; "
     "if Python is embedded in another program, such as uWSGI or a frozen application, set sys.executable to such an "
@@ -40,7 +40,7 @@ def start_child(module: str, arguments: Sequence[str], descriptors: Sequence[int
     command = [sys.executable, "-m", module, *arguments]
     try:
         return subprocess.Popen(
-            command, env=own_environment(), process_group=0, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
+            command, env=child_environment(), process_group=0, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
             pass_fds=descriptors,
         )  # fmt: skip
     except OSError as error:
@@ -52,7 +52,7 @@ def start_child(module: str, arguments: Sequence[str], descriptors: Sequence[int
 def stop_child(child: subprocess.Popen[bytes]) -> None:
     """Give a child a moment to exit with its own status, then kill it together with any processes that it started."""
     try:
-        child.wait(_EXIT_SECONDS)
+        child.wait(_EXIT_TIMEOUT_SECONDS)
     except subprocess.TimeoutExpired:
         os.killpg(child.pid, signal.SIGKILL)
 
@@ -73,11 +73,11 @@ def private_descriptor(descriptor: int) -> int:
 
 def private_pipe() -> tuple[int, int]:
     """Return the read end and the write end of a new pipe, both private descriptors."""
-    reading, writing = os.pipe()
-    return private_descriptor(reading), private_descriptor(writing)
+    read_fd, write_fd = os.pipe()
+    return private_descriptor(read_fd), private_descriptor(write_fd)
 
 
-def own_environment(root: Path = ROOT) -> dict[str, str]:
+def child_environment(root: Path = PACKAGE_ROOT) -> dict[str, str]:
     """In which `python -m` finds the package below `root`, this very one, and never what the working directory holds
     under its name."""
     inherited = os.environ.get("PYTHONPATH")
@@ -85,14 +85,14 @@ def own_environment(root: Path = ROOT) -> dict[str, str]:
     return {**os.environ, "PYTHONPATH": path, "PYTHONSAFEPATH": "1"}
 
 
-def end_with_parent(parent: int) -> None:
+def exit_with_parent(parent_pid: int) -> None:
     """End when the node's process ends, where the system can tell; an interrupt is for the node alone (traps 34).
 
     The kernel's signal comes when the *thread* that started us ends: so we look whether the process is still there.
     """
 
     def look(*_: Any) -> None:
-        if os.getppid() != parent:
+        if os.getppid() != parent_pid:
             os._exit(1)
 
     signal.signal(signal.SIGINT, signal.SIG_IGN)

@@ -30,12 +30,12 @@ class Clock:
         return time.clock_gettime(_CLOCK)
 
 
-def calendar() -> float:
+def wall_time() -> float:
     """Seconds since 1970."""
     return time.time()
 
 
-def wall_date(days: int) -> datetime:
+def days_from_now(days: int) -> datetime:
     """The date so many days from now, for certificates."""
     return datetime.now(UTC) + timedelta(days=days)
 

@@ -18,10 +18,10 @@ import msgspec
 from node.errors import Malformed
 
 DEPTH_MAX = 12
-NUMBER_MAX = (1 << 63) - 1
-Natural = Annotated[int, msgspec.Meta(ge=0, le=NUMBER_MAX)]
+UINT_MAX = (1 << 63) - 1
+UInt = Annotated[int, msgspec.Meta(ge=0, le=UINT_MAX)]
 RequestKind = Literal["command", "query", "nearby", "service"]
-_classes: list[type["Message"]] = []
+_message_classes: list[type["Message"]] = []
 
 
 class Dispatchable:
@@ -34,14 +34,14 @@ class Dispatchable:
     __slots__ = ()
     # The dispatch path, which the request base class sets. None for admin requests and for messages that are no
     # requests.
-    sort: ClassVar[RequestKind | None] = None
+    kind: ClassVar[RequestKind | None] = None
     # Whether the node fetches a timestamp into `Request.tick` before it evaluates this command or query.
-    wants_tick: ClassVar[bool] = False
+    needs_timestamp: ClassVar[bool] = False
     # Whether this request must not be proxied through a third node, where it could overtake earlier frames.
     keeps_order: ClassVar[bool] = False
     # Whether the sender of this command usually sends another to the same group as soon as it is answered. The next
     # proposal then waits briefly for it. The message of a batched entry sets this for all commands in the batch.
-    returns: ClassVar[bool] = False
+    expects_followup: ClassVar[bool] = False
     # Whether this reply only carries rows that were read. It may then be replaced by `OVERLOADED` if it is too large
     # for the reply budget.
     holds_rows: ClassVar[bool] = False
@@ -56,12 +56,12 @@ class Message(msgspec.Struct, Dispatchable, array_like=True, frozen=True, gc=Fal
 
     def __init_subclass__(cls, **settings: Any) -> None:
         super().__init_subclass__(**settings)
-        _classes.append(cls)
+        _message_classes.append(cls)
 
     def check(self) -> None:
         """What must hold of the fields besides their types. Raises ValueError."""
 
-    def but(self, **changes: Any) -> Self:
+    def replace(self, **changes: Any) -> Self:
         """The same with other values in these fields."""
         return msgspec.structs.replace(self, **changes)
 
@@ -70,7 +70,7 @@ class Message(msgspec.Struct, Dispatchable, array_like=True, frozen=True, gc=Fal
         return msgspec.structs.asdict(self)
 
 
-class Value(msgspec.Struct, array_like=True):
+class FastStruct(msgspec.Struct, array_like=True):
     """Like a dataclass with slots, but made in C: for what each request or step needs."""
 
 
@@ -81,43 +81,43 @@ class _Decoder:
     """
 
     def __init__(self) -> None:
-        self.decode: Callable[[bytes | memoryview], Any] = self.learn
+        self.decode: Callable[[bytes | memoryview], Any] = self.rebuild_and_decode
 
-    def learn(self, body: bytes | memoryview) -> Any:
+    def rebuild_and_decode(self, body: bytes | memoryview) -> Any:
         """The message of these bytes, with whatever classes have come since. Raises `msgspec.DecodeError`."""
-        self.decode = decode = _decoder_of(len(_classes))
+        self.decode = decode = _build_decoder(len(_message_classes))
         return decode(body)
 
 
 @lru_cache(1)
-def _decoder_of(count: int) -> Callable[[bytes | memoryview], Any]:
+def _build_decoder(count: int) -> Callable[[bytes | memoryview], Any]:
     """That of the first classes, so many."""
-    return msgspec.msgpack.Decoder(Union[tuple(_classes[:count])]).decode  # noqa: UP007 - they are in a list
+    return msgspec.msgpack.Decoder(Union[tuple(_message_classes[:count])]).decode  # noqa: UP007 - they are in a list
 
 
 _decoder = _Decoder()
 encode: Callable[[Any], bytes] = msgspec.msgpack.Encoder().encode
 
 
-def tags() -> dict[int, str]:
+def message_tags() -> dict[int, str]:
     """The table of class tags, for the test that pins it."""
-    return {each.__struct_config__.tag: each.__qualname__ for each in _classes}  # type: ignore[misc]
+    return {each.__struct_config__.tag: each.__qualname__ for each in _message_classes}  # type: ignore[misc]
 
 
 def decode(body: bytes | memoryview) -> Any:
     """The message of these bytes. Raises `Malformed` for anything that `encode` cannot have made, or should not."""
     try:
-        found = _decoder.decode(body)
+        message = _decoder.decode(body)
     except msgspec.DecodeError:
-        found = _decode_anew(body)
+        message = _decode_with_new_classes(body)
     try:
-        found.check()
+        message.check()
     except ValueError as error:
-        raise Malformed(f"a {type(found).__name__} with wrong fields: {error}") from error
-    return found
+        raise Malformed(f"a {type(message).__name__} with wrong fields: {error}") from error
+    return message
 
 
-def decode_own(body: bytes | memoryview) -> Any:
+def decode_trusted(body: bytes | memoryview) -> Any:
     """The message of an entry in a log: it was checked when the leader took it, and is not checked again.
 
     Raises `Malformed` for bytes that are none, or that only another version knows.
@@ -125,19 +125,19 @@ def decode_own(body: bytes | memoryview) -> Any:
     try:
         return _decoder.decode(body)
     except msgspec.DecodeError:
-        return _decode_anew(body)
+        return _decode_with_new_classes(body)
 
 
-def _decode_anew(body: bytes | memoryview) -> Any:
+def _decode_with_new_classes(body: bytes | memoryview) -> Any:
     try:
-        return _decoder.learn(body)
+        return _decoder.rebuild_and_decode(body)
     except msgspec.DecodeError as error:
         raise Malformed(f"{len(body)} bytes are no message that this version knows: {error}") from error
 
 
-def reader(form: Any) -> Callable[[bytes | memoryview], Any]:
+def typed_decoder(schema: Any) -> Callable[[bytes | memoryview], Any]:
     """What reads values of this type, and no others, from the bytes that `encode` made. It raises `Malformed`."""
-    read = msgspec.msgpack.Decoder(form).decode
+    read = msgspec.msgpack.Decoder(schema).decode
 
     def checked(body: bytes | memoryview) -> Any:
         try:
@@ -148,31 +148,31 @@ def reader(form: Any) -> Callable[[bytes | memoryview], Any]:
     return checked
 
 
-def at_most(count: int) -> msgspec.Meta:
+def max_length(count: int) -> msgspec.Meta:
     """With `Annotated`, of a tuple that a `reader` takes: so many elements at most."""
     return msgspec.Meta(max_length=count)
 
 
 def encode_plain(value: object) -> bytes:
     """The bytes of tuples, integers, bytes, text, booleans and None."""
-    return cbor2.dumps(value, default=_refuse_object)
+    return cbor2.dumps(value, default=_reject_object)
 
 
 # cbor2 does not say where a value ended. So the bytes are read as the first of two elements, and the second, eight
 # bytes that no sender knows, must follow directly: what stands behind the value can never be passed over in silence.
-_SEAL = os.urandom(8)
-_PAIR, _SEALED = b"\x82", b"\x48" + _SEAL
+_SENTINEL = os.urandom(8)
+_PAIR_HEADER, _ENCODED_SENTINEL = b"\x82", b"\x48" + _SENTINEL
 _DEPTH = DEPTH_MAX + 1  # the pair itself
 
 
 def decode_plain(body: bytes | memoryview) -> Any:
     """What `encode_plain` encoded; arrays come back as tuples. Raises `Malformed`."""
     try:
-        value, seal = cbor2.loads(
-            b"".join((_PAIR, body, _SEALED)),
-            tag_hook=_refuse,
-            object_hook=_refuse_map,
-            semantic_decoders=_REFUSED,
+        value, sentinel = cbor2.loads(
+            b"".join((_PAIR_HEADER, body, _ENCODED_SENTINEL)),
+            tag_hook=_reject_tag,
+            object_hook=_reject_map,
+            semantic_decoders=_REJECTED_TAGS,
             max_depth=_DEPTH,
             allow_indefinite=False,
             allow_duplicate_keys=False,
@@ -181,23 +181,23 @@ def decode_plain(body: bytes | memoryview) -> Any:
         )
     except cbor2.CBORDecodeError as error:
         raise Malformed(f"{len(body)} bytes are not valid CBOR: {error.__cause__ or error}") from error
-    if seal != _SEAL:
+    if sentinel != _SENTINEL:
         raise Malformed(f"{len(body)} bytes hold more than one value")
     return value
 
 
-def _refuse_object(_: Any, value: object) -> None:
+def _reject_object(_: Any, value: object) -> None:
     raise TypeError(f"{type(value).__name__} is not a plain value")
 
 
-def _refuse(*_: Any) -> Any:
+def _reject_tag(*_: Any) -> Any:
     raise Malformed("a CBOR tag is not allowed here")
 
 
-def _refuse_map(*_: Any) -> Any:
+def _reject_map(*_: Any) -> Any:
     raise Malformed("a map is not allowed here")
 
 
 # Every tag with a built-in meaning: dates, big numbers, fractions, shared references, regular expressions, sets …
-_BUILT_IN = (0, 1, 2, 3, 4, 5, 25, 28, 29, 30, 35, 36, 37, 52, 54, 100, 256, 258, 260, 261, 1004, 43_000, 55_799)
-_REFUSED = dict.fromkeys(_BUILT_IN, _refuse)
+_BUILTIN_TAGS = (0, 1, 2, 3, 4, 5, 25, 28, 29, 30, 35, 36, 37, 52, 54, 100, 256, 258, 260, 261, 1004, 43_000, 55_799)
+_REJECTED_TAGS = dict.fromkeys(_BUILTIN_TAGS, _reject_tag)

@@ -6,14 +6,14 @@ Owns the outbox and the decoder of one link. Does not own the selector, handshak
 from typing import Any, Final, cast
 
 from node.config import OUTBOX_BYTES_MAX
-from node.errors import Malformed, OtherVersion
+from node.errors import Malformed, VersionMismatch
 from node.frame import FrameDecoder, encode_frame
 from node.handshake import HELLO_BYTES_MAX
-from node.ports import Hello, Kind
+from node.ports import FrameKind, Hello
 from node.tls import TlsPipe
 
 # OpenSSL's memory buffer never shrinks, so each connection would keep as much as the largest amount encrypted at once.
-ENCRYPTED_AT_ONCE_BYTES: Final = 256 << 10
+ENCRYPT_CHUNK_BYTES: Final = 256 << 10
 
 
 class Connection:
@@ -25,59 +25,75 @@ class Connection:
     """
 
     __slots__ = (
-        "backlog", "connecting", "deadline", "decoder", "dialled", "hello", "moved", "node", "number",
-        "outbox", "outbox_bytes", "places", "reported", "since", "socket", "tls", "up", "writing",
+        "backlog",
+        "conn_id",
+        "connecting",
+        "deadline",
+        "decoder",
+        "endpoints",
+        "established",
+        "established_at",
+        "hello",
+        "last_sent_at",
+        "node",
+        "outbound",
+        "outbox",
+        "outbox_bytes",
+        "reported_backlog",
+        "socket",
+        "tls",
+        "write_events",
     )  # fmt: skip
 
-    def __init__(self, number: int, node: int, dialled: bool, deadline: float) -> None:
-        self.number = number
+    def __init__(self, conn_id: int, node: int, outbound: bool, deadline: float) -> None:
+        self.conn_id = conn_id
         self.node = node
-        self.dialled = dialled
+        self.outbound = outbound
         self.deadline = deadline
         self.socket: Any = None
-        self.places: list[tuple[int, Any]] = []
-        self.connecting = dialled
-        self.up = False
-        self.since = 0.0
+        self.endpoints: list[tuple[int, Any]] = []
+        self.connecting = outbound
+        self.established = False
+        self.established_at = 0.0
         self.hello: Hello | None = None
         self.tls: TlsPipe | None = None
-        kinds = frozenset((Kind.WELCOME, Kind.REFUSED) if dialled else (Kind.HELLO,))
-        self.decoder = FrameDecoder(kinds, HELLO_BYTES_MAX, single=True)
+        kinds = frozenset((FrameKind.WELCOME, FrameKind.REFUSED) if outbound else (FrameKind.HELLO,))
+        self.decoder = FrameDecoder(kinds, HELLO_BYTES_MAX, single_frame=True)
         self.outbox: list[bytes] = []
         self.outbox_bytes = 0
         self.backlog: bytes | memoryview = b""
-        self.writing = 0  # the events that are waited for while the kernel has not taken all
-        self.moved = 0.0  # when it last took something
-        self.reported = 0  # the size in the last `Unsent` event
+        self.write_events = 0  # the events that are waited for while the kernel has not taken all
+        self.last_sent_at = 0.0  # when it last took something
+        self.reported_backlog = 0  # the size in the last `Unsent` event
 
-    def keep(self, frame: bytes) -> None:
+    def enqueue(self, frame: bytes) -> None:
         """Put a frame into the outbox."""
         self.outbox.append(frame)
         self.outbox_bytes += len(frame)
 
-    def full(self) -> bool:
+    def is_full(self) -> bool:
         """Whether as much waits as may."""
         return self.outbox_bytes + len(self.backlog) > OUTBOX_BYTES_MAX
 
-    def unsent(self) -> int:
+    def unsent_bytes(self) -> int:
         """Return the memory that unsent bytes occupy. A partly sent buffer counts in full, because it is kept whole."""
         backlog = self.backlog
         return self.outbox_bytes + len(cast(bytes, backlog.obj) if isinstance(backlog, memoryview) else backlog)
 
-    def proves_node(self) -> bool:
+    def peer_may_be_node(self) -> bool:
         """Whether the other side may be a node: where there is TLS, its certificate says so."""
-        return self.tls is None or self.tls.proves_node()
+        return self.tls is None or self.tls.peer_is_node()
 
-    def frames(self, received: bytes | memoryview) -> list[tuple[int, Any]]:
+    def decode_frames(self, received: bytes | memoryview) -> list[tuple[int, Any]]:
         """The frames that these bytes complete. Raises `Malformed`; who dialled with another version is told first."""
         if self.tls is not None:
             received = self.tls.receive(received)
         try:
             return self.decoder.feed(received)
-        except OtherVersion as error:
-            if not self.dialled:  # the header of any frame of ours says it
-                self.keep(encode_frame(Kind.REFUSED, str(error)))
-                self.farewell()
+        except VersionMismatch as error:
+            if not self.outbound:  # the header of any frame of ours says it
+                self.enqueue(encode_frame(FrameKind.REFUSED, str(error)))
+                self.try_flush()
             raise
 
     def write(self, now: float) -> bool:
@@ -92,7 +108,7 @@ class Connection:
         except BlockingIOError:
             sent = 0
         if sent:
-            self.moved = now
+            self.last_sent_at = now
         if sent == len(backlog):
             self.backlog = b""
             return bool(self.outbox)
@@ -110,14 +126,14 @@ class Connection:
         if tls is None:
             return plain
         parts = [tls.outgoing()]
-        for start in range(0, len(plain), ENCRYPTED_AT_ONCE_BYTES):
-            tls.send(plain[start : start + ENCRYPTED_AT_ONCE_BYTES])
+        for start in range(0, len(plain), ENCRYPT_CHUNK_BYTES):
+            tls.send(plain[start : start + ENCRYPT_CHUNK_BYTES])
             parts.append(tls.outgoing())
         return b"".join(parts)
 
-    def farewell(self) -> None:
+    def try_flush(self) -> None:
         """A last try to send what waits; the connection is closed next."""
         try:
-            self.write(self.moved)
+            self.write(self.last_sent_at)
         except (OSError, Malformed):
             pass

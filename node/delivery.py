@@ -7,130 +7,141 @@ nor what anything of it does. Read next: node/intake.py, node/group.py.
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from node.access import reason_to_refuse
-from node.config import CONTROL_GROUP, FOLLOWER_LOAD_MAX, REQUEST_COST_BYTES
-from node.errors import RECOVER, Malformed
-from node.frame import unpacked
+from node.access import permission_denied_reason
+from node.config import FOLLOWER_LOAD_MAX, PD_GROUP_ID, REQUEST_COST_BYTES
+from node.errors import RECOVERY_ADVICE, Malformed
+from node.frame import decode_payload
 from node.heartbeat import PROBE_AFTER
-from node.inbox import read_raft, read_replies, read_requests, read_support
+from node.inbox import decode_raft_messages, decode_replies, decode_requests, decode_support_messages
 from node.machine import Request
 from node.messages import Refused
-from node.ports import HEARTBEAT, RAFT, REPLIES, REQUESTS, SUPPORT, Frame, Kind
-from node.raft.messages import Append, AppendReply, AskLeader, GoToSleep, Heartbeat, HeartbeatReply, Message, Stopped
-from node.wire import pack_row
+from node.ports import HEARTBEAT, RAFT, REPLIES, REQUESTS, SUPPORT, Frame, FrameKind
+from node.raft.messages import (
+    Append,
+    AppendReply,
+    Heartbeat,
+    HeartbeatReply,
+    ProbeLeader,
+    Quiesce,
+    RaftMessage,
+    SteppedDown,
+)
+from node.wire import encode_raft_row
 
 if TYPE_CHECKING:
-    from node.group import Group
-    from node.host import Host
+    from node.group import Replica
+    from node.host import Store
 
-_NAME_WHAT_IS_HELD = (Heartbeat, GoToSleep)  # their commit is never beyond what the follower has acknowledged
+_COMMIT_WITHIN_ACKED = (Heartbeat, Quiesce)  # their commit is never beyond what the follower has acknowledged
 
 
-def deliver(host: "Host", frame: Frame) -> None:
+def handle_frame(store: "Store", frame: Frame) -> None:
     """Hand out what a frame holds; its link goes if it is malformed or comes from somebody who may not send it."""
-    link, kind, payload = frame.link, frame.kind, frame.payload
-    node = host.outbox.node_of.get(link, 0)  # 0: a client
+    conn_id, kind, payload = frame.conn_id, frame.kind, frame.payload
+    node = store.outbox.node_by_connection.get(conn_id, 0)  # 0: a client
     if node:
-        host.outbox.detector.clear(link)
+        store.outbox.detector.clear(conn_id)
     if kind == HEARTBEAT:
         if payload >= PROBE_AFTER:
-            host.outbox.answer_probe(link)
+            store.outbox.answer_probe(conn_id)
             if node:
-                host.outbox.detector.probed(link, payload, host.now)
+                store.outbox.detector.on_probe(conn_id, payload, store.now)
         return
-    found: Any = None
+    decoded: Any = None
     try:
         if kind == REQUESTS:
-            found = read_requests(link, payload if node else _admitted(host, link, payload), host.now)
-        elif node and kind in _READERS:
-            found = _READERS[kind](payload)
+            decoded = decode_requests(conn_id, payload if node else _admit_requests(store, conn_id, payload), store.now)
+        elif node and kind in _DECODERS:
+            decoded = _DECODERS[kind](payload)
     except Malformed:
         pass
-    if found is None:
-        host.outbox.hang_up(link)
+    if decoded is None:
+        store.outbox.disconnect(conn_id)
     elif kind == REQUESTS:
-        host.take_requests(_permitted(host, found) if link in host.intake.client_certificates else found)
+        store.handle_requests(
+            _authorize_requests(store, decoded) if conn_id in store.dispatcher.client_cert_connections else decoded
+        )
     elif kind == RAFT:
-        _deliver_raft(host, node, found)
+        _handle_raft_messages(store, node, decoded)
     elif kind == REPLIES:
-        for copy, reply in found:
-            host.flows.replied(copy, reply)
+        for request_id, reply in decoded:
+            store.coroutines.on_reply(request_id, reply)
     elif kind == SUPPORT:
-        host.liveness.take(node, found)
+        store.liveness.handle_messages(node, decoded)
     else:
-        host.snapshots.take_chunk(found)
+        store.snapshots.handle_chunk(decoded)
 
 
-def _admitted(host: "Host", link: int, payload: Any) -> Any:
+def _admit_requests(store: "Store", conn_id: int, payload: Any) -> Any:
     """Reject the requests of a client's frame that the node has no room for. Returns the others. Raises `Malformed`."""
     if type(payload) is bytes:
-        if host.admission.is_full(link, host.now):
-            host.outbox.send_back(link, payload)
+        if store.admission.is_full(conn_id, store.now):
+            store.outbox.reject_frame(conn_id, payload)
             return ()
-        payload = unpacked(REQUESTS, payload)
-    elif len(payload) == 1 and host.admission.is_light_step:
-        _, group, _, body = payload[0]
-        if group != CONTROL_GROUP and len(body) < REQUEST_COST_BYTES:
+        payload = decode_payload(REQUESTS, payload)
+    elif len(payload) == 1 and store.admission.is_light_step:
+        _, group_id, _, body = payload[0]
+        if group_id != PD_GROUP_ID and len(body) < REQUEST_COST_BYTES:
             return payload
-    count = host.admission.admit(link, payload, host.now)
+    count = store.admission.admit(conn_id, payload, store.now)
     if count == len(payload):
         return payload
-    host.outbox.reject(link, payload[count:])
+    store.outbox.reject(conn_id, payload[count:])
     return payload[:count]
 
 
-def _permitted(host: "Host", requests: list[Request]) -> list[Request]:
+def _authorize_requests(store: "Store", requests: list[Request]) -> list[Request]:
     """Refuse the requests that a client certificate does not permit. Returns the others."""
     permitted = []
     for request in requests:
-        why = reason_to_refuse(request.message)
-        if why:
-            host.reply(request, Refused(why))
+        reason = permission_denied_reason(request.message)
+        if reason:
+            store.reply(request, Refused(reason))
         else:
             permitted.append(request)
     return permitted
 
 
-def _deliver_raft(host: "Host", node: int, rows: list[tuple[int, int, int, Message]]) -> None:
+def _handle_raft_messages(store: "Store", node: int, rows: list[tuple[int, int, int, RaftMessage]]) -> None:
     """A node with too much in memory that is not durable yet takes no Appends, but group 0's: they are sent again."""
-    crowded = host.state.load() >= FOLLOWER_LOAD_MAX
-    for number, source, target, message in rows:
-        group = host.replicas.receiver(number, target)
-        if group is None:
-            if type(message) is AskLeader and host.replicas.has_left(number, target):
-                _answer_for_gone(host, node, (number, target, source), message.term)
+    memtable_full = store.state.load() >= FOLLOWER_LOAD_MAX
+    for group_id, source, target, message in rows:
+        replica = store.replicas.get_or_create(group_id, target)
+        if replica is None:
+            if type(message) is ProbeLeader and store.replicas.is_removed(group_id, target):
+                _reply_for_removed_replica(store, node, (group_id, target, source), message.term)
             continue
-        raft, kind = group.raft, type(message)
+        raft, kind = replica.raft, type(message)
         if kind is AppendReply or kind is HeartbeatReply:
-            raft.now = host.now
+            raft.now = store.now
             raft.receive(source, message)
-            host.answered(group)
-        elif not crowded or kind is not Append or number == CONTROL_GROUP:
-            if kind in _NAME_WHAT_IS_HELD and message.commit > raft.log.last_index:  # type: ignore[union-attr]
-                _stop_as_outdated(host, group)
+            store.schedule_if_ready(replica)
+        elif not memtable_full or kind is not Append or group_id == PD_GROUP_ID:
+            if kind in _COMMIT_WITHIN_ACKED and message.commit > raft.log.last_index:  # type: ignore[union-attr]
+                _stop_on_lost_entries(store, replica)
                 return
-            group.desk().nodes[source] = node  # for good: no replica ever moves to another one
-            host.touch(group)
+            replica.pending().node_by_replica[source] = node  # for good: no replica ever moves to another one
+            store.schedule(replica)
             raft.receive(source, message)
 
 
-def _stop_as_outdated(host: "Host", group: "Group") -> None:
+def _stop_on_lost_entries(store: "Store", replica: "Replica") -> None:
     """The leader names what this replica has said that it holds durably. Nobody sends that again, and who has lost it
     may not vote any more: a majority may have counted it."""
-    host.stopped = (
-        f"node {host.identity.node} stops: it lacks what it has acknowledged in group {group.number}. Its directory is "
-        f"an older copy, or its disk lost something; {RECOVER}"
+    store.stop_reason = (
+        f"node {store.identity.node} stops: it lacks what it has acknowledged in group {replica.group_id}. Its directory is "
+        f"an older copy, or its disk lost something; {RECOVERY_ADVICE}"
     )
 
 
-def _answer_for_gone(host: "Host", node: int, way: tuple[int, int, int], term: int) -> None:
+def _reply_for_removed_replica(store: "Store", node: int, route: tuple[int, int, int], term: int) -> None:
     """A replica that has left leads in no term of the past: else who is bound to it would wait for ever (Z4)."""
-    host.outbox.raft(node, pack_row(*way, Stopped(term)), host.now)
+    store.outbox.send_raft(node, encode_raft_row(*route, SteppedDown(term)), store.now)
 
 
-_READERS: dict[int, Callable[[Any], Any]] = {
-    RAFT: read_raft,
-    REPLIES: read_replies,
-    SUPPORT: read_support,
-    Kind.SNAPSHOT: tuple,  # as it came: its frame has checked all of it
+_DECODERS: dict[int, Callable[[Any], Any]] = {
+    RAFT: decode_raft_messages,
+    REPLIES: decode_replies,
+    SUPPORT: decode_support_messages,
+    FrameKind.SNAPSHOT: tuple,  # as it came: its frame has checked all of it
 }

@@ -8,7 +8,7 @@ import resource
 from dataclasses import dataclass
 from typing import Final
 
-from node.config import LINKS_HALF_OPEN_MAX
+from node.config import PENDING_HANDSHAKES_MAX
 
 RESERVE_MIN: Final = 80
 RESERVE_MAX: Final = 1024
@@ -30,7 +30,7 @@ class DescriptorBudget:
 
     def handshakes_max(self, clients: int) -> int:
         """Return how many incoming handshakes may be in progress. They may also use the free client slots."""
-        return min(LINKS_HALF_OPEN_MAX, HANDSHAKES_MIN + max(0, self.clients_max - clients))
+        return min(PENDING_HANDSHAKES_MAX, HANDSHAKES_MIN + max(0, self.clients_max - clients))
 
     def refusal(self, node: int) -> str:
         """Return the reason that a surplus client is given."""

@@ -7,31 +7,48 @@ each, and an empty set takes 216 bytes. Does not own what moves requests between
 from collections.abc import Hashable, Sequence
 from typing import Any
 
-from node.joining import Admitted
+from node.joining import AdmittedRequest
 from node.machine import Request
 from node.raft.messages import Entry
 
 
-class Desk:
+class PendingRequests:
     """Made when a group first needs one of these (`Group.desk`), gone when it sleeps and all are empty."""
 
     __slots__ = (
-        "alarms", "backlog", "behind", "nodes", "ordered", "parked", "proposals", "reading", "rounds", "waiting",
+        "apply_queue",
+        "config_changes",
+        "node_by_replica",
+        "park_deadlines",
+        "parked",
+        "proposed",
+        "queued_reads",
+        "reads_by_round",
+        "running_tokens",
+        "unproposed",
     )  # fmt: skip
 
     def __init__(self) -> None:
-        self.nodes: dict[int, int] = {}  # replica -> node, of those that were heard or looked for since it last slept
-        self.waiting: dict[int, Request] = {}
-        self.backlog: list[tuple[int, Sequence[Entry]]] = []  # committed entries that are not applied yet
-        self.proposals: list[Admitted] = []
-        self.reading: list[Request] = []
-        self.rounds: dict[int, list[Request]] = {}
+        # replica -> node, of those that were heard or looked for since it last slept
+        self.node_by_replica: dict[int, int] = {}
+        self.proposed: dict[int, Request] = {}
+        self.apply_queue: list[tuple[int, Sequence[Entry]]] = []  # committed entries that are not applied yet
+        self.unproposed: list[AdmittedRequest] = []
+        self.queued_reads: list[Request] = []
+        self.reads_by_round: dict[int, list[Request]] = {}
         self.parked: dict[Hashable, list[tuple[Request, Any]]] = {}
-        self.alarms: dict[Hashable, float] = {}  # when the next one of each token that is parked on rings
-        self.behind: set[Hashable] = set()
-        self.ordered: dict[int, list[Request]] = {}  # changes under way, by the version of their configuration
+        self.park_deadlines: dict[Hashable, float] = {}  # when the next one of each token that is parked on rings
+        self.running_tokens: set[Hashable] = set()
+        self.config_changes: dict[int, list[Request]] = {}  # changes under way, by the version of their configuration
 
     def is_empty(self) -> bool:
         """Would nothing be lost without it?"""
-        kept = self.nodes or self.waiting or self.backlog or self.proposals or self.reading
-        return not (kept or self.rounds or self.parked or self.alarms or self.behind or self.ordered)
+        in_use = self.node_by_replica or self.proposed or self.apply_queue or self.unproposed or self.queued_reads
+        return not (
+            in_use
+            or self.reads_by_round
+            or self.parked
+            or self.park_deadlines
+            or self.running_tokens
+            or self.config_changes
+        )

@@ -16,16 +16,24 @@ from typing import Any, Final, NamedTuple
 from zlib import crc32
 
 from node.btree import KEYS_END
-from node.layout import CHECKSUM_BYTES, INTACT, Layout, corrupt, pack, unpack, wrong_checksum
+from node.layout import (
+    CHECKSUM_BYTES,
+    CRC_RESIDUE,
+    StateTrees,
+    checksum_error,
+    corruption_error,
+    decode_row,
+    encode_row,
+)
 
 # Verifying a segment of this size takes about a millisecond. A single row may be larger.
 SEGMENT_ROWS_MAX: Final = 256
 SEGMENT_BYTES_MAX: Final = 256 << 10
-CLEARED_ROWS_AT_ONCE: Final = 1024
+CLEAR_BATCH_ROWS: Final = 1024
 KEY_PREFIX: Final = b"s"  # LMDB has no empty key, and the first segment starts at the empty key.
 START_BYTES_MAX: Final = 511 - len(KEY_PREFIX)
 
-_stored: Final = Struct(">QQQQ")
+_DIGEST_STRUCT: Final = Struct(">QQQQ")
 
 
 class Digest(NamedTuple):
@@ -46,10 +54,10 @@ class Digest(NamedTuple):
         )
 
 
-EMPTY: Final = Digest(0, 0, 0, 0)
+EMPTY_DIGEST: Final = Digest(0, 0, 0, 0)
 
 
-class Segment(NamedTuple):
+class DigestSegment(NamedTuple):
     """The keys with `start <= key < end`, and the digest that their rows must have."""
 
     start: bytes
@@ -57,13 +65,13 @@ class Segment(NamedTuple):
     digest: Digest
 
 
-def digest_of(rows: Iterable[tuple[bytes, bytes]], path: str | Path) -> Digest:
+def compute_digest(rows: Iterable[tuple[bytes, bytes]], path: str | Path) -> Digest:
     """Compute the digest of stored rows. Raises `CorruptionError` if one has a wrong checksum."""
     count = size = checksums = keys = 0
     for key, stored in rows:
         key_checksum = crc32(key)
-        if crc32(stored, key_checksum) != INTACT:
-            raise wrong_checksum(path, key)
+        if crc32(stored, key_checksum) != CRC_RESIDUE:
+            raise checksum_error(path, key)
         count += 1
         size += len(key) + len(stored)
         checksums += int.from_bytes(stored[-CHECKSUM_BYTES:], "little")
@@ -71,62 +79,64 @@ def digest_of(rows: Iterable[tuple[bytes, bytes]], path: str | Path) -> Digest:
     return Digest(count, size, checksums, keys)
 
 
-def require_digest(segment: Segment, found: Digest, path: str | Path) -> None:
+def check_digest(segment: DigestSegment, actual: Digest, path: str | Path) -> None:
     """Raise `CorruptionError` unless the rows found in a segment are the ones that were written."""
-    if found != segment.digest:
-        raise corrupt(
+    if actual != segment.digest:
+        raise corruption_error(
             path,
             f"the rows from key {segment.start!r} on do not match their digest "
-            f"({found.rows} found, {segment.digest.rows} written)",
+            f"({actual.rows} found, {segment.digest.rows} written)",
         )
 
 
 def encode_digest(start: bytes, digest: Digest) -> tuple[bytes, bytes]:
     """Return the key and value of a segment's record."""
     key = KEY_PREFIX + start
-    return key, pack(key, 0, _stored.pack(*digest))
+    return key, encode_row(key, 0, _DIGEST_STRUCT.pack(*digest))
 
 
 def decode_digest(key: bytes, stored: bytes, path: str | Path) -> tuple[bytes, Digest]:
     """Return the start and digest of a segment's record. Raises `CorruptionError`."""
-    value = unpack(key, stored, path)
-    if len(value) != _stored.size or not key.startswith(KEY_PREFIX):
-        raise corrupt(path, f"the record {key!r} is not a digest")
-    return key[len(KEY_PREFIX) :], Digest(*_stored.unpack(value))
+    value = decode_row(key, stored, path)
+    if len(value) != _DIGEST_STRUCT.size or not key.startswith(KEY_PREFIX):
+        raise corruption_error(path, f"the record {key!r} is not a digest")
+    return key[len(KEY_PREFIX) :], Digest(*_DIGEST_STRUCT.unpack(value))
 
 
-def divide(start: bytes, rows: Iterable[tuple[bytes, bytes]], path: str | Path) -> Iterator[tuple[bytes, Digest]]:
+def split_into_segments(
+    start: bytes, rows: Iterable[tuple[bytes, bytes]], path: str | Path
+) -> Iterator[tuple[bytes, Digest]]:
     """Divide ascending rows into half-full segments, and yield the start and digest of each. There is at least one."""
     run: list[tuple[bytes, bytes]] = []
     size = 0
     for row in rows:
         if (2 * len(run) >= SEGMENT_ROWS_MAX or 2 * size >= SEGMENT_BYTES_MAX) and len(row[0]) <= START_BYTES_MAX:
-            yield start, digest_of(run, path)
+            yield start, compute_digest(run, path)
             start, run, size = row[0], [], 0
         run.append(row)
         size += len(row[1])
-    yield start, digest_of(run, path)
+    yield start, compute_digest(run, path)
 
 
-class RowWriter:
+class DigestingRowWriter:
     """Changes rows and their digests together, within one LMDB transaction. Methods raise `CorruptionError`."""
 
-    def __init__(self, layout: Layout, transaction: Any) -> None:
-        self._path = layout.path
-        self._rows = transaction.cursor(db=layout.rows)
-        self._digests = transaction.cursor(db=layout.digests)
+    def __init__(self, trees: StateTrees, transaction: Any) -> None:
+        self._path = trees.path
+        self._rows = transaction.cursor(db=trees.rows)
+        self._digests = transaction.cursor(db=trees.digests)
 
     def write(self, changes: Iterable[tuple[bytes, bytes | None]]) -> int:
         """Store rows, and delete those whose value is None. Keys must ascend. Returns the number of rows replaced."""
         replace, pop, from_bytes = self._rows.replace, self._rows.pop, int.from_bytes
-        segment: Segment | None = None
+        segment: DigestSegment | None = None
         end = b""
         count = size = checksums = keys = replaced = 0
         for key, stored in changes:
             if key >= end:
                 if segment is not None:
                     self._update(segment, Digest(count, size, checksums, keys))
-                segment = self._segment(key)
+                segment = self._find_segment(key)
                 _, end, (count, size, checksums, keys) = segment
             key_checksum = crc32(key)
             if stored is None:
@@ -138,8 +148,9 @@ class RowWriter:
                 checksums += from_bytes(stored[-CHECKSUM_BYTES:], "little")
                 keys += key_checksum
             if old is not None:
-                if crc32(old, key_checksum) != INTACT:  # It may be another key's row, whose loss would go unnoticed.
-                    raise wrong_checksum(self._path, key)
+                # It may be another key's row, whose loss would go unnoticed.
+                if crc32(old, key_checksum) != CRC_RESIDUE:
+                    raise checksum_error(self._path, key)
                 replaced += 1
                 count -= 1
                 size -= len(key) + len(old)
@@ -152,27 +163,27 @@ class RowWriter:
     def clear(self, first: bytes, last: bytes) -> None:
         """Delete every row with `first <= key < last`."""
         while self._rows.set_range(first):
-            keys = [key for key in islice(self._rows.iternext(values=False), CLEARED_ROWS_AT_ONCE) if key < last]
+            keys = [key for key in islice(self._rows.iternext(values=False), CLEAR_BATCH_ROWS) if key < last]
             if self.write([(key, None) for key in keys]) != len(keys):
-                raise corrupt(self._path, f"the rows from key {first!r} on are out of order")
-            if len(keys) < CLEARED_ROWS_AT_ONCE:
+                raise corruption_error(self._path, f"the rows from key {first!r} on are out of order")
+            if len(keys) < CLEAR_BATCH_ROWS:
                 return
 
     def span_digest(self, first: bytes, last: bytes) -> Digest:
         """Return the digest of the rows with `first <= key < last`. Only the segments at the two ends are read."""
-        total = EMPTY
+        total = EMPTY_DIGEST
         while first < last:
-            segment = self._segment(first)
+            segment = self._find_segment(first)
             if first == segment.start and segment.end <= last:
                 total = total.plus(segment.digest)
             else:
-                rows = list(self._rows_of(segment))
-                require_digest(segment, digest_of(rows, self._path), self._path)
-                total = total.plus(digest_of([row for row in rows if first <= row[0] < last], self._path))
+                rows = list(self._segment_rows(segment))
+                check_digest(segment, compute_digest(rows, self._path), self._path)
+                total = total.plus(compute_digest([row for row in rows if first <= row[0] < last], self._path))
             first = segment.end
         return total
 
-    def _segment(self, key: bytes) -> Segment:
+    def _find_segment(self, key: bytes) -> DigestSegment:
         """Find the segment that contains a key."""
         cursor, end = self._digests, KEYS_END
         following = cursor.set_range((KEY_PREFIX + key)[:511])
@@ -181,29 +192,32 @@ class RowWriter:
         if following:
             end, _ = decode_digest(cursor.key(), cursor.value(), self._path)
         if not (cursor.prev() if following else cursor.last()):
-            raise corrupt(self._path, f"no digest covers the key {key!r}")
+            raise corruption_error(self._path, f"no digest covers the key {key!r}")
         start, digest = decode_digest(cursor.key(), cursor.value(), self._path)
         if not start <= key < end:
-            raise corrupt(self._path, f"the digests near the key {key!r} are out of order")
-        return Segment(start, end, digest)
+            raise corruption_error(self._path, f"the digests near the key {key!r} are out of order")
+        return DigestSegment(start, end, digest)
 
-    def _rows_of(self, segment: Segment) -> Iterator[tuple[bytes, bytes]]:
+    def _segment_rows(self, segment: DigestSegment) -> Iterator[tuple[bytes, bytes]]:
         if self._rows.set_range(segment.start):
             for row in self._rows.iternext():
                 if row[0] >= segment.end:
                     return
                 yield row
 
-    def _update(self, segment: Segment, digest: Digest) -> None:
+    def _update(self, segment: DigestSegment, digest: Digest) -> None:
         """Store a segment's new digest, splitting a segment that grew too large and merging one that became small."""
         if min(digest) < 0:
-            raise corrupt(self._path, f"there are rows from key {segment.start!r} on that were never written")
+            raise corruption_error(self._path, f"there are rows from key {segment.start!r} on that were never written")
         if digest.rows > SEGMENT_ROWS_MAX or (digest.size > SEGMENT_BYTES_MAX and digest.rows > 1):
-            parts, found = list(divide(segment.start, self._rows_of(segment), self._path)), EMPTY
+            parts, actual = (
+                list(split_into_segments(segment.start, self._segment_rows(segment), self._path)),
+                EMPTY_DIGEST,
+            )
             for start, part in parts:
-                found = found.plus(part)
+                actual = actual.plus(part)
                 self._digests.put(*encode_digest(start, part))
-            require_digest(Segment(segment.start, segment.end, digest), found, self._path)
+            check_digest(DigestSegment(segment.start, segment.end, digest), actual, self._path)
         elif not (digest.rows < segment.digest.rows and segment.start and self._merge_left(segment.start, digest)):
             self._digests.put(*encode_digest(segment.start, digest))
 
@@ -211,7 +225,7 @@ class RowWriter:
         """Add a segment to the one before it, if it is empty or both are small. Returns whether it did."""
         cursor = self._digests
         if not (cursor.set_key(KEY_PREFIX + start) and cursor.prev()):
-            raise corrupt(self._path, f"no digest covers the keys before {start!r}")
+            raise corruption_error(self._path, f"no digest covers the keys before {start!r}")
         left, before = decode_digest(cursor.key(), cursor.value(), self._path)
         both = before.plus(digest)
         if digest.rows and (2 * both.rows > SEGMENT_ROWS_MAX or 2 * both.size > SEGMENT_BYTES_MAX):

@@ -12,8 +12,8 @@ class DiskFull(Message, frozen=True, tag=44):
     Sending the same command again soon is pointless. With `divisible`, the same rows are accepted in smaller commands.
     """
 
-    why: str
-    divisible: bool = False
+    reason: str
+    splittable: bool = False
 
 
 class DiskReport(ServiceRequest, Message, frozen=True, tag=45):
@@ -23,14 +23,14 @@ class DiskReport(ServiceRequest, Message, frozen=True, tag=45):
     """
 
     node: int
-    write_room: int  # The space for new data, above the reserve.
-    delete_room: int  # The space for deletes, which may use most of the reserve.
+    write_headroom: int  # The space for new data, above the reserve.
+    delete_headroom: int  # The space for deletes, which may use most of the reserve.
     free: int  # The free space of the file system, without reusable pages.
     in_flight: int  # An upper estimate of the space that accepted, uncommitted commands will need.
-    why: str  # The reason why the node takes no writes, or empty.
+    reason: str  # The reason why the node takes no writes, or empty.
     stalled: bool  # A commit has failed for lack of space and waits for a retry.
 
     def check(self) -> None:
         """Validate the sizes."""
-        if self.in_flight < 0 or len(self.why) > REASON_CHARACTERS_MAX:
+        if self.in_flight < 0 or len(self.reason) > REASON_CHARACTERS_MAX:
             raise ValueError("a disk report has a negative size or an overlong reason")

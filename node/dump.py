@@ -14,45 +14,45 @@ from pathlib import Path
 from typing import IO, overload
 from zlib import crc32
 
-from node.children import end_with_parent, private_descriptor, private_pipe, start_child
+from node.children import exit_with_parent, private_descriptor, private_pipe, start_child
 from node.codec import decode_plain, encode_plain
 from node.config import SNAPSHOT_CHUNK_BYTES
 from node.errors import CorruptionError, DiskError
-from node.layout import CHECKSUM_BYTES, Layout, corrupt, index_key, mark_key
-from node.space import FULL
-from node.verify import Verifier
+from node.layout import CHECKSUM_BYTES, StateTrees, applied_index_key, corruption_error, replica_state_key
+from node.space import DISK_FULL_ERRNOS
+from node.verify import StateVerifier
 from node.writer import encode_chunk
 
-DUMP_TRIES_MAX = 3  # a child may be killed when memory is short
-NO_ROOM_STATUS = 3  # of a child that met a full disk
+EXPORT_ATTEMPTS_MAX = 3  # a child may be killed when memory is short
+DISK_FULL_STATUS = 3  # of a child that met a full disk
 CORRUPT_STATUS = 4
 FOOTER_BYTES = 8  # length and checksum of the table of chunks, at the very end
 ROW_OVERHEAD_BYTES = 16
-SMALL_BYTES = 64 * 1024  # read and encoded in about a millisecond; to start a child costs a hundred
+INLINE_EXPORT_BYTES_MAX = 64 * 1024  # read and encoded in about a millisecond; to start a child costs a hundred
 
 
-class Chunks(Sequence[bytes]):
+class ChunkFile(Sequence[bytes]):
     """The chunks of a finished dump, read from its file when they are asked for."""
 
     def __init__(self, file: IO[bytes], sizes: Sequence[int]) -> None:
         self._file = file
-        self._places: list[tuple[int, int]] = []
+        self._extents: list[tuple[int, int]] = []
         offset = 0
         for size in sizes:
-            self._places.append((offset, size))
+            self._extents.append((offset, size))
             offset += size
 
     def __len__(self) -> int:
-        return len(self._places)
+        return len(self._extents)
 
     @overload
-    def __getitem__(self, place: int) -> bytes: ...
+    def __getitem__(self, index: int) -> bytes: ...
     @overload
-    def __getitem__(self, place: slice) -> list[bytes]: ...
-    def __getitem__(self, place: int | slice) -> bytes | list[bytes]:
-        if isinstance(place, slice):
-            return [self[each] for each in range(*place.indices(len(self)))]
-        offset, size = self._places[place]
+    def __getitem__(self, index: slice) -> list[bytes]: ...
+    def __getitem__(self, index: int | slice) -> bytes | list[bytes]:
+        if isinstance(index, slice):
+            return [self[each] for each in range(*index.indices(len(self)))]
+        offset, size = self._extents[index]
         chunk = os.pread(self._file.fileno(), size, offset)
         if len(chunk) != size:
             raise DiskError(f"a dump's file ends at {offset + len(chunk)}, within a chunk")
@@ -66,59 +66,59 @@ class Chunks(Sequence[bytes]):
         self._file.close()
 
 
-NOTHING: tuple[int, bytes, Sequence[bytes]] = (0, b"", ())
+EMPTY_EXPORT: tuple[int, bytes, Sequence[bytes]] = (0, b"", ())
 
 
-class Dump:
+class SnapshotExport:
     """One copy of a span: `start`, then `look` when its descriptor is readable."""
 
-    def __init__(self, path: Path, ticket: int, group: int, first: bytes, last: bytes) -> None:
-        self.ticket = ticket
+    def __init__(self, path: Path, export_id: int, group_id: int, first: bytes, last: bytes) -> None:
+        self.export_id = export_id
         self._path = path
-        self._arguments = [str(path), str(os.getpid()), str(group), first.hex(), last.hex()]
-        self._tries = 0
+        self._arguments = [str(path), str(os.getpid()), str(group_id), first.hex(), last.hex()]
+        self._attempts = 0
 
     def start(self) -> None:
         """Start the child. Raises `OSError`."""
-        self._tries += 1
+        self._attempts += 1
         self._file = tempfile.TemporaryFile(dir=self._path, prefix="dump-")  # noqa: SIM115 - lives on in `Chunks`
         output = private_descriptor(os.dup(self._file.fileno()))
-        self._ended, ended = private_pipe()
+        self._exit_fd, exit_fd = private_pipe()
         try:
-            self._child = start_child("node.dump", (*self._arguments, str(output)), (ended, output))
+            self._child = start_child("node.dump", (*self._arguments, str(output)), (exit_fd, output))
         except OSError:
             self._file.close()
-            os.close(self._ended)
+            os.close(self._exit_fd)
             raise
         finally:
-            os.close(ended)
+            os.close(exit_fd)
             os.close(output)
-        os.set_blocking(self._ended, False)
+        os.set_blocking(self._exit_fd, False)
 
     def fileno(self) -> int:
         """Readable when the child has ended."""
-        return self._ended
+        return self._exit_fd
 
-    def look(self) -> tuple[int, bytes, Sequence[bytes]] | None:
+    def poll(self) -> tuple[int, bytes, Sequence[bytes]] | None:
         """(durable applied index, mark, chunks) if the child is done; starts a killed one again.
 
         The mark is empty if there was no room for it, on the disk or in memory. Raises `DiskError` if it failed, and
         `OSError` if it could not be started again.
         """
         try:
-            os.read(self._ended, 1)
+            os.read(self._exit_fd, 1)
         except BlockingIOError:
             return None
         self._child.wait()
-        os.close(self._ended)
+        os.close(self._exit_fd)
         if self._child.returncode == 0:
-            return self._finish()
+            return self._read_result()
         self._file.close()
         status = self._child.returncode
-        if status == NO_ROOM_STATUS or (status < 0 and self._tries == DUMP_TRIES_MAX):
-            return NOTHING
+        if status == DISK_FULL_STATUS or (status < 0 and self._attempts == EXPORT_ATTEMPTS_MAX):
+            return EMPTY_EXPORT
         if status == CORRUPT_STATUS:
-            raise corrupt(self._path, "the rows of a snapshot failed verification")
+            raise corruption_error(self._path, "the rows of a snapshot failed verification")
         if status > 0:
             raise DiskError(
                 f"the dump of a span of {self._path} ended with status {status}: see its message on standard error"
@@ -126,53 +126,57 @@ class Dump:
         self.start()
         return None
 
-    def _finish(self) -> tuple[int, bytes, Chunks]:
+    def _read_result(self) -> tuple[int, bytes, ChunkFile]:
         size = os.fstat(self._file.fileno()).st_size
         end = os.pread(self._file.fileno(), FOOTER_BYTES, size - FOOTER_BYTES)
         length = int.from_bytes(end[:4], "big")
         footer = os.pread(self._file.fileno(), length, size - FOOTER_BYTES - length)
         if crc32(footer) != int.from_bytes(end[4:], "big"):
             raise DiskError(f"the dump of a span of {self._path} has a torn footer")
-        index, mark, sizes = decode_plain(footer)
-        return index, mark, Chunks(self._file, sizes)
+        index, replica_state, sizes = decode_plain(footer)
+        return index, replica_state, ChunkFile(self._file, sizes)
 
     def cancel(self) -> None:
         """Stop the child, if it runs, and drop its file."""
-        if self._tries:
+        if self._attempts:
             self._child.kill()
             self._child.wait()
-            os.close(self._ended)
+            os.close(self._exit_fd)
             self._file.close()
 
 
-def copy_small(verifier: Verifier, group: int, first: bytes, last: bytes) -> tuple[int, bytes, Sequence[bytes]] | None:
+def export_inline(
+    verifier: StateVerifier, group_id: int, first: bytes, last: bytes
+) -> tuple[int, bytes, Sequence[bytes]] | None:
     """(durable applied index, mark, at most one chunk) of a small span, None for a larger one."""
-    chunks = list(islice(_chunks(verifier, first, last, SMALL_BYTES), 2))
-    return (*_progress(verifier, group), chunks) if len(chunks) < 2 else None
+    chunks = list(islice(_encode_chunks(verifier, first, last, INLINE_EXPORT_BYTES_MAX), 2))
+    return (*_read_replica_state(verifier, group_id), chunks) if len(chunks) < 2 else None
 
 
-def write_dump(layout: Layout, group: int, first: bytes, last: bytes, file: IO[bytes]) -> None:
+def write_export(trees: StateTrees, group_id: int, first: bytes, last: bytes, file: IO[bytes]) -> None:
     """Write the span's chunks and the footer, all from one commit. Every row is verified against its digest."""
     sizes = []
     with (
-        layout.environment.begin(),
-        open(Path(layout.path) / "data.mdb", "rb") as data,
-        Verifier(layout.path, data.fileno()) as verifier,
+        trees.environment.begin(),
+        open(Path(trees.path) / "data.mdb", "rb") as data,
+        StateVerifier(trees.path, data.fileno()) as verifier,
     ):
-        index, mark = _progress(verifier, group)
-        for chunk in _chunks(verifier, first, last, SNAPSHOT_CHUNK_BYTES):
+        index, replica_state = _read_replica_state(verifier, group_id)
+        for chunk in _encode_chunks(verifier, first, last, SNAPSHOT_CHUNK_BYTES):
             file.write(chunk)
             sizes.append(len(chunk))
-    footer = encode_plain((index, mark, sizes))
+    footer = encode_plain((index, replica_state, sizes))
     file.write(footer + len(footer).to_bytes(4, "big") + crc32(footer).to_bytes(4, "big"))
     file.flush()
 
 
-def _progress(verifier: Verifier, group: int) -> tuple[int, bytes]:
-    return int.from_bytes(verifier.mark(index_key(group)), "big"), verifier.mark(mark_key(group))
+def _read_replica_state(verifier: StateVerifier, group_id: int) -> tuple[int, bytes]:
+    return int.from_bytes(verifier.metadata_value(applied_index_key(group_id)), "big"), verifier.metadata_value(
+        replica_state_key(group_id)
+    )
 
 
-def _chunks(verifier: Verifier, first: bytes, last: bytes, chunk_bytes: int) -> Iterator[bytes]:
+def _encode_chunks(verifier: StateVerifier, first: bytes, last: bytes, chunk_bytes: int) -> Iterator[bytes]:
     lengths, keys, values, size = bytearray(), [], [], 0
     for key, stored in verifier.rows(first, last):
         lengths.append(stored[0])
@@ -188,19 +192,19 @@ def _chunks(verifier: Verifier, first: bytes, last: bytes, chunk_bytes: int) -> 
 
 def main(arguments: Sequence[str]) -> int:
     """`path parent group first last output` (keys in hexadecimal): write the dump to the descriptor `output`."""
-    path, parent, group, first, last, output = arguments
-    end_with_parent(int(parent))
+    path, parent, group_id, first, last, output = arguments
+    exit_with_parent(int(parent))
     try:
-        layout = Layout(path, readonly=True)
+        trees = StateTrees(path, readonly=True)
         with open(int(output), "wb") as file:
-            write_dump(layout, int(group), bytes.fromhex(first), bytes.fromhex(last), file)
-        layout.environment.close()
+            write_export(trees, int(group_id), bytes.fromhex(first), bytes.fromhex(last), file)
+        trees.environment.close()
     except CorruptionError:
         os._exit(CORRUPT_STATUS)  # The node finds the details when it inspects the store.
     except (DiskError, OSError) as error:
-        full = isinstance(error, OSError) and error.errno in FULL
+        full = isinstance(error, OSError) and error.errno in DISK_FULL_ERRNOS
         print(f"argosy: no dump of a span of {path}: {error}", file=sys.stderr)
-        os._exit(NO_ROOM_STATUS if full else 1)  # without another try to write what is left in the buffer
+        os._exit(DISK_FULL_STATUS if full else 1)  # without another try to write what is left in the buffer
     return 0
 
 

@@ -10,8 +10,8 @@ import fcntl
 import os
 from typing import Final
 
-UNSUPPORTED: Final = frozenset((errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY))
-ZEROS_BYTES: Final = 1 << 20  # the largest single write where preallocation is emulated
+UNSUPPORTED_ERRNOS: Final = frozenset((errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY))
+ZERO_FILL_BYTES: Final = 1 << 20  # the largest single write where preallocation is emulated
 
 
 def sync_file(descriptor: int) -> None:
@@ -37,13 +37,13 @@ def _full_sync(descriptor: int) -> bool:
     try:
         fcntl.fcntl(descriptor, command)
     except OSError as error:
-        if error.errno in UNSUPPORTED:
+        if error.errno in UNSUPPORTED_ERRNOS:
             return False
         raise
     return True
 
 
-def extend(descriptor: int, count: int) -> None:
+def preallocate(descriptor: int, count: int) -> None:
     """Append `count` zero bytes to a file and allocate disk blocks for them. Raises `OSError`."""
     offset = os.fstat(descriptor).st_size
     allocate = getattr(os, "posix_fallocate", None)
@@ -52,8 +52,8 @@ def extend(descriptor: int, count: int) -> None:
             allocate(descriptor, offset, count)
             return
         except OSError as error:
-            if error.errno not in UNSUPPORTED:
+            if error.errno not in UNSUPPORTED_ERRNOS:
                 raise
     end = offset + count
     while offset < end:
-        offset += os.pwrite(descriptor, bytes(min(ZEROS_BYTES, end - offset)), offset)
+        offset += os.pwrite(descriptor, bytes(min(ZERO_FILL_BYTES, end - offset)), offset)

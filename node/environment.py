@@ -18,9 +18,9 @@ from typing import Any, Final
 
 import lmdb
 
-from node.directory import sync_folder
-from node.errors import RECOVER, DiskError
-from node.space import Usage
+from node.directory import sync_directory
+from node.errors import RECOVERY_ADVICE, DiskError
+from node.space import LmdbUsage
 
 LIB_VERSION: Final = 0
 FORMAT_3_LIB_VERSION: Final = 1
@@ -37,7 +37,7 @@ CONVERTED_BYTES_PER_COMMIT: Final = 16 << 20
 _log = logging.getLogger("argosy")
 
 
-def map_size(folder: str | Path, divisor: int) -> int:
+def map_size(directory: str | Path, divisor: int) -> int:
     """Return the map size for the environment in `folder`.
 
     Under `ulimit -v`, the map takes one `divisor`th of the address space that is still free. The state takes a third
@@ -48,7 +48,7 @@ def map_size(folder: str | Path, divisor: int) -> int:
         return MAP_BYTES
     file_bytes = 0
     with suppress(OSError):
-        file_bytes = os.stat(Path(folder) / DATA_FILE).st_size
+        file_bytes = os.stat(Path(directory) / DATA_FILE).st_size
     share = min(MAP_BYTES, (limit - _mapped_bytes()) // divisor)
     return max(share, file_bytes + GROWTH_BYTES_MIN) >> 20 << 20
 
@@ -61,7 +61,7 @@ def _mapped_bytes() -> int:
         return 0
 
 
-def open_environment(folder: str | Path, map_bytes: int, **options: Any) -> Any:
+def open_environment(directory: str | Path, map_bytes: int, **options: Any) -> Any:
     """Open the environment in an existing folder. Raises `lmdb.Error`.
 
     No finished read transaction is cached, because a forked child that drops the environment would free the parent's
@@ -69,11 +69,11 @@ def open_environment(folder: str | Path, map_bytes: int, **options: Any) -> Any:
     """
     options = {"lib_version": LIB_VERSION, **options}
     return lmdb.open(
-        str(folder), map_size=map_bytes, mode=0o600, create=False, readahead=False, max_spare_txns=0, **options
+        str(directory), map_size=map_bytes, mode=0o600, create=False, readahead=False, max_spare_txns=0, **options
     )
 
 
-def usage_of(environment: Any, databases: Sequence[Any]) -> Usage:
+def measure_usage(environment: Any, databases: Sequence[Any]) -> LmdbUsage:
     """Return how much of an environment's file its `databases` occupy, or zeros if that cannot be read."""
     try:
         info = environment.info()
@@ -81,13 +81,13 @@ def usage_of(environment: Any, databases: Sequence[Any]) -> Usage:
             stats = [transaction.stat(each) for each in databases] or [environment.stat()]
         file_bytes = os.stat(Path(environment.path()) / DATA_FILE).st_size
     except (lmdb.Error, OSError):
-        return Usage()
+        return LmdbUsage()
     pages = META_PAGES + sum([each["branch_pages"] + each["leaf_pages"] + each["overflow_pages"] for each in stats])
     page_bytes = stats[0]["psize"]
-    return Usage(info["last_txnid"], (info["last_pgno"] + 1) * page_bytes, max(0, file_bytes - pages * page_bytes))
+    return LmdbUsage(info["last_txnid"], (info["last_pgno"] + 1) * page_bytes, max(0, file_bytes - pages * page_bytes))
 
 
-def explain(error: Exception) -> str:
+def describe_error(error: Exception) -> str:
     """Return the text of an error, with the remedy if the memory map is the cause."""
     if isinstance(error, lmdb.MapFullError):
         problem = "the file has outgrown its memory map"
@@ -101,36 +101,38 @@ def explain(error: Exception) -> str:
     return f"{error} ({problem} under `ulimit -v {limit >> 10}`; no data is lost: raise that limit and start again)"
 
 
-def convert_format(folder: Path, databases: Sequence[bytes | None]) -> None:
+def convert_format(directory: Path, databases: Sequence[bytes | None]) -> None:
     """Rewrite the environment in `folder` in data format 1 if it has format 3. Raises `DiskError`.
 
     `databases` names all its databases; None is the main one. The caller must hold the directory's lock. The copy
     replaces the original by an atomic rename, so a crash leaves one complete file.
     """
-    if not _has_format_3(folder / DATA_FILE):
+    if not _has_format_3(directory / DATA_FILE):
         return
-    _log.warning("converting %s from LMDB data format 3 to format 1; this happens once", folder / DATA_FILE)
+    _log.warning("converting %s from LMDB data format 3 to format 1; this happens once", directory / DATA_FILE)
     from lmdb.verify import VerifyError, verify  # Only this rare path needs the module.
 
-    copy = folder / "converted"
+    copy_dir = directory / "converted"
     try:
-        problems = verify(str(folder))  # type: ignore[no-untyped-call]
+        problems = verify(str(directory))  # type: ignore[no-untyped-call]
         if problems:
             raise VerifyError(problems[0])
-        shutil.rmtree(copy, ignore_errors=True)
-        copy.mkdir(mode=0o700)
-        _copy_environment(folder, copy, databases)
-        os.replace(copy / DATA_FILE, folder / DATA_FILE)
-        sync_folder(folder)
+        shutil.rmtree(copy_dir, ignore_errors=True)
+        copy_dir.mkdir(mode=0o700)
+        _copy_environment(directory, copy_dir, databases)
+        os.replace(copy_dir / DATA_FILE, directory / DATA_FILE)
+        sync_directory(directory)
     except VerifyError as error:
-        raise DiskError(f"{folder / DATA_FILE} has LMDB data format 3 and is corrupt: {error}; {RECOVER}") from error
+        raise DiskError(
+            f"{directory / DATA_FILE} has LMDB data format 3 and is corrupt: {error}; {RECOVERY_ADVICE}"
+        ) from error
     except (lmdb.Error, OSError) as error:
         raise DiskError(
-            f"{folder / DATA_FILE} has LMDB data format 3 and could not be converted: {explain(error)}; the data is "
+            f"{directory / DATA_FILE} has LMDB data format 3 and could not be converted: {describe_error(error)}; the data is "
             "intact, and the conversion needs free disk space for one copy of the file"
         ) from error
     finally:
-        shutil.rmtree(copy, ignore_errors=True)
+        shutil.rmtree(copy_dir, ignore_errors=True)
 
 
 def _has_format_3(file: Path) -> bool:
@@ -141,12 +143,12 @@ def _has_format_3(file: Path) -> bool:
         return False  # The integrity check reports a file that is missing or unreadable.
 
 
-def _copy_environment(folder: Path, copy: Path, databases: Sequence[bytes | None]) -> None:
-    size = map_size(folder, STATE_MAP_DIVISOR)
+def _copy_environment(directory: Path, copy_dir: Path, databases: Sequence[bytes | None]) -> None:
+    size = map_size(directory, STATE_MAP_DIVISOR)
     shared = {"max_dbs": len(databases), "lock": False}
     with (
-        open_environment(folder, size, readonly=True, lib_version=FORMAT_3_LIB_VERSION, **shared) as source,
-        open_environment(copy, size, **shared) as target,
+        open_environment(directory, size, readonly=True, lib_version=FORMAT_3_LIB_VERSION, **shared) as source,
+        open_environment(copy_dir, size, **shared) as target,
     ):
         for name in databases:
             with suppress(lmdb.NotFoundError):  # An older data directory lacks some of them.
@@ -154,15 +156,15 @@ def _copy_environment(folder: Path, copy: Path, databases: Sequence[bytes | None
 
 
 def _copy_database(source: Any, target: Any, name: bytes | None) -> None:
-    with source.begin(db=source.open_db(name, create=False)) as reading:
+    with source.begin(db=source.open_db(name, create=False)) as read_txn:
         database = target.open_db(name)
-        cursor = reading.cursor()
+        cursor = read_txn.cursor()
         more = cursor.first()
         while more:
-            with target.begin(write=True, db=database) as writing:
+            with target.begin(write=True, db=database) as write_txn:
                 copied = 0
                 while more and copied < CONVERTED_BYTES_PER_COMMIT:
                     key, value = cursor.item()
-                    writing.put(key, value, append=True)
+                    write_txn.put(key, value, append=True)
                     copied += len(key) + len(value)
                     more = cursor.next()

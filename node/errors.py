@@ -6,7 +6,7 @@ Does not own: `Aborted`, `OutcomeUnknown`, `Unavailable` (txn/errors.py). Read n
 
 # The advice that ends every report of damaged storage. A node cannot tell whether it holds the only copy of some data,
 # so the advice must never be to delete or overwrite anything.
-RECOVER = (
+RECOVERY_ADVICE = (
     "keep this data directory, because it may hold the only copy of some data. If `argosy status` shows that the other "
     "nodes have a quorum for every range, start this node on a new, empty directory and let it join again with --join. "
     "Otherwise restore a backup into a new directory, or see `argosy recover --help`"
@@ -45,7 +45,7 @@ class Malformed(NodeError):
     """Bytes from outside (network, file) that do not have the promised form; nothing was done with them."""
 
 
-class OtherVersion(Malformed):
+class VersionMismatch(Malformed):
     """They are frames of another version."""
 
 

@@ -23,13 +23,13 @@ from typing import Any, TypeVar
 from node.codec import Dispatchable
 
 T = TypeVar("T")
-Flow = Generator[Any, Any, T]
-Done = Callable[[Any, BaseException | None], None]
-HERE = 0  # as the node of a Send: the node that runs the flow
-TIMERS_MIN = 64  # so few need no sweep
-AT_ONCE_MAX = 64  # answers in a row without a wait; who asks on goes the ordinary way
-HEAVY_BYTES = 4 << 10  # at once; less takes no time worth counting
-BYTES_PER_SECOND = 8 << 20  # that a node takes or answers, at least
+Coro = Generator[Any, Any, T]
+DoneCallback = Callable[[Any, BaseException | None], None]
+LOCAL_NODE = 0  # as the node of a Send: the node that runs the flow
+TIMER_SWEEP_MIN = 64  # so few need no sweep
+INLINE_REPLIES_MAX = 64  # answers in a row without a wait; who asks on goes the ordinary way
+LARGE_TRANSFER_BYTES = 4 << 10  # at once; less takes no time worth counting
+BYTES_PER_SECOND_MIN = 8 << 20  # that a node takes or answers, at least
 BUSY_SECONDS_MAX = 4.0  # that a wait becomes longer by: for so long a dead node may be taken for a busy one
 
 
@@ -41,13 +41,19 @@ class Send:
     """
 
     node: int
-    group: int
-    span: int
+    group_id: int
+    range_version: int
     message: Dispatchable
-    seconds: float
+    timeout: float
 
-    def __init__(self, node: int, group: int, span: int, message: Dispatchable, seconds: float) -> None:
-        self.node, self.group, self.span, self.message, self.seconds = node, group, span, message, seconds
+    def __init__(self, node: int, group_id: int, range_version: int, message: Dispatchable, timeout: float) -> None:
+        self.node, self.group_id, self.range_version, self.message, self.timeout = (
+            node,
+            group_id,
+            range_version,
+            message,
+            timeout,
+        )
 
 
 @dataclass(slots=True)
@@ -64,12 +70,12 @@ class Gather:
     With `yield from` the flows are closed along with the one that waits for them.
     """
 
-    parts: tuple[Flow[Any] | Send, ...]
+    parts: tuple[Coro[Any] | Send, ...]
 
-    def __init__(self, parts: tuple[Flow[Any] | Send, ...]) -> None:
+    def __init__(self, parts: tuple[Coro[Any] | Send, ...]) -> None:
         self.parts = parts
 
-    def __iter__(self) -> Flow[tuple[Any, ...]]:
+    def __iter__(self) -> Coro[tuple[Any, ...]]:
         try:
             results: tuple[Any, ...] = yield self
             return results
@@ -80,29 +86,29 @@ class Gather:
 
 
 @dataclass(frozen=True, slots=True)
-class Behind:
+class Spawn:
     """Start a flow that nobody waits for; resumed at once."""
 
-    flow: Flow[Any]
+    coroutine: Coro[Any]
 
 
-class _Crowd:
+class _GatherState:
     """A Gather on its way, and whose. The first exception wins, after all have ended. `waits`: its flow has been left
     waiting."""
 
-    __slots__ = ("done", "error", "flow", "left", "results", "waits")
+    __slots__ = ("coroutine", "done", "error", "remaining", "results", "suspended")
 
-    def __init__(self, flow: Flow[Any], done: Done, left: int) -> None:
-        self.flow, self.done, self.left = flow, done, left
-        self.results: list[Any] = [None] * left
+    def __init__(self, coroutine: Coro[Any], done: DoneCallback, remaining: int) -> None:
+        self.coroutine, self.done, self.remaining = coroutine, done, remaining
+        self.results: list[Any] = [None] * remaining
         self.error: BaseException | None = None
-        self.waits = False
+        self.suspended = False
 
 
-_WAITS: Any = object()  # in place of what a flow goes on with: it goes on later
+_SUSPENDED: Any = object()  # in place of what a flow goes on with: it goes on later
 
 
-class Flows:
+class CoroutineRunner:
     """Runs flows. `send(copy, wish)` is how a Send leaves; it never answers from within. `answer(wish)` is the reply
     to a Send that needs not leave, None where it must.
 
@@ -116,38 +122,40 @@ class Flows:
        just before a wait ends without a reply.
     """
 
-    def __init__(self, send: Callable[[int, Send], None], answer: Callable[[Send], Any] = lambda wish: None) -> None:
+    def __init__(
+        self, send: Callable[[int, Send], None], answer_locally: Callable[[Send], Any] = lambda instruction: None
+    ) -> None:
         self._send = send
-        self._answer = answer
+        self._answer_locally = answer_locally
         # A flow and its `done`, or a crowd and the place in it; the node, the seconds that it may take where that is
         # not busy, and when it is taken for lost in any case.
         self._waiting: dict[int, tuple[Any, Any, int, float, float]] = {}
-        self._sleeping: dict[int, tuple[Flow[Any], Done]] = {}
+        self._sleeping: dict[int, tuple[Coro[Any], DoneCallback]] = {}
         self._timers: list[tuple[float, int]] = []
-        self._timers_max = TIMERS_MIN
-        self._busy: dict[int, float] = {}  # until when a node is, with what is heavy
-        self._starts: dict[int, float] = {}  # the start of the timeout, for the waits whose request was queued
-        self.on_silence: Callable[[int], None] = lambda copy: None
-        self.waits = 0  # that have ever begun: the number of the last one
+        self._sweep_threshold = TIMER_SWEEP_MIN
+        self._busy_until: dict[int, float] = {}  # until when a node is, with what is heavy
+        self._timeout_starts: dict[int, float] = {}  # the start of the timeout, for the waits whose request was queued
+        self.on_no_reply: Callable[[int], None] = lambda request_id: None
+        self.last_wait_id = 0  # that have ever begun: the number of the last one
         self.now = 0.0
         self.wake_at = inf  # when `step` must be called next, by the caller's clock; infinity if nothing waits
 
     def __len__(self) -> int:
         return len(self._waiting)
 
-    def _find_first(self) -> None:
+    def _update_wake_at(self) -> None:
         """The wait whose time was to come first is over."""
         timers = self._timers
         while timers:
-            self.wake_at, number = timers[0]
-            if number in self._sleeping or number in self._waiting:
+            self.wake_at, wait_id = timers[0]
+            if wait_id in self._sleeping or wait_id in self._waiting:
                 return
             heapq.heappop(timers)
         self.wake_at = inf
 
-    def start(self, flow: Flow[Any], done: Done | None = None) -> None:
+    def start(self, coroutine: Coro[Any], done: DoneCallback | None = None) -> None:
         """Run a flow; `done(result, error)` is called at its end, maybe before this returns."""
-        self._resume(flow, done or _raise, None)
+        self._resume(coroutine, done or _raise_on_error, None)
 
     def step(self, now: float) -> None:
         """Time has come to `now`: resume what has waited long enough, with None.
@@ -155,158 +163,167 @@ class Flows:
         Who then sleeps again, be it for no time, sleeps until the next step: others have their turn between.
         """
         self.now = now
-        timers, last = self._timers, self.waits
+        timers, last = self._timers, self.last_wait_id
         while timers and timers[0][0] <= now and timers[0][1] <= last:
-            _, number = heapq.heappop(timers)
-            sleeper = self._sleeping.pop(number, None)
+            _, wait_id = heapq.heappop(timers)
+            sleeper = self._sleeping.pop(wait_id, None)
             if sleeper is not None:
                 self._resume(sleeper[0], sleeper[1], None)
-            elif number in self._waiting:
-                _, _, node, seconds, latest = self._waiting[number]
-                due = min(max(self._busy.get(node, 0.0), self._starts.get(number, 0.0)) + seconds, latest)
+            elif wait_id in self._waiting:
+                _, _, node, seconds, latest = self._waiting[wait_id]
+                due = min(
+                    max(self._busy_until.get(node, 0.0), self._timeout_starts.get(wait_id, 0.0)) + seconds, latest
+                )
                 if due > now:
-                    heapq.heappush(timers, (due, number))
+                    heapq.heappush(timers, (due, wait_id))
                 else:
-                    self.on_silence(number)
-                    self.replied(number, None)
-        self._find_first()
+                    self.on_no_reply(wait_id)
+                    self.on_reply(wait_id, None)
+        self._update_wake_at()
 
-    def weigh(self, node: int, size: int) -> None:
+    def record_transfer(self, node: int, size: int) -> None:
         """So many bytes have come from a node, or go there now (4)."""
-        if size >= HEAVY_BYTES:
-            until = max(self._busy.get(node, 0.0), self.now) + size / BYTES_PER_SECOND
-            self._busy[node] = min(until, self.now + BUSY_SECONDS_MAX)
+        if size >= LARGE_TRANSFER_BYTES:
+            until = max(self._busy_until.get(node, 0.0), self.now) + size / BYTES_PER_SECOND_MIN
+            self._busy_until[node] = min(until, self.now + BUSY_SECONDS_MAX)
 
     def note_busy(self, node: int, seconds: float = 0.0) -> None:
         """Restart the timeouts of the requests to a node after `seconds`, because the node is alive but slow."""
-        self._busy[node] = max(self._busy.get(node, 0.0), self.now + seconds)
+        self._busy_until[node] = max(self._busy_until.get(node, 0.0), self.now + seconds)
 
-    def start_timeout(self, copy: int, at: float) -> None:
+    def start_timeout(self, request_id: int, at: float) -> None:
         """Count the timeout of a request from `at`. Until then the request has not left, so `lost` spares it."""
-        row = self._waiting.get(copy)
+        row = self._waiting.get(request_id)
         if row is None:
             return
-        if copy in self._starts and at < self._starts[copy]:  # its timer may have moved beyond the new timeout
-            heapq.heappush(self._timers, (at + row[3], copy))
+        # its timer may have moved beyond the new timeout
+        if request_id in self._timeout_starts and at < self._timeout_starts[request_id]:
+            heapq.heappush(self._timers, (at + row[3], request_id))
             self.wake_at = min(self.wake_at, at + row[3])
-        self._starts[copy] = at
+        self._timeout_starts[request_id] = at
 
-    def is_abandoned(self, copy: int) -> bool:
+    def is_abandoned(self, request_id: int) -> bool:
         """Return whether the flow that sent a request has ended or was closed. A compiled flow does not reveal that."""
-        row = self._waiting.get(copy)
+        row = self._waiting.get(request_id)
         if row is None:
             return True
-        flow = row[0].flow if type(row[0]) is _Crowd else row[0]
-        return getattr(flow, "gi_frame", flow) is None
+        coroutine = row[0].coroutine if type(row[0]) is _GatherState else row[0]
+        return getattr(coroutine, "gi_frame", coroutine) is None
 
-    def replied(self, copy: int, reply: Any) -> None:
+    def on_reply(self, request_id: int, reply: Any) -> None:
         """The reply to a copy has come; dropped if nobody waits for it any more."""
-        row = self._waiting.pop(copy, None)
+        row = self._waiting.pop(request_id, None)
         if row is None:
             return
-        if self._starts:
-            self._starts.pop(copy, None)
-        if self._timers and self._timers[0][1] == copy:
-            self._find_first()
-        who, then, _, _, _ = row
-        if type(who) is _Crowd:
-            self._ended(who, then, reply, None)
+        if self._timeout_starts:
+            self._timeout_starts.pop(request_id, None)
+        if self._timers and self._timers[0][1] == request_id:
+            self._update_wake_at()
+        waiter, continuation, _, _, _ = row
+        if type(waiter) is _GatherState:
+            self._on_part_done(waiter, continuation, reply, None)
         else:
-            self._resume(who, then, reply)
+            self._resume(waiter, continuation, reply)
 
-    def lost(self, node: int) -> None:
+    def on_disconnect(self, node: int) -> None:
         """The link to a node is gone: everything under way to it is silence."""
-        for copy in [copy for copy, row in self._waiting.items() if row[2] == node]:
-            if self._starts.get(copy, 0.0) > self.now:
+        for request_id in [request_id for request_id, row in self._waiting.items() if row[2] == node]:
+            if self._timeout_starts.get(request_id, 0.0) > self.now:
                 continue
-            self.on_silence(copy)
-            self.replied(copy, None)
+            self.on_no_reply(request_id)
+            self.on_reply(request_id, None)
 
-    def _resume(self, flow: Flow[Any], done: Done, value: Any, error: BaseException | None = None) -> None:
+    def _resume(self, coroutine: Coro[Any], done: DoneCallback, value: Any, error: BaseException | None = None) -> None:
         """Go on until the flow waits or ends. What it has arranged, and who is told of its end, runs outside of it."""
-        left = AT_ONCE_MAX
+        remaining = INLINE_REPLIES_MAX
         while True:
             try:
-                wish = flow.send(value) if error is None else flow.throw(error)
+                instruction = coroutine.send(value) if error is None else coroutine.throw(error)
             except StopIteration as end:
                 value, error = end.value, None
                 break
             except Exception as raised:
                 value, error = None, raised
                 break
-            left -= 1
+            remaining -= 1
             error = None
-            if type(wish) is Send:
-                value = self._answer(wish) if left > 0 else None
+            if type(instruction) is Send:
+                value = self._answer_locally(instruction) if remaining > 0 else None
                 if value is None:
-                    self._ask(flow, done, wish)
+                    self._send_request(coroutine, done, instruction)
                     return
                 continue
-            if type(wish) is Sleep:
-                self._sleeping[self._number(wish.seconds)] = flow, done
+            if type(instruction) is Sleep:
+                self._sleeping[self._start_timer(instruction.seconds)] = coroutine, done
                 return
-            value = self._arrange(flow, done, wish)
-            if value is _WAITS:
+            value = self._dispatch(coroutine, done, instruction)
+            if value is _SUSPENDED:
                 return
-            if type(value) is _Crowd:
+            if type(value) is _GatherState:
                 value, error = tuple(value.results), value.error
         done(value, error)
 
-    def _arrange(self, flow: Flow[Any], done: Done, wish: Any) -> Any:
+    def _dispatch(self, coroutine: Coro[Any], done: DoneCallback, instruction: Any) -> Any:
         """Set any other wish up; what the flow goes on with (a complete crowd: its results or error), or `_WAITS`."""
-        match wish:
+        match instruction:
             case Gather():
-                return self._gather(_Crowd(flow, done, len(wish.parts)), wish.parts)
-            case Behind():
-                self.start(wish.flow)
+                return self._start_gather(_GatherState(coroutine, done, len(instruction.parts)), instruction.parts)
+            case Spawn():
+                self.start(instruction.coroutine)
                 return None
-        wrong = _Crowd(flow, done, 0)
-        wrong.error = AssertionError(f"a flow yielded {wish!r}, which is no wish")
-        return wrong
+        failed = _GatherState(coroutine, done, 0)
+        failed.error = AssertionError(f"a flow yielded {instruction!r}, which is no wish")
+        return failed
 
-    def _ask(self, who: Any, then: Any, wish: Send) -> None:
-        seconds = wish.seconds
-        copy = self._number(seconds)
-        self._waiting[copy] = who, then, wish.node, seconds, self.now + seconds + BUSY_SECONDS_MAX
-        self._send(copy, wish)
+    def _send_request(self, waiter: Any, continuation: Any, instruction: Send) -> None:
+        seconds = instruction.timeout
+        request_id = self._start_timer(seconds)
+        self._waiting[request_id] = (
+            waiter,
+            continuation,
+            instruction.node,
+            seconds,
+            self.now + seconds + BUSY_SECONDS_MAX,
+        )
+        self._send(request_id, instruction)
 
-    def _number(self, seconds: float) -> int:
+    def _start_timer(self, seconds: float) -> int:
         """That of a new wait, whose time is over after so many seconds."""
-        if len(self._timers) >= self._timers_max:
-            self._sweep()
-        self.waits += 1
+        if len(self._timers) >= self._sweep_threshold:
+            self._sweep_timers()
+        self.last_wait_id += 1
         at = self.now + seconds
-        heapq.heappush(self._timers, (at, self.waits))
+        heapq.heappush(self._timers, (at, self.last_wait_id))
         if at < self.wake_at:
             self.wake_at = at
-        return self.waits
+        return self.last_wait_id
 
-    def _sweep(self) -> None:
+    def _sweep_timers(self) -> None:
         timers, waiting, sleeping = self._timers, self._waiting, self._sleeping
         timers[:] = [row for row in timers if row[1] in waiting or row[1] in sleeping]
         heapq.heapify(timers)
-        self._timers_max = max(TIMERS_MIN, 2 * len(timers))
+        self._sweep_threshold = max(TIMER_SWEEP_MIN, 2 * len(timers))
 
-    def _gather(self, crowd: _Crowd, parts: tuple[Flow[Any] | Send, ...]) -> Any:
-        for place, part in enumerate(parts):
+    def _start_gather(self, gather: _GatherState, parts: tuple[Coro[Any] | Send, ...]) -> Any:
+        for index, part in enumerate(parts):
             if not isinstance(part, Send):
-                self.start(part, partial(self._ended, crowd, place))
-            elif (reply := self._answer(part)) is not None:
-                self._ended(crowd, place, reply, None)
+                self.start(part, partial(self._on_part_done, gather, index))
+            elif (reply := self._answer_locally(part)) is not None:
+                self._on_part_done(gather, index, reply, None)
             else:
-                self._ask(crowd, place, part)
-        crowd.waits = crowd.left > 0
-        return _WAITS if crowd.waits else crowd  # no deeper stack, however many in a row need not wait
+                self._send_request(gather, index, part)
+        gather.suspended = gather.remaining > 0
+        return _SUSPENDED if gather.suspended else gather  # no deeper stack, however many in a row need not wait
 
-    def _ended(self, crowd: _Crowd, place: int, value: Any, error: BaseException | None) -> None:
+    def _on_part_done(self, gather: _GatherState, index: int, value: Any, error: BaseException | None) -> None:
         """One of a crowd has: the last one resumes the flow that waits for all."""
-        crowd.results[place] = value
-        crowd.error = crowd.error or error
-        crowd.left -= 1
-        if not crowd.left and crowd.waits:
-            self._resume(crowd.flow, crowd.done, tuple(crowd.results), crowd.error)
+        gather.results[index] = value
+        gather.error = gather.error or error
+        gather.remaining -= 1
+        if not gather.remaining and gather.suspended:
+            self._resume(gather.coroutine, gather.done, tuple(gather.results), gather.error)
 
 
-def _raise(_: Any, error: BaseException | None) -> None:
+def _raise_on_error(_: Any, error: BaseException | None) -> None:
     if error is not None:
         raise error

@@ -26,29 +26,30 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, cast
 
-from node.config import LOOKS_PER_STEP
+from node.config import KEYS_SCANNED_PER_STEP
 from node.context import StoreContext
-from node.flow import Behind, Flow, Send, Sleep
-from node.group import Group
+from node.flow import Coro, Send, Sleep, Spawn
+from node.group import Replica
 from node.machine import Request
-from node.messages import Permitted
-from node.raft.messages import AskLeader
+from node.messages import ReadIndexGrant
+from node.raft.messages import ProbeLeader
 from node.requests import FollowerReadRequest
 
-ASKED_AT_ONCE = 256  # queries that one question stands for
-LEAVE_SECONDS = 0.35  # for the leader's answer, and again for its index: then the client asks the leader itself
+READS_PER_BATCH_MAX = 256  # queries that one question stands for
+# for the leader's answer, and again for its index: then the client asks the leader itself
+READ_INDEX_TIMEOUT_SECONDS = 0.35
 
 
 @dataclass(eq=False, slots=True)
-class _Leave:
+class _ReadGrant:
     """What the leader permitted, and who waits until its index is applied."""
 
     index: int
-    question: Any
+    query: Any
     requests: Sequence[Request]
 
 
-class Following:
+class FollowerReads:
     """The queries of one node that wait for a leader elsewhere.
 
     1. A question leaves after every query that it stands for has come, and all of them name its span version.
@@ -56,95 +57,95 @@ class Following:
     3. `awaited` holds a group exactly while an index is waited for there.
     """
 
-    def __init__(self, host: StoreContext) -> None:
-        self._host = host
-        self._asking: dict[Group, list[Request]] = {}
-        self.awaited: dict[Group, list[_Leave]] = {}
+    def __init__(self, store: StoreContext) -> None:
+        self._store = store
+        self._queued: dict[Replica, list[Request]] = {}
+        self.awaiting_apply: dict[Replica, list[_ReadGrant]] = {}
 
-    def take(self, group: Group, request: Request) -> None:
+    def handle_read(self, replica: Replica, request: Request) -> None:
         """Answer it from the rows, or ask the leader; where this replica leads it is a query like any other."""
-        readable = group.follows and self._readable(group)
-        if readable and self._answers(group, request, None):
+        readable = replica.is_follower and self._is_readable(replica)
+        if readable and self._try_serve(replica, request, None):
             return
-        if not group.follows or not group.raft.leader:
-            group.take(request)
+        if not replica.is_follower or not replica.raft.leader:
+            replica.handle_request(request)
         elif not readable:
-            self._refuse(group, (request,))
-        elif group in self._asking:
-            self._asking[group].append(request)
+            self._redirect_to_leader(replica, (request,))
+        elif replica in self._queued:
+            self._queued[replica].append(request)
         else:
-            self._asking[group] = [request]
-            self._host.start(self._ask_all(group))
+            self._queued[replica] = [request]
+            self._store.start_task(self._request_grants(replica))
 
-    def _ask_all(self, group: Group) -> Flow[None]:
+    def _request_grants(self, replica: Replica) -> Coro[None]:
         """Runs when all that came in the same frames has been taken."""
-        requests = self._asking.pop(group)
-        for first in range(0, len(requests), ASKED_AT_ONCE):
-            yield Behind(self._ask(group, requests[first : first + ASKED_AT_ONCE]))
+        requests = self._queued.pop(replica)
+        for first in range(0, len(requests), READS_PER_BATCH_MAX):
+            yield Spawn(self._request_grant(replica, requests[first : first + READS_PER_BATCH_MAX]))
 
-    def _ask(self, group: Group, requests: Sequence[Request]) -> Flow[None]:
-        span, node = requests[0].span, group.node_of(group.raft.leader)
-        self._refuse(group, [each for each in requests if each.span != span])
-        requests = [each for each in requests if each.span == span]
-        if not node or not self._readable(group):
-            self._refuse(group, requests)
+    def _request_grant(self, replica: Replica, requests: Sequence[Request]) -> Coro[None]:
+        range_version, node = requests[0].range_version, replica.node_of(replica.raft.leader)
+        self._redirect_to_leader(replica, [each for each in requests if each.range_version != range_version])
+        requests = [each for each in requests if each.range_version == range_version]
+        if not node or not self._is_readable(replica):
+            self._redirect_to_leader(replica, requests)
             return
-        question = cast(FollowerReadRequest, requests[0].message).ask(group.machine, requests)
-        reply = yield Send(node, group.number, span, question, LEAVE_SECONDS)
-        if type(reply) is not Permitted:
-            self._refuse(group, requests)
+        query = cast(FollowerReadRequest, requests[0].message).read_index_request(replica.machine, requests)
+        reply = yield Send(node, replica.group_id, range_version, query, READ_INDEX_TIMEOUT_SECONDS)
+        if type(reply) is not ReadIndexGrant:
+            self._redirect_to_leader(replica, requests)
             return
-        leave = _Leave(reply.index, question, requests)
-        if self._use(group, leave):
+        grant = _ReadGrant(reply.index, query, requests)
+        if self._try_serve_grant(replica, grant):
             return
-        self.awaited.setdefault(group, []).append(leave)
-        if group.raft.leader:  # it answers with its commit index: else that comes with the next heartbeat
-            self._host.send_raft(group, group.raft.leader, AskLeader(group.raft.term))
-        yield Sleep(LEAVE_SECONDS)
-        if leave.requests:
-            self._forget(group, leave)
-            self._refuse(group, leave.requests)
+        self.awaiting_apply.setdefault(replica, []).append(grant)
+        if replica.raft.leader:  # it answers with its commit index: else that comes with the next heartbeat
+            self._store.send_raft(replica, replica.raft.leader, ProbeLeader(replica.raft.term))
+        yield Sleep(READ_INDEX_TIMEOUT_SECONDS)
+        if grant.requests:
+            self._remove_grant(replica, grant)
+            self._redirect_to_leader(replica, grant.requests)
 
-    def cycled(self, group: Group) -> None:
+    def on_ready_handled(self, replica: Replica) -> None:
         """The group may have applied what somebody waits for."""
-        for leave in self.awaited.get(group, [])[:]:
-            if self._use(group, leave):
-                self._forget(group, leave)
+        for grant in self.awaiting_apply.get(replica, [])[:]:
+            if self._try_serve_grant(replica, grant):
+                self._remove_grant(replica, grant)
 
-    def _use(self, group: Group, leave: _Leave) -> bool:
+    def _try_serve_grant(self, replica: Replica, grant: _ReadGrant) -> bool:
         """Answer what the leader has permitted, if its index has been applied here."""
-        if group.raft.applied < leave.index or not self._readable(group):
+        if replica.raft.applied < grant.index or not self._is_readable(replica):
             return False
-        for request in leave.requests:
-            self._answers(group, request, leave.question)
-        leave.requests = ()
+        for request in grant.requests:
+            self._try_serve(replica, request, grant.query)
+        grant.requests = ()
         return True
 
-    def _answers(self, group: Group, request: Request, granted: Any) -> bool:
+    def _try_serve(self, replica: Replica, request: Request, granted: Any) -> bool:
         """Whether it is answered, or postponed as the leader's long queries are (node/intake.py); else ask first."""
-        host = self._host
-        if host.budget.total and host.rejects_read(request):
+        store = self._store
+        if store.reply_budget.total and store.reject_read_if_over_budget(request):
             return True
-        if host.looks >= LOOKS_PER_STEP and host.postpones(request):
+        if store.keys_scanned >= KEYS_SCANNED_PER_STEP and store.try_defer(request):
             return True
         query: FollowerReadRequest = request.message  # type: ignore[assignment]
-        reply = query.answer(group.machine, request, granted)
-        host.looks += request.looks
+        reply = query.try_answer(replica.machine, request, granted)
+        store.keys_scanned += request.keys_scanned
         if reply is not None:
-            host.reply(request, reply)
+            store.reply(request, reply)
         return reply is not None
 
-    def _forget(self, group: Group, leave: _Leave) -> None:
-        left = [each for each in self.awaited[group] if each is not leave]
-        if left:
-            self.awaited[group] = left
+    def _remove_grant(self, replica: Replica, grant: _ReadGrant) -> None:
+        remaining = [each for each in self.awaiting_apply[replica] if each is not grant]
+        if remaining:
+            self.awaiting_apply[replica] = remaining
         else:
-            del self.awaited[group]
+            del self.awaiting_apply[replica]
 
-    def _readable(self, group: Group) -> bool:
-        return self._host.replicas.holds(group) and not group.restoring and group.machine is not None
+    def _is_readable(self, replica: Replica) -> bool:
+        return self._store.replicas.contains(replica) and not replica.restoring and replica.machine is not None
 
-    def _refuse(self, group: Group, requests: Sequence[Request]) -> None:
+    def _redirect_to_leader(self, replica: Replica, requests: Sequence[Request]) -> None:
         """The leader is to be asked."""
         for request in requests:
-            self._host.reply(request, group.not_leader())
+            self._store.reply(request, replica.not_leader_reply())

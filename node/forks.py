@@ -9,38 +9,40 @@ import threading
 from typing import Protocol
 from weakref import WeakSet
 
-from node.drivers.interrupts import CODING, within
+from node.drivers.interrupts import CODEC_FUNCTIONS, find_frame
 
-WAIT_SECONDS = 0.001
-WAITS_MAX = 1_000
+POLL_SECONDS = 0.001
+POLLS_MAX = 1_000
 
 
-class Owned(Protocol):
+class ForkAware(Protocol):
     """A driver, or what lies in a node's directory."""
 
-    def let_go_in_child(self) -> None:
+    def release_after_fork(self) -> None:
         """Nothing is to be had from it any more; what belongs to the parent stays as it is."""
         ...
 
 
-owned: WeakSet[Owned] = WeakSet()
+fork_registry: WeakSet[ForkAware] = WeakSet()
 
 
-def _wait_for_coding() -> None:
+def _wait_for_codec() -> None:
     """cbor2 holds a lock now and then, for which the child would wait for ever."""
-    own, codes = threading.get_ident(), CODING.__contains__
-    for _ in range(WAITS_MAX):
-        if not any(within(frame, codes) for thread, frame in sys._current_frames().items() if thread != own):
+    current_thread, is_codec = threading.get_ident(), CODEC_FUNCTIONS.__contains__
+    for _ in range(POLLS_MAX):
+        if not any(
+            find_frame(frame, is_codec) for thread, frame in sys._current_frames().items() if thread != current_thread
+        ):
             return
-        threading.Event().wait(WAIT_SECONDS)
+        threading.Event().wait(POLL_SECONDS)
 
 
-def _let_go() -> None:
+def _release_all() -> None:
     """Once: a child of the child has nothing of them any more."""
-    several = list(owned)
-    owned.clear()
-    for each in several:
-        each.let_go_in_child()
+    resources = list(fork_registry)
+    fork_registry.clear()
+    for each in resources:
+        each.release_after_fork()
 
 
-os.register_at_fork(before=_wait_for_coding, after_in_child=_let_go)
+os.register_at_fork(before=_wait_for_codec, after_in_child=_release_all)

@@ -16,35 +16,38 @@ from struct import Struct
 from typing import Any, Final
 from zlib import crc32
 
-from node.codec import Natural, decode_plain, encode, encode_plain, reader
+from node.codec import UInt, decode_plain, encode, encode_plain, typed_decoder
 from node.config import FRAME_BYTES_MAX, OUTBOX_BYTES_MAX
-from node.errors import Malformed, OtherVersion
-from node.ports import RAFT, REQUESTS, Kind
-from node.wire import Row
+from node.errors import Malformed, VersionMismatch
+from node.ports import RAFT, REQUESTS, FrameKind
+from node.wire import RaftRow
 
 VERSION: Final = 0xA9  # of frames, and of the meaning of all that is in them; the first four bits stay
 HEADER: Final = Struct(">BBII")
-RAFT_ROWS_AT_ONCE: Final = 32  # more are looked at in parts
+RAFT_ROWS_PER_FRAME: Final = 32  # more are looked at in parts
 # A client's REQUESTS frame of this size stays undecoded until it is admitted. It may hold hundreds of small requests,
 # and under heavy overload, decoding them only to reject them would take a third of the node's time.
 BATCH_BYTES_MIN: Final = 2 << 10
 BATCH_BYTES_MAX: Final = 128 << 10
-GATHERED: Final = frozenset((Kind.REQUESTS, Kind.REPLIES, Kind.RAFT, Kind.SUPPORT))  # rows, free to part
-FORMS: Final = {
-    Kind.REQUESTS: tuple[tuple[Natural, Natural, Natural, bytes], ...],
-    Kind.REPLIES: tuple[tuple[Natural, bytes], ...],
-    Kind.RAFT: tuple[Row, ...],
-    Kind.SUPPORT: tuple[bytes, ...],
-    Kind.SNAPSHOT: tuple[Natural, Natural, Natural, int, bytes, Natural],
-    Kind.HEARTBEAT: Natural,
-    Kind.RETURNED: bytes,
+# rows, free to part
+SPLITTABLE_KINDS: Final = frozenset((FrameKind.REQUESTS, FrameKind.REPLIES, FrameKind.RAFT, FrameKind.SUPPORT))
+PAYLOAD_SCHEMAS: Final = {
+    FrameKind.REQUESTS: tuple[tuple[UInt, UInt, UInt, bytes], ...],
+    FrameKind.REPLIES: tuple[tuple[UInt, bytes], ...],
+    FrameKind.RAFT: tuple[RaftRow, ...],
+    FrameKind.SUPPORT: tuple[bytes, ...],
+    FrameKind.SNAPSHOT: tuple[UInt, UInt, UInt, int, bytes, UInt],
+    FrameKind.HEARTBEAT: UInt,
+    FrameKind.RETURNED: bytes,
 }
-_READERS: Final[dict[int, Callable[[bytes | memoryview], Any]]] = {kind: reader(form) for kind, form in FORMS.items()}
+_DECODERS: Final[dict[int, Callable[[bytes | memoryview], Any]]] = {
+    kind: typed_decoder(form) for kind, form in PAYLOAD_SCHEMAS.items()
+}
 
 
 def encode_frame(kind: int, payload: Any) -> bytes:
     """One frame. Raises ValueError if the payload is larger than a frame may be."""
-    return _framed(kind, packed(kind, payload))
+    return _add_header(kind, encode_payload(kind, payload))
 
 
 def encode_frames(kind: int, payload: Any) -> list[bytes]:
@@ -52,46 +55,46 @@ def encode_frames(kind: int, payload: Any) -> list[bytes]:
 
     Of Raft's rows those beyond OUTBOX_BYTES_MAX are lost, as on a full link (node/link.py).
     """
-    if kind == RAFT and len(payload) > RAFT_ROWS_AT_ONCE:
-        return _encode_some(payload)
-    body = packed(kind, payload)
-    if len(body) <= FRAME_BYTES_MAX or kind not in GATHERED or len(payload) < 2:
-        return [_framed(kind, body)]
-    return _encode_parts(kind, payload, len(body))
+    if kind == RAFT and len(payload) > RAFT_ROWS_PER_FRAME:
+        return _encode_raft_rows(payload)
+    body = encode_payload(kind, payload)
+    if len(body) <= FRAME_BYTES_MAX or kind not in SPLITTABLE_KINDS or len(payload) < 2:
+        return [_add_header(kind, body)]
+    return _encode_split(kind, payload, len(body))
 
 
-def _encode_parts(kind: int, payload: Any, size: int) -> list[bytes]:
+def _encode_split(kind: int, payload: Any, size: int) -> list[bytes]:
     rows = max(1, len(payload) * FRAME_BYTES_MAX // (2 * size))  # half a frame, where all are equally large
     parts = [payload[start : start + rows] for start in range(0, len(payload), rows)]
     return [frame for part in parts for frame in encode_frames(kind, part)]
 
 
-def _encode_some(rows: Any) -> list[bytes]:
+def _encode_raft_rows(rows: Any) -> list[bytes]:
     """Raft sends the rest again. When a node comes back, a thousand groups may have a megabyte each for it at once."""
     frames: list[bytes] = []
     size = 0
-    for start in range(0, len(rows), RAFT_ROWS_AT_ONCE):
+    for start in range(0, len(rows), RAFT_ROWS_PER_FRAME):
         if size > OUTBOX_BYTES_MAX:
             break
-        several = encode_frames(RAFT, rows[start : start + RAFT_ROWS_AT_ONCE])
-        size += sum(map(len, several))
-        frames += several
+        chunk_frames = encode_frames(RAFT, rows[start : start + RAFT_ROWS_PER_FRAME])
+        size += sum(map(len, chunk_frames))
+        frames += chunk_frames
     return frames
 
 
-def packed(kind: int, payload: Any) -> bytes:
+def encode_payload(kind: int, payload: Any) -> bytes:
     """The bytes of a payload."""
-    return encode(payload) if kind in _READERS else encode_plain(payload)
+    return encode(payload) if kind in _DECODERS else encode_plain(payload)
 
 
-def unpacked(kind: int, body: bytes | memoryview) -> Any:
+def decode_payload(kind: int, body: bytes | memoryview) -> Any:
     """The payload of these bytes. Raises `Malformed`."""
-    return _READERS[kind](body) if kind in _READERS else decode_plain(body)
+    return _DECODERS[kind](body) if kind in _DECODERS else decode_plain(body)
 
 
-def _framed(kind: int, body: bytes) -> bytes:
+def _add_header(kind: int, body: bytes) -> bytes:
     if len(body) > FRAME_BYTES_MAX:
-        raise ValueError(f"a {Kind(kind).name} frame of {len(body)} bytes; the limit is {FRAME_BYTES_MAX}")
+        raise ValueError(f"a {FrameKind(kind).name} frame of {len(body)} bytes; the limit is {FRAME_BYTES_MAX}")
     return HEADER.pack(VERSION, kind, len(body), crc32(body, kind)) + body
 
 
@@ -102,58 +105,60 @@ class FrameDecoder:
     2. After `Malformed` the stream has no meaning any more: its link must be closed.
     """
 
-    __slots__ = ("_need", "_rest", "defers", "kinds", "limit", "single")
+    __slots__ = ("_buffer", "_needed_bytes", "defer_batches", "kinds", "limit", "single_frame")
 
-    def __init__(self, kinds: Iterable[int] = tuple(Kind), limit: int = FRAME_BYTES_MAX, single: bool = False) -> None:
+    def __init__(
+        self, kinds: Iterable[int] = tuple(FrameKind), limit: int = FRAME_BYTES_MAX, single_frame: bool = False
+    ) -> None:
         """`kinds` are those that may come and `limit` is in payload bytes; `single`: one frame for each `feed`."""
         self.kinds = frozenset(kinds)
         self.limit = limit
-        self.single = single
-        self.defers = False  # whether a batch of requests is handed out as bytes
-        self._rest = bytearray()
-        self._need = HEADER.size
+        self.single_frame = single_frame
+        self.defer_batches = False  # whether a batch of requests is handed out as bytes
+        self._buffer = bytearray()
+        self._needed_bytes = HEADER.size
 
-    def stand(self, kinds: frozenset[int]) -> None:
+    def finish_handshake(self, kinds: frozenset[int]) -> None:
         """The handshake is done: these kinds may come now, as many and as large as frames may be."""
-        self.kinds, self.limit, self.single = kinds, FRAME_BYTES_MAX, False
+        self.kinds, self.limit, self.single_frame = kinds, FRAME_BYTES_MAX, False
 
     def feed(self, received: bytes | memoryview) -> list[tuple[int, Any]]:
         """The frames, (kind, payload), that are whole now. Nothing of `received` is held. Raises `Malformed`."""
-        rest = self._rest
-        if rest:
-            rest += received
-            if len(rest) < self._need:
+        buffered = self._buffer
+        if buffered:
+            buffered += received
+            if len(buffered) < self._needed_bytes:
                 return []
-            self._rest = bytearray()
+            self._buffer = bytearray()
         frames: list[tuple[int, Any]] = []
-        view = memoryview(rest or received)
-        start, size, head = 0, len(view), HEADER.size
-        self._need = head
-        while size - start >= head:
+        view = memoryview(buffered or received)
+        start, size, header_size = 0, len(view), HEADER.size
+        self._needed_bytes = header_size
+        while size - start >= header_size:
             version, kind, length, checksum = HEADER.unpack_from(view, start)
             if version != VERSION or kind not in self.kinds or length > self.limit:
-                raise self._trouble(version, kind, length)
-            end = start + head + length
+                raise self._header_error(version, kind, length)
+            end = start + header_size + length
             if end > size:
-                self._need = head + length
+                self._needed_bytes = header_size + length
                 break
-            body = view[start + head : end]
+            body = view[start + header_size : end]
             if crc32(body, kind) != checksum:
                 raise Malformed(f"a frame of kind {kind} with {length} bytes has a wrong checksum")
-            deferred = self.defers and kind == REQUESTS and BATCH_BYTES_MIN <= length <= BATCH_BYTES_MAX
-            frames.append((kind, bytes(body) if deferred else unpacked(kind, body)))
+            deferred = self.defer_batches and kind == REQUESTS and BATCH_BYTES_MIN <= length <= BATCH_BYTES_MAX
+            frames.append((kind, bytes(body) if deferred else decode_payload(kind, body)))
             start = end
-            if self.single:
+            if self.single_frame:
                 break
         if start < size:
-            self._rest = bytearray(view[start:])
+            self._buffer = bytearray(view[start:])
         return frames
 
-    def _trouble(self, version: int, kind: int, length: int) -> Malformed:
+    def _header_error(self, version: int, kind: int, length: int) -> Malformed:
         if version >> 4 != VERSION >> 4:
             return Malformed(f"bytes are not a frame of version {VERSION:#x} (they begin with {version:#x})")
         if version != VERSION:
-            return OtherVersion(
+            return VersionMismatch(
                 f"the other side runs another version of Argosy (its frames are {version:#x}, ours {VERSION:#x}): "
                 "all nodes and clients of a cluster must run versions that go together"
             )

@@ -11,42 +11,42 @@ from typing import Any, Final
 
 from node.config import (
     ENTRY_BYTES_MAX,
+    KEYS_SCANNED_PER_STEP,
     LARGE_COMMAND_BYTES,
     LARGE_COMMAND_LOAD_MAX,
-    LEADERLESS_SECONDS,
-    LOOKS_PER_STEP,
+    LEADER_WAIT_SECONDS,
     PARKED_REQUESTS_MAX,
-    REQUEST_SECONDS,
+    REQUEST_TIMEOUT_SECONDS,
 )
 from node.context import StoreContext
-from node.desk import Desk
-from node.joining import Company, entries, outcomes
-from node.machine import Answer, Applied, Machine, Permit, Proposal, Request, StartGroup, Wait
-from node.mark import encode_mark
-from node.messages import OVERLOADED, Busy, Done, NotLeader, Permitted
+from node.desk import PendingRequests
+from node.joining import BatchWindow, build_entries, split_outcomes
+from node.machine import Answer, ApplyResult, GrantReadIndex, Proposal, Request, StartGroup, StateMachine, Wait
+from node.mark import encode_replica_state
+from node.messages import OVERLOADED, Busy, Done, NotLeader, ReadIndexGrant
 from node.ports import GroupRecord
 from node.raft.core import Raft
-from node.raft.membership import decode_configuration, members, node_of
+from node.raft.membership import all_members, decode_configuration, node_of
 from node.raft.messages import (
     CHECKPOINT,
     COMMAND,
     Configuration,
     Entry,
-    Kind,
+    EntryKind,
     Propose,
-    ReadRound,
+    ReadIndex,
     Ready,
-    Transfer,
-    Wake,
+    TransferLeadership,
+    Unquiesce,
 )
 from node.requests import CommandRequest
-from node.space import refusal
+from node.space import command_rejection_reason
 
-SERVES: Final = ("serves",)  # the token of requests that came before L1 was fulfilled
-LED: Final = ("led",)  # of queries that came while nobody was known to lead
+LEADER_READY_TOKEN: Final = ("serves",)  # the token of requests that came before L1 was fulfilled
+LEADER_KNOWN_TOKEN: Final = ("led",)  # of queries that came while nobody was known to lead
 
 
-class Group:
+class Replica:
     """A replica and its requests.
 
     1. `waiting` holds the leader's proposed requests by index; it is empty while this replica does not lead, so an
@@ -56,113 +56,135 @@ class Group:
     """
 
     __slots__ = (
-        "_desk", "asked", "booked", "company", "configuration", "crowd", "flushed", "host", "leading", "machine",
-        "marked", "moves", "number", "placed", "raft", "replica", "restoring", "round", "scheduled", "sequence",
+        "_pending",
+        "batch_window",
+        "configuration",
+        "flushed_index",
+        "group_id",
+        "had_request",
+        "indexed_configuration",
+        "last_log_sequence",
+        "leader_term",
+        "liveness_configuration",
+        "machine",
+        "parked_count",
+        "raft",
+        "read_round",
+        "replica_id",
+        "restoring",
+        "saved_configuration",
+        "saved_state_version",
+        "scheduled_at",
+        "store",
     )  # fmt: skip
 
-    def __init__(self, host: StoreContext, number: int, replica: int, raft: Raft, machine: Machine | None) -> None:
-        self._desk: Desk | None = None
-        self.host = host
-        self.number, self.replica = number, replica
+    def __init__(
+        self, store: StoreContext, group_id: int, replica_id: int, raft: Raft, machine: StateMachine | None
+    ) -> None:
+        self._pending: PendingRequests | None = None
+        self.store = store
+        self.group_id, self.replica_id = group_id, replica_id
         self.raft = raft
         self.machine = machine
-        self.marked: Configuration | None = None  # of the durable mark, or what is to become it
-        self.moves = 0  # how often the machine's had moved then
-        self.booked: Configuration | None = None  # both are of node/liveness.py
-        self.placed: Configuration | None = None
+        self.saved_configuration: Configuration | None = None  # of the durable mark, or what is to become it
+        self.saved_state_version = 0  # how often the machine's had moved then
+        self.liveness_configuration: Configuration | None = None  # both are of node/liveness.py
+        self.indexed_configuration: Configuration | None = None
         self.configuration = raft.configuration_at(raft.applied)  # as of what is applied, whatever the log goes on to
-        self.leading = 0  # the term in which `machine.lead` was called, 0 if it does not lead
-        self.flushed = raft.applied
-        self.sequence = 0  # the last record that holds something of this group
-        self.scheduled, self.round, self.restoring = inf, 0, False
-        self.crowd, self.asked = 0, False  # how many are parked; whether a request has come since the last cycle
-        self.company: Company | None = None
+        self.leader_term = 0  # the term in which `machine.lead` was called, 0 if it does not lead
+        self.flushed_index = raft.applied
+        self.last_log_sequence = 0  # the last record that holds something of this group
+        self.scheduled_at, self.read_round, self.restoring = inf, 0, False
+        # how many are parked; whether a request has come since the last cycle
+        self.parked_count, self.had_request = 0, False
+        self.batch_window: BatchWindow | None = None
         if machine is not None:
             machine.configuration = self.configuration
 
     # -- requests --------------------------------------------------------------------------------------------------
 
-    def desk(self) -> Desk:
+    def pending(self) -> PendingRequests:
         """Its requests and what is to be applied."""
-        if self._desk is None:
-            self._desk = Desk()
-        return self._desk
+        if self._pending is None:
+            self._pending = PendingRequests()
+        return self._pending
 
-    def node_of(self, replica: int) -> int:
+    def node_of(self, replica_id: int) -> int:
         """The node on which a replica lives; 0 if nobody knows."""
-        nodes = self.desk().nodes
-        node = nodes.get(replica)
+        nodes = self.pending().node_by_replica
+        node = nodes.get(replica_id)
         if not node:
-            follow = self.raft.follow  # a leader that is leaving may be named there only
-            led = follow.node if follow is not None and follow.replica == replica else 0
-            node = nodes[replica] = led or node_of(self.raft.configuration, replica)
+            follow = self.raft.fortified_leader  # a leader that is leaving may be named there only
+            leader_node = follow.node if follow is not None and follow.replica_id == replica_id else 0
+            node = nodes[replica_id] = leader_node or node_of(self.raft.configuration, replica_id)
         return node
 
     @property
-    def follows(self) -> bool:
+    def is_follower(self) -> bool:
         """Whether requests are sent elsewhere."""
-        return self.raft.leadership is None or self.machine is None
+        return self.raft.leader_state is None or self.machine is None
 
-    def not_leader(self) -> NotLeader:
+    def not_leader_reply(self) -> NotLeader:
         """The reply of a replica that does not lead, with whom it follows."""
         leader = self.raft.leader
-        node = self.node_of(leader) if leader and leader != self.replica else 0
-        return self.host.redirect(self.number, node)
+        node = self.node_of(leader) if leader and leader != self.replica_id else 0
+        return self.store.redirect(self.group_id, node)
 
-    def take(self, request: Request) -> None:
+    def handle_request(self, request: Request) -> None:
         """Begin, or begin again (L4), at the first rule."""
-        host, raft, self.asked = self.host, self.raft, True
-        if self.follows:
-            if raft.asleep or not raft.leader:
-                raft.step(Wake())  # Z4: it may be that nobody leads any more
-            if raft.leader or request.since < host.now or request.message.sort == "command":
-                host.reply(request, self.not_leader())  # a command's sender must know at once that nothing comes of it
-            elif host.is_cut_off():  # It would not hear of the next leader.
-                host.reply(request, self.not_leader())
+        store, raft, self.had_request = self.store, self.raft, True
+        if self.is_follower:
+            if raft.quiesced or not raft.leader:
+                raft.step(Unquiesce())  # Z4: it may be that nobody leads any more
+            if raft.leader or request.arrived_at < store.now or request.message.kind == "command":
+                # a command's sender must know at once that nothing comes of it
+                store.reply(request, self.not_leader_reply())
+            elif store.is_partitioned():  # It would not hear of the next leader.
+                store.reply(request, self.not_leader_reply())
             else:  # who asks again and again finds the next leader no sooner
-                self.park(request, Wait(LED, seconds=LEADERLESS_SECONDS))
-        elif not self.leading:
-            self.park(request, Wait(SERVES))
-        elif request.message.sort == "command":
-            self._take_command(request)
-        elif raft.lease_until > host.now:
+                self.park(request, Wait(LEADER_KNOWN_TOKEN, timeout=LEADER_WAIT_SECONDS))
+        elif not self.leader_term:
+            self.park(request, Wait(LEADER_READY_TOKEN))
+        elif request.message.kind == "command":
+            self._handle_command(request)
+        elif raft.lease_until > store.now:
             self._read(request)
         else:
-            self.desk().reading.append(request)
+            self.pending().queued_reads.append(request)
 
-    def _take_command(self, request: Request) -> None:
-        host, machine = self.host, self.machine
+    def _handle_command(self, request: Request) -> None:
+        store, machine = self.store, self.machine
         assert machine is not None, "a leader has a machine"
         command: CommandRequest = request.message  # type: ignore[assignment]
-        full = refusal(host.state, self.number, command)
-        if full or len(request.body) > ENTRY_BYTES_MAX or not self.raft.accepts_proposals:
-            host.reply(request, Busy(full))
+        stall_reason = command_rejection_reason(store.state, self.group_id, command)
+        if stall_reason or len(request.body) > ENTRY_BYTES_MAX or not self.raft.accepts_proposals:
+            store.reply(request, Busy(stall_reason))
             return
-        if host.state.load() >= (LARGE_COMMAND_LOAD_MAX if len(request.body) >= LARGE_COMMAND_BYTES else 1.0):
-            host.reply(request, OVERLOADED)
+        if store.state.load() >= (LARGE_COMMAND_LOAD_MAX if len(request.body) >= LARGE_COMMAND_BYTES else 1.0):
+            store.reply(request, OVERLOADED)
             return
-        outcome = machine.admit(request, host.now)
+        outcome = machine.admit(request, store.now)
         if type(outcome) is Proposal:
-            self.desk().proposals.append((outcome, request))
+            self.pending().unproposed.append((outcome, request))
         elif type(outcome) is Answer:
-            host.reply(request, outcome.reply)
+            store.reply(request, outcome.reply)
         else:
             assert type(outcome) is Wait, "admit answers, proposes or waits"
             self.park(request, outcome)
 
     def _read(self, request: Request) -> None:
-        host, machine = self.host, self.machine
+        store, machine = self.store, self.machine
         assert machine is not None, "a leader has a machine"
-        if host.budget.total and host.rejects_read(request):
+        if store.reply_budget.total and store.reject_read_if_over_budget(request):
             return
-        if host.looks >= LOOKS_PER_STEP and host.postpones(request):
+        if store.keys_scanned >= KEYS_SCANNED_PER_STEP and store.try_defer(request):
             return
-        outcome = machine.read(request, host.now)
-        host.looks += request.looks
+        outcome = machine.read(request, store.now)
+        store.keys_scanned += request.keys_scanned
         if type(outcome) is Answer:
-            host.reply(request, outcome.reply)
-        elif type(outcome) is Permit:  # no less than what is applied, also in the middle of an apply
-            host.reply(request, Permitted(self.raft.handed))
+            store.reply(request, outcome.reply)
+        elif type(outcome) is GrantReadIndex:  # no less than what is applied, also in the middle of an apply
+            store.reply(request, ReadIndexGrant(self.raft.applying))
         else:
             assert type(outcome) is Wait, "read answers, waits or permits"
             self.park(request, outcome)
@@ -170,253 +192,263 @@ class Group:
     def park(self, request: Request, wait: Wait, reply: Any = None) -> None:
         """Let a request wait for a token; with a `reply`, only the reply waits. Busy where too many wait already."""
         token = wait.token
-        if reply is None and self.crowd >= PARKED_REQUESTS_MAX:
-            self.host.reply(request, OVERLOADED)
+        if reply is None and self.parked_count >= PARKED_REQUESTS_MAX:
+            self.store.reply(request, OVERLOADED)
             return
-        self.crowd += 1
-        desk = self.desk()
-        desk.parked.setdefault(token, []).append((request, reply))
-        until = self.host.now + wait.seconds
-        if until < desk.alarms.get(token, inf):  # one for all: each wakes all of them
-            desk.alarms[token] = until
-            self.host.timers.alarm(until, self, token)
-        if wait.flow is not None and token not in desk.behind:
-            desk.behind.add(token)
-            self.host.start(wait.flow, lambda _, __: self._ended(token))
+        self.parked_count += 1
+        pending = self.pending()
+        pending.parked.setdefault(token, []).append((request, reply))
+        deadline = self.store.now + wait.timeout
+        if deadline < pending.park_deadlines.get(token, inf):  # one for all: each wakes all of them
+            pending.park_deadlines[token] = deadline
+            self.store.timers.add_timeout(deadline, self, token)
+        if wait.coroutine is not None and token not in pending.running_tokens:
+            pending.running_tokens.add(token)
+            self.store.start_task(wait.coroutine, lambda _, __: self._on_wait_task_done(token))
 
-    def _ended(self, token: Hashable) -> None:
-        self.desk().behind.discard(token)
-        self.wake(token)
+    def _on_wait_task_done(self, token: Hashable) -> None:
+        self.pending().running_tokens.discard(token)
+        self.unpark(token)
 
-    def ring(self, token: Hashable) -> None:
+    def on_timeout(self, token: Hashable) -> None:
         """An alarm: who waits for this token has waited for long enough, if none has rung since it was set."""
-        if self.desk().alarms.get(token, inf) <= self.host.now:
-            self.wake(token)
+        if self.pending().park_deadlines.get(token, inf) <= self.store.now:
+            self.unpark(token)
 
-    def wake(self, token: Hashable) -> None:
+    def unpark(self, token: Hashable) -> None:
         """Who waits for this token begins again; who is older than its deadline is dropped."""
-        rows = self.desk().parked.pop(token, None)
+        rows = self.pending().parked.pop(token, None)
         if rows is None:
             return
-        del self.desk().alarms[token]
-        self.crowd -= len(rows)
-        oldest = self.host.now - REQUEST_SECONDS
+        del self.pending().park_deadlines[token]
+        self.parked_count -= len(rows)
+        oldest = self.store.now - REQUEST_TIMEOUT_SECONDS
         for request, reply in rows:
             if reply is not None:
-                self.host.reply(request, reply)
-            elif request.since >= oldest:
-                self.host.hand_over(request)
-        self.host.touch(self)
+                self.store.reply(request, reply)
+            elif request.arrived_at >= oldest:
+                self.store.dispatch_to_replica(request)
+        self.store.schedule(self)
 
     def stop(self) -> None:
         """This replica goes: what waits here is sent elsewhere."""
-        self._follow()
+        self._on_leadership_lost()
 
-    def hand_on(self, target: int) -> str | None:
+    def transfer_leadership(self, target: int) -> str | None:
         """Have another voter lead; why not, if the core does not take the order."""
-        self.host.touch(self)
-        if self.desk().proposals:  # what was admitted is proposed first: else readers would wait for it for ever
+        self.store.schedule(self)
+        if self.pending().unproposed:  # what was admitted is proposed first: else readers would wait for it for ever
             self._propose()
-        return self.raft.step(Transfer(target))
+        return self.raft.step(TransferLeadership(target))
 
     # -- the cycle -------------------------------------------------------------------------------------------------
 
-    def cycle(self) -> None:
+    def handle_ready(self) -> None:
         """All that the core wants done, until it wants nothing more."""
-        desk = self.desk()
-        self._roles(desk)
+        pending = self.pending()
+        self._sync_role(pending)
         while True:
-            if desk.proposals:
+            if pending.unproposed:
                 self._propose()
-            if desk.reading:
-                self._ask_round()
+            if pending.queued_reads:
+                self._start_read_round()
             ready = self.raft.ready()
             if ready is None:
                 break
-            more = self._carry_out(ready, desk)
+            more = self._process_ready(ready, pending)
             if more or ready.committed:
-                self._roles(desk)
+                self._sync_role(pending)
             if not more:
                 break
-        if self.leading and self.machine is not None:
-            for flow in self.machine.duties(self.host.now):
-                self.host.start(flow)
-        if self.raft.asleep and not self.asked:  # who is asked in its sleep, for ticks or to read, is so again soon
-            self.company = None
-            desk.nodes.clear()
-            if desk.is_empty():
-                self._desk = None
-        self.asked = False
+        if self.leader_term and self.machine is not None:
+            for coroutine in self.machine.background_tasks(self.store.now):
+                self.store.start_task(coroutine)
+        # who is asked in its sleep, for ticks or to read, is so again soon
+        if self.raft.quiesced and not self.had_request:
+            self.batch_window = None
+            pending.node_by_replica.clear()
+            if pending.is_empty():
+                self._pending = None
+        self.had_request = False
 
     def _propose(self) -> None:
-        desk = self.desk()
-        rows, desk.proposals = desk.proposals, []
-        self.company = Company(self.host.now)
+        pending = self.pending()
+        rows, pending.unproposed = pending.unproposed, []
+        self.batch_window = BatchWindow(self.store.now)
         bodies, index = [], self.raft.log.last_index
-        for body, request in entries(rows):
+        for body, request in build_entries(rows):
             index += 1
-            desk.waiting[index] = request
+            pending.proposed[index] = request
             bodies.append(body)
         self.raft.step(Propose(bodies))
         assert index == self.raft.log.last_index, "the core appended all or nothing"
 
-    def _ask_round(self) -> None:
-        self.round += 1
-        desk = self.desk()
-        desk.rounds[self.round], desk.reading = desk.reading, []
-        self.raft.step(ReadRound(self.round))
+    def _start_read_round(self) -> None:
+        self.read_round += 1
+        pending = self.pending()
+        pending.reads_by_round[self.read_round], pending.queued_reads = pending.queued_reads, []
+        self.raft.step(ReadIndex(self.read_round))
 
-    def _roles(self, desk: Desk) -> None:
+    def _sync_role(self, pending: PendingRequests) -> None:
         """Tell the machine when its leadership begins and ends (L1: not before an own entry is applied)."""
         raft = self.raft
-        leads = raft.term if raft.leadership is not None else 0
-        if leads == self.leading and (leads or not desk.parked):
+        leader_term = raft.term if raft.leader_state is not None else 0
+        if leader_term == self.leader_term and (leader_term or not pending.parked):
             return
-        if self.leading and leads != self.leading:
-            self._follow()
-        elif not leads and SERVES in desk.parked:
-            self.wake(SERVES)
-        if raft.leader and LED in desk.parked:
-            self.wake(LED)
-        if leads and not self.leading and raft.serves and self.machine is not None:
-            self.leading = raft.term
-            self.machine.lead(raft.term)
-            self.wake(SERVES)
+        if self.leader_term and leader_term != self.leader_term:
+            self._on_leadership_lost()
+        elif not leader_term and LEADER_READY_TOKEN in pending.parked:
+            self.unpark(LEADER_READY_TOKEN)
+        if raft.leader and LEADER_KNOWN_TOKEN in pending.parked:
+            self.unpark(LEADER_KNOWN_TOKEN)
+        if leader_term and not self.leader_term and raft.can_serve and self.machine is not None:
+            self.leader_term = raft.term
+            self.machine.on_become_leader(raft.term)
+            self.unpark(LEADER_READY_TOKEN)
 
-    def _follow(self) -> None:
+    def _on_leadership_lost(self) -> None:
         """Leadership is over. What was proposed is not answered (F3); the rest never was proposed."""
-        if self.leading:
+        if self.leader_term:
             assert self.machine is not None, "who led has a machine"
-            self.leading = 0
-            self.machine.follow()
-        self.company, desk = None, self.desk()
-        desk.waiting.clear()
-        desk.ordered.clear()
-        rounds, parked, desk.rounds, desk.parked, self.crowd = desk.rounds, desk.parked, {}, {}, 0
-        desk.alarms.clear()
-        unproposed = [request for _, request in desk.proposals] + desk.reading + list(chain(*rounds.values()))
-        desk.proposals, desk.reading = [], []
+            self.leader_term = 0
+            self.machine.on_step_down()
+        self.batch_window, pending = None, self.pending()
+        pending.proposed.clear()
+        pending.config_changes.clear()
+        rounds, parked, pending.reads_by_round, pending.parked, self.parked_count = (
+            pending.reads_by_round,
+            pending.parked,
+            {},
+            {},
+            0,
+        )
+        pending.park_deadlines.clear()
+        unproposed = (
+            [request for _, request in pending.unproposed] + pending.queued_reads + list(chain(*rounds.values()))
+        )
+        pending.unproposed, pending.queued_reads = [], []
         for request, reply in chain(*parked.values()):
             if reply is None:
                 unproposed.append(request)
             else:
-                self.host.reply(request, reply)
+                self.store.reply(request, reply)
         for request in unproposed:
-            self.host.reply(request, self.not_leader())
+            self.store.reply(request, self.not_leader_reply())
 
-    def _carry_out(self, ready: Ready, desk: Desk) -> bool:
+    def _process_ready(self, ready: Ready, pending: PendingRequests) -> bool:
         """Do it; whether it can have given the core more to do. To write and to send cannot: it hears of that later.
         And to a follower's core it does not matter what is applied."""
-        host = self.host
-        if ready.hard is not None:  # with every change of the log there is one
-            change = GroupRecord(self.number, ready.hard, ready.first, ready.entries, ready.base)
-            host.records.persist(self, change, ready.promises)
-        elif ready.promises:
-            host.records.promise(self, ready.promises)
+        store = self.store
+        if ready.hard_state is not None:  # with every change of the log there is one
+            change = GroupRecord(self.group_id, ready.hard_state, ready.first_index, ready.entries, ready.base)
+            store.log_batcher.persist(self, change, ready.messages_after_append)
+        elif ready.messages_after_append:
+            store.log_batcher.send_after_sync(self, ready.messages_after_append)
         for target, message in ready.messages:
-            host.send_raft(self, target, message)
+            store.send_raft(self, target, message)
         if ready.committed:
-            desk.backlog.append((ready.commit_first, ready.committed))
+            pending.apply_queue.append((ready.first_committed_index, ready.committed))
             size = 0
             for entry in ready.committed:
                 size += len(entry.body)
-            if size < host.settings.apply_later_bytes:
-                self.apply()
+            if size < store.settings.deferred_apply_bytes:
+                self.apply_committed()
             else:
-                host.apply_soon(self)
-        if not ready.rare:
-            if desk.proposals or desk.reading:
+                store.schedule_apply(self)
+        if not ready.has_uncommon:
+            if pending.unproposed or pending.queued_reads:
                 return True
-            return self.raft.leadership is not None and self.raft.has_more()
-        self._carry_out_rare(ready)
+            return self.raft.leader_state is not None and self.raft.has_ready()
+        self._process_rare_ready(ready)
         return True
 
-    def _carry_out_rare(self, ready: Ready) -> None:
-        host = self.host
-        self.apply()  # each of these looks at the rows
-        for token, index in ready.rounds:
+    def _process_rare_ready(self, ready: Ready) -> None:
+        store = self.store
+        self.apply_committed()  # each of these looks at the rows
+        for token, index in ready.read_states:
             assert index <= self.raft.applied, "a round is handed out when its index is applied"
-            for request in self.desk().rounds.pop(token, ()):
+            for request in self.pending().reads_by_round.pop(token, ()):
                 self._read(request)
-        for request in chain(*(self.desk().rounds.pop(token, ()) for token in ready.dropped)):
-            host.reply(request, self.not_leader())
-        for follower in ready.snapshots:
-            host.snapshots.begin(self, follower)
-        if ready.restore is not None:
-            host.snapshots.take_offer(self, ready.restore)
+        for request in chain(*(self.pending().reads_by_round.pop(token, ()) for token in ready.dropped_reads)):
+            store.reply(request, self.not_leader_reply())
+        for follower in ready.snapshot_targets:
+            store.snapshots.queue_snapshot(self, follower)
+        if ready.snapshot is not None:
+            store.snapshots.handle_offer(self, ready.snapshot)
 
     # -- applying ----------------------------------------------------------------------------------------------------
 
-    def apply(self) -> None:
+    def apply_committed(self) -> None:
         """Apply what is committed and was handed out."""
-        desk = self.desk()
-        backlog, desk.backlog = desk.backlog, []
-        for first, committed in backlog:
-            self._apply(first, committed)
+        pending = self.pending()
+        apply_queue, pending.apply_queue = pending.apply_queue, []
+        for first, committed in apply_queue:
+            self._apply_entries(first, committed)
 
-    def _apply(self, first: int, entries: Sequence[Entry]) -> None:
-        machine, waiting = self.machine, self.desk().waiting
+    def _apply_entries(self, first_index: int, entries: Sequence[Entry]) -> None:
+        machine, proposed = self.machine, self.pending().proposed
         assert machine is not None, "a replica applies only after its first snapshot"
-        index, configured = first, False
-        moves = machine.moves if len(entries) > 1 else 0
+        index, config_changed = first_index, False
+        state_version = machine.state_version if len(entries) > 1 else 0
         for entry in entries:
             kind, body = entry.kind, entry.body
             if kind == COMMAND:
-                if index > first and (configured or machine.moves != moves):
-                    self._seal(index - 1)  # if this one has effects, the mark of before it cannot be had any more
-                    moves = self.moves
-                request = waiting.pop(index, None) if waiting else None
+                if index > first_index and (config_changed or machine.state_version != state_version):
+                    # if this one has effects, the mark of before it cannot be had any more
+                    self._commit_batch(index - 1)
+                    state_version = self.saved_state_version
+                request = proposed.pop(index, None) if proposed else None
                 applied = machine.apply(body, request)
                 if applied.effects:
-                    self.host.state.seal(self.number, index - 1, None)
+                    self.store.state.commit_batch(self.group_id, index - 1, None)
                     for effect in applied.effects:
                         if isinstance(effect, StartGroup):
-                            self.host.replicas.split_off(self, effect)
+                            self.store.replicas.apply_split(self, effect)
                         else:
-                            self._seal(index)  # the longer span is durable no later than the other's tombstone
-                            self.host.replicas.absorb(self, effect)
+                            self._commit_batch(index)  # the longer span is durable no later than the other's tombstone
+                            self.store.replicas.apply_merge(self, effect)
                 if request is not None:
-                    for each, outcome in outcomes(request, applied):
-                        self._answer(each, outcome)
-                    if self.company is not None:
-                        self.company.answered(request, self.host.now, self.host.steps)
-                for token in applied.wakes:
-                    self.wake(token)
-            elif kind == Kind.CONFIGURATION:
+                    for each, outcome in split_outcomes(request, applied):
+                        self._reply_applied(each, outcome)
+                    if self.batch_window is not None:
+                        self.batch_window.on_replied(request, self.store.now, self.store.steps)
+                for token in applied.wake_tokens:
+                    self.unpark(token)
+            elif kind == EntryKind.CONFIGURATION:
                 self.configuration = machine.configuration = decode_configuration(body)
-                configured = True
+                config_changed = True
             elif body == CHECKPOINT:
-                self._seal(index)
-                self.host.state.digest(self.number, index, *machine.span())
+                self._commit_batch(index)
+                self.store.state.digest(self.group_id, index, *machine.span())
             index += 1
-        self._seal(index - 1)
+        self._commit_batch(index - 1)
         self.raft.applied_to(index - 1)
-        if configured:
-            self._configured()
+        if config_changed:
+            self._on_configuration_applied()
 
-    def _configured(self) -> None:
+    def _on_configuration_applied(self) -> None:
         """A configuration is applied: done is what ordered it or an earlier one, but not by its joint half. A replica
         that it leaves out goes, unless it came later: a newcomer's snapshot may be older than other changes."""
         if not self.configuration.outgoing:
-            ordered = self.desk().ordered
-            for version in [each for each in ordered if each <= self.configuration.version]:
-                for request in ordered.pop(version):
-                    self.host.reply(request, Done())
-        came = self.replica < self.configuration.next_replica
-        if came and all(each.replica != self.replica for each in members(self.configuration)):
-            self.host.replicas.drop(self.number, self.replica)
+            config_changes = self.pending().config_changes
+            for version in [each for each in config_changes if each <= self.configuration.version]:
+                for request in config_changes.pop(version):
+                    self.store.reply(request, Done())
+        was_added = self.replica_id < self.configuration.next_replica_id
+        if was_added and all(each.replica_id != self.replica_id for each in all_members(self.configuration)):
+            self.store.replicas.remove(self.group_id, self.replica_id)
 
-    def _answer(self, request: Request, applied: Applied) -> None:
+    def _reply_applied(self, request: Request, applied: ApplyResult) -> None:
         if applied.wait is not None:
             self.park(request, applied.wait, applied.reply)
         else:
-            self.host.reply(request, applied.reply)
+            self.store.reply(request, applied.reply)
 
-    def _seal(self, index: int) -> None:
+    def _commit_batch(self, index: int) -> None:
         """One atomic batch: rows, applied index, and the mark if it has changed (traps 4)."""
         assert self.machine is not None, "a replica applies only after its first snapshot"
-        configuration, moves, mark = self.configuration, self.machine.moves, None
-        if moves != self.moves or configuration is not self.marked:
-            mark = encode_mark(self.replica, configuration, self.machine.mark())
-            self.marked, self.moves = configuration, moves
-        self.host.state.seal(self.number, index, mark)
+        configuration, state_version, replica_state = self.configuration, self.machine.state_version, None
+        if state_version != self.saved_state_version or configuration is not self.saved_configuration:
+            replica_state = encode_replica_state(self.replica_id, configuration, self.machine.encode_state())
+            self.saved_configuration, self.saved_state_version = configuration, state_version
+        self.store.state.commit_batch(self.group_id, index, replica_state)

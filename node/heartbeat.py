@@ -16,7 +16,7 @@ Beats are counted instead of seconds, so a pause of this process counts as one b
 from math import inf
 from typing import Final, NamedTuple
 
-BEAT_SECONDS: Final = 0.15
+HEARTBEAT_INTERVAL_SECONDS: Final = 0.15
 PROBE_AFTER: Final = 2
 # The first beat may come at once, so this is 0.6 to 0.75 s: less than the first timeout of a request.
 SUSPECT_AFTER: Final = 5
@@ -33,15 +33,15 @@ def reason_to_close(missed: int, unacknowledged: bool) -> str:
     if missed >= SUSPECT_AFTER and unacknowledged:
         return "heartbeats are not answered and packets are not acknowledged: check the network and its firewalls"
     if missed >= CLOSE_AFTER:
-        return f"heartbeats have not been answered for {CLOSE_AFTER * BEAT_SECONDS:.0f} s"
+        return f"heartbeats have not been answered for {CLOSE_AFTER * HEARTBEAT_INTERVAL_SECONDS:.0f} s"
     return ""
 
 
-class _Probes(NamedTuple):
+class _ProbeSeries(NamedTuple):
     """A series of probes with rising counts: when the first and the latest arrived, and the latest count."""
 
-    since: float
-    latest: float
+    first_at: float
+    latest_at: float
     missed: int
 
 
@@ -57,60 +57,69 @@ class FailureDetector:
         self.wake_at = inf  # when `beat` is due
         self._missed: dict[int, int] = {}
         self._receiving: set[int] = set()
-        self._probes: dict[int, _Probes] = {}
+        self._probes: dict[int, _ProbeSeries] = {}
 
-    def expect(self, link: int, now: float) -> None:
+    def watch(self, conn_id: int, now: float) -> None:
         """Watch a connection until something arrives on it."""
-        if link not in self._missed:
-            self._missed[link] = 0
-            if self.wake_at > now + BEAT_SECONDS:
-                self.wake_at = now + BEAT_SECONDS
+        if conn_id not in self._missed:
+            self._missed[conn_id] = 0
+            if self.wake_at > now + HEARTBEAT_INTERVAL_SECONDS:
+                self.wake_at = now + HEARTBEAT_INTERVAL_SECONDS
 
-    def clear(self, link: int) -> None:
+    def clear(self, conn_id: int) -> None:
         """Stop watching a connection, because a frame has arrived on it or it is closed."""
-        if self._missed.pop(link, 0) >= SUSPECT_AFTER and not self._is_one_way(link):
-            self.suspects.discard(link)
+        if self._missed.pop(conn_id, 0) >= SUSPECT_AFTER and not self._is_one_way(conn_id):
+            self.suspects.discard(conn_id)
         if self._receiving:
-            self._receiving.discard(link)
+            self._receiving.discard(conn_id)
 
-    def probed(self, link: int, missed: int, now: float) -> None:
+    def on_probe(self, conn_id: int, missed: int, now: float) -> None:
         """Note a probe from another node. If its count keeps rising although we answer, the peer does not hear us.
 
         The probes that pile up during a pause of this process arrive together, so they do not look like that.
         """
-        last = self._probes.get(link)
-        self._probes[link] = _Probes(now if last is None or missed <= last.missed else last.since, now, missed)
-        self.wake_at = min(self.wake_at, now + BEAT_SECONDS)
+        last = self._probes.get(conn_id)
+        self._probes[conn_id] = _ProbeSeries(
+            now if last is None or missed <= last.missed else last.first_at, now, missed
+        )
+        self.wake_at = min(self.wake_at, now + HEARTBEAT_INTERVAL_SECONDS)
 
-    def _is_one_way(self, link: int) -> bool:
-        probes = self._probes.get(link)
-        return probes is not None and probes.latest - probes.since > (SUSPECT_AFTER - PROBE_AFTER) * BEAT_SECONDS
+    def _is_one_way(self, conn_id: int) -> bool:
+        probes = self._probes.get(conn_id)
+        return (
+            probes is not None
+            and probes.latest_at - probes.first_at > (SUSPECT_AFTER - PROBE_AFTER) * HEARTBEAT_INTERVAL_SECONDS
+        )
 
-    def receiving(self, link: int, now: float) -> None:
+    def on_partial_frame(self, conn_id: int, now: float) -> None:
         """Count part of a frame as a sign of life, and send one back with the next beat.
 
         The peer's probes are queued behind that frame, so they cannot be answered in time on a slow network.
         """
-        self.clear(link)
-        self._receiving.add(link)
-        self.wake_at = min(self.wake_at, now + BEAT_SECONDS)
+        self.clear(conn_id)
+        self._receiving.add(conn_id)
+        self.wake_at = min(self.wake_at, now + HEARTBEAT_INTERVAL_SECONDS)
 
     def wake_by(self, at: float) -> None:
         """Have a beat follow soon after `at`, for a caller that shares this timer."""
         if self.wake_at == inf:
             self.wake_at = at
 
-    def beat(self, now: float) -> list[tuple[int, int]]:
+    def tick(self, now: float) -> list[tuple[int, int]]:
         """Count a missed beat for each watched connection. Returns the heartbeats to send, as (link, payload)."""
-        heartbeats = [(link, RECEIVING) for link in sorted(self._receiving)]
+        heartbeats = [(conn_id, RECEIVING) for conn_id in sorted(self._receiving)]
         self._receiving.clear()
-        for link in self._missed:
-            self._missed[link] = missed = self._missed[link] + 1
+        for conn_id in self._missed:
+            self._missed[conn_id] = missed = self._missed[conn_id] + 1
             if missed >= PROBE_AFTER:
-                heartbeats.append((link, missed))
-        for link in [link for link, probes in self._probes.items() if now - probes.latest > 2 * BEAT_SECONDS]:
-            del self._probes[link]
-        self.suspects = {link for link, missed in self._missed.items() if missed >= SUSPECT_AFTER}
-        self.suspects.update([link for link in self._probes if self._is_one_way(link)])
-        self.wake_at = now + BEAT_SECONDS if self._missed or self._probes else inf
+                heartbeats.append((conn_id, missed))
+        for conn_id in [
+            conn_id
+            for conn_id, probes in self._probes.items()
+            if now - probes.latest_at > 2 * HEARTBEAT_INTERVAL_SECONDS
+        ]:
+            del self._probes[conn_id]
+        self.suspects = {conn_id for conn_id, missed in self._missed.items() if missed >= SUSPECT_AFTER}
+        self.suspects.update([conn_id for conn_id in self._probes if self._is_one_way(conn_id)])
+        self.wake_at = now + HEARTBEAT_INTERVAL_SECONDS if self._missed or self._probes else inf
         return heartbeats

@@ -6,18 +6,18 @@ wait, and every command, goes the ordinary way (`Host`). Does not own what a que
 
 from typing import TYPE_CHECKING, Any, cast
 
-from node.config import LOOKS_PER_STEP
-from node.flow import HERE, Send
-from node.machine import Answer, Machine, Request
+from node.config import KEYS_SCANNED_PER_STEP
+from node.flow import LOCAL_NODE, Send
+from node.machine import Answer, Request, StateMachine
 from node.requests import QueryRequest
 
 if TYPE_CHECKING:
-    from node.host import Host
+    from node.host import Store
 
-FLOWS_LINK = -2  # the link of requests that this node's own flows send to itself
+LOCAL_CONNECTION = -2  # the link of requests that this node's own flows send to itself
 
 
-class Here:
+class LocalReader:
     """Answers from memory.
 
     1. The look at the lease, the tick that the query wants (asked for now, so after the query: O3, C2a) and the
@@ -25,32 +25,34 @@ class Here:
     2. Flows never run inside of a group's cycle, so a machine is never read in the middle of an apply.
     """
 
-    def __init__(self, host: "Host") -> None:
-        self._host = host
+    def __init__(self, store: "Store") -> None:
+        self._store = store
 
-    def led(self, number: int) -> Machine | None:
+    def leased_machine(self, group_id: int) -> StateMachine | None:
         """The machine of a group that this node leads under a lease, for what is done with it in this very step."""
-        host = self._host
-        group = host.replicas.groups.get(number)
-        if group is None or group.raft.term != group.leading or not group.raft.lease_until > host.now:
+        store = self._store
+        replica = store.replicas.by_group.get(group_id)
+        if replica is None or replica.raft.term != replica.leader_term or not replica.raft.lease_until > store.now:
             return None
-        return group.machine
+        return replica.machine
 
-    def answer(self, wish: Send) -> Any:
+    def try_read(self, instruction: Send) -> Any:
         """The reply to a query for a group that this node leads under a lease; None if it must be asked otherwise."""
-        host, message = self._host, wish.message
-        if wish.node not in (HERE, host.identity.node) or message.sort != "query":
+        store, message = self._store, instruction.message
+        if instruction.node not in (LOCAL_NODE, store.identity.node) or message.kind != "query":
             return None
-        if host.looks >= LOOKS_PER_STEP and cast(QueryRequest, message).is_long:
+        if store.keys_scanned >= KEYS_SCANNED_PER_STEP and cast(QueryRequest, message).is_long:
             return None
-        machine = self.led(wish.group)
-        tick = host.assembly.tick() if machine is not None and message.wants_tick else 0
-        if machine is None or tick is None:
+        machine = self.leased_machine(instruction.group_id)
+        timestamp = store.hooks.try_timestamp() if machine is not None and message.needs_timestamp else 0
+        if machine is None or timestamp is None:
             return None
-        now = host.now
-        request = Request(FLOWS_LINK, 0, wish.group, wish.span, b"", message, now, tick)
+        now = store.now
+        request = Request(
+            LOCAL_CONNECTION, 0, instruction.group_id, instruction.range_version, b"", message, now, timestamp
+        )
         outcome = machine.read(request, now)
-        host.looks += request.looks
-        for flow in machine.duties(now):  # a group that is only asked does not cycle
-            host.start(flow)
+        store.keys_scanned += request.keys_scanned
+        for coroutine in machine.background_tasks(now):  # a group that is only asked does not cycle
+            store.start_task(coroutine)
         return outcome.reply if type(outcome) is Answer else None

@@ -10,57 +10,57 @@ from typing import Any
 
 from mypy_extensions import mypyc_attr
 
-from node.admission import LIGHT_STEP_EVENTS, Admission
+from node.admission import LIGHT_STEP_EVENTS, RequestAdmission
 from node.budget import LARGE_REPLY_BYTES
 from node.codec import Dispatchable, encode
-from node.config import DISK_SILENT_SECONDS, FLUSH_LOAD, INBOX_REQUESTS_MAX, Settings
+from node.config import DISK_STALL_WARNING_SECONDS, FLUSH_LOAD, INBOX_REQUESTS_MAX, NodeSettings
 from node.context import StoreContext
-from node.delivery import deliver
-from node.flow import HERE, Done, Flow, Flows, Send
-from node.group import Group
-from node.here import FLOWS_LINK, Here
-from node.intake import Intake
-from node.liveness import Liveness
+from node.delivery import handle_frame
+from node.flow import LOCAL_NODE, Coro, CoroutineRunner, DoneCallback, Send
+from node.group import Replica
+from node.here import LOCAL_CONNECTION, LocalReader
+from node.intake import Dispatcher
+from node.liveness import ReplicaLiveness
 from node.machine import Request
 from node.messages import OVERLOADED, NotLeader
 from node.outbox import OVERLOADED_BODY, Outbox
 from node.ports import (
-    Assembly,
-    Digested,
-    Dumped,
+    Connected,
+    DigestComputed,
+    Disconnected,
+    DiskFailed,
     Effects,
-    Failed,
-    Flushed,
     Frame,
     Hello,
-    Identity,
-    JournalPort,
-    LinkDown,
-    LinkUp,
-    Receiving,
-    Restored,
-    Role,
-    StatePort,
-    Synced,
-    Unsent,
+    LogStorePort,
+    LogSynced,
+    NodeIdentity,
+    PartialFrame,
+    PeerRole,
+    SendBacklog,
+    SnapshotExported,
+    SnapshotRestored,
+    StateFlushed,
+    StateStorePort,
+    StoreHooks,
 )
-from node.raft.messages import Message, Tick
-from node.records import Records
-from node.relief import relieve
-from node.replicas import Replicas
+from node.raft.messages import RaftMessage, Tick
+from node.records import LogWriteBatcher
+from node.relief import drain_leaders_on_full_disk
+from node.replicas import ReplicaManager
 from node.requests import QueryRequest
 from node.scrub import Scrubber
-from node.snapshots import Snapshots
-from node.timers import Timers
-from node.wire import pack_row
+from node.snapshots import SnapshotManager
+from node.timers import ReplicaTimers
+from node.wire import encode_raft_row
 
 STEP_ROUNDS_MAX = 10_000
-FLOW_ROUNDS_MAX = 100  # in which flows go on in one step; each may ask some 64 questions whose answers are known
-Move = tuple[Callable[..., None], Any, Any]
+COROUTINE_ROUNDS_MAX = 100  # in which flows go on in one step; each may ask some 64 questions whose answers are known
+Resumption = tuple[Callable[..., None], Any, Any]
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)  # the simulated world listens to hosts
-class Host(StoreContext):
+class Store(StoreContext):
     """All groups of one node.
 
     1. A step never blocks and never loses an event.
@@ -70,356 +70,384 @@ class Host(StoreContext):
 
     def __init__(
         self,
-        identity: Identity,
-        journal: JournalPort,
-        state: StatePort,
-        assembly: Assembly,
-        chance: Callable[[], float],
-        settings: Settings,
+        identity: NodeIdentity,
+        log_store: LogStorePort,
+        state: StateStorePort,
+        hooks: StoreHooks,
+        rng: Callable[[], float],
+        settings: NodeSettings,
         now: float,
     ) -> None:
         super().__init__(identity, settings, state, now)
-        self.assembly = assembly
-        self.stopped: str | None = None
-        self.outlived = ""  # the address of another process that runs as this node, if it stopped for that
-        self.left = False  # stopped because the node is of the cluster no more: nothing has failed
-        self.outbox = Outbox(assembly.routes.address)
-        self.admission = Admission()
-        self.here = Here(self)
-        self.flows = Flows(self._send_wish, self.here.answer)
-        self.flows.now = now
-        self.liveness = Liveness(self, self.outbox, now)
-        self.replicas = Replicas(self, journal, state, assembly, self.liveness, chance)
-        self.snapshots = Snapshots(self, self.outbox, self.replicas, state, assembly)
+        self.hooks = hooks
+        self.stop_reason: str | None = None
+        self.superseded_by = ""  # the address of another process that runs as this node, if it stopped for that
+        self.removed_from_cluster = False  # stopped because the node is of the cluster no more: nothing has failed
+        self.outbox = Outbox(hooks.routes.address)
+        self.admission = RequestAdmission()
+        self.local_reader = LocalReader(self)
+        self.coroutines = CoroutineRunner(self._send_request, self.local_reader.try_read)
+        self.coroutines.now = now
+        self.liveness = ReplicaLiveness(self, self.outbox, now)
+        self.replicas = ReplicaManager(self, log_store, state, hooks, self.liveness, rng)
+        self.snapshots = SnapshotManager(self, self.outbox, self.replicas, state, hooks)
         self._inbox: list[Request] = []
-        self._moves: list[Move] = []  # of flows: they never run inside of a group's cycle
-        self._due = False  # a flow has sent something since the last step ended
+        self._resumptions: list[Resumption] = []  # of flows: they never run inside of a group's cycle
+        self._has_pending_sends = False  # a flow has sent something since the last step ended
         self.scrubber = Scrubber(self)
-        self.intake = Intake(self, {**self.scrubber.services(), **assembly.services}, assembly.ticks)
-        self._touched: dict[Group, None] = {}
-        self.cycled: list[Group] = []  # in the last step, or told something
-        self._stirred: dict[int, None] = {}
-        self.records = Records(self)
-        self._behind: dict[Group, None] = {}  # groups with entries to apply
-        self.timers = Timers(self.replicas.groups.get)
+        self.dispatcher = Dispatcher(self, {**self.scrubber.services(), **hooks.services}, hooks.fetch_timestamps)
+        self._ready_queue: dict[Replica, None] = {}
+        self.processed: list[Replica] = []  # in the last step, or told something
+        self._changed_groups: dict[int, None] = {}
+        self.log_batcher = LogWriteBatcher(self)
+        self._apply_queue: dict[Replica, None] = {}  # groups with entries to apply
+        self.timers = ReplicaTimers(self.replicas.by_group.get)
         self.replicas.recover()
         monitors = self.replicas.disk_monitors
         if monitors:
-            self.start(self.intake.disk.run(monitors))
-            self.start(relieve(self, self.outbox, monitors, self.intake.refuse_held))
+            self.start_task(self.dispatcher.disk.run(monitors))
+            self.start_task(drain_leaders_on_full_disk(self, self.outbox, monitors, self.dispatcher.reject_batched))
 
     @property
     def wake_at(self) -> float:
         """When `step` must be called next even if nothing happens, in seconds of the node's clock."""
-        if self._due or self._moves or self._behind or self.intake.postponed:
+        if self._has_pending_sends or self._resumptions or self._apply_queue or self.dispatcher.deferred:
             return self.now
-        first = self.flows.wake_at
+        first = self.coroutines.wake_at
         if self.outbox.detector.wake_at < first:
             first = self.outbox.detector.wake_at
         if self.liveness.wake_at < first:
             first = self.liveness.wake_at
-        if self.timers.soonest < first and (timed := self.timers.wake_at()) < first:
+        if self.timers.earliest < first and (timed := self.timers.wake_at()) < first:
             first = timed
-        return min(first, self.intake.wake_at) if self.intake.held else first
+        return min(first, self.dispatcher.wake_at) if self.dispatcher.batched else first
 
-    def short(self) -> str:
+    def write_stall_reason(self) -> str:
         """Why this node takes no writes, for want of room or of an answer of its disk; empty if it does."""
-        seconds = int(self.records.silence)
-        if seconds < DISK_SILENT_SECONDS:
-            return self.replicas.short()
+        seconds = int(self.log_batcher.stall_seconds)
+        if seconds < DISK_STALL_WARNING_SECONDS:
+            return self.replicas.write_stall_reason()
         return f"node {self.identity.node} takes no writes: its disk has not answered for {seconds} s"
 
     def hello(self) -> Hello:
         """What this node says first on a link."""
-        who = self.identity
-        return Hello(Role.NODE, who.cluster, who.node, who.life, who.address, self.assembly.routes.control_nodes())
+        identity = self.identity
+        return Hello(
+            PeerRole.NODE,
+            identity.cluster,
+            identity.node,
+            identity.incarnation,
+            identity.address,
+            self.hooks.routes.pd_addresses(),
+        )
 
-    def begin(self, now: float, flow: Flow[Any], done: Done) -> bool:
+    def spawn(self, now: float, coroutine: Coro[Any], done: DoneCallback) -> bool:
         """Run a flow of a caller in this process as far as it goes without a wait; the next step takes what it sent."""
-        flows = self.flows
-        self.now = flows.now = now
-        waits = flows.waits
-        flows.start(flow, done)
-        return flows.waits != waits or len(self._moves) > 0
+        coroutines = self.coroutines
+        self.now = coroutines.now = now
+        waits = coroutines.last_wait_id
+        coroutines.start(coroutine, done)
+        return coroutines.last_wait_id != waits or len(self._resumptions) > 0
 
-    def ask(self, now: float, wish: Send) -> Any:
+    def try_read(self, now: float, instruction: Send) -> Any:
         """The reply to a caller's query, if it is known here and its answer leaves nothing to do; else None."""
-        self.now = self.flows.now = now
-        reply = self.here.answer(wish)
-        return None if self._moves else reply
+        self.now = self.coroutines.now = now
+        reply = self.local_reader.try_read(instruction)
+        return None if self._resumptions else reply
 
     # -- the step --------------------------------------------------------------------------------------------------
 
     def step(self, now: float, events: Sequence[Any]) -> Effects:
         """Take what happened; return what to do."""
-        stopped = self.stopped  # not asked directly: compiled, it would have to stay None to the step's end
-        if stopped is not None:
-            return Effects(stop=stopped)
-        if now - self.now > DISK_SILENT_SECONDS:
-            self.records.pardon(now)  # it was this node that stood still
-        self.now = self.flows.now = now
+        stop_reason = self.stop_reason  # not asked directly: compiled, it would have to stay None to the step's end
+        if stop_reason is not None:
+            return Effects(stop_reason=stop_reason)
+        if now - self.now > DISK_STALL_WARNING_SECONDS:
+            self.log_batcher.reset_stall_timer(now)  # it was this node that stood still
+        self.now = self.coroutines.now = now
         self.steps += 1
-        self.looks = 0
-        self.cycled = []
-        if self._behind:
-            self._catch_up()
-        if self.intake.postponed:
-            self.intake.go_on()
+        self.keys_scanned = 0
+        self.processed = []
+        if self._apply_queue:
+            self._apply_committed()
+        if self.dispatcher.deferred:
+            self.dispatcher.resume_deferred()
         self.admission.is_light_step = len(events) <= LIGHT_STEP_EVENTS
         for event in events:
             _HANDLERS[type(event)](self, event)
-        if now >= self.timers.soonest:
-            self._clock()
-        if now >= self.flows.wake_at:
-            self.flows.step(now)
+        if now >= self.timers.earliest:
+            self._fire_timers()
+        if now >= self.coroutines.wake_at:
+            self.coroutines.step(now)
         if now >= self.liveness.wake_at:
             self.liveness.tick()
         if now >= self.outbox.detector.wake_at:
             self.outbox.tick(now)
-        if self.intake.interruptible:
-            self.intake.interrupt_if_cut_off()
-        self._settle_down()
-        while self._behind and not self.records.gathered:
-            self._catch_up()
-            self._settle_down()
-        if self.intake.held and self.intake.release():
-            self._settle_down()
-        effects = Effects([], [], [], self.records.take() if self.records.gathered else None, self.stopped)
+        if self.dispatcher.interruptible:
+            self.dispatcher.interrupt_if_partitioned()
+        self._run_until_idle()
+        while self._apply_queue and not self.log_batcher.batch:
+            self._apply_committed()
+            self._run_until_idle()
+        if self.dispatcher.batched and self.dispatcher.release_batches():
+            self._run_until_idle()
+        effects = Effects(
+            [], [], [], self.log_batcher.pop_record() if self.log_batcher.batch else None, self.stop_reason
+        )
         if effects.record is not None and self.state.load() >= FLUSH_LOAD:
-            self.intake.flush_early()
-        if self.admission.answered:
+            self.dispatcher.flush_early()
+        if self.admission.completed:
             self.admission.end_step()
-        if self.budget.total:
+        if self.reply_budget.total:
             self._close_stalled_clients()
-        self.outbox.empty_into(effects, now)
-        self._due = False
+        self.outbox.drain_into(effects, now)
+        self._has_pending_sends = False
         return effects
 
     def _close_stalled_clients(self) -> None:
         """End the step for the reply budget, and free it of the clients that have stopped reading."""
-        for link in self.budget.end_step(self.now):
-            if link not in self.outbox.node_of:
-                self.outbox.hang_up(link)
+        for conn_id in self.reply_budget.end_step(self.now):
+            if conn_id not in self.outbox.node_by_connection:
+                self.outbox.disconnect(conn_id)
 
-    def _settle_down(self) -> None:
+    def _run_until_idle(self) -> None:
         """Cycle until nothing is left to do in this step: local requests and woken groups come round again.
 
         Where only flows go on and on, the next step goes on with them: it comes at once, but takes what else has come.
         """
-        rounds, intake = 0, self.intake
-        while self._touched or self._inbox or intake.ticking or (self._moves and rounds < FLOW_ROUNDS_MAX):
+        rounds, dispatcher = 0, self.dispatcher
+        while (
+            self._ready_queue
+            or self._inbox
+            or dispatcher.awaiting_timestamp
+            or (self._resumptions and rounds < COROUTINE_ROUNDS_MAX)
+        ):
             rounds += 1
             assert rounds <= STEP_ROUNDS_MAX, "a step does not come to rest: a flow or a group wakes itself at once"
-            if self._moves:
-                moves, self._moves = self._moves, []
-                for move, what, outcome in moves:
-                    move(what, outcome)
+            if self._resumptions:
+                resumptions, self._resumptions = self._resumptions, []
+                for resume, target, outcome in resumptions:
+                    resume(target, outcome)
             if self._inbox:
                 inbox, self._inbox = self._inbox, []
                 for request in inbox:
-                    intake.take(request)
-            if intake.ticking:
-                intake.ask_ticks()
-            if self._touched:
-                touched, self._touched = self._touched, {}
-                self.cycled += touched
-                for group in touched:
-                    self._cycle(group)
+                    dispatcher.dispatch(request)
+            if dispatcher.awaiting_timestamp:
+                dispatcher.assign_timestamps()
+            if self._ready_queue:
+                ready, self._ready_queue = self._ready_queue, {}
+                self.processed += ready
+                for replica in ready:
+                    self._handle_ready(replica)
 
-    def _catch_up(self) -> None:
+    def _apply_committed(self) -> None:
         """Apply what is committed."""
-        behind, self._behind = self._behind, {}
-        for group in behind:
-            if self.replicas.holds(group):
-                self.touch(group)
-                group.apply()
+        apply_queue, self._apply_queue = self._apply_queue, {}
+        for replica in apply_queue:
+            if self.replicas.contains(replica):
+                self.schedule(replica)
+                replica.apply_committed()
 
-    def _clock(self) -> None:
+    def _fire_timers(self) -> None:
         """Timers of groups and of parked requests that are due."""
-        for group in self.timers.due(self.now, len(self.cycled) + len(self._touched)):
-            self.touch(group)
-            if group.raft.deadline <= self.now:
-                group.raft.step(Tick(self.now))
-        self.timers.ring(self.now)
+        for replica in self.timers.pop_due(self.now, len(self.processed) + len(self._ready_queue)):
+            self.schedule(replica)
+            if replica.raft.deadline <= self.now:
+                replica.raft.step(Tick(self.now))
+        self.timers.fire_timeouts(self.now)
 
-    def _cycle(self, group: Group) -> None:
+    def _handle_ready(self, replica: Replica) -> None:
         """Let a group cycle; then what it waits for, and who waits for it, may be another."""
-        groups, number, raft = self.replicas.groups, group.number, group.raft
-        if groups.get(number) is not group:
+        replicas, group_id, raft = self.replicas.by_group, replica.group_id, replica.raft
+        if replicas.get(group_id) is not replica:
             return
-        group.cycle()
-        if groups.get(number) is not group:
+        replica.handle_ready()
+        if replicas.get(group_id) is not replica:
             return  # its own cycle has removed it
-        if raft.asleep:
-            self.replicas.rest(group)
-        if raft.asleep or group.booked is not raft.configuration:
-            self.liveness.cycled(group)
-        if self.intake.following.awaited:
-            self.intake.following.cycled(group)
-        if raft.deadline < group.scheduled:
-            self.timers.cycled(group)
+        if raft.quiesced:
+            self.replicas.on_quiesced(replica)
+        if raft.quiesced or replica.liveness_configuration is not raft.configuration:
+            self.liveness.on_ready_handled(replica)
+        if self.dispatcher.follower_reads.awaiting_apply:
+            self.dispatcher.follower_reads.on_ready_handled(replica)
+        if raft.deadline < replica.scheduled_at:
+            self.timers.reschedule(replica)
 
-    def touch(self, group: Group) -> None:
+    def schedule(self, replica: Replica) -> None:
         """Let the group know the time, and cycle before the step ends. A leader does at once what is due; an election
         waits for its turn (node/timers.py), and for what else has come."""
-        if group not in self._touched:
-            self._touched[group] = None
-            self._stirred[group.number] = None
-            raft = group.raft
+        if replica not in self._ready_queue:
+            self._ready_queue[replica] = None
+            self._changed_groups[replica.group_id] = None
+            raft = replica.raft
             raft.now = self.now
-            if raft.deadline <= self.now and raft.leadership is not None:
+            if raft.deadline <= self.now and raft.leader_state is not None:
                 raft.step(Tick(self.now))
 
-    def answered(self, group: Group) -> None:
+    def schedule_if_ready(self, replica: Replica) -> None:
         """A core has taken the answer of its disk or of another replica: the group cycles only if that gives it more to
         do, and most answers of a quorum do not."""
-        if group.raft.has_more():
-            self.touch(group)
+        if replica.raft.has_ready():
+            self.schedule(replica)
         else:
-            self.cycled.append(group)
+            self.processed.append(replica)
 
-    def stir(self, number: int) -> None:
+    def mark_changed(self, group_id: int) -> None:
         """A group has gone."""
-        self._stirred[number] = None
+        self._changed_groups[group_id] = None
 
-    def take_stirred(self) -> dict[int, None]:
+    def pop_changed_groups(self) -> dict[int, None]:
         """Groups that were stepped, have come or have gone since the last call."""
-        stirred, self._stirred = self._stirred, {}
-        return stirred
+        changed, self._changed_groups = self._changed_groups, {}
+        return changed
 
     # -- events ----------------------------------------------------------------------------------------------------
 
-    def take_requests(self, requests: list[Request]) -> None:
+    def handle_requests(self, requests: list[Request]) -> None:
         """Requests of one frame."""
         if len(requests) + len(self._inbox) > INBOX_REQUESTS_MAX:
             for request in requests:
                 self.reply(request, OVERLOADED)
         else:
             for request in requests:
-                self.intake.take(request)
+                self.dispatcher.dispatch(request)
 
-    def _on_link_up(self, event: LinkUp) -> None:
-        if event.hello.role == Role.NODE:
-            self.outbox.up(event.hello.node, event.link)
-            self.assembly.routes.learn_control(event.hello.routes)
+    def _on_connected(self, event: Connected) -> None:
+        if event.hello.role == PeerRole.NODE:
+            self.outbox.on_connected(event.hello.node, event.conn_id)
+            self.hooks.routes.update_pd_nodes(event.hello.routes)
         elif event.client_certificate:
-            self.intake.client_certificates.add(event.link)
+            self.dispatcher.client_cert_connections.add(event.conn_id)
 
-    def _on_link_down(self, event: LinkDown) -> None:
-        node = self.outbox.down(event.link, event.node, self.now)
+    def _on_disconnected(self, event: Disconnected) -> None:
+        node = self.outbox.on_disconnected(event.conn_id, event.node, self.now)
         if node:
-            self.flows.lost(node)
-        elif event.link >= 0:
-            self.intake.abandon(event.link)
-        self.budget.update(Unsent(event.link, 0, self.now))
+            self.coroutines.on_disconnect(node)
+        elif event.conn_id >= 0:
+            self.dispatcher.on_client_closed(event.conn_id)
+        self.reply_budget.update(SendBacklog(event.conn_id, 0, self.now))
 
-    def _on_receiving(self, event: Receiving) -> None:
-        self.outbox.detector.receiving(event.link, self.now)
+    def _on_receiving(self, event: PartialFrame) -> None:
+        self.outbox.detector.on_partial_frame(event.conn_id, self.now)
 
-    def _on_unsent(self, event: Unsent) -> None:
-        self.budget.update(event)
+    def _on_unsent(self, event: SendBacklog) -> None:
+        self.reply_budget.update(event)
 
-    def _on_synced(self, event: Synced) -> None:
-        self.records.synced(event.sequence)
-        self.replicas.synced(event.sequence)
-        self.intake.answered()
+    def _on_log_synced(self, event: LogSynced) -> None:
+        self.log_batcher.on_synced(event.sequence)
+        self.replicas.on_log_synced(event.sequence)
+        self.dispatcher.on_log_synced()
 
-    def _on_flushed(self, event: Flushed) -> None:
-        for number, index in event.marks:
-            self.replicas.flushed(number, index)
+    def _on_state_flushed(self, event: StateFlushed) -> None:
+        for group_id, index in event.applied_indexes:
+            self.replicas.on_state_flushed(group_id, index)
 
-    def _on_dumped(self, event: Dumped) -> None:
-        self.snapshots.dumped(event)
+    def _on_snapshot_exported(self, event: SnapshotExported) -> None:
+        self.snapshots.on_exported(event)
 
-    def _on_digested(self, event: Digested) -> None:
-        self.scrubber.digested(event)
+    def _on_digest(self, event: DigestComputed) -> None:
+        self.scrubber.on_digest(event)
 
-    def _on_restored(self, event: Restored) -> None:
-        self.snapshots.restored(event.group)
+    def _on_restored(self, event: SnapshotRestored) -> None:
+        self.snapshots.on_restored(event.group_id)
 
-    def _on_failed(self, event: Failed) -> None:
-        self.stopped = f"node {self.identity.node} stops: {event.what}"
+    def _on_failed(self, event: DiskFailed) -> None:
+        self.stop_reason = f"node {self.identity.node} stops: {event.reason}"
 
     # -- what groups and flows need --------------------------------------------------------------------------------
 
     def reply(self, request: Request, reply: Dispatchable) -> None:
         """Answer one request."""
-        if request.link == FLOWS_LINK:
-            self._moves.append((self.flows.replied, request.copy, reply))
+        if request.conn_id == LOCAL_CONNECTION:
+            self._resumptions.append((self.coroutines.on_reply, request.request_id, reply))
             return
         body = encode(reply)
         if len(body) >= LARGE_REPLY_BYTES:
             # A proxied read is a service here, and only its reply shows that it has changed nothing.
-            refusable = reply.holds_rows or request.message.sort == "query"
-            if not self.budget.take(request.link, len(body), refusable):
+            rejectable = reply.holds_rows or request.message.kind == "query"
+            if not self.reply_budget.try_reserve(request.conn_id, len(body), rejectable):
                 body = OVERLOADED_BODY
         if self.admission.total:
-            self.admission.answered.append(request)
-        self.outbox.reply(request.link, request.copy, body)
+            self.admission.completed.append(request)
+        self.outbox.send_reply(request.conn_id, request.request_id, body)
 
-    def rejects_read(self, request: Request) -> bool:
+    def reject_read_if_over_budget(self, request: Request) -> bool:
         """Answer a read with `OVERLOADED` if its connection has no room for rows. Returns whether it did."""
         query: QueryRequest = request.message  # type: ignore[assignment]
-        if not query.returns_rows or self.budget.has_room(request.link):
+        if not query.returns_rows or self.reply_budget.has_capacity(request.conn_id):
             return False
         self.reply(request, OVERLOADED)
         return True
 
-    def postpones(self, request: Request) -> bool:
+    def try_defer(self, request: Request) -> bool:
         """Defer a long query to the next step. Returns False if the query must run now."""
-        return self.intake.postpones(request)
+        return self.dispatcher.try_defer(request)
 
-    def hand_over(self, request: Request) -> None:
+    def dispatch_to_replica(self, request: Request) -> None:
         """Dispatch a request to its replica again."""
-        self.intake.hand_over(request)
+        self.dispatcher.dispatch_to_replica(request)
 
-    def is_cut_off(self) -> bool:
+    def is_partitioned(self) -> bool:
         """Return whether this node cannot reach a majority of the placement driver's members."""
-        return self.intake.is_cut_off()
+        return self.dispatcher.is_partitioned()
 
-    def redirect(self, group: int, node: int) -> NotLeader:
+    def redirect(self, group_id: int, node: int) -> NotLeader:
         """The reply that names who may lead a group, with the address where that is known."""
-        address = self.assembly.routes.address(node) if node else None
-        return NotLeader(group, node, address or "")
+        address = self.hooks.routes.address(node) if node else None
+        return NotLeader(group_id, node, address or "")
 
-    def start(self, flow: Flow[Any], done: Done | None = None) -> None:
+    def start_task(self, coroutine: Coro[Any], done: DoneCallback | None = None) -> None:
         """Run a flow behind: from this step on, or from the next one if none is under way."""
-        self._moves.append((self.flows.start, flow, done))
+        self._resumptions.append((self.coroutines.start, coroutine, done))
 
-    def _send_wish(self, copy: int, wish: Send) -> None:
-        self._due, node = True, wish.node
-        if node in (HERE, self.identity.node):
-            command = wish.message.sort == "command"
-            body = encode(wish.message) if command else b""
-            self.flows.weigh(node, len(body))
-            self._inbox.append(Request(FLOWS_LINK, copy, wish.group, wish.span, body, wish.message, self.now))
+    def _send_request(self, request_id: int, instruction: Send) -> None:
+        self._has_pending_sends, node = True, instruction.node
+        if node in (LOCAL_NODE, self.identity.node):
+            command = instruction.message.kind == "command"
+            body = encode(instruction.message) if command else b""
+            self.coroutines.record_transfer(node, len(body))
+            self._inbox.append(
+                Request(
+                    LOCAL_CONNECTION,
+                    request_id,
+                    instruction.group_id,
+                    instruction.range_version,
+                    body,
+                    instruction.message,
+                    self.now,
+                )
+            )
         else:
-            body = encode(wish.message)
-            self.flows.weigh(node, len(body))
-            direct = wish.message.keeps_order
-            self.outbox.request(node, (copy, wish.group, wish.span, body), self.now, direct)
+            body = encode(instruction.message)
+            self.coroutines.record_transfer(node, len(body))
+            direct = instruction.message.keeps_order
+            self.outbox.send_request(
+                node, (request_id, instruction.group_id, instruction.range_version, body), self.now, direct
+            )
 
-    def send_raft(self, group: Group, target: int, message: Message) -> None:
+    def send_raft(self, replica: Replica, target: int, message: RaftMessage) -> None:
         """Send a Raft message to a replica when this step ends."""
-        node = group.node_of(target)
+        node = replica.node_of(target)
         if node:
-            self.outbox.raft(node, pack_row(group.number, group.replica, target, message), self.now)
+            self.outbox.send_raft(
+                node, encode_raft_row(replica.group_id, replica.replica_id, target, message), self.now
+            )
 
-    def apply_soon(self, group: Group) -> None:
+    def schedule_apply(self, replica: Replica) -> None:
         """The group has entries to apply: it is called back when what this step persists is on its way."""
-        self._behind[group] = None
+        self._apply_queue[replica] = None
 
 
-_HANDLERS: dict[type, Callable[[Host, Any], None]] = {
-    Frame: deliver,
-    LinkUp: Host._on_link_up,
-    LinkDown: Host._on_link_down,
-    Receiving: Host._on_receiving,
-    Unsent: Host._on_unsent,
-    Synced: Host._on_synced,
-    Flushed: Host._on_flushed,
-    Dumped: Host._on_dumped,
-    Digested: Host._on_digested,
-    Restored: Host._on_restored,
-    Failed: Host._on_failed,
+_HANDLERS: dict[type, Callable[[Store, Any], None]] = {
+    Frame: handle_frame,
+    Connected: Store._on_connected,
+    Disconnected: Store._on_disconnected,
+    PartialFrame: Store._on_receiving,
+    SendBacklog: Store._on_unsent,
+    LogSynced: Store._on_log_synced,
+    StateFlushed: Store._on_state_flushed,
+    SnapshotExported: Store._on_snapshot_exported,
+    DigestComputed: Store._on_digest,
+    SnapshotRestored: Store._on_restored,
+    DiskFailed: Store._on_failed,
 }

@@ -10,33 +10,33 @@ from typing import Any
 from node.codec import decode
 from node.errors import Malformed
 from node.machine import Request
-from node.raft.messages import Message
+from node.raft.messages import RaftMessage
 from node.support import SupportMessage
-from node.wire import Row, unpack_row
+from node.wire import RaftRow, decode_raft_row
 
 
-def read_requests(link: int, payload: Iterable[tuple[int, int, int, bytes]], now: float) -> list[Request]:
+def decode_requests(conn_id: int, payload: Iterable[tuple[int, int, int, bytes]], now: float) -> list[Request]:
     """REQUESTS: ((copy, group, span, body), …)."""
     requests = []
-    for copy, group, span, body in payload:
-        requests.append(Request(link, copy, group, span, body, decode(body), now))
+    for request_id, group_id, range_version, body in payload:
+        requests.append(Request(conn_id, request_id, group_id, range_version, body, decode(body), now))
     return requests
 
 
-def read_replies(payload: Iterable[tuple[int, bytes]]) -> list[tuple[int, Any]]:
+def decode_replies(payload: Iterable[tuple[int, bytes]]) -> list[tuple[int, Any]]:
     """REPLIES: ((copy, body), …)."""
     replies = []
-    for copy, body in payload:
-        replies.append((copy, decode(body)))
+    for request_id, body in payload:
+        replies.append((request_id, decode(body)))
     return replies
 
 
-def read_raft(payload: Iterable[Row]) -> list[tuple[int, int, int, Message]]:
+def decode_raft_messages(payload: Iterable[RaftRow]) -> list[tuple[int, int, int, RaftMessage]]:
     """RAFT: rows of node/wire.py."""
-    return list(map(unpack_row, payload))
+    return list(map(decode_raft_row, payload))
 
 
-def read_support(payload: Iterable[bytes]) -> list[SupportMessage]:
+def decode_support_messages(payload: Iterable[bytes]) -> list[SupportMessage]:
     """SUPPORT: (body, …)."""
     messages = list(map(decode, payload))
     for each in messages:

@@ -9,16 +9,24 @@ from pathlib import Path
 from zlib import crc32
 
 from node.btree import KEYS_END, TreeReader
-from node.digests import EMPTY, KEY_PREFIX, Digest, decode_digest, digest_of
-from node.errors import RECOVER, CorruptionError, DiskError
-from node.layout import DIGESTS, FORMAT, FORMAT_KEY, FORMAT_WITHOUT_DIGESTS, INTACT, ROWS, unknown_format
-from node.pages import Torn, check_pages
+from node.digests import EMPTY_DIGEST, KEY_PREFIX, Digest, compute_digest, decode_digest
+from node.errors import RECOVERY_ADVICE, CorruptionError, DiskError
+from node.layout import (
+    CRC_RESIDUE,
+    DIGESTS_TREE,
+    FORMAT_KEY,
+    FORMAT_WITHOUT_DIGESTS,
+    ROWS_TREE,
+    STATE_FORMAT,
+    unknown_format_error,
+)
+from node.pages import CorruptPageError, check_pages
 from node.spans import SpanSet
-from node.verify import Verifier
-from node.whole import ID_KEY, known_id
+from node.verify import StateVerifier
+from node.whole import ID_KEY, read_environment_id
 
 PROGRESS_ROWS = 1024
-Progress = Callable[[int, int], None]  # It is called with the number of rows read, and the number of all rows.
+ProgressCallback = Callable[[int, int], None]  # It is called with the number of rows read, and the number of all rows.
 
 
 @dataclass(slots=True)
@@ -37,70 +45,76 @@ class Inspection:
     @property
     def has_digests(self) -> bool:
         """Whether the store has the current format."""
-        return self.records[FORMAT_KEY] == FORMAT
+        return self.records[FORMAT_KEY] == STATE_FORMAT
 
 
 @contextmanager
-def data_file(path: Path) -> Iterator[int]:
+def open_data_file(path: Path) -> Iterator[int]:
     """Open the data file of the state store in `path` for reading. Raises `DiskError`."""
     try:
-        descriptor = os.open(path / "data.mdb", os.O_RDONLY | os.O_CLOEXEC)
+        fd = os.open(path / "data.mdb", os.O_RDONLY | os.O_CLOEXEC)
     except OSError as error:
-        raise DiskError(f"{path / 'data.mdb'} cannot be read: {error.strerror}; {RECOVER}") from error
+        raise DiskError(f"{path / 'data.mdb'} cannot be read: {error.strerror}; {RECOVERY_ADVICE}") from error
     try:
-        yield descriptor
+        yield fd
     finally:
-        os.close(descriptor)
+        os.close(fd)
 
 
-def inspect(path: Path, progress: Progress = lambda done, total: None) -> Inspection:
+def inspect_state(path: Path, progress: ProgressCallback = lambda done, total: None) -> Inspection:
     """Check every page, row and digest. Raises `DiskError` if even the list of the node's replicas is unreadable."""
-    with data_file(path) as descriptor:
-        records = _read_records(path, descriptor)
-        reader = TreeReader(descriptor)
-        found = Inspection(records, reader.trees[ROWS].entries if ROWS in reader.trees else 0)
+    with open_data_file(path) as fd:
+        records = _read_records(path, fd)
+        reader = TreeReader(fd)
+        inspection = Inspection(records, reader.trees[ROWS_TREE].entries if ROWS_TREE in reader.trees else 0)
         try:
-            _check_rows(path, descriptor, found, progress)
-            check_pages(path / "data.mdb", leaves=True)
+            _check_rows(path, fd, inspection, progress)
+            check_pages(path / "data.mdb", check_leaves=True)
         except CorruptionError as error:
-            found.problem = error.problem
-        except (Torn, OSError) as error:
-            found.problem = str(error)
-        if found.problem:
-            found.lost = _locate_loss(path, reader)
-    return found
+            inspection.problem = error.problem
+        except (CorruptPageError, OSError) as error:
+            inspection.problem = str(error)
+        if inspection.problem:
+            inspection.lost = _locate_loss(path, reader)
+    return inspection
 
 
-def _read_records(path: Path, descriptor: int) -> dict[bytes, bytes]:
+def _read_records(path: Path, fd: int) -> dict[bytes, bytes]:
     try:
-        with Verifier(path, descriptor) as verifier:
-            records = verifier.marks()
+        with StateVerifier(path, fd) as verifier:
+            records = verifier.metadata_records()
     except CorruptionError as error:
-        raise DiskError(f"{path / 'data.mdb'} is corrupt beyond local repair: {error.problem}; {RECOVER}") from error
-    if records.get(FORMAT_KEY) not in (FORMAT, FORMAT_WITHOUT_DIGESTS):
-        raise unknown_format(path, records.get(FORMAT_KEY))
-    if known_id(path) not in (b"", records.get(ID_KEY)):
-        raise DiskError(f"{path} is corrupt, or was copied here from another node: its id is wrong; {RECOVER}")
+        raise DiskError(
+            f"{path / 'data.mdb'} is corrupt beyond local repair: {error.problem}; {RECOVERY_ADVICE}"
+        ) from error
+    if records.get(FORMAT_KEY) not in (STATE_FORMAT, FORMAT_WITHOUT_DIGESTS):
+        raise unknown_format_error(path, records.get(FORMAT_KEY))
+    if read_environment_id(path) not in (b"", records.get(ID_KEY)):
+        raise DiskError(f"{path} is corrupt, or was copied here from another node: its id is wrong; {RECOVERY_ADVICE}")
     return records
 
 
-def _check_rows(path: Path, descriptor: int, found: Inspection, progress: Progress) -> None:
+def _check_rows(path: Path, fd: int, inspection: Inspection, progress: ProgressCallback) -> None:
     """Raise for the first damage."""
     count = 0
-    with Verifier(path, descriptor) as verifier:
-        reader = TreeReader(descriptor)
-        rows = verifier.rows(b"", KEYS_END) if found.has_digests else reader.rows(reader.tree(ROWS), b"", KEYS_END)
+    with StateVerifier(path, fd) as verifier:
+        reader = TreeReader(fd)
+        rows = (
+            verifier.rows(b"", KEYS_END)
+            if inspection.has_digests
+            else reader.rows(reader.tree(ROWS_TREE), b"", KEYS_END)
+        )
         for row in rows:
-            if not found.has_digests:
-                digest_of((row,), path)
+            if not inspection.has_digests:
+                compute_digest((row,), path)
             count += 1
             if count % PROGRESS_ROWS == 0:
-                progress(count, found.rows)
-    if count != found.rows:
-        raise Torn(f"{count} of {found.rows} rows are there")
+                progress(count, inspection.rows)
+    if count != inspection.rows:
+        raise CorruptPageError(f"{count} of {inspection.rows} rows are there")
 
 
-class Survivors:
+class SurvivingRows:
     """The rows of a damaged tree that pass their checksums, in order.
 
     After an iteration, `gaps` are the spans between them in which something was unreadable, and `rejected` are the
@@ -116,10 +130,10 @@ class Survivors:
     def rows(self) -> Iterator[tuple[bytes, bytes]]:
         """Yield the keys and stored values."""
         after, missing = b"", self._root is None
-        for row in () if self._root is None else self._reader.remains(self._root):
+        for row in () if self._root is None else self._reader.salvage_rows(self._root):
             if row is None or row[0] < after:
                 missing = True
-            elif crc32(row[1], crc32(row[0])) != INTACT:
+            elif crc32(row[1], crc32(row[0])) != CRC_RESIDUE:
                 missing = True
                 self.rejected.append(row[0])
             else:
@@ -138,22 +152,22 @@ def _locate_loss(path: Path, reader: TreeReader) -> SpanSet:
     the digest confirms their keys, else to the gaps, else it is the whole segment.
     """
     starts, expected = _surviving_digests(path, reader)
-    found = [EMPTY] * len(starts)
-    survivors = Survivors(reader, ROWS)
+    computed = [EMPTY_DIGEST] * len(starts)
+    survivors = SurvivingRows(reader, ROWS_TREE)
     for row in survivors.rows():
-        place = bisect_right(starts, row[0]) - 1
-        found[place] = found[place].plus(digest_of((row,), path))
-    counted = ROWS in reader.trees and sum(each.rows for each in found) == reader.trees[ROWS].entries
+        position = bisect_right(starts, row[0]) - 1
+        computed[position] = computed[position].plus(compute_digest((row,), path))
+    counted = ROWS_TREE in reader.trees and sum(each.rows for each in computed) == reader.trees[ROWS_TREE].entries
     unexplained = not counted and not survivors.gaps.spans()
     lost, rejected = SpanSet(), sorted(survivors.rejected)
-    for start, end, wanted, there in zip(starts, [*starts[1:], KEYS_END], expected, found, strict=True):
-        if wanted == there:
+    for start, end, wanted, actual in zip(starts, [*starts[1:], KEYS_END], expected, computed, strict=True):
+        if wanted == actual:
             continue
         keys = rejected[bisect_left(rejected, start) : bisect_left(rejected, end)]
-        spans = survivors.gaps.within(start, end)
+        spans = survivors.gaps.intersection(start, end)
         if wanted is None:
             spans = [(start, end)] if unexplained else spans
-        elif keys and (there.rows + len(keys), there.keys + sum(map(crc32, keys))) == (wanted.rows, wanted.keys):
+        elif keys and (actual.rows + len(keys), actual.keys + sum(map(crc32, keys))) == (wanted.rows, wanted.keys):
             spans = [(key, key + b"\x00") for key in keys]
         elif not spans:
             spans = [(start, end)]
@@ -164,7 +178,7 @@ def _locate_loss(path: Path, reader: TreeReader) -> SpanSet:
 
 def _surviving_digests(path: Path, reader: TreeReader) -> tuple[list[bytes], list[Digest | None]]:
     """Return the start and digest of each segment. The digest is None where it, or the segment's end, is unknown."""
-    survivors = Survivors(reader, DIGESTS)
+    survivors = SurvivingRows(reader, DIGESTS_TREE)
     digests: dict[bytes, Digest | None] = {b"": None}
     for key, stored in survivors.rows():
         try:
@@ -175,6 +189,6 @@ def _surviving_digests(path: Path, reader: TreeReader) -> tuple[list[bytes], lis
     starts = sorted(digests)
     ends = [*starts[1:], KEYS_END]
     return starts, [
-        None if survivors.gaps.within(KEY_PREFIX + start, KEY_PREFIX + end) else digests[start]
+        None if survivors.gaps.intersection(KEY_PREFIX + start, KEY_PREFIX + end) else digests[start]
         for start, end in zip(starts, ends, strict=True)
     ]

@@ -9,24 +9,24 @@ from itertools import filterfalse
 from math import inf
 from typing import TYPE_CHECKING, Any, cast
 
-from node.config import FLUSH_AGAIN_SECONDS, INBOX_REQUESTS_MAX, POSTPONED_MAX, REQUEST_SECONDS
+from node.config import DEFERRED_QUERIES_MAX, FLUSH_RETRY_SECONDS, INBOX_REQUESTS_MAX, REQUEST_TIMEOUT_SECONDS
 from node.disk_admission import DiskAdmission, DispatchQueues
 from node.disk_messages import DiskReport
-from node.flow import Flow
-from node.following import Following
+from node.flow import Coro
+from node.following import FollowerReads
 from node.machine import Request
-from node.messages import OVERLOADED, Busy, NoGroup, NotLeader, Refused
-from node.orders import carry_out
-from node.passing import PassOn, pass_on
+from node.messages import OVERLOADED, Busy, GroupNotFound, NotLeader, Refused
+from node.orders import handle_admin_request
+from node.passing import ProxyRequest, serve_proxy_request
 from node.requests import QueryRequest, ServiceRequest
 
 if TYPE_CHECKING:
-    from node.host import Host
+    from node.host import Store
 
-CLOSED_LINKS_MAX = 4_096
+CLOSED_CONNECTIONS_MAX = 4_096
 
 
-class Intake(DispatchQueues):
+class Dispatcher(DispatchQueues):
     """The requests of one node that have not reached their group yet.
 
     1. `ticking` is emptied once in each round of a step: one question for all that came before it (O3, C2a).
@@ -39,168 +39,179 @@ class Intake(DispatchQueues):
 
     def __init__(
         self,
-        host: "Host",
-        services: Mapping[type, Callable[[Request], Flow[Any]]],
-        ticks: Callable[[int], Flow[int | None]],
+        store: "Store",
+        services: Mapping[type, Callable[[Request], Coro[Any]]],
+        fetch_timestamps: Callable[[int], Coro[int | None]],
     ) -> None:
         super().__init__()
-        self._host = host
-        self.disk = DiskAdmission(host, self, host.outbox, host.liveness.table)
-        self._services = {PassOn: self._pass_on, DiskReport: self.disk.on_report, **services}
-        self._ticks = ticks
-        self.postponed: list[Request] = []
-        self._held_count = 0
-        self._answered = -1  # the step in which the journal answered last
-        self.following = Following(host)
+        self._store = store
+        self.disk = DiskAdmission(store, self, store.outbox, store.liveness.table)
+        self._services = {ProxyRequest: self._proxy, DiskReport: self.disk.on_report, **services}
+        self._fetch_timestamps = fetch_timestamps
+        self.deferred: list[Request] = []
+        self._batched_count = 0
+        self._last_sync_step = -1  # the step in which the journal answered last
+        self.follower_reads = FollowerReads(store)
         self.interruptible: dict[tuple[int, int], Request] = {}  # services in progress, by link and copy
-        self.client_certificates: set[int] = set()  # the links that may not send what is reserved for nodes
-        self._flush_at = -inf
-        self._closed: dict[int, float] = {}  # client links that have closed, and when, in that order
+        self.client_cert_connections: set[int] = set()  # the links that may not send what is reserved for nodes
+        self._next_flush_at = -inf
+        self._closed_connections: dict[int, float] = {}  # client links that have closed, and when, in that order
 
     @property
     def wake_at(self) -> float:
         """When `release` is due even if nothing happens."""
-        if not self.held or self._host.records.busy:
+        if not self.batched or self._store.log_batcher.is_busy:
             return inf
-        groups = self._host.replicas.groups
-        companies = [groups[number].company if number in groups else None for number in self.held]
-        return min([self._host.now if each is None else each.until for each in companies])
+        replicas = self._store.replicas.by_group
+        windows = [replicas[group_id].batch_window if group_id in replicas else None for group_id in self.batched]
+        return min([self._store.now if each is None else each.deadline for each in windows])
 
-    def abandon(self, link: int) -> None:
+    def on_client_closed(self, conn_id: int) -> None:
         """Drop the waiting requests of a client that has gone, each when its turn comes.
 
         Nothing waits for longer than REQUEST_SECONDS, so older links are forgotten.
         """
-        self.client_certificates.discard(link)
-        closed, now = self._closed, self._host.now
-        while closed and (len(closed) >= CLOSED_LINKS_MAX or now - next(iter(closed.values())) > REQUEST_SECONDS):
+        self.client_cert_connections.discard(conn_id)
+        closed, now = self._closed_connections, self._store.now
+        while closed and (
+            len(closed) >= CLOSED_CONNECTIONS_MAX or now - next(iter(closed.values())) > REQUEST_TIMEOUT_SECONDS
+        ):
             del closed[next(iter(closed))]
-        closed[link] = now
+        closed[conn_id] = now
 
     def flush_early(self) -> None:
         """Flush the overlay before it fills and writes have to be rejected, at most every FLUSH_AGAIN_SECONDS."""
-        if self._host.now >= self._flush_at:
-            self._flush_at = self._host.now + FLUSH_AGAIN_SECONDS
-            self._host.state.flush()
+        if self._store.now >= self._next_flush_at:
+            self._next_flush_at = self._store.now + FLUSH_RETRY_SECONDS
+            self._store.state.flush()
 
-    def _pass_on(self, request: Request) -> Flow[Any]:
-        host = self._host
-        return pass_on(request, lambda node: node != host.identity.node and host.outbox.reaches(node, host.now))
+    def _proxy(self, request: Request) -> Coro[Any]:
+        store = self._store
+        return serve_proxy_request(
+            request, lambda node: node != store.identity.node and store.outbox.is_reachable(node, store.now)
+        )
 
-    def postpones(self, request: Request) -> bool:
+    def try_defer(self, request: Request) -> bool:
         """Where a step has done enough: a long query begins again with the next one, if not too many wait for that."""
         if not cast(QueryRequest, request.message).is_long:
             return False
-        if len(self.postponed) < POSTPONED_MAX:
-            self.postponed.append(request)
+        if len(self.deferred) < DEFERRED_QUERIES_MAX:
+            self.deferred.append(request)
         else:
-            self._host.reply(request, OVERLOADED)
+            self._store.reply(request, OVERLOADED)
         return True
 
-    def go_on(self) -> None:
+    def resume_deferred(self) -> None:
         """Begin what the last step has left, before what has come since."""
-        requests, self.postponed = self.postponed, []
+        requests, self.deferred = self.deferred, []
         for request in requests:
-            self.take(request)
+            self.dispatch(request)
 
-    def answered(self) -> None:
+    def on_log_synced(self) -> None:
         """The journal has answered: the next record is for what is held, even if another one is under way."""
-        self._answered = self._host.steps
+        self._last_sync_step = self._store.steps
 
-    def release(self) -> bool:
+    def release_batches(self) -> bool:
         """Begin what has waited for long enough; whether there was any."""
-        if self._host.records.busy and self._answered != self._host.steps:
+        if self._store.log_batcher.is_busy and self._last_sync_step != self._store.steps:
             return False
-        ready = list(filterfalse(self._gathers, self.held))
-        oldest = self._host.now - REQUEST_SECONDS
-        for number in ready:
-            for request in self._let_go(number):
-                if request.since >= oldest:  # a journal may wait for room for long
-                    self.hand_over(request)
+        ready = list(filterfalse(self._should_wait_for_batch, self.batched))
+        oldest = self._store.now - REQUEST_TIMEOUT_SECONDS
+        for group_id in ready:
+            for request in self._pop_batch(group_id):
+                if request.arrived_at >= oldest:  # a journal may wait for room for long
+                    self.dispatch_to_replica(request)
         return bool(ready)
 
-    def refuse_held(self, why: str) -> None:
+    def reject_batched(self, reason: str) -> None:
         """The journal does not answer: who waits for it is told why."""
-        for number in list(self.held):
-            for request in self._let_go(number):
-                self._host.reply(request, Busy(why))
+        for group_id in list(self.batched):
+            for request in self._pop_batch(group_id):
+                self._store.reply(request, Busy(reason))
 
-    def _gathers(self, number: int, coming: int = 0) -> bool:
-        host = self._host
-        group = host.replicas.groups.get(number)
-        company = None if group is None else group.company
-        if group is None or company is None:
+    def _should_wait_for_batch(self, group_id: int, incoming: int = 0) -> bool:
+        store = self._store
+        replica = store.replicas.by_group.get(group_id)
+        window = None if replica is None else replica.batch_window
+        if replica is None or window is None:
             return False
-        held, under_way = len(self.held.get(number, ())), bool(group.desk().waiting)
-        return company.is_awaited(held, under_way, host.now, host.steps, coming)
+        batched, in_flight = len(self.batched.get(group_id, ())), bool(replica.pending().proposed)
+        return window.should_wait(batched, in_flight, store.now, store.steps, incoming)
 
-    def _let_go(self, number: int) -> list[Request]:
-        held = self.held.pop(number)
-        self._held_count -= len(held)
-        return held
+    def _pop_batch(self, group_id: int) -> list[Request]:
+        batched = self.batched.pop(group_id)
+        self._batched_count -= len(batched)
+        return batched
 
-    def take(self, request: Request) -> None:
+    def dispatch(self, request: Request) -> None:
         """Send a request on its way."""
-        sort = request.message.sort
-        if sort == "service":
-            self._serve(request)
-        elif self.disk.active and sort == "command" and self.disk.intercept(request):
+        kind = request.message.kind
+        if kind == "service":
+            self._run_service(request)
+        elif self.disk.active and kind == "command" and self.disk.intercept(request):
             return
-        elif sort == "command" and (
-            self._host.records.busy or request.group in self.held or self._gathers(request.group, 1)
+        elif kind == "command" and (
+            self._store.log_batcher.is_busy
+            or request.group_id in self.batched
+            or self._should_wait_for_batch(request.group_id, 1)
         ):
-            if self._held_count < INBOX_REQUESTS_MAX:
-                self.held.setdefault(request.group, []).append(request)
-                self._held_count += 1
+            if self._batched_count < INBOX_REQUESTS_MAX:
+                self.batched.setdefault(request.group_id, []).append(request)
+                self._batched_count += 1
             else:
-                self._host.reply(request, OVERLOADED)
+                self._store.reply(request, OVERLOADED)
         else:
-            self.hand_over(request)
+            self.dispatch_to_replica(request)
 
-    def hand_over(self, request: Request) -> None:
+    def dispatch_to_replica(self, request: Request) -> None:
         """Have its group take it, with a tick if it wants one."""
-        host, message = self._host, request.message
-        if request.link in self._closed:
-            host.admission.answered.append(request)
+        store, message = self._store, request.message
+        if request.conn_id in self._closed_connections:
+            store.admission.completed.append(request)
             return
-        sort = message.sort
-        group = host.replicas.groups.get(request.group)
-        if group is None:
-            host.reply(request, self._elsewhere(request))
+        kind = message.kind
+        replica = store.replicas.by_group.get(request.group_id)
+        if replica is None:
+            store.reply(request, self._no_replica_reply(request))
             return
-        if sort is not None and message.wants_tick and not request.tick and (sort == "nearby" or not group.follows):
-            self.ticking.append((group, request))
+        if (
+            kind is not None
+            and message.needs_timestamp
+            and not request.ts
+            and (kind == "nearby" or not replica.is_follower)
+        ):
+            self.awaiting_timestamp.append((replica, request))
             return
-        host.touch(group)
-        if sort is None:
-            reply = carry_out(group, request)
+        store.schedule(replica)
+        if kind is None:
+            reply = handle_admin_request(replica, request)
             if reply is not None:
-                host.reply(request, reply)
-        elif sort == "nearby":
-            self.following.take(group, request)
+                store.reply(request, reply)
+        elif kind == "nearby":
+            self.follower_reads.handle_read(replica, request)
         else:
-            group.take(request)
+            replica.handle_request(request)
 
-    def _elsewhere(self, request: Request) -> NoGroup | NotLeader:
+    def _no_replica_reply(self, request: Request) -> GroupNotFound | NotLeader:
         """Any node may be asked for group 0 and knows its members; of other groups it knows nothing."""
-        control = self._host.assembly.routes.control_nodes() if request.group == 0 else ()
-        if not control:
-            return NoGroup(request.group)
-        return self._host.redirect(0, control[request.copy % len(control)][0])
+        pd_nodes = self._store.hooks.routes.pd_addresses() if request.group_id == 0 else ()
+        if not pd_nodes:
+            return GroupNotFound(request.group_id)
+        return self._store.redirect(0, pd_nodes[request.request_id % len(pd_nodes)][0])
 
-    def _serve(self, request: Request) -> None:
-        host, service = self._host, self._services.get(type(request.message))
+    def _run_service(self, request: Request) -> None:
+        store, service = self._store, self._services.get(type(request.message))
         if service is None:
             name = type(request.message).__name__
-            host.reply(request, Refused(f"node {host.identity.node} does not offer {name}"))
+            store.reply(request, Refused(f"node {store.identity.node} does not offer {name}"))
             return
         key, interruptible = (
-            (request.link, request.copy),
+            (request.conn_id, request.request_id),
             cast(ServiceRequest, request.message).reply_if_cut_off is not None,
         )
         if interruptible:
-            if self.is_cut_off():
-                host.reply(request, NotLeader(request.group, 0))
+            if self.is_partitioned():
+                store.reply(request, NotLeader(request.group_id, 0))
                 return
             self.interruptible[key] = request
 
@@ -209,33 +220,33 @@ class Intake(DispatchQueues):
                 raise error
             answered = interruptible and self.interruptible.pop(key, None) is None
             if reply is not None and not answered:
-                host.reply(request, reply)
+                store.reply(request, reply)
 
-        host.start(service(request), served)
+        store.start_task(service(request), served)
 
-    def interrupt_if_cut_off(self) -> None:
+    def interrupt_if_partitioned(self) -> None:
         """Answer the services in progress with their `reply_if_cut_off` if this node is on a partition's minority side.
 
         A client that still reaches this node would otherwise wait for the partition to end. The work itself goes on.
         """
-        if self.is_cut_off():
+        if self.is_partitioned():
             requests, self.interruptible = self.interruptible, {}
             for request in requests.values():
                 reply = cast(ServiceRequest, request.message).reply_if_cut_off
                 assert reply is not None, "only a service with such a reply is interruptible"
-                self._host.reply(request, reply)
+                self._store.reply(request, reply)
 
-    def is_cut_off(self) -> bool:
+    def is_partitioned(self) -> bool:
         """Return whether this node cannot reach a majority of the placement driver's members."""
-        outbox, routes = self._host.outbox, self._host.assembly.routes
-        return outbox.is_degraded and outbox.misses_half_of([node for node, _ in routes.control_nodes()])
+        outbox, routes = self._store.outbox, self._store.hooks.routes
+        return outbox.is_degraded and outbox.is_half_unreachable([node for node, _ in routes.pd_addresses()])
 
-    def ask_ticks(self) -> None:
+    def assign_timestamps(self) -> None:
         """Fetch one tick for each that wants one; on silence their senders send again."""
-        if not self.ticking:
+        if not self.awaiting_timestamp:
             return
-        host = self._host
-        rows, self.ticking = self.ticking, []
+        store = self._store
+        rows, self.awaiting_timestamp = self.awaiting_timestamp, []
 
         def got(first: int | None, error: BaseException | None) -> None:
             if error is not None:
@@ -243,16 +254,16 @@ class Intake(DispatchQueues):
             if first is None:
                 return
             last = None
-            for place, (group, request) in enumerate(rows):
-                request.tick = first + (place << 16)
-                if group is not last:
-                    if not host.replicas.holds(group):
+            for position, (replica, request) in enumerate(rows):
+                request.ts = first + (position << 16)
+                if replica is not last:
+                    if not store.replicas.contains(replica):
                         continue
-                    host.touch(group)
-                    last = group
-                if request.message.sort == "nearby":
-                    self.following.take(group, request)
+                    store.schedule(replica)
+                    last = replica
+                if request.message.kind == "nearby":
+                    self.follower_reads.handle_read(replica, request)
                 else:
-                    group.take(request)
+                    replica.handle_request(request)
 
-        host.start(self._ticks(len(rows)), got)
+        store.start_task(self._fetch_timestamps(len(rows)), got)

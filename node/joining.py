@@ -9,66 +9,68 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from node.codec import Dispatchable
-from node.config import COMPANY_SHARE, GATHER_SECONDS
-from node.machine import Applied, Joint, Proposal, Request
+from node.config import BATCH_WAIT_FRACTION, BATCH_WAIT_SECONDS
+from node.machine import ApplyResult, BatchedCommand, Proposal, Request
 
-REQUESTS_MAX: Final = 512  # in one entry
-BYTES_MAX: Final = 256 << 10  # of their bodies, but for a single larger one
+BATCH_REQUESTS_MAX: Final = 512  # in one entry
+BATCH_BYTES_MAX: Final = 256 << 10  # of their bodies, but for a single larger one
 
-Admitted = tuple[Proposal, Request]
+AdmittedRequest = tuple[Proposal, Request]
 
 
-def entries(rows: Sequence[Admitted]) -> list[tuple[bytes, Request]]:
+def build_entries(admitted: Sequence[AdmittedRequest]) -> list[tuple[bytes, Request]]:
     """(the body of an entry, what is to be answered when it is applied), in the order of admission.
 
     Neighbours with the same `joins` and the same span version share an entry, whose request has them as `shares`.
     """
-    if len(rows) == 1:
-        return [_joined(rows)]
-    found: list[tuple[bytes, Request]] = []
-    run: list[Admitted] = []
+    if len(admitted) == 1:
+        return [_build_entry(admitted)]
+    entries: list[tuple[bytes, Request]] = []
+    batch: list[AdmittedRequest] = []
     size = 0
-    for row in rows:
+    for row in admitted:
         proposal, request = row
-        if run and (
-            proposal.joins is not run[0][0].joins
-            or request.span != run[0][1].span
-            or size + len(request.body) > BYTES_MAX
-            or len(run) == REQUESTS_MAX
+        if batch and (
+            proposal.combine is not batch[0][0].combine
+            or request.range_version != batch[0][1].range_version
+            or size + len(request.body) > BATCH_BYTES_MAX
+            or len(batch) == BATCH_REQUESTS_MAX
         ):
-            found.append(_joined(run))
-            run, size = [], 0
-        if proposal.joins is None:
-            found.append((proposal.stamp + request.body, request))
+            entries.append(_build_entry(batch))
+            batch, size = [], 0
+        if proposal.combine is None:
+            entries.append((proposal.header + request.body, request))
         else:
-            run.append(row)
+            batch.append(row)
             size += len(request.body)
-    if run:
-        found.append(_joined(run))
-    return found
+    if batch:
+        entries.append(_build_entry(batch))
+    return entries
 
 
-def _joined(run: Sequence[Admitted]) -> tuple[bytes, Request]:
-    proposal, first = run[0]
-    if len(run) == 1:
-        return proposal.stamp + first.body, first
-    joins = proposal.joins
-    assert joins is not None, "only what joins is gathered"
-    body, joint = joins(run)
+def _build_entry(batch: Sequence[AdmittedRequest]) -> tuple[bytes, Request]:
+    proposal, first = batch[0]
+    if len(batch) == 1:
+        return proposal.header + first.body, first
+    combine = proposal.combine
+    assert combine is not None, "only what joins is gathered"
+    body, joint = combine(batch)
     message: Dispatchable = joint  # type: ignore[assignment]  # Every `Joint` is a message.
-    shares = [request for _, request in run]
-    return body, Request(first.link, 0, first.group, first.span, b"", message, first.since, shares=shares)
+    requests = [request for _, request in batch]
+    return body, Request(
+        first.conn_id, 0, first.group_id, first.range_version, b"", message, first.arrived_at, batch=requests
+    )
 
 
-def outcomes(request: Request, applied: Applied) -> Iterable[tuple[Request, Applied]]:
+def split_outcomes(request: Request, applied: ApplyResult) -> Iterable[tuple[Request, ApplyResult]]:
     """What each request of an entry is to be answered."""
-    if not request.shares:
+    if not request.batch:
         return ((request, applied),)
-    joint: Joint = request.message  # type: ignore[assignment]
-    return zip(request.shares, joint.outcomes(applied, request.shares), strict=True)
+    joint: BatchedCommand = request.message  # type: ignore[assignment]
+    return zip(request.batch, joint.split_results(applied, request.batch), strict=True)
 
 
-class Company:
+class BatchWindow:
     """Whom commands had better wait for before they begin, since the last proposal of their group.
 
     Those before them, while they are under way. Then the senders of those: who sends one after the other comes again
@@ -77,33 +79,35 @@ class Company:
     1. The wait ends when as many are held as were answered and held, and at `until` in any case.
     """
 
-    __slots__ = ("_answered", "_answered_at", "_expected", "_since", "_step", "until")
+    __slots__ = ("_expected_count", "_proposed_at", "_replied_at", "_reply_count", "_reply_step", "deadline")
 
     def __init__(self, now: float) -> None:
-        self.until = now + GATHER_SECONDS
-        self._since = now
-        self._answered = self._expected = 0
-        self._answered_at = now
-        self._step = 0
+        self.deadline = now + BATCH_WAIT_SECONDS
+        self._proposed_at = now
+        self._reply_count = self._expected_count = 0
+        self._replied_at = now
+        self._reply_step = 0
 
-    def answered(self, request: Request, now: float, step: int) -> None:
+    def on_replied(self, request: Request, now: float, step: int) -> None:
         """The requests of an entry are answered, in this step of the node.
 
         A message `returns` if its sender, once answered, sends the like to the same group again: what follows others
         goes to other groups too.
         """
-        if request.message.returns:
-            self._answered += len(request.shares) or 1
-        self._answered_at = now
-        self._step = step
+        if request.message.expects_followup:
+            self._reply_count += len(request.batch) or 1
+        self._replied_at = now
+        self._reply_step = step
 
-    def is_awaited(self, held: int, under_way: bool, now: float, step: int, coming: int = 0) -> bool:
+    def should_wait(self, queued: int, in_flight: bool, now: float, step: int, incoming: int = 0) -> bool:
         """Whether so many held commands are to wait on, with those that are `coming` just now."""
-        if not under_way and self._answered:
-            if step == self._step:
-                self.until = now
+        if not in_flight and self._reply_count:
+            if step == self._reply_step:
+                self.deadline = now
                 return True  # the replies leave at the end of this step: the wait begins with the next one
-            if now < self._answered_at + GATHER_SECONDS:
-                self.until = now + min(GATHER_SECONDS, COMPANY_SHARE * (self._answered_at - self._since))
-            self._expected, self._answered = self._answered + held, 0
-        return now < self.until and (under_way or held + coming < self._expected)
+            if now < self._replied_at + BATCH_WAIT_SECONDS:
+                self.deadline = now + min(
+                    BATCH_WAIT_SECONDS, BATCH_WAIT_FRACTION * (self._replied_at - self._proposed_at)
+                )
+            self._expected_count, self._reply_count = self._reply_count + queued, 0
+        return now < self.deadline and (in_flight or queued + incoming < self._expected_count)

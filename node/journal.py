@@ -17,23 +17,30 @@ from typing import Any, NamedTuple
 import lmdb
 from mypy_extensions import mypyc_attr
 
-from node.changes import Changes, encode_changes
-from node.config import SPACE_RETRY_SECONDS
-from node.directory import make_folder
-from node.environment import JOURNAL_MAP_DIVISOR, convert_format, explain, map_size, open_environment, usage_of
-from node.errors import RECOVER, DiskError
-from node.forks import owned
-from node.front import FRONT_BYTES, Front
-from node.journal_index import GARBAGE_BYTES_MIN, Copy, Index, Part
-from node.journal_rows import Piece, decode_record, encode_record, record_key
-from node.ports import Failed, Record, Recovered, Synced
-from node.space import JOURNAL_RESERVE_DIVISOR, Guard, Space, Usage, refused
-from node.whole import ID_KEY, expect_whole, name_of, remember
+from node.changes import LogBatch, encode_group_records
+from node.config import DISK_FULL_RETRY_SECONDS
+from node.directory import make_directory
+from node.environment import (
+    JOURNAL_MAP_DIVISOR,
+    convert_format,
+    describe_error,
+    map_size,
+    measure_usage,
+    open_environment,
+)
+from node.errors import RECOVERY_ADVICE, DiskError
+from node.forks import fork_registry
+from node.front import WAL_BYTES, WriteAheadLog
+from node.journal_index import GARBAGE_BYTES_MIN, LogIndex, RecordWrite, RunCopy
+from node.journal_rows import EntryRun, decode_record, encode_record, record_key
+from node.ports import DiskFailed, LogRecord, LogSynced, RecoveredLog
+from node.space import LOG_RESERVE_DIVISOR, DiskFullGuard, DiskSpaceMonitor, LmdbUsage, disk_full_message
+from node.whole import ID_KEY, check_environment, ensure_environment_id, write_environment_id
 
 MOVED_SHARE = 8  # of the front's bytes, one part in so many may have to move when it is full
 
 
-class Work(NamedTuple):
+class PendingWrite(NamedTuple):
     """A record that was submitted."""
 
     sequence: int
@@ -42,7 +49,7 @@ class Work(NamedTuple):
 
 
 @mypyc_attr(weakrefs=True)
-class Journal:
+class LogStore:
     """The journal of one node (`JournalPort`).
 
     1. Each write transaction begins and ends in one call, in one thread (traps 21); every commit is synced (traps 22).
@@ -64,7 +71,7 @@ class Journal:
         notify: Callable[[object], None],
         map_bytes: int = 0,
         garbage_bytes_min: int = GARBAGE_BYTES_MIN,
-        front_bytes: int = FRONT_BYTES,
+        wal_bytes: int = WAL_BYTES,
     ) -> None:
         """Open the folder `path`, made if missing. `notify` is called from the journal's thread. Raises `DiskError`.
 
@@ -72,43 +79,43 @@ class Journal:
         """
         self._path = Path(path)
         self._notify = notify
-        self._index = Index(garbage_bytes_min)
-        self._last = 0  # number of the last record
-        self._offset: int | None = None  # from a host's sequences to ours: a host begins anew at each start
+        self._index = LogIndex(garbage_bytes_min)
+        self._last_number = 0  # number of the last record
+        self._sequence_offset: int | None = None  # from a host's sequences to ours: a host begins anew at each start
         self._recovered = False
         self._forked = False
-        self._queue: SimpleQueue[Work | None] = SimpleQueue()
-        self._kept: list[Work] = []
-        self._cuts: dict[int, int] = {}  # since the last move: what each group needs no more
-        self._moved = 0
-        self._parts: list[Part] = []  # of a move that is not done yet
-        self._written = 0  # number of the last record that the thread has written
-        self._given = 0  # likewise, that it was given
+        self._queue: SimpleQueue[PendingWrite | None] = SimpleQueue()
+        self._staged: list[PendingWrite] = []
+        self._compactions: dict[int, int] = {}  # since the last move: what each group needs no more
+        self._checkpointed = 0
+        self._checkpoint_writes: list[RecordWrite] = []  # of a move that is not done yet
+        self._last_written = 0  # number of the last record that the thread has written
+        self._last_queued = 0  # likewise, that it was given
         self._closing = threading.Event()
-        self.space = Space(self._path, store=self, reserve_divisor=JOURNAL_RESERVE_DIVISOR)
+        self.space = DiskSpaceMonitor(self._path, owner=self, reserve_divisor=LOG_RESERVE_DIVISOR)
         try:
-            make_folder(self._path)
+            make_directory(self._path)
             convert_format(self._path, (None,))
-            known = expect_whole(self._path, leaves=True)
+            expected_id = check_environment(self._path, check_leaves=True)
             self._environment = open_environment(self._path, map_bytes or map_size(self._path, JOURNAL_MAP_DIVISOR))
         except (lmdb.Error, OSError) as error:
-            raise DiskError(f"the journal {self._path} does not open: {explain(error)}") from error
+            raise DiskError(f"the journal {self._path} does not open: {describe_error(error)}") from error
         flags = self._environment.flags()
         assert flags["sync"] and flags["metasync"] and not flags["writemap"], "each commit is synced (traps 22, 24)"
         self._environment.reader_check()
-        self._guard, self._front = self._bind(known, front_bytes)
-        self._usage = usage_of(self._environment, ())
-        owned.add(self)
+        self._guard, self._wal = self._open_wal(expected_id, wal_bytes)
+        self._usage = measure_usage(self._environment, ())
+        fork_registry.add(self)
         self._thread = threading.Thread(target=self._run, name="argosy-journal", daemon=True)
         self._thread.start()
 
-    def _bind(self, known: bytes, front_bytes: int) -> tuple[Guard, Front]:
+    def _open_wal(self, expected_id: bytes, wal_bytes: int) -> tuple[DiskFullGuard, WriteAheadLog]:
         try:
-            name = name_of(self._path, known, self._environment)
-            front = Front(self._path, name, front_bytes, known=bool(known))
-            if not known:
-                remember(self._path, name)
-            return Guard(self._path / "data.mdb"), front
+            environment_id = ensure_environment_id(self._path, expected_id, self._environment)
+            wal = WriteAheadLog(self._path, environment_id, wal_bytes, must_exist=bool(expected_id))
+            if not expected_id:
+                write_environment_id(self._path, environment_id)
+            return DiskFullGuard(self._path / "data.mdb"), wal
         except (lmdb.Error, OSError) as error:
             self._environment.close()
             raise DiskError(f"the journal {self._path} cannot be made: {error}") from error
@@ -118,7 +125,7 @@ class Journal:
 
     # -- on the loop --------------------------------------------------------------------------------------------
 
-    def recover(self) -> dict[int, Recovered]:
+    def recover(self) -> dict[int, RecoveredLog]:
         """Read everything once, before the first submit. Raises `DiskError` naming a torn or foreign record."""
         assert not self._recovered, "a journal is recovered once, before anything is submitted"
         self._recovered = True
@@ -128,90 +135,90 @@ class Journal:
                     if key == ID_KEY:
                         continue
                     number = int.from_bytes(key, "big")
-                    self._index.load(number, len(value), *decode_record(key, value))
-                    self._moved = number & ~1
-            changes, self._last = self._changes({}, ())
-            logs = changes.upon(self._index.finish())
+                    self._index.load_record(number, len(value), *decode_record(key, value))
+                    self._checkpointed = number & ~1
+            batch, self._last_number = self._build_batch({}, ())
+            logs = batch.apply_to(self._index.finish_load())
         except lmdb.Error as error:
-            raise DiskError(f"the journal {self._path} cannot be read: {error}; {RECOVER}") from error
+            raise DiskError(f"the journal {self._path} cannot be read: {error}; {RECOVERY_ADVICE}") from error
         except DiskError as error:
             raise DiskError(f"the journal {self._path} cannot be read: {error}") from error
-        self._front.renew()
+        self._wal.resync()
         return logs
 
-    def submit(self, record: Record) -> None:
+    def submit(self, record: LogRecord) -> None:
         """Write it durably, in the journal's thread; `Synced` follows. Never blocks."""
-        self._kept.append(self._planned(record))
-        self._give_kept()
+        self._staged.append(self._prepare_write(record))
+        self._queue_staged()
 
-    def keep(self, record: Record) -> bool:
+    def stage(self, record: LogRecord) -> bool:
         """Like `submit`, but the caller is to call `write_kept` soon, in place of a wait; False: it need not."""
-        self._kept.append(self._planned(record))
-        if self._written != self._given:
-            self._give_kept()
-        return bool(self._kept)
+        self._staged.append(self._prepare_write(record))
+        if self._last_written != self._last_queued:
+            self._queue_staged()
+        return bool(self._staged)
 
-    def write_kept(self) -> Synced | Failed | None:
+    def write_staged(self) -> LogSynced | DiskFailed | None:
         """Write what is kept in the calling thread; None if the journal's thread goes on with it. Blocks.
 
         An interrupt loses nothing: what is not written by then is the thread's.
         """
-        kept = self._kept
-        if not kept or self._forked:
+        writes = self._staged
+        if not writes or self._forked:
             return None
         try:
-            if not self._put(kept):
-                self._give_kept()
+            if not self._append_to_wal(writes):
+                self._queue_staged()
                 return None
         except Exception as error:
-            if not self._guard.harmless(error):
-                self._kept = []
+            if not self._guard.is_retryable(error):
+                self._staged = []
                 self._queue.put(None)  # nothing is written any more
                 return self._failure(error)
-            self._give_kept()
+            self._queue_staged()
             return None
         except BaseException:
-            if self._front.last >= kept[-1].number:
-                self._kept = []
-                self._notify(Synced(kept[-1].sequence))
+            if self._wal.last_number >= writes[-1].number:
+                self._staged = []
+                self._notify(LogSynced(writes[-1].sequence))
             else:
-                self._give_kept()
+                self._queue_staged()
             raise
-        self._kept = []
-        return Synced(kept[-1].sequence)
+        self._staged = []
+        return LogSynced(writes[-1].sequence)
 
-    def _give_kept(self) -> None:
-        kept, self._kept = self._kept, []
-        self._given = kept[-1].number
-        for work in kept:
-            self._queue.put(work)
+    def _queue_staged(self) -> None:
+        writes, self._staged = self._staged, []
+        self._last_queued = writes[-1].number
+        for write in writes:
+            self._queue.put(write)
 
-    def _planned(self, record: Record) -> Work:
+    def _prepare_write(self, record: LogRecord) -> PendingWrite:
         assert self._recovered, "a journal is recovered before anything is submitted"
         if self._forked:
             raise DiskError(f"this process is a fork of the node that owns {self._path}: it must not write there")
-        number = self._last + 2
-        if self._offset is None:
-            self._offset = number - 2 * record.sequence
-        assert number == 2 * record.sequence + self._offset, "sequences of records rise by one"
-        self._last = number
+        number = self._last_number + 2
+        if self._sequence_offset is None:
+            self._sequence_offset = number - 2 * record.sequence
+        assert number == 2 * record.sequence + self._sequence_offset, "sequences of records rise by one"
+        self._last_number = number
         for each in record.groups:
-            if each.gone or each.base is not None:
-                self._cuts.pop(each.group, None)
-        return Work(record.sequence, number, encode_changes(record.groups))
+            if each.destroyed or each.base is not None:
+                self._compactions.pop(each.group_id, None)
+        return PendingWrite(record.sequence, number, encode_group_records(record.groups))
 
-    def cut(self, group: int, index: int) -> None:
+    def compact(self, group_id: int, index: int) -> None:
         """The group needs no entry at or below `index` any more."""
-        self._cuts[group] = index
+        self._compactions[group_id] = index
 
-    def usage(self) -> Usage:
+    def usage(self) -> LmdbUsage:
         """Return the use of the LMDB file as of the last move."""
         return self._usage
 
     def commit_soon(self) -> None:
         """Do nothing: the journal commits every record at once."""
 
-    def let_go_in_child(self) -> None:
+    def release_after_fork(self) -> None:
         """A forked child must not write through its parent's environment (traps 26), nor close it, which waits for a
         thread that it lacks."""
         self._forked = True
@@ -220,127 +227,132 @@ class Journal:
     def close(self) -> None:
         """Write what was submitted, if there is room, end the thread and wait for it."""
         if self._thread.is_alive() and not self._forked:
-            if self._kept:
-                self._give_kept()
+            if self._staged:
+                self._queue_staged()
             self._closing.set()
             self._queue.put(None)
             self._thread.join()
-        owned.discard(self)
+        fork_registry.discard(self)
         if not self._forked:
             self._environment.close()
         self._guard.close()
-        self._front.close()
+        self._wal.close()
 
     # -- in the thread ------------------------------------------------------------------------------------------
 
     def _run(self) -> None:
         while True:
-            works, more = self._take()
-            if works and not self._write(works):
+            writes, more = self._drain_queue()
+            if writes and not self._write(writes):
                 return
             if not more:
                 break
-        if self._last:  # it was recovered
+        if self._last_number:  # it was recovered
             with suppress(lmdb.Error, OSError, DiskError):  # then it stays in the front, where it is just as durable
-                self._move([])
+                self._checkpoint([])
 
-    def _write(self, works: Sequence[Work]) -> bool:
+    def _write(self, writes: Sequence[PendingWrite]) -> bool:
         """Whether it is durable, and told so; waits while the disk is full."""
         while True:
             try:
-                if not self._put(works):
-                    self._move(works)
+                if not self._append_to_wal(writes):
+                    self._checkpoint(writes)
             except Exception as error:
-                if not self._guard.harmless(error):
+                if not self._guard.is_retryable(error):
                     self._notify(self._failure(error))
                     return False
                 if self.space.release_ballast():
                     continue
-                self.space.refused = refused("journal", self._path, error)
-                if self._closing.wait(SPACE_RETRY_SECONDS):
+                self.space.write_error = disk_full_message("journal", self._path, error)
+                if self._closing.wait(DISK_FULL_RETRY_SECONDS):
                     return False  # nobody was told that it is durable
                 continue
-            self.space.refused = ""
-            self._written = works[-1].number
-            self._notify(Synced(works[-1].sequence))
+            self.space.write_error = ""
+            self._last_written = writes[-1].number
+            self._notify(LogSynced(writes[-1].sequence))
             return True
 
-    def _failure(self, error: Exception) -> Failed:
-        return Failed(f"the journal {self._path} cannot be written: {explain(error)}; the node stops")
+    def _failure(self, error: Exception) -> DiskFailed:
+        return DiskFailed(f"the journal {self._path} cannot be written: {describe_error(error)}; the node stops")
 
-    def _take(self) -> tuple[list[Work], bool]:
+    def _drain_queue(self) -> tuple[list[PendingWrite], bool]:
         """All that is submitted, at least one; and whether to go on."""
-        works: list[Work] = []
+        writes: list[PendingWrite] = []
         queue = self._queue
-        while not works or not queue.empty():
-            work = queue.get()
-            if work is None:
-                return works, False
-            works.append(work)
-        return works, True
+        while not writes or not queue.empty():
+            write = queue.get()
+            if write is None:
+                return writes, False
+            writes.append(write)
+        return writes, True
 
-    def _put(self, works: Sequence[Work]) -> bool:
-        return self._front.put(works[0].number, [work.value for work in works])
+    def _append_to_wal(self, writes: Sequence[PendingWrite]) -> bool:
+        return self._wal.append(writes[0].number, [write.value for write in writes])
 
-    def _move(self, works: Sequence[Work]) -> None:
+    def _checkpoint(self, writes: Sequence[PendingWrite]) -> None:
         """Write what the front holds, and these, into the environment; what was begun and not done is done first."""
-        if not self._parts:
-            changes, last = self._changes(self._taken_cuts(), works)
-            self._parts = self._index.move(changes, self._moved, last)
-        if not self._parts:
+        if not self._checkpoint_writes:
+            batch, last = self._build_batch(self._pop_compactions(), writes)
+            self._checkpoint_writes = self._index.plan_checkpoint(batch, self._checkpointed, last)
+        if not self._checkpoint_writes:
             return
         # Begin to commit within one call, on this thread (traps 21).
         with self._environment.begin(write=True) as transaction:
-            for part in self._parts:
-                _append(transaction, part.number, part.value)
-                if part.copies:
-                    pieces = list(_read(transaction, part.copies))
-                    _append(transaction, part.number + 1, encode_record(part.number + 1, (), pieces))
-                for number in part.deletions:
+            for record_write in self._checkpoint_writes:
+                _append_record(transaction, record_write.number, record_write.value)
+                if record_write.copies:
+                    runs = list(_read_runs(transaction, record_write.copies))
+                    _append_record(
+                        transaction, record_write.number + 1, encode_record(record_write.number + 1, (), runs)
+                    )
+                for number in record_write.deletions:
                     deleted = transaction.delete(record_key(number))
                     assert deleted, f"record {number} is deleted once"
-        self._moved, size = self._parts[-1].number, sum([len(part.value) for part in self._parts])
-        self._parts = []
-        self._front.checkpoint(self._moved)
-        self._front.clear()
-        self._usage = usage_of(self._environment, ())
-        if size > self._front.size // MOVED_SHARE and self.space.can_spare(self._front.size):
-            self._front.grow()  # what stays there for longer is mostly not needed any more when it moves
+        self._checkpointed, size = (
+            self._checkpoint_writes[-1].number,
+            sum([len(record_write.value) for record_write in self._checkpoint_writes]),
+        )
+        self._checkpoint_writes = []
+        self._wal.checkpoint(self._checkpointed)
+        self._wal.reset()
+        self._usage = measure_usage(self._environment, ())
+        if size > self._wal.size // MOVED_SHARE and self.space.can_spare(self._wal.size):
+            self._wal.grow()  # what stays there for longer is mostly not needed any more when it moves
 
-    def _changes(self, cuts: Mapping[int, int], works: Sequence[Work]) -> tuple[Changes, int]:
+    def _build_batch(self, compactions: Mapping[int, int], writes: Sequence[PendingWrite]) -> tuple[LogBatch, int]:
         """What the front holds and these come to, and the number of the last record."""
-        changes, last = Changes(cuts), self._moved
-        for number, value in self._front.read(self._moved):
-            changes.take(number, value)
+        batch, last = LogBatch(compactions), self._checkpointed
+        for number, value in self._wal.read(self._checkpointed):
+            batch.add_record(number, value)
             last = number
-        for work in works:
-            changes.take(work.number, work.value)
-            last = work.number
-        return changes, last
+        for write in writes:
+            batch.add_record(write.number, write.value)
+            last = write.number
+        return batch, last
 
-    def _taken_cuts(self) -> dict[int, int]:
+    def _pop_compactions(self) -> dict[int, int]:
         """All cuts, one at a time, as the loop may add and remove some meanwhile."""
-        taken: dict[int, int] = {}
+        compactions: dict[int, int] = {}
         with suppress(KeyError):
             while True:
-                group, index = self._cuts.popitem()
-                taken[group] = index
-        return taken
+                group_id, index = self._compactions.popitem()
+                compactions[group_id] = index
+        return compactions
 
 
-def _append(transaction: Any, number: int, value: bytes) -> None:
+def _append_record(transaction: Any, number: int, value: bytes) -> None:
     written = transaction.put(record_key(number), value, append=True)
     assert written, f"record {number} comes after all others"
 
 
-def _read(transaction: Any, copies: Sequence[Copy]) -> Iterator[Piece]:
+def _read_runs(transaction: Any, copies: Sequence[RunCopy]) -> Iterator[EntryRun]:
     """The pieces to copy, cut to what is needed; copies come in order of their source."""
     source = -1
-    pieces: dict[tuple[int, int], Piece] = {}
+    runs: dict[tuple[int, int], EntryRun] = {}
     for copy in copies:
         if copy.source != source:
             source = copy.source
             value = transaction.get(record_key(source))
             assert value is not None, f"record {source} is there as long as a piece of it is needed"
-            pieces = {(piece.group, piece.origin): piece for piece in decode_record(record_key(source), value)[1]}
-        yield pieces[copy.group, copy.origin].part(copy.first, copy.last)
+            runs = {(run.group_id, run.sequence): run for run in decode_record(record_key(source), value)[1]}
+        yield runs[copy.group_id, copy.sequence].subrange(copy.first, copy.last)

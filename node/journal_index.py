@@ -11,49 +11,49 @@ from collections import deque
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from node.changes import Changes
+from node.changes import LogBatch
 from node.errors import DiskError
-from node.journal_logs import Log, Place, Segment
-from node.journal_rows import Header, Piece, encode_record, make_piece
-from node.ports import GroupRecord, Recovered
+from node.journal_logs import GroupLog, LogSegment, RecordInfo
+from node.journal_rows import EntryRun, GroupHeader, encode_record, make_entry_run
+from node.ports import GroupRecord, RecoveredLog
 from node.raft.messages import Entry
 
 GARBAGE_BYTES_MIN = 16 << 20  # below this, copying is not worth it
 COPY_BYTES_MIN = 64 << 10  # copied per record at most, or twice what the record itself brings
 DELETIONS_PER_RECORD = 64
-PART_BYTES = 1 << 20  # of a record, about
-ROW_BYTES = 100  # of a group's row, without entries
+RECORD_TARGET_BYTES = 1 << 20  # of a record, about
+ITEM_OVERHEAD_BYTES = 100  # of a group's row, without entries
 
 
-class Copy(NamedTuple):
+class RunCopy(NamedTuple):
     """Of the piece with this group and origin in record `source`, entries first..last are still needed."""
 
     source: int
-    group: int
-    origin: int
+    group_id: int
+    sequence: int
     first: int
     last: int
 
 
-class Part(NamedTuple):
+class RecordWrite(NamedTuple):
     """A record to write, copies into a record beside it, and records to delete."""
 
     number: int
     value: bytes
-    copies: list[Copy]
+    copies: list[RunCopy]
     deletions: list[int]
 
 
-class Plan(NamedTuple):
+class RecordPlan(NamedTuple):
     """What is done for a record: its headers and pieces, copies into a record beside it, deletions."""
 
-    headers: list[Header]
-    pieces: list[Piece]
-    copies: list[Copy]
+    headers: list[GroupHeader]
+    runs: list[EntryRun]
+    copies: list[RunCopy]
     deletions: list[int]
 
 
-class Index:
+class LogIndex:
     """All logs, and all records by their number (even; the copies that go with record n are record n + 1).
 
     1. A record is deleted only in a transaction after which, for every group with a row in it, the latest header is
@@ -62,307 +62,312 @@ class Index:
     """
 
     def __init__(self, garbage_bytes_min: int = GARBAGE_BYTES_MIN) -> None:
-        self.logs: dict[int, Log] = {}
-        self.places: dict[int, Place] = {}  # in order of the file
+        self.logs: dict[int, GroupLog] = {}
+        self.records: dict[int, RecordInfo] = {}  # in order of the file
         self.total_bytes = 0
         self.live_bytes = 0
         self._garbage_bytes_min = garbage_bytes_min
-        self._dead: deque[int] = deque()
-        self._origin = 0
-        self._recent_bytes = 0
-        self._headers: dict[int, Header] = {}  # the latest of each group, only between `load` and `finish`
-        self._pieces: dict[int, list[tuple[int, int, Piece]]] = {}  # likewise
+        self._dead_records: deque[int] = deque()
+        self._sequence = 0
+        self._last_record_bytes = 0
+        self._headers: dict[int, GroupHeader] = {}  # the latest of each group, only between `load` and `finish`
+        self._runs: dict[int, list[tuple[int, int, EntryRun]]] = {}  # likewise
 
     # -- what happens to logs -----------------------------------------------------------------------------------
 
-    def move(self, changes: Changes, moved: int, last: int) -> list[Part]:
+    def plan_checkpoint(self, batch: LogBatch, checkpointed: int, last: int) -> list[RecordWrite]:
         """Take into account what came after record `moved`, up to record `last`: the records that it becomes.
 
         They are numbered from `moved` on, and the last of them has the number `last`.
         """
-        for group, index in changes.cuts.items():
-            self.cut(group, index)
-        parts: list[Part] = []
-        rows = changes.rows()
-        while rows:
-            number = moved + 2 * len(parts) + 2
-            count = len(rows) if number == last else _count(rows)
-            several, rows = rows[:count], rows[count:]
-            parts.append(self._part(number if rows else last, several))
-        return parts
+        for group_id, index in batch.compactions.items():
+            self.compact(group_id, index)
+        writes: list[RecordWrite] = []
+        items = batch.items()
+        while items:
+            number = checkpointed + 2 * len(writes) + 2
+            count = len(items) if number == last else _items_per_record(items)
+            chunk, items = items[:count], items[count:]
+            writes.append(self._build_write(number if items else last, chunk))
+        return writes
 
-    def _part(self, number: int, records: Sequence[GroupRecord]) -> Part:
-        plan = self._plan(number, records)
-        value = encode_record(number, plan.headers, plan.pieces)
-        self._recent_bytes = len(value)
-        self._set_size(self.places[number], len(value))
-        return Part(number, value, plan.copies, plan.deletions)
+    def _build_write(self, number: int, records: Sequence[GroupRecord]) -> RecordWrite:
+        plan = self._plan_record(number, records)
+        value = encode_record(number, plan.headers, plan.runs)
+        self._last_record_bytes = len(value)
+        self._set_size(self.records[number], len(value))
+        return RecordWrite(number, value, plan.copies, plan.deletions)
 
-    def _plan(self, number: int, records: Sequence[GroupRecord]) -> Plan:
-        plan = Plan([], [], [], [])
-        here = self.places[number] = Place()
+    def _plan_record(self, number: int, records: Sequence[GroupRecord]) -> RecordPlan:
+        plan = RecordPlan([], [], [], [])
+        current = self.records[number] = RecordInfo()
         for record in records:
-            log = self.logs.get(record.group)
+            log = self.logs.get(record.group_id)
             if log is None:
-                log = self.logs[record.group] = Log(record.group)
-            if record.gone or log.gone or record.base is not None:
-                self._begin_anew(log, record)
-            if record.hard is not None:
-                log.term, log.vote, log.commit = record.hard
-            self._origin += 1
+                log = self.logs[record.group_id] = GroupLog(record.group_id)
+            if record.destroyed or log.destroyed or record.base is not None:
+                self._reset_log(log, record)
+            if record.hard_state is not None:
+                log.term, log.vote, log.commit = record.hard_state
+            self._sequence += 1
             if record.entries:
-                piece = make_piece(record.group, self._origin, record.first, record.entries)
-                self._append(log, piece, number)
-                here.entries += len(piece.bodies)
-                plan.pieces.append(piece)
+                run = make_entry_run(record.group_id, self._sequence, record.first_index, record.entries)
+                self._append_run(log, run, number)
+                current.entry_count += len(run.bodies)
+                plan.runs.append(run)
             self._write_header(log, number, plan)
         self._delete_dead(number, plan)
         if self.total_bytes > 2 * self.live_bytes + self._garbage_bytes_min:
             self._copy_oldest(number, plan)
         for record in records:
-            if record.gone:
-                self._let_gone(self.logs[record.group])
-        here.close()
-        self._bury(number, here)
+            if record.destroyed:
+                self._collect_destroyed_log(self.logs[record.group_id])
+        current.freeze()
+        self._queue_if_dead(number, current)
         return plan
 
-    def _begin_anew(self, log: Log, record: GroupRecord) -> None:
-        self._kill_all(log)
-        if record.gone:
+    def _reset_log(self, log: GroupLog, record: GroupRecord) -> None:
+        self._drop_all_segments(log)
+        if record.destroyed:
             log.term = log.vote = log.commit = 0
-        log.gone = record.gone
+        log.destroyed = record.destroyed
         log.base_index, log.base_term = record.base or (0, 0)
 
-    def _append(self, log: Log, piece: Piece, number: int) -> None:
+    def _append_run(self, log: GroupLog, run: EntryRun, number: int) -> None:
         """Entries replace everything from their first index on (paper 5.3)."""
-        first, count = piece.first, len(piece.bodies)
-        assert log.base_index < first <= log.last + 1, f"entries of group {log.group} do not follow its log at {first}"
+        first, count = run.first, len(run.bodies)
+        assert log.base_index < first <= log.last_index + 1, (
+            f"entries of group {log.group_id} do not follow its log at {first}"
+        )
         segments = log.segments = log.segments or []
         while segments and segments[-1].first >= first:
-            self._kill(segments.pop())
+            self._drop_segment(segments.pop())
         if segments and segments[-1].last >= first:
             tail = segments[-1]
-            self._lose(tail.place, tail.last - first + 1)
+            self._release_entries(tail.record_number, tail.last - first + 1)
             tail.last = first - 1
-        segment = Segment(log.group, piece.origin, number, first, first + count - 1, piece.terms)
+        segment = LogSegment(log.group_id, run.sequence, number, first, first + count - 1, run.terms)
         segments.append(segment)
-        here = self.places[number]
-        here.segments.append(segment)
-        here.live += count
+        current = self.records[number]
+        current.segments.append(segment)
+        current.live_entries += count
 
-    def cut(self, group: int, index: int) -> None:
+    def compact(self, group_id: int, index: int) -> None:
         """The group needs no entry at or below `index` any more."""
-        log = self.logs.get(group)
-        index = min(index, log.last) if log is not None else 0
+        log = self.logs.get(group_id)
+        index = min(index, log.last_index) if log is not None else 0
         if log is None or index <= log.base_index:
             return
         segments = log.segments
         assert segments, "what is beyond the base is in a segment"
         while segments[0].last < index:
-            self._kill(segments.pop(0))
+            self._drop_segment(segments.pop(0))
         segment = segments[0]
         log.base_index, log.base_term = index, segment.term(index)
         if segment.last == index:
-            self._kill(segments.pop(0))
+            self._drop_segment(segments.pop(0))
             log.segments = segments or None
         else:
-            self._lose(segment.place, index - segment.first + 1)
+            self._release_entries(segment.record_number, index - segment.first + 1)
             segment.first = index + 1
 
-    def _kill_all(self, log: Log) -> None:
+    def _drop_all_segments(self, log: GroupLog) -> None:
         for segment in log.segments or ():
-            self._kill(segment)
+            self._drop_segment(segment)
         log.segments = None
 
-    def _kill(self, segment: Segment) -> None:
-        number, segment.place = segment.place, 0
-        self._lose(number, segment.last - segment.first + 1)
+    def _drop_segment(self, segment: LogSegment) -> None:
+        number, segment.record_number = segment.record_number, 0
+        self._release_entries(number, segment.last - segment.first + 1)
 
-    def _lose(self, number: int, entries: int) -> None:
-        place = self.places[number]
-        place.live -= entries
-        self.live_bytes -= entries * place.weight
-        if not place.live:
-            place.segments = []
-        self._bury(number, place)
+    def _release_entries(self, number: int, entries: int) -> None:
+        info = self.records[number]
+        info.live_entries -= entries
+        self.live_bytes -= entries * info.bytes_per_entry
+        if not info.live_entries:
+            info.segments = []
+        self._queue_if_dead(number, info)
 
-    def _bury(self, number: int, place: Place) -> None:
-        if not place.live and not place.headers:
-            self._dead.append(number)
+    def _queue_if_dead(self, number: int, info: RecordInfo) -> None:
+        if not info.live_entries and not info.live_headers:
+            self._dead_records.append(number)
 
     # -- headers ------------------------------------------------------------------------------------------------
 
-    def _write_header(self, log: Log, number: int, plan: Plan) -> None:
-        self._origin += 1
-        plan.headers.append(log.header(self._origin))
-        log.told_index = log.base_index
-        if log.header_place == number:
+    def _write_header(self, log: GroupLog, number: int, plan: RecordPlan) -> None:
+        self._sequence += 1
+        plan.headers.append(log.header(self._sequence))
+        log.header_base_index = log.base_index
+        if log.header_record == number:
             return
-        self._lose_header(log)
-        log.header_place = number
-        here = self.places[number]
-        here.headers += 1
-        log.enter(here)
+        self._release_header(log)
+        log.header_record = number
+        current = self.records[number]
+        current.live_headers += 1
+        log.add_to_record(current)
 
-    def _lose_header(self, log: Log) -> None:
-        if log.header_place:
-            old = self.places[log.header_place]
-            old.headers -= 1
-            self._bury(log.header_place, old)
-            log.header_place = 0
+    def _release_header(self, log: GroupLog) -> None:
+        if log.header_record:
+            old = self.records[log.header_record]
+            old.live_headers -= 1
+            self._queue_if_dead(log.header_record, old)
+            log.header_record = 0
 
-    def _let_gone(self, log: Log) -> None:
+    def _collect_destroyed_log(self, log: GroupLog) -> None:
         """The last record that knows of a group that is gone may go too: nothing is left to be mistaken for its log."""
-        if log.gone and log.rows == 1:
-            self._lose_header(log)
-        elif log.gone and log.rows == 0:
-            del self.logs[log.group]
+        if log.destroyed and log.record_count == 1:
+            self._release_header(log)
+        elif log.destroyed and log.record_count == 0:
+            del self.logs[log.group_id]
 
     # -- what happens to records --------------------------------------------------------------------------------
 
-    def _set_size(self, place: Place, size: int) -> None:
-        place.size = size
-        place.weight = size // max(place.entries, 1)
+    def _set_size(self, info: RecordInfo, size: int) -> None:
+        info.size = size
+        info.bytes_per_entry = size // max(info.entry_count, 1)
         self.total_bytes += size
-        self.live_bytes += place.weight * place.live
+        self.live_bytes += info.bytes_per_entry * info.live_entries
 
-    def _delete_dead(self, number: int, plan: Plan) -> None:
-        while self._dead and len(plan.deletions) < DELETIONS_PER_RECORD:
-            dead = self._dead.popleft()
-            place = self.places.get(dead)
+    def _delete_dead(self, number: int, plan: RecordPlan) -> None:
+        while self._dead_records and len(plan.deletions) < DELETIONS_PER_RECORD:
+            dead = self._dead_records.popleft()
+            info = self.records.get(dead)
             # A record may be named twice, and one that gets its first rows just now is not dead.
-            if place is not None and dead != number and not place.live and not place.headers:
-                self._drop(dead, place, number, plan)
+            if info is not None and dead != number and not info.live_entries and not info.live_headers:
+                self._delete_record(dead, info, number, plan)
 
-    def _drop(self, dead: int, place: Place, number: int, plan: Plan) -> None:
+    def _delete_record(self, dead: int, info: RecordInfo, number: int, plan: RecordPlan) -> None:
         """Delete a record, having refreshed the headers on which its being dead depends."""
-        for group in place.groups:
-            log = self.logs[group]
-            log.rows -= 1
-            if log.stale():
+        for group_id in info.groups:
+            log = self.logs[group_id]
+            log.record_count -= 1
+            if log.has_stale_header():
                 self._write_header(log, number, plan)
-            self._let_gone(log)
-        self.total_bytes -= place.size
-        del self.places[dead]
+            self._collect_destroyed_log(log)
+        self.total_bytes -= info.size
+        del self.records[dead]
         plan.deletions.append(dead)
 
-    def _copy_oldest(self, number: int, plan: Plan) -> None:
+    def _copy_oldest(self, number: int, plan: RecordPlan) -> None:
         """Copy what is live in the oldest records to the tail, and delete them."""
-        copies = Place()
-        self.places[number + 1] = copies
-        rest = max(COPY_BYTES_MIN, 2 * self._recent_bytes)
+        copies = RecordInfo()
+        self.records[number + 1] = copies
+        remaining = max(COPY_BYTES_MIN, 2 * self._last_record_bytes)
         size = 0
-        while rest > 0 and len(plan.deletions) < DELETIONS_PER_RECORD:
-            oldest = next(iter(self.places))
+        while remaining > 0 and len(plan.deletions) < DELETIONS_PER_RECORD:
+            oldest = next(iter(self.records))
             if oldest == number:
                 break
-            moved = self._copy(oldest, number, plan)
-            size += moved
-            rest -= moved + 1
+            copied_bytes = self._copy_record(oldest, number, plan)
+            size += copied_bytes
+            remaining -= copied_bytes + 1
         if plan.copies:
-            copies.close()
+            copies.freeze()
             self._set_size(copies, size)
         else:
-            del self.places[number + 1]
+            del self.records[number + 1]
 
-    def _copy(self, source: int, number: int, plan: Plan) -> int:
-        place, copies = self.places[source], self.places[number + 1]
-        moved = 0
-        for segment in place.segments:
-            if segment.place != source:
+    def _copy_record(self, source: int, number: int, plan: RecordPlan) -> int:
+        info, copies = self.records[source], self.records[number + 1]
+        copied_bytes = 0
+        for segment in info.segments:
+            if segment.record_number != source:
                 continue
-            plan.copies.append(Copy(source, segment.group, segment.origin, segment.first, segment.last))
+            plan.copies.append(RunCopy(source, segment.group_id, segment.sequence, segment.first, segment.last))
             count = segment.last - segment.first + 1
-            self._lose(source, count)
-            segment.place = number + 1
+            self._release_entries(source, count)
+            segment.record_number = number + 1
             copies.segments.append(segment)
-            copies.entries += count
-            copies.live += count
-            self.logs[segment.group].enter(copies)
-            moved += count * place.weight
-        for group in place.groups:
-            if self.logs[group].header_place == source:
-                self._write_header(self.logs[group], number, plan)
-        self._drop(source, place, number, plan)
-        return moved
+            copies.entry_count += count
+            copies.live_entries += count
+            self.logs[segment.group_id].add_to_record(copies)
+            copied_bytes += count * info.bytes_per_entry
+        for group_id in info.groups:
+            if self.logs[group_id].header_record == source:
+                self._write_header(self.logs[group_id], number, plan)
+        self._delete_record(source, info, number, plan)
+        return copied_bytes
 
     # -- at start -----------------------------------------------------------------------------------------------
 
-    def load(self, number: int, size: int, headers: Sequence[Header], pieces: Sequence[Piece]) -> None:
+    def load_record(self, number: int, size: int, headers: Sequence[GroupHeader], runs: Sequence[EntryRun]) -> None:
         """A record as the file holds it, in order of the file; then `finish`."""
-        place = self.places[number] = Place()
-        place.size = size
+        info = self.records[number] = RecordInfo()
+        info.size = size
         for header in headers:
-            log = self._loaded(header.group, place)
-            self._origin = max(self._origin, header.origin)  # a piece's is smaller than that of the header after it
-            latest = self._headers.get(log.group)
-            if latest is None or header.origin > latest.origin:
-                self._headers[log.group] = header
-                log.header_place, log.told_index, log.gone = number, header.base_index, header.gone
-        for piece in pieces:
-            log = self._loaded(piece.group, place)
-            place.entries += len(piece.bodies)
-            self._pieces.setdefault(piece.group, []).append((piece.origin, number, piece))
-        place.close()
+            log = self._register_group(header.group_id, info)
+            # a piece's is smaller than that of the header after it
+            self._sequence = max(self._sequence, header.sequence)
+            latest = self._headers.get(log.group_id)
+            if latest is None or header.sequence > latest.sequence:
+                self._headers[log.group_id] = header
+                log.header_record, log.header_base_index, log.destroyed = number, header.base_index, header.destroyed
+        for run in runs:
+            log = self._register_group(run.group_id, info)
+            info.entry_count += len(run.bodies)
+            self._runs.setdefault(run.group_id, []).append((run.sequence, number, run))
+        info.freeze()
 
-    def _loaded(self, group: int, place: Place) -> Log:
-        log = self.logs.get(group)
+    def _register_group(self, group_id: int, info: RecordInfo) -> GroupLog:
+        log = self.logs.get(group_id)
         if log is None:
-            log = self.logs[group] = Log(group)
-        log.enter(place)
+            log = self.logs[group_id] = GroupLog(group_id)
+        log.add_to_record(info)
         return log
 
-    def finish(self) -> dict[int, Recovered]:
+    def finish_load(self) -> dict[int, RecoveredLog]:
         """All records are loaded: each group's log. Raises `DiskError` if a part is missing."""
-        recovered = {group: self._replay(log) for group, log in sorted(self.logs.items()) if not log.gone}
+        recovered = {group_id: self._replay(log) for group_id, log in sorted(self.logs.items()) if not log.destroyed}
         for log in self.logs.values():
-            self.places[log.header_place].headers += 1
-        self._headers, self._pieces = {}, {}
-        for place in self.places.values():
-            self._set_size(place, place.size)
+            self.records[log.header_record].live_headers += 1
+        self._headers, self._runs = {}, {}
+        for info in self.records.values():
+            self._set_size(info, info.size)
         for log in list(self.logs.values()):
-            self._let_gone(log)
-        for number, place in self.places.items():
-            self._bury(number, place)
+            self._collect_destroyed_log(log)
+        for number, info in self.records.items():
+            self._queue_if_dead(number, info)
         return recovered
 
-    def _replay(self, log: Log) -> Recovered:
-        header = self._headers.get(log.group)
+    def _replay(self, log: GroupLog) -> RecoveredLog:
+        header = self._headers.get(log.group_id)
         if header is None:
-            raise DiskError(f"the journal has entries of group {log.group} and no header: records are missing")
+            raise DiskError(f"the journal has entries of group {log.group_id} and no header: records are missing")
         log.term, log.vote, log.commit = header.term, header.vote, header.commit
         log.base_index, log.base_term = header.base_index, header.base_term
         # From the newest back: a piece counts up to where a newer one begins. (In order of origin there may be gaps
         # on the way: a dead piece may outlive the tail of an older one that was copied without it.)
-        live: list[tuple[int, Piece]] = []
+        live: list[tuple[int, EntryRun]] = []
         bound: int | None = None
-        for origin, number, piece in sorted(self._pieces.get(log.group, ()), key=_by_origin, reverse=True):
-            if origin < header.since:
+        for sequence, number, run in sorted(self._runs.get(log.group_id, ()), key=_by_sequence, reverse=True):
+            if sequence < header.min_sequence:
                 break
-            last = piece.first + len(piece.bodies) - 1
+            last = run.first + len(run.bodies) - 1
             last = last if bound is None else min(last, bound - 1)
-            first = max(piece.first, log.base_index + 1)
-            bound = piece.first if bound is None else min(bound, piece.first)
+            first = max(run.first, log.base_index + 1)
+            bound = run.first if bound is None else min(bound, run.first)
             if first <= last:
-                live.append((number, piece.part(first, last)))
+                live.append((number, run.subrange(first, last)))
         entries: list[Entry] = []
-        for number, piece in reversed(live):
-            if piece.first != log.last + 1:
-                raise DiskError(f"the journal misses entries {log.last + 1} to {piece.first - 1} of group {log.group}")
-            self._append(log, piece, number)
-            entries += piece.entries()
-        return Recovered((log.term, log.vote, log.commit), (log.base_index, log.base_term), entries)
+        for number, run in reversed(live):
+            if run.first != log.last_index + 1:
+                raise DiskError(
+                    f"the journal misses entries {log.last_index + 1} to {run.first - 1} of group {log.group_id}"
+                )
+            self._append_run(log, run, number)
+            entries += run.entries()
+        return RecoveredLog((log.term, log.vote, log.commit), (log.base_index, log.base_term), entries)
 
 
-def _count(rows: Sequence[GroupRecord]) -> int:
+def _items_per_record(items: Sequence[GroupRecord]) -> int:
     """How many of these are about `PART_BYTES` together."""
     size = 0
-    for place, row in enumerate(rows, 1):
-        size += ROW_BYTES + sum([len(entry.body) for entry in row.entries])
-        if size >= PART_BYTES:
-            return place
-    return len(rows)
+    for count, item in enumerate(items, 1):
+        size += ITEM_OVERHEAD_BYTES + sum([len(entry.body) for entry in item.entries])
+        if size >= RECORD_TARGET_BYTES:
+            return count
+    return len(items)
 
 
-def _by_origin(loaded: tuple[int, int, Piece]) -> int:
+def _by_sequence(loaded: tuple[int, int, EntryRun]) -> int:
     return loaded[0]

@@ -8,26 +8,26 @@ from collections import deque
 from typing import NamedTuple
 
 from node.codec import encode
-from node.config import CONTROL_GROUP
-from node.context import PeerLinks, StoreContext
-from node.group import Group
-from node.raft.leases import Support as Table
-from node.raft.membership import members
-from node.raft.messages import Configuration, Lapsed, Role, Supported, Tick, Wake
-from node.raft.quorum import agreed
-from node.support import Doubtful, Support, SupportInput, SupportMessage, Unsupported
+from node.config import PD_GROUP_ID
+from node.context import PeerConnections, StoreContext
+from node.group import Replica
+from node.raft.leases import SupportTable
+from node.raft.membership import all_members
+from node.raft.messages import Configuration, Role, SupportGranted, SupportWithdrawn, Tick, Unquiesce
+from node.raft.quorum import has_quorum
+from node.support import QuiescenceMismatch, SupportExpired, SupportInput, SupportManager, SupportMessage
 
-GROUPS_TOLD_MAX = 256  # in one step; some 5 ms
+NOTIFICATIONS_PER_STEP_MAX = 256  # in one step; some 5 ms
 
 
-class Stranded(NamedTuple):
+class UnavailableGroups(NamedTuple):
     """Groups of whose voters no majority is in reach, and the nodes that they miss."""
 
     groups: tuple[int, ...]
     nodes: tuple[int, ...]
 
 
-class Liveness:
+class ReplicaLiveness:
     """The support of one node.
 
     1. `_placed` holds the configuration of each group here by the nodes that it names: as many rows as groups, not as
@@ -38,155 +38,166 @@ class Liveness:
        heard of the lapse before it (P2); until then the table holds no promise, so nothing is bound or counted.
     """
 
-    def __init__(self, host: StoreContext, peers: PeerLinks, now: float) -> None:
-        identity = host.identity
-        self._host = host
+    def __init__(self, store: StoreContext, peers: PeerConnections, now: float) -> None:
+        identity = store.identity
+        self._store = store
         self._peers = peers
-        self.table = Table()
-        self._support = Support(identity.node, identity.life, host.settings, self.table, now, identity.life > 1)
-        self.table.quiet_until = self._support.quiet_until
-        self._placed: dict[tuple[int, ...], dict[int, Configuration]] = {}
-        self._telling: deque[tuple[SupportInput, list[int]]] = deque()
+        self.table = SupportTable()
+        self._support = SupportManager(
+            identity.node, identity.incarnation, store.settings, self.table, now, identity.incarnation > 1
+        )
+        self.table.grace_until = self._support.grace_until
+        self._groups_by_nodes: dict[tuple[int, ...], dict[int, Configuration]] = {}
+        self._notifications: deque[tuple[SupportInput, list[int]]] = deque()
         self.wake_at = self._support.wake_at  # when `tick` is due, in seconds of the node's clock
 
-    def take(self, source: int, messages: list[SupportMessage]) -> None:
+    def handle_messages(self, source: int, messages: list[SupportMessage]) -> None:
         """What another node's support says."""
-        if self._host.settings.leases:
-            self.wake_at = now = self._host.now
+        if self._store.settings.leases:
+            self.wake_at = now = self._store.now
             for message in messages:
-                self._support.take(source, message, now)
+                self._support.receive(source, message, now)
 
     def tick(self) -> None:
         """After a step's messages: ask, notice lapses, and tell the groups that they concern."""
-        host = self._host
-        if host.now >= self._support.wake_at:
-            self._support.tick(host.now)
+        store = self._store
+        if store.now >= self._support.wake_at:
+            self._support.tick(store.now)
         ready = self._support.ready()
         for each in ready.inputs:
-            self._tell(each)
+            self._queue_notification(each)
         for node, message in ready.messages:
-            self._peers.support(node, encode(message), host.now)
-        if self._telling:
-            self._tell_on()
-        self.wake_at = host.now if self._telling else self._support.wake_at
+            self._peers.send_support(node, encode(message), store.now)
+        if self._notifications:
+            self._deliver_notifications()
+        self.wake_at = store.now if self._notifications else self._support.wake_at
 
-    def _tell(self, event: SupportInput) -> None:
+    def _queue_notification(self, event: SupportInput) -> None:
         """Have the groups that an event concerns told of it; group 0 is told now."""
-        known = event.groups if type(event) is Doubtful else self._sharing(event.node)
-        numbers = sorted(known, reverse=True)
-        if type(event) is Lapsed:
-            event = Lapsed(event.node, self._crowd(numbers, event.node))
-        if numbers and numbers[-1] == CONTROL_GROUP:
-            self._step(numbers.pop(), event)
-        if numbers:
-            self._telling.append((event, numbers))
-        elif type(event) is Lapsed:
-            self._support.told(event.node)
+        known = event.groups if type(event) is QuiescenceMismatch else self._groups_on_node(event.node)
+        group_ids = sorted(known, reverse=True)
+        if type(event) is SupportWithdrawn:
+            event = SupportWithdrawn(event.node, self._count_followers_of(group_ids, event.node))
+        if group_ids and group_ids[-1] == PD_GROUP_ID:
+            self._notify_replica(group_ids.pop(), event)
+        if group_ids:
+            self._notifications.append((event, group_ids))
+        elif type(event) is SupportWithdrawn:
+            self._support.finish_withdrawal(event.node)
 
-    def _crowd(self, numbers: list[int], node: int) -> int:
+    def _count_followers_of(self, group_ids: list[int], node: int) -> int:
         """How many of these groups follow a leader on that node, and will campaign when they hear of the lapse (Z5)."""
-        groups = self._host.replicas.groups
-        follows = (groups[number].raft.follow for number in numbers if number in groups)
+        groups = self._store.replicas.by_group
+        follows = (groups[group_id].raft.fortified_leader for group_id in group_ids if group_id in groups)
         return sum(follow is not None and follow.node == node for follow in follows)
 
-    def _tell_on(self) -> None:
+    def _deliver_notifications(self) -> None:
         """Tell the next groups."""
-        left = GROUPS_TOLD_MAX
-        while self._telling and left:
-            event, numbers = self._telling[0]
-            while numbers and left:
-                self._step(numbers.pop(), event)
-                left -= 1
-            if not numbers:
-                self._telling.popleft()
-                if type(event) is Lapsed:
-                    self._support.told(event.node)
+        remaining = NOTIFICATIONS_PER_STEP_MAX
+        while self._notifications and remaining:
+            event, group_ids = self._notifications[0]
+            while group_ids and remaining:
+                self._notify_replica(group_ids.pop(), event)
+                remaining -= 1
+            if not group_ids:
+                self._notifications.popleft()
+                if type(event) is SupportWithdrawn:
+                    self._support.finish_withdrawal(event.node)
 
-    def _step(self, number: int, event: SupportInput) -> None:
+    def _notify_replica(self, group_id: int, event: SupportInput) -> None:
         """Tell one group. Most have nothing to do for it, and do not cycle: on a node so busy that its grants come
         late, the cycles of all groups for each of them would be what keeps it so."""
-        host = self._host
-        group = host.replicas.groups.get(number)
-        if group is None:
+        store = self._store
+        replica = store.replicas.by_group.get(group_id)
+        if replica is None:
             return
-        raft = group.raft
-        if type(event) is Unsupported and not (raft.asleep and raft.role == Role.LEADER):
+        raft = replica.raft
+        if type(event) is SupportExpired and not (raft.quiesced and raft.role == Role.LEADER):
             return
-        known = raft.asleep, raft.role, raft.follow
-        raft.now = host.now
-        if type(event) is Unsupported:
-            raft.step(Tick(host.now))  # Z6: it counts its support
-        elif type(event) is Doubtful:
-            raft.step(Wake())
+        known = raft.quiesced, raft.role, raft.fortified_leader
+        raft.now = store.now
+        if type(event) is SupportExpired:
+            raft.step(Tick(store.now))  # Z6: it counts its support
+        elif type(event) is QuiescenceMismatch:
+            raft.step(Unquiesce())
         else:
-            assert isinstance(event, Supported | Lapsed), "the list of inputs is closed"
+            assert isinstance(event, SupportGranted | SupportWithdrawn), "the list of inputs is closed"
             raft.step(event)
-        if raft.has_more() or (raft.asleep, raft.role, raft.follow) != known:
-            host.touch(group)
-        elif raft.deadline < group.scheduled:
-            host.timers.cycled(group)
+        if raft.has_ready() or (raft.quiesced, raft.role, raft.fortified_leader) != known:
+            store.schedule(replica)
+        elif raft.deadline < replica.scheduled_at:
+            store.timers.reschedule(replica)
 
-    def stranded(self) -> Stranded:
+    def unavailable_groups(self) -> UnavailableGroups:
         """The groups here that have lost their majority; costs next to nothing while all nodes are in reach."""
-        own, now, table = self._host.identity.node, self._host.now, self.table
-        away = {node for nodes in self._placed for node in nodes if node != own and not table.runs(node, now)}
+        own_node, now, table = self._store.identity.node, self._store.now, self.table
+        unreachable = {
+            node
+            for nodes in self._groups_by_nodes
+            for node in nodes
+            if node != own_node and not table.is_supported_by(node, now)
+        }
         groups: set[int] = set()
         missed: set[int] = set()
-        for nodes, known in self._placed.items():
-            if away.isdisjoint(nodes):
+        for nodes, known in self._groups_by_nodes.items():
+            if unreachable.isdisjoint(nodes):
                 continue
-            lost = {group for group, made in known.items() if not agreed(made, lambda who: who.node not in away)}
+            lost = {
+                group_id
+                for group_id, configuration in known.items()
+                if not has_quorum(configuration, lambda member: member.node not in unreachable)
+            }
             if lost:
                 groups |= lost
-                missed |= away.intersection(nodes)
-        return Stranded(tuple(sorted(groups)), tuple(sorted(missed)))
+                missed |= unreachable.intersection(nodes)
+        return UnavailableGroups(tuple(sorted(groups)), tuple(sorted(missed)))
 
     # -- books -----------------------------------------------------------------------------------------------------
 
-    def cycled(self, group: Group) -> None:
+    def on_ready_handled(self, replica: Replica) -> None:
         """A group has cycled: its members may have changed, it may have gone to sleep or woken."""
-        raft, number = group.raft, group.number
-        sleepers = self._support.sleepers
-        group.booked = None if raft.asleep else raft.configuration
-        if not self._host.settings.leases:
+        raft, group_id = replica.raft, replica.group_id
+        quiesced = self._support.quiesced
+        replica.liveness_configuration = None if raft.quiesced else raft.configuration
+        if not self._store.settings.leases:
             return
-        if group.placed is not raft.configuration:
-            self._configured(group, raft.configuration)
-        elif raft.asleep and raft.role is Role.LEADER and sleepers.is_led(number, raft.term):
+        if replica.indexed_configuration is not raft.configuration:
+            self._index_configuration(replica, raft.configuration)
+        elif raft.quiesced and raft.role is Role.LEADER and quiesced.has_leader(group_id, raft.term):
             return  # it was only asked, as group 0 is for each tick
-        if not raft.asleep:
-            sleepers.wakes(number)
+        if not raft.quiesced:
+            quiesced.discard(group_id)
         elif raft.role == Role.LEADER:
-            others = [each.node for each in members(raft.configuration) if each.replica != group.replica]
-            sleepers.leads(number, raft.term, others)
+            others = [each.node for each in all_members(raft.configuration) if each.replica_id != replica.replica_id]
+            quiesced.add_leader(group_id, raft.term, others)
         else:
-            assert raft.follow is not None, "who sleeps is bound to whom it follows"
-            sleepers.follows(number, raft.term, raft.follow.node)
-        self.table.awake = len(self._host.replicas.groups) - len(sleepers)
+            assert raft.fortified_leader is not None, "who sleeps is bound to whom it follows"
+            quiesced.add_follower(group_id, raft.term, raft.fortified_leader.node)
+        self.table.active_groups = len(self._store.replicas.by_group) - len(quiesced)
 
-    def gone(self, group: Group) -> None:
+    def on_replica_removed(self, replica: Replica) -> None:
         """A group left this node."""
-        self._support.sleepers.wakes(group.number)
-        self._configured(group, None)
+        self._support.quiesced.discard(replica.group_id)
+        self._index_configuration(replica, None)
 
-    def _sharing(self, node: int) -> list[int]:
+    def _groups_on_node(self, node: int) -> list[int]:
         """The groups that have a member on this node."""
-        return [number for nodes, groups in self._placed.items() if node in nodes for number in groups]
+        return [group_id for nodes, groups in self._groups_by_nodes.items() if node in nodes for group_id in groups]
 
-    def _configured(self, group: Group, configuration: Configuration | None) -> None:
-        before, group.placed = group.placed, configuration
-        places = set(self._placed)
-        if before is not None:
-            nodes = _nodes(before)
-            del self._placed[nodes][group.number]
-            if not self._placed[nodes]:
-                del self._placed[nodes]
+    def _index_configuration(self, replica: Replica, configuration: Configuration | None) -> None:
+        previous, replica.indexed_configuration = replica.indexed_configuration, configuration
+        node_sets = set(self._groups_by_nodes)
+        if previous is not None:
+            nodes = _member_nodes(previous)
+            del self._groups_by_nodes[nodes][replica.group_id]
+            if not self._groups_by_nodes[nodes]:
+                del self._groups_by_nodes[nodes]
         if configuration is not None:
-            self._placed.setdefault(_nodes(configuration), {})[group.number] = configuration
-        if self._placed.keys() != places:
-            self._support.share({node for nodes in self._placed for node in nodes})
+            self._groups_by_nodes.setdefault(_member_nodes(configuration), {})[replica.group_id] = configuration
+        if self._groups_by_nodes.keys() != node_sets:
+            self._support.set_peers({node for nodes in self._groups_by_nodes for node in nodes})
             self.wake_at = min(self.wake_at, self._support.wake_at)
 
 
-def _nodes(configuration: Configuration) -> tuple[int, ...]:
-    return tuple(sorted({member.node for member in members(configuration)}))
+def _member_nodes(configuration: Configuration) -> tuple[int, ...]:
+    return tuple(sorted({member.node for member in all_members(configuration)}))

@@ -9,40 +9,40 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Seq
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from node.codec import Dispatchable, Value
-from node.flow import Flow
+from node.codec import Dispatchable, FastStruct
+from node.flow import Coro
 from node.raft.messages import Configuration
 
 
-class View(Protocol):
+class StateView(Protocol):
     """The applied rows of one node, in order of (head, tail)."""
 
-    def get(self, head: bytes, tail: bytes) -> bytes | None:
+    def get(self, prefix: bytes, suffix: bytes) -> bytes | None:
         """The value of one row, or None."""
         ...
 
-    def rows(self, head: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
+    def rows(self, prefix: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
         """(tail, value) of every row of this head whose tail is at or after `start`, tails ascending."""
         ...
 
-    def first(self, head: bytes) -> tuple[bytes, bytes] | None:
+    def first_row(self, prefix: bytes) -> tuple[bytes, bytes] | None:
         """The first of these rows, or None: most who look at a key want no more."""
         ...
 
-    def scan(self, first: bytes, last: bytes, reverse: bool = False) -> Iterator[tuple[bytes, bytes, bytes]]:
+    def scan(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[tuple[bytes, bytes, bytes]]:
         """(head, tail, value) with first <= head < last; heads descend if `reverse`, tails always ascend."""
         ...
 
-    def put(self, head: bytes, tail: bytes, value: bytes) -> None:
+    def put(self, prefix: bytes, suffix: bytes, value: bytes) -> None:
         """Write one row. Only from inside `Machine.apply`."""
         ...
 
-    def delete(self, head: bytes, tail: bytes) -> None:
+    def delete(self, prefix: bytes, suffix: bytes) -> None:
         """Remove one row, if it is there. Only from inside `Machine.apply`."""
         ...
 
 
-class Request(Value):
+class Request(FastStruct):
     """One copy of a client's or a node's message, from its arrival to its reply.
 
     `tick` is the timestamp fetched for it after it arrived (0: none yet); `since` is when it arrived, in
@@ -50,35 +50,35 @@ class Request(Value):
     many keys a long query has looked.
     """
 
-    link: int
-    copy: int
-    group: int
-    span: int
+    conn_id: int
+    request_id: int
+    group_id: int
+    range_version: int
     body: bytes
     message: Dispatchable
-    since: float
-    tick: int = 0
-    shares: "Sequence[Request]" = ()
-    looks: int = 0
+    arrived_at: float
+    ts: int = 0
+    batch: "Sequence[Request]" = ()
+    keys_scanned: int = 0
 
 
-class Joint(Protocol):
+class BatchedCommand(Protocol):
     """The message of an entry that several requests share."""
 
-    def outcomes(self, applied: "Applied", shares: Sequence[Request]) -> "Iterable[Applied]":
+    def split_results(self, applied: "ApplyResult", batch: Sequence[Request]) -> "Iterable[ApplyResult]":
         """For each of them, what applying the entry gave; asked only where they wait."""
         ...
 
 
-class Proposal(Value):
+class Proposal(FastStruct):
     """Admitted: the leader's stamp, which stands before the command's bytes in the log entry.
 
     With `joins`, neighbours that have the same may share an entry (node/joining.py): called with all of them, two at
     least, as (proposal, request), it returns the entry's body and the message in it.
     """
 
-    stamp: bytes
-    joins: Callable[[Sequence[Any]], tuple[bytes, Joint]] | None = None
+    header: bytes
+    combine: Callable[[Sequence[Any]], tuple[bytes, BatchedCommand]] | None = None
 
 
 @dataclass(slots=True)
@@ -89,18 +89,18 @@ class Wait:
     """
 
     token: Hashable
-    flow: Flow[Any] | None = None
-    seconds: float = 10.0
+    coroutine: Coro[Any] | None = None
+    timeout: float = 10.0
 
 
-class Answer(Value):
+class Answer(FastStruct):
     """The reply to a request, an expected outcome: a message."""
 
     reply: Any
 
 
 @dataclass(frozen=True, slots=True)
-class Permit:
+class GrantReadIndex:
     """What a query asked leave for is granted: whoever asked may act when it has applied all that is handed out here.
 
     The group answers with that index (`Permitted`).
@@ -114,10 +114,10 @@ class StartGroup:
     `configuration` is the encoded Raft configuration, `mark` the machine's durable part.
     """
 
-    group: int
-    replica: int
+    group_id: int
+    replica_id: int
     configuration: bytes
-    mark: bytes
+    machine_state: bytes
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,11 +127,11 @@ class StopGroup:
     No row goes. The replica must have stopped for this `merge`, and with it hold all that its group ever applied.
     """
 
-    group: int
-    merge: int
+    group_id: int
+    merge_id: int
 
 
-class Applied(Value):
+class ApplyResult(FastStruct):
     """What applying one entry gave: the same reply and effects on every replica.
 
     `wakes` are tokens; `wait`, if any, delays the reply on the leader until the token is woken. Of an entry that
@@ -139,31 +139,13 @@ class Applied(Value):
     """
 
     reply: Any
-    wakes: Sequence[Hashable] = ()
+    wake_tokens: Sequence[Hashable] = ()
     effects: Sequence[StartGroup | StopGroup] = ()
     wait: Wait | None = None
-    waits: Mapping[int, Wait] | None = None
+    batch_waits: Mapping[int, Wait] | None = None
 
 
-class Nearby(Protocol):
-    """The message of a query that a replica may answer which does not lead (node/following.py); its sort is "nearby".
-
-    Where the replica leads it is a query like any other.
-    """
-
-    def answer(self, machine: "Machine", request: Request, granted: Any) -> Any:
-        """The reply from what is applied here; None where the leader must be asked first.
-
-        `granted` is the question that the leader has permitted, once its index is applied: then there is a reply.
-        """
-        ...
-
-    def ask(self, machine: "Machine", requests: Sequence[Request]) -> Any:
-        """One question to the leader, for all of these; its machine's answer is `Permit`, if it is granted."""
-        ...
-
-
-class Machine(Protocol):
+class StateMachine(Protocol):
     """What a group replicates.
 
     1. `apply` is serial and deterministic: no clock, no chance, no identity of the node.
@@ -174,23 +156,23 @@ class Machine(Protocol):
     """
 
     configuration: Configuration
-    frozen: int  # the merge for which it has stopped, 0 while it serves
+    frozen_merge_id: int  # the merge for which it has stopped, 0 while it serves
 
     @property
-    def fixed(self) -> bool:
+    def membership_locked(self) -> bool:
         """The members may not change now, since a merge counts on them."""
         ...
 
-    def replaces(self, other: "Machine") -> bool:
+    def has_absorbed(self, other: "StateMachine") -> bool:
         """The other, whose span overlaps, has been merged into this one for ever: a replica of it may go."""
         ...
 
-    def mark(self) -> bytes:
+    def encode_state(self) -> bytes:
         """The machine's small durable part (descriptor, closed, safe); stored with the applied index."""
         ...
 
     @property
-    def moves(self) -> int:
+    def state_version(self) -> int:
         """Rises when `mark` says something else, that is to be stored."""
         ...
 
@@ -198,11 +180,11 @@ class Machine(Protocol):
         """The heads that this machine owns: first <= head < last. What a snapshot holds, besides the mark."""
         ...
 
-    def span_of(self, mark: bytes) -> tuple[bytes, bytes]:
+    def span_of_state(self, machine_state: bytes) -> tuple[bytes, bytes]:
         """The span that a mark of such a machine names; changes nothing."""
         ...
 
-    def restore(self, mark: bytes) -> None:
+    def restore(self, machine_state: bytes) -> None:
         """Begin again from a mark and the rows that the view now holds (a snapshot, or the start of a node)."""
         ...
 
@@ -210,22 +192,22 @@ class Machine(Protocol):
         """On the leader, before it is proposed: stamp it, refuse it, or let it wait (L4: one step)."""
         ...
 
-    def apply(self, body: bytes, request: Request | None) -> Applied:
+    def apply(self, body: bytes, request: Request | None) -> ApplyResult:
         """Apply stamp + command. `request` is the leader's own, if it is still known, to spare the decoding."""
         ...
 
-    def read(self, request: Request, now: float) -> Answer | Wait | Permit:
+    def read(self, request: Request, now: float) -> Answer | Wait | GrantReadIndex:
         """Answer a query, or let it wait, or give leave."""
         ...
 
-    def lead(self, term: int) -> None:
+    def on_become_leader(self, term: int) -> None:
         """This replica leads and has applied an entry of its own term: leader memory begins, empty."""
         ...
 
-    def follow(self) -> None:
+    def on_step_down(self) -> None:
         """Leadership is over: leader memory is gone, nothing proposed is answered any more."""
         ...
 
-    def duties(self, now: float) -> Sequence[Flow[Any]]:
+    def background_tasks(self, now: float) -> Sequence[Coro[Any]]:
         """Flows that the leader wants run behind (L2's tick, a window to extend); each is handed out once."""
         ...

@@ -20,22 +20,22 @@ class Refused(Message, frozen=True, tag=17):
     `soon`: only something else that is under way hinders it, so the same may be taken in some seconds.
     """
 
-    why: str
-    soon: bool = False
+    reason: str
+    retryable: bool = False
 
 
 class NotLeader(Message, frozen=True, tag=18):
     """This node does not lead the group; `node`, at `address`, may (0: nobody known). Definite: not proposed."""
 
-    group: int
+    group_id: int
     node: int
     address: str = ""
 
 
-class NoGroup(Message, frozen=True, tag=19):
+class GroupNotFound(Message, frozen=True, tag=19):
     """This node has no replica of the group. Definite."""
 
-    group: int
+    group_id: int
 
 
 class Busy(Message, frozen=True, tag=20):
@@ -45,7 +45,7 @@ class Busy(Message, frozen=True, tag=20):
     send fewer requests at once (txn/window.py).
     """
 
-    why: str = ""
+    reason: str = ""
     overloaded: bool = False
 
 
@@ -60,7 +60,7 @@ class ChangeMembers(AdminRequest, Message, frozen=True, tag=24):
 
     voters: tuple[int, ...]
     learners: tuple[int, ...]
-    before: tuple[int, ...]
+    expected_voters: tuple[int, ...]
 
 
 class TransferLeader(AdminRequest, Message, frozen=True, tag=25):
@@ -69,41 +69,41 @@ class TransferLeader(AdminRequest, Message, frozen=True, tag=25):
     node: int
 
 
-class AskProgress(AdminRequest, Message, frozen=True, tag=26):
+class GetProgress(AdminRequest, Message, frozen=True, tag=26):
     """Query to a group's leader: how far is each member? The answer is `ProgressIs`."""
 
     # Snapshots use the reply for flow control, so this request must not overtake their chunks through a third node.
     keeps_order: ClassVar[bool] = True
 
 
-class ProgressIs(Message, frozen=True, tag=27):
+class ProgressResponse(Message, frozen=True, tag=27):
     """The leader's last index, and (node, match) of each other member, learners too."""
 
-    last: int
+    last_index: int
     match: tuple[tuple[int, int], ...]
 
 
-class AskDurable(AdminRequest, Message, frozen=True, tag=29):
+class GetDurableState(AdminRequest, Message, frozen=True, tag=29):
     """Question to a node, not to a leader: what does its replica of this group hold durably? -> DurableIs | NoGroup"""
 
 
-class DurableIs(Message, frozen=True, tag=30):
+class DurableStateResponse(Message, frozen=True, tag=30):
     """The replica's id, the index up to which its rows are durable (0: it waits for its first snapshot), and the
     merge for which it has durably stopped (0: none)."""
 
-    replica: int
+    replica_id: int
     index: int
-    frozen: int
+    merge_id: int
 
 
 class DropReplica(Message, frozen=True, tag=28):
     """Order to a node: the catalog says that its replica of this group, with this id or a smaller one, is removed."""
 
-    group: int
-    replica: int
+    group_id: int
+    replica_id: int
 
 
-class Permitted(Message, frozen=True, tag=31):
+class ReadIndexGrant(Message, frozen=True, tag=31):
     """The leader's leave: whoever asked may answer by itself once it has applied this index (node/following.py)."""
 
     index: int

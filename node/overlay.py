@@ -14,17 +14,17 @@ from typing import Any, Final
 
 from mypy_extensions import mypyc_attr
 
-FRESH_HEADS_MAX: Final = 1024  # heads not yet in order; sorting this many takes 0.3 ms
-WINDOW_HEADS: Final = 32  # the first window of an ordered walk; it grows
-WINDOW_HEADS_MAX: Final = 1024
-ROW_BYTES: Final = 250  # what Python needs for a row besides its bytes, measured
-TAIL_END: Final = b"\xff" * 256  # above every tail
+UNSORTED_PREFIXES_MAX: Final = 1024  # heads not yet in order; sorting this many takes 0.3 ms
+SCAN_WINDOW_INITIAL: Final = 32  # the first window of an ordered walk; it grows
+SCAN_WINDOW_MAX: Final = 1024
+ROW_MEMORY_BYTES: Final = 250  # what Python needs for a row besides its bytes, measured
+SUFFIX_END: Final = b"\xff" * 256  # above every tail
 
-NOT_MET: Final = (b"", b"")
-Row = tuple[bytes, bytes | None]  # tail, value; None: deleted
+NO_LOOKUP: Final = (b"", b"")
+MemtableRow = tuple[bytes, bytes | None]  # tail, value; None: deleted
 
 
-class Generation:
+class Memtable:
     """The rows of one future commit.
 
     1. `rows` maps head + tail to the value, None for a deletion: it says what is so, whatever lies below.
@@ -36,19 +36,19 @@ class Generation:
        there never changes while the generation is written to, so rows before that tail need no other look.
     """
 
-    __slots__ = ("below", "fresh", "marks", "rows", "runs", "tails")
+    __slots__ = ("applied_indexes", "first_suffix_below", "rows", "runs", "suffixes", "unsorted")
 
     def __init__(self) -> None:
         self.rows: dict[bytes, bytes | None] = {}
-        self.tails: dict[bytes, bytes | list[bytes]] = {}
-        self.below: dict[bytes, bytes] = {}
-        self.fresh: list[bytes] = []
+        self.suffixes: dict[bytes, bytes | list[bytes]] = {}
+        self.first_suffix_below: dict[bytes, bytes] = {}
+        self.unsorted: list[bytes] = []
         self.runs: list[list[bytes]] = []
-        self.marks: dict[int, int] = {}  # group -> applied index that this generation makes durable
+        self.applied_indexes: dict[int, int] = {}  # group -> applied index that this generation makes durable
 
-    def order(self) -> None:
+    def sort_prefixes(self) -> None:
         """Bring fresh heads into order: sort them, then join runs of similar length."""
-        run, self.fresh = self.fresh, []
+        run, self.unsorted = self.unsorted, []
         run.sort()
         runs = self.runs
         while runs and len(runs[-1]) < 2 * len(run):
@@ -58,33 +58,33 @@ class Generation:
         if run:
             runs.append(run)
 
-    def chain(self, head: bytes, start: bytes) -> Iterator[Row]:
+    def prefix_rows(self, prefix: bytes, start: bytes) -> Iterator[MemtableRow]:
         """The rows of a head from tail `start` on, tails ascending, deletions included."""
-        tails = self.tails.get(head)
-        if tails is None:
+        suffixes = self.suffixes.get(prefix)
+        if suffixes is None:
             return
-        if isinstance(tails, bytes):
-            if tails >= start:
-                yield tails, self.rows[head + tails]
+        if isinstance(suffixes, bytes):
+            if suffixes >= start:
+                yield suffixes, self.rows[prefix + suffixes]
             return
-        found: Iterator[bytes] = reversed(tails)
+        selected: Iterator[bytes] = reversed(suffixes)
         if start:
-            found = map(tails.__getitem__, range(_descending_place(tails, start) - 1, -1, -1))
-        for tail in found:
-            yield tail, self.rows[head + tail]
+            selected = map(suffixes.__getitem__, range(_bisect_descending(suffixes, start) - 1, -1, -1))
+        for suffix in selected:
+            yield suffix, self.rows[prefix + suffix]
 
 
-def _descending_place(tails: Any, tail: bytes) -> int:
+def _bisect_descending(suffixes: Any, suffix: bytes) -> int:
     """Where the tails below `tail` begin in a descending list: near the end as a rule, so look there first."""
-    high = len(tails)
+    high = len(suffixes)
     step = 4
-    while high and tails[max(high - step, 0)] < tail:
+    while high and suffixes[max(high - step, 0)] < suffix:
         high = max(high - step, 0)
         step *= 4
     low = max(high - step, 0)
     while low < high:
         middle = (low + high) // 2
-        if tails[middle] < tail:
+        if suffixes[middle] < suffix:
             high = middle
         else:
             low = middle + 1
@@ -92,60 +92,61 @@ def _descending_place(tails: Any, tail: bytes) -> int:
 
 
 @mypyc_attr(allow_interpreted_subclasses=True, weakrefs=True)
-class Overlay:
+class MemtableStack:
     """Rows above a disk, in generations, the newest last; only the newest is written to.
 
     `check` asserts the invariants of each generation under test.
     """
 
     def __init__(self) -> None:
-        self._newest = Generation()
-        self._layers: tuple[Generation, ...] = (self._newest,)  # newest first
-        self._met = NOT_MET  # the last head that a walk found in no generation being written to, and its first tail
+        self._active = Memtable()
+        self._memtables: tuple[Memtable, ...] = (self._active,)  # newest first
+        # the last head that a walk found in no generation being written to, and its first tail
+        self._last_lookup = NO_LOOKUP
         self._retired: deque[Any] = deque()  # containers of generations that are durable
 
     # -- writing ------------------------------------------------------------------------------------------------
 
-    def write(self, head: bytes, tail: bytes, value: bytes | None) -> bytes:
+    def write(self, prefix: bytes, suffix: bytes, value: bytes | None) -> bytes:
         """Set a row, or delete it with None. Returns head + tail, which the writer wants too."""
-        newest = self._newest
-        key = head + tail
-        if key in newest.rows:
-            newest.rows[key] = value
+        active = self._active
+        key = prefix + suffix
+        if key in active.rows:
+            active.rows[key] = value
             return key
-        newest.rows[key] = value
-        tails = newest.tails
-        known = tails.get(head)
+        active.rows[key] = value
+        suffixes = active.suffixes
+        known = suffixes.get(prefix)
         if known is None:
-            tails[head] = tail
-            if self._met[0] == head:
-                newest.below[head] = self._met[1]
-            fresh = newest.fresh
-            fresh.append(head)
-            if len(fresh) >= FRESH_HEADS_MAX:
-                newest.order()
+            suffixes[prefix] = suffix
+            if self._last_lookup[0] == prefix:
+                active.first_suffix_below[prefix] = self._last_lookup[1]
+            unsorted = active.unsorted
+            unsorted.append(prefix)
+            if len(unsorted) >= UNSORTED_PREFIXES_MAX:
+                active.sort_prefixes()
         elif isinstance(known, bytes):
-            tails[head] = [known, tail] if tail < known else [tail, known]
-        elif tail < known[-1]:
-            known.append(tail)
+            suffixes[prefix] = [known, suffix] if suffix < known else [suffix, known]
+        elif suffix < known[-1]:
+            known.append(suffix)
         else:
-            known.insert(_descending_place(known, tail), tail)
+            known.insert(_bisect_descending(known, suffix), suffix)
         return key
 
-    def close_generation(self) -> None:
+    def rotate(self) -> None:
         """Begin a new generation; nothing more is written to the old one."""
-        self._newest = Generation()
-        self._layers = (self._newest, *self._layers)
+        self._active = Memtable()
+        self._memtables = (self._active, *self._memtables)
 
-    def retire(self) -> Generation:
+    def retire_oldest(self) -> Memtable:
         """The oldest closed generation is durable: the disk answers in its place."""
-        oldest = self._layers[-1]
-        assert oldest is not self._newest, "only a closed generation can be durable"
-        self._layers = self._layers[:-1]
-        self._retired += (oldest.rows, oldest.tails, oldest.below, oldest.fresh, *oldest.runs)
+        oldest = self._memtables[-1]
+        assert oldest is not self._active, "only a closed generation can be durable"
+        self._memtables = self._memtables[:-1]
+        self._retired += (oldest.rows, oldest.suffixes, oldest.first_suffix_below, oldest.unsorted, *oldest.runs)
         return oldest
 
-    def release(self, rows_max: int) -> None:
+    def free_retired(self, rows_max: int) -> None:
         """Give back the memory of up to so many rows of retired generations: all at once would stop the loop."""
         retired = self._retired
         while retired and rows_max > 0:
@@ -162,81 +163,83 @@ class Overlay:
 
     # -- reading ------------------------------------------------------------------------------------------------
 
-    def generations(self) -> int:
+    def memtable_count(self) -> int:
         """How many generations a read looks at; one of them is still written to."""
-        return len(self._layers)
+        return len(self._memtables)
 
     def row_count(self) -> int:
         """Rows not yet durable."""
-        return sum(len(layer.rows) for layer in self._layers)
+        return sum(len(memtable.rows) for memtable in self._memtables)
 
-    def newest_rows(self) -> int:
+    def active_row_count(self) -> int:
         """Rows of the generation that is still written to."""
-        return len(self._newest.rows)
+        return len(self._active.rows)
 
-    def over(self, head: bytes, start: bytes, below: Iterator[tuple[bytes, bytes]]) -> Iterator[tuple[bytes, bytes]]:
+    def merge_rows(
+        self, prefix: bytes, start: bytes, below: Iterator[tuple[bytes, bytes]]
+    ) -> Iterator[tuple[bytes, bytes]]:
         """The rows of a head from `start` on: what the generations say, and else what `below` (tails ascending) has."""
-        merged: Iterator[Row] = below
-        for layer in reversed(self._layers):
-            if head in layer.tails:
-                merged = _merge(layer.chain(head, start), merged)
-        for tail, value in merged:
+        merged: Iterator[MemtableRow] = below
+        for memtable in reversed(self._memtables):
+            if prefix in memtable.suffixes:
+                merged = _merge(memtable.prefix_rows(prefix, start), merged)
+        for suffix, value in merged:
             if value is not None:
-                yield tail, value
+                yield suffix, value
 
-    def heads(self, first: bytes, last: bytes) -> Iterator[bytes]:
+    def prefixes(self, first: bytes, last: bytes) -> Iterator[bytes]:
         """Heads known to any generation in [first, last), ascending, each once."""
-        size = WINDOW_HEADS
+        size = SCAN_WINDOW_INITIAL
         while first < last:
-            runs = self._runs()
+            runs = self._sorted_runs()
             bound = last
             for run in runs:
-                place = bisect_left(run, first) + size
-                if place < len(run) and run[place] < bound:
-                    bound = run[place]
-            yield from _between(runs, first, bound)
+                position = bisect_left(run, first) + size
+                if position < len(run) and run[position] < bound:
+                    bound = run[position]
+            yield from _prefixes_between(runs, first, bound)
             first = bound
-            size = min(size * 4, WINDOW_HEADS_MAX)
+            size = min(size * 4, SCAN_WINDOW_MAX)
 
-    def heads_down(self, first: bytes, last: bytes) -> Iterator[bytes]:
+    def prefixes_descending(self, first: bytes, last: bytes) -> Iterator[bytes]:
         """The same, descending."""
-        size = WINDOW_HEADS
+        size = SCAN_WINDOW_INITIAL
         while first < last:
-            runs = self._runs()
+            runs = self._sorted_runs()
             bound = first
             for run in runs:
-                place = bisect_left(run, last) - size
-                if place > 0 and run[place] > bound:
-                    bound = run[place]
-            yield from reversed(_between(runs, bound, last))
+                position = bisect_left(run, last) - size
+                if position > 0 and run[position] > bound:
+                    bound = run[position]
+            yield from reversed(_prefixes_between(runs, bound, last))
             last = bound
-            size = min(size * 4, WINDOW_HEADS_MAX)
+            size = min(size * 4, SCAN_WINDOW_MAX)
 
-    def _runs(self) -> list[list[bytes]]:
+    def _sorted_runs(self) -> list[list[bytes]]:
         runs: list[list[bytes]] = []
-        for layer in self._layers:
-            if layer.fresh:
-                layer.order()
-            runs += layer.runs
+        for memtable in self._memtables:
+            if memtable.unsorted:
+                memtable.sort_prefixes()
+            runs += memtable.runs
         return runs
 
-    def check(self) -> None:
+    def check_invariants(self) -> None:
         """Assert the invariants of `Generation`."""
-        for layer in self._layers:
-            heads = sorted([*layer.fresh, *(head for run in layer.runs for head in run)])
-            assert heads == sorted(layer.tails), "each head stands once in fresh or in a run"
+        for memtable in self._memtables:
+            prefixes = sorted([*memtable.unsorted, *(prefix for run in memtable.runs for prefix in run)])
+            assert prefixes == sorted(memtable.suffixes), "each head stands once in fresh or in a run"
             known = []
-            for head, tails in layer.tails.items():
-                several = [tails] if isinstance(tails, bytes) else tails
-                assert several == sorted(several, reverse=True), "tails descend"
-                known += [head + tail for tail in several]
-            assert sorted(known) == sorted(layer.rows), "each row has its tail in its head's chain"
-            assert all(run == sorted(run) for run in layer.runs), "runs are sorted"
-            sizes = [len(run) for run in layer.runs]
+            for prefix, suffixes in memtable.suffixes.items():
+                suffix_list = [suffixes] if isinstance(suffixes, bytes) else suffixes
+                assert suffix_list == sorted(suffix_list, reverse=True), "tails descend"
+                known += [prefix + suffix for suffix in suffix_list]
+            assert sorted(known) == sorted(memtable.rows), "each row has its tail in its head's chain"
+            assert all(run == sorted(run) for run in memtable.runs), "runs are sorted"
+            sizes = [len(run) for run in memtable.runs]
             assert all(large >= 2 * small for large, small in pairwise(sizes)), "there are few runs"
 
 
-def _between(runs: list[list[bytes]], first: bytes, bound: bytes) -> list[bytes]:
+def _prefixes_between(runs: list[list[bytes]], first: bytes, bound: bytes) -> list[bytes]:
     """The heads in [first, bound) of all runs, ascending, each once."""
     picked: list[bytes] = []
     for run in runs:
@@ -245,7 +248,7 @@ def _between(runs: list[list[bytes]], first: bytes, bound: bytes) -> list[bytes]
     return list(dict.fromkeys(picked))
 
 
-def _merge(upper: Iterator[Row], lower: Iterator[Row]) -> Iterator[Row]:
+def _merge(upper: Iterator[MemtableRow], lower: Iterator[MemtableRow]) -> Iterator[MemtableRow]:
     """Both ascending by tail; where both have a tail, the upper row counts."""
     below = next(lower, None)
     for row in upper:

@@ -9,44 +9,49 @@ txn/client.py). Read next: ranges/router.py.
 from collections.abc import Callable, Iterable
 from typing import Any, cast
 
-from node.codec import Message, Natural, decode, encode
-from node.config import REQUEST_SECONDS
+from node.codec import Message, UInt, decode, encode
+from node.config import REQUEST_TIMEOUT_SECONDS
 from node.errors import Malformed
-from node.flow import Flow, Send
+from node.flow import Coro, Send
 from node.machine import Request
 from node.messages import NotLeader, Refused
 from node.requests import ServiceRequest
 
-Row = tuple[int, int, int, bytes]  # copy, group, span, body
+RequestRow = tuple[int, int, int, bytes]  # copy, group, span, body
 
 
-class PassOn(ServiceRequest, Message, frozen=True, tag=32):
+class ProxyRequest(ServiceRequest, Message, frozen=True, tag=32):
     """Service: send this request to another node.
 
     -> what that node answers; NotLeader, if there is no link to it from here either. Its silence is silence.
     """
 
     node: int
-    group: Natural  # as of any request
-    span: Natural
+    group_id: UInt  # as of any request
+    range_version: UInt
     body: bytes
 
 
-def around(node: int, row: Row, others: Iterable[int]) -> tuple[int, Row]:
+def wrap_for_proxy(node: int, row: RequestRow, proxies: Iterable[int]) -> tuple[int, RequestRow]:
     """One of the others, each in its turn, and what to send there in place of a request for the node."""
-    ways, (copy, group, span, body) = tuple(others), row
-    return ways[copy % len(ways)], (copy, 0, 0, encode(PassOn(node, group, span, body)))
+    candidates, (request_id, group_id, range_version, body) = tuple(proxies), row
+    return candidates[request_id % len(candidates)], (
+        request_id,
+        0,
+        0,
+        encode(ProxyRequest(node, group_id, range_version, body)),
+    )
 
 
-def pass_on(request: Request, reaches: Callable[[int], bool]) -> Flow[Any]:
+def serve_proxy_request(request: Request, is_reachable: Callable[[int], bool]) -> Coro[Any]:
     """The service. `reaches` tells whether this node has a working connection to another."""
-    order = cast(PassOn, request.message)
-    if not reaches(order.node):
-        return NotLeader(order.group, 0)
+    message = cast(ProxyRequest, request.message)
+    if not is_reachable(message.node):
+        return NotLeader(message.group_id, 0)
     try:
-        inner = decode(order.body)
+        inner = decode(message.body)
     except Malformed:
-        inner = order
-    if type(inner) is PassOn:
+        inner = message
+    if type(inner) is ProxyRequest:
         return Refused("this is nothing to pass on")
-    return (yield Send(order.node, order.group, order.span, inner, REQUEST_SECONDS))
+    return (yield Send(message.node, message.group_id, message.range_version, inner, REQUEST_TIMEOUT_SECONDS))

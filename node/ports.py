@@ -10,14 +10,14 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import Any, NamedTuple, Protocol
 
-from node.codec import Value
-from node.flow import Done, Flow, Send
-from node.machine import Machine, Request, View
+from node.codec import FastStruct
+from node.flow import Coro, DoneCallback, Send
+from node.machine import Request, StateMachine, StateView
 from node.raft.messages import Entry
 
 
-class Kind(IntEnum):
-    """What a frame carries, in the form given here (node/frame.py:FORMS)."""
+class FrameKind(IntEnum):
+    """What a frame carries, in the form given here (node/frame.py:PAYLOAD_SCHEMAS)."""
 
     HELLO = 1  # Hello, from the side that dialled; the first frame
     WELCOME = 2  # Hello, the answer; or REFUSED
@@ -32,11 +32,11 @@ class Kind(IntEnum):
 
 
 # For what looks at each frame: a member of an enumeration is slow to find.
-REQUESTS, REPLIES, RAFT, SUPPORT = map(int, (Kind.REQUESTS, Kind.REPLIES, Kind.RAFT, Kind.SUPPORT))
-HEARTBEAT = int(Kind.HEARTBEAT)
+REQUESTS, REPLIES, RAFT, SUPPORT = map(int, (FrameKind.REQUESTS, FrameKind.REPLIES, FrameKind.RAFT, FrameKind.SUPPORT))
+HEARTBEAT = int(FrameKind.HEARTBEAT)
 
 
-class Role(IntEnum):
+class PeerRole(IntEnum):
     """Who speaks on a link."""
 
     NODE = 1
@@ -53,107 +53,107 @@ class Hello:
     role: int
     cluster: bytes
     node: int
-    life: int
+    incarnation: int
     address: str
     routes: tuple[tuple[int, str], ...]
-    wanted: int = 0
+    expected_node: int = 0
 
 
 # -- events ------------------------------------------------------------------------------------------------------
 
 
 @dataclass(frozen=True, slots=True)
-class LinkUp:
+class Connected:
     """A handshake is done. `link` is a number of the driver's, never used twice.
 
     `client_certificate` is True if the other side has proved by TLS only that it is a client (node/access.py).
     """
 
-    link: int
+    conn_id: int
     hello: Hello
     client_certificate: bool = False
 
 
 @dataclass(frozen=True, slots=True)
-class LinkDown:
+class Disconnected:
     """A link is gone, or a dial to `node` failed (link -1)."""
 
-    link: int
+    conn_id: int
     node: int = 0
 
 
-class Frame(Value):
+class Frame(FastStruct):
     """A whole, checked frame; `payload` is decoded, its form not yet checked."""
 
-    link: int
+    conn_id: int
     kind: int
     payload: Any
 
 
-class Receiving(Value):
+class PartialFrame(FastStruct):
     """Bytes have arrived on a connection, and they complete no frame yet."""
 
-    link: int
+    conn_id: int
 
 
-class Unsent(Value):
+class SendBacklog(FastStruct):
     """The transport holds `size` bytes for a connection because the kernel is not taking them; 0 once it has taken all.
 
     `moved` is when the kernel last took any.
     """
 
-    link: int
+    conn_id: int
     size: int
-    moved: float
+    last_sent_at: float
 
 
-class Synced(Value):
+class LogSynced(FastStruct):
     """The journal holds the record of this sequence, and all before it, durably."""
 
     sequence: int
 
 
-class Flushed(Value):
+class StateFlushed(FastStruct):
     """The state environment holds these groups durably up to these applied indexes."""
 
-    marks: tuple[tuple[int, int], ...]
+    applied_indexes: tuple[tuple[int, int], ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Failed:
+class DiskFailed:
     """A disk failed for good: the node must stop (traps 22, 23)."""
 
-    what: str
+    reason: str
 
 
 @dataclass(frozen=True, slots=True)
-class Dumped:
+class SnapshotExported:
     """A dump that `StatePort.dump` began is done: its chunks of rows, as `restore` takes them."""
 
-    ticket: int
+    export_id: int
     index: int
-    mark: bytes
+    replica_state: bytes
     chunks: Sequence[bytes]
 
 
-class Digested(NamedTuple):
+class DigestComputed(NamedTuple):
     """The result of `StatePort.digest`: a value that is equal on all replicas that hold the same rows."""
 
-    group: int
+    group_id: int
     applied: int
     digest: tuple[int, ...]
 
 
-class Restored(NamedTuple):
+class SnapshotRestored(NamedTuple):
     """`StatePort.restore` is durable."""
 
-    group: int
+    group_id: int
 
 
 # -- journal -----------------------------------------------------------------------------------------------------
 
 
-class GroupRecord(Value):
+class GroupRecord(FastStruct):
     """What one disk commit holds of one group.
 
     `hard` is (term, vote, commit) or None if unchanged. `entries`, if any, begin at index `first` and replace
@@ -162,15 +162,15 @@ class GroupRecord(Value):
     The fields, in this order, are what the journal's front holds (node/changes.py).
     """
 
-    group: int
-    hard: tuple[int, int, int] | None = None
-    first: int = 0
+    group_id: int
+    hard_state: tuple[int, int, int] | None = None
+    first_index: int = 0
     entries: Sequence[Entry] = ()
     base: tuple[int, int] | None = None
-    gone: bool = False
+    destroyed: bool = False
 
 
-class Record(Value):
+class LogRecord(FastStruct):
     """One synced disk commit for all groups of the node. Sequences rise by one."""
 
     sequence: int
@@ -178,26 +178,26 @@ class Record(Value):
 
 
 @dataclass(slots=True)
-class Recovered:
+class RecoveredLog:
     """A group's log as the journal held it at start: entries are those after `base`."""
 
-    hard: tuple[int, int, int] = (0, 0, 0)
+    hard_state: tuple[int, int, int] = (0, 0, 0)
     base: tuple[int, int] = (0, 0)
     entries: list[Entry] = field(default_factory=list)
 
 
-class JournalPort(Protocol):
+class LogStorePort(Protocol):
     """One log on disk for all groups of a node."""
 
-    def recover(self) -> dict[int, Recovered]:
+    def recover(self) -> dict[int, RecoveredLog]:
         """Read everything once, before the first submit."""
         ...
 
-    def submit(self, record: Record) -> None:
+    def submit(self, record: LogRecord) -> None:
         """Write it durably, in its own thread; `Synced` follows. Never blocks."""
         ...
 
-    def cut(self, group: int, index: int) -> None:
+    def compact(self, group_id: int, index: int) -> None:
         """The group needs no entry at or below `index` any more."""
         ...
 
@@ -205,14 +205,14 @@ class JournalPort(Protocol):
 # -- state -------------------------------------------------------------------------------------------------------
 
 
-class StatePort(View, Protocol):
+class StateStorePort(StateView, Protocol):
     """The applied rows of a node: an overlay in memory over an environment that a writer makes durable."""
 
-    def marks(self) -> dict[int, tuple[int, bytes]]:
+    def replica_states(self) -> dict[int, tuple[int, bytes]]:
         """At start: group -> (durable applied index, the group's mark)."""
         ...
 
-    def seal(self, group: int, index: int, mark: bytes | None) -> None:
+    def commit_batch(self, group_id: int, index: int, replica_state: bytes | None) -> None:
         """The rows put since the last seal belong to `group` and bring it to `index`: one atomic batch.
 
         `mark` None: unchanged. The batch goes to the writer; `Flushed` follows some time later.
@@ -227,43 +227,43 @@ class StatePort(View, Protocol):
         """How full the overlay is; at 1 the host admits no more writes, at 2 it follows none but group 0's."""
         ...
 
-    def dump(self, ticket: int, group: int, first: bytes, last: bytes) -> None:
+    def export_snapshot(self, export_id: int, group_id: int, start: bytes, end: bytes) -> None:
         """Copy the rows of a span as the environment durably holds them, with the group's durable applied index
         and mark, aside; `Dumped` follows."""
         ...
 
     def restore(
         self,
-        group: int,
+        group_id: int,
         index: int,
-        mark: bytes,
-        first: bytes,
-        last: bytes,
+        replica_state: bytes,
+        start: bytes,
+        end: bytes,
         chunks: Sequence[bytes],
-        gone: Sequence[tuple[int, bytes]] = (),
+        tombstones: Sequence[tuple[int, bytes]] = (),
     ) -> None:
         """In one commit: clear the span, take the chunks' rows, set the mark, and for each (group, tombstone) of
         `gone` that group's; `Restored` follows. Nobody may read the span meanwhile."""
         ...
 
-    def forget(self, group: int, tombstone: bytes, span: tuple[bytes, bytes] | None) -> None:
+    def destroy_group(self, group_id: int, tombstone: bytes, span: tuple[bytes, bytes] | None) -> None:
         """Remove a group's rows (if `span`) and set its mark to a tombstone, in one commit; `Flushed(((group, 0),))`
         follows."""
         ...
 
-    def digest(self, group: int, index: int, first: bytes, last: bytes) -> None:
+    def digest(self, group_id: int, index: int, start: bytes, end: bytes) -> None:
         """Compute the digest of a span as it is now, just after `group` was sealed at `index`. `Digested` follows,
         unless the writer process dies first."""
         ...
 
-    def verify(self, first: bytes, last: bytes, segments: int) -> tuple[bytes, int]:
+    def verify(self, start: bytes, end: bytes, segments: int) -> tuple[bytes, int]:
         """Verify the durable rows at the start of a span, in work bounded by `segments`.
 
         Returns the key at which to continue, and the number of rows. Raises `CorruptionError`, and `Failed` follows.
         """
         ...
 
-    def condemn(self, group: int, replica: int) -> None:
+    def mark_diverged(self, group_id: int, replica_id: int) -> None:
         """Record that a replica differs from its majority. `Failed` follows, and the next start quarantines it."""
         ...
 
@@ -275,7 +275,7 @@ class StatePort(View, Protocol):
 # -- effects -----------------------------------------------------------------------------------------------------
 
 
-class Effects(Value):
+class Effects(FastStruct):
     """Everything that one step of a host asks of its driver: the complete list.
 
     `sends` are (link, Kind, payload) in order; `dials` are (node, address) to connect to; `hangups` are links to
@@ -284,12 +284,12 @@ class Effects(Value):
 
     sends: list[tuple[int, int, Any]] = []
     dials: list[tuple[int, str]] = []
-    hangups: list[int] = []
-    record: Record | None = None
-    stop: str | None = None
+    disconnects: list[int] = []
+    record: LogRecord | None = None
+    stop_reason: str | None = None
 
 
-class HostPort(Protocol):
+class StorePort(Protocol):
     """A node's host, as a driver sees it."""
 
     @property
@@ -302,10 +302,10 @@ class HostPort(Protocol):
         ...
 
 
-class NodePort(HostPort, Protocol):
+class LocalStorePort(StorePort, Protocol):
     """A host whose callers are in its own process."""
 
-    def begin(self, now: float, flow: Flow[Any], done: Done) -> bool:
+    def spawn(self, now: float, coroutine: Coro[Any], done: DoneCallback) -> bool:
         """Between two steps: run a flow of a caller in this process as far as it goes without a wait.
 
         `done(result, error)` is called at its end, maybe at once. Has it left anything to do? Then `wake_at` may have
@@ -313,7 +313,7 @@ class NodePort(HostPort, Protocol):
         """
         ...
 
-    def ask(self, now: float, wish: Send) -> Any:
+    def try_read(self, now: float, instruction: Send) -> Any:
         """Between two steps: the reply to a caller's query, if it is known and leaves nothing to do; else None."""
         ...
 
@@ -321,42 +321,42 @@ class NodePort(HostPort, Protocol):
 # -- what a host is made of --------------------------------------------------------------------------------------------
 
 
-class Routes(Protocol):
+class AddressBook(Protocol):
     """Where nodes live, as far as this node knows."""
 
     def address(self, node: int) -> str | None:
         """The address of a node."""
         ...
 
-    def control_nodes(self) -> tuple[tuple[int, str], ...]:
+    def pd_addresses(self) -> tuple[tuple[int, str], ...]:
         """(node, address) of group 0's members, for handshakes."""
         ...
 
-    def learn_control(self, nodes: tuple[tuple[int, str], ...]) -> None:
+    def update_pd_nodes(self, nodes: tuple[tuple[int, str], ...]) -> None:
         """A handshake named group 0's members."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
-class Identity:
+class NodeIdentity:
     """Who a node is: `life` counts its starts and is durable before it speaks; `labels` are those of this life."""
 
     cluster: bytes
     node: int
-    life: int
+    incarnation: int
     address: str
     labels: tuple[tuple[str, str], ...] = ()
 
 
 @dataclass(slots=True)
-class Assembly:
+class StoreHooks:
     """What higher floors supply: machines, services, ticks and routes.
 
     `tick` is one that can be had at once, in this step (O3); None where it must be asked for, by `ticks`.
     """
 
-    machine: Callable[[int, bytes, StatePort], Machine]
-    services: Mapping[type, Callable[[Request], Flow[Any]]]
-    ticks: Callable[[int], Flow[int | None]]
-    tick: Callable[[], int | None]
-    routes: Routes
+    create_machine: Callable[[int, bytes, StateStorePort], StateMachine]
+    services: Mapping[type, Callable[[Request], Coro[Any]]]
+    fetch_timestamps: Callable[[int], Coro[int | None]]
+    try_timestamp: Callable[[], int | None]
+    routes: AddressBook

@@ -8,86 +8,89 @@ from collections.abc import Sequence
 from typing import Final
 
 from node.context import StoreContext
-from node.group import Group
-from node.ports import GroupRecord, Record
-from node.raft.messages import Message
+from node.group import Replica
+from node.ports import GroupRecord, LogRecord
+from node.raft.messages import RaftMessage
 
-RECORDS_AHEAD: Final = 4  # with fewer all wait for one disk at a time; without a limit a dead disk is fed for ever
-Rows = list[tuple[Group, int, int, Sequence[tuple[int, Message]]]]  # group, its last term and index then, promises
+# with fewer all wait for one disk at a time; without a limit a dead disk is fed for ever
+RECORDS_IN_FLIGHT_MAX: Final = 4
+# group, its last term and index then, promises
+SyncWaiters = list[tuple[Replica, int, int, Sequence[tuple[int, RaftMessage]]]]
 
 
-class Records:
+class LogWriteBatcher:
     """The records of one node.
 
     1. A promise of a group leaves only when every record that holds something of that group is synced (traps 1).
     2. Records are synced in their order; `_pending` holds what waits for those that are not yet.
     """
 
-    def __init__(self, host: StoreContext) -> None:
-        self._host = host
-        self.gathered: list[GroupRecord] = []  # what this step has to persist
-        self.busy = False  # the journal has so many records to answer for that commands had better gather for the next
-        self._next = 1  # the number of the record that is gathered: one object for all groups in it
-        self._pending: dict[int, Rows] = {}
-        self._moved = 0.0  # when the journal last answered, or got something after it had answered for all
-        self._gathering: Rows = []
+    def __init__(self, store: StoreContext) -> None:
+        self._store = store
+        self.batch: list[GroupRecord] = []  # what this step has to persist
+        # the journal has so many records to answer for that commands had better gather for the next
+        self.is_busy = False
+        self._next_sequence = 1  # the number of the record that is gathered: one object for all groups in it
+        self._in_flight: dict[int, SyncWaiters] = {}
+        self._last_progress_at = 0.0  # when the journal last answered, or got something after it had answered for all
+        self._batch_waiters: SyncWaiters = []
 
     @property
-    def silence(self) -> float:
+    def stall_seconds(self) -> float:
         """For how many seconds the journal has not answered, though there is something to answer for."""
-        return self._host.now - self._moved if self._pending else 0.0
+        return self._store.now - self._last_progress_at if self._in_flight else 0.0
 
-    def pardon(self, now: float) -> None:
+    def reset_stall_timer(self, now: float) -> None:
         """The journal is silent from now on only."""
-        self._moved = now
+        self._last_progress_at = now
 
-    def take(self) -> Record:
+    def pop_record(self) -> LogRecord:
         """What this step has gathered for the journal."""
-        record = Record(self._next, self.gathered)
-        if not self._pending:
-            self._moved = self._host.now
-        self._pending[self._next] = self._gathering
-        self._next += 1
-        self.gathered, self._gathering = [], []
-        self.busy = len(self._pending) >= RECORDS_AHEAD
+        record = LogRecord(self._next_sequence, self.batch)
+        if not self._in_flight:
+            self._last_progress_at = self._store.now
+        self._in_flight[self._next_sequence] = self._batch_waiters
+        self._next_sequence += 1
+        self.batch, self._batch_waiters = [], []
+        self.is_busy = len(self._in_flight) >= RECORDS_IN_FLIGHT_MAX
         return record
 
-    def synced(self, upto: int) -> None:
+    def on_synced(self, synced_sequence: int) -> None:
         """All records up to this one are durable."""
-        host, groups = self._host, self._host.replicas.groups
-        self._moved = now = host.now
-        for sequence in range(self._next - len(self._pending), upto + 1):
-            for group, term, index, promises in self._pending.pop(sequence):
-                if groups.get(group.number) is group:
-                    raft = group.raft
+        store, replicas = self._store, self._store.replicas.by_group
+        self._last_progress_at = now = store.now
+        for sequence in range(self._next_sequence - len(self._in_flight), synced_sequence + 1):
+            for replica, term, index, messages in self._in_flight.pop(sequence):
+                if replicas.get(replica.group_id) is replica:
+                    raft = replica.raft
                     raft.now = now
-                    raft.persisted(term, index)
-                    host.answered(group)
-                    for target, message in promises:
-                        host.send_raft(group, target, message)
-        self.busy = len(self._pending) >= RECORDS_AHEAD
+                    raft.persisted_to(term, index)
+                    store.schedule_if_ready(replica)
+                    for target, message in messages:
+                        store.send_raft(replica, target, message)
+        self.is_busy = len(self._in_flight) >= RECORDS_IN_FLIGHT_MAX
 
-    def persist(self, group: Group, change: GroupRecord, promises: Sequence[tuple[int, Message]]) -> None:
+    def persist(self, replica: Replica, change: GroupRecord, messages: Sequence[tuple[int, RaftMessage]]) -> None:
         """Put a change into this step's record; the promises leave when it is durable."""
-        self.gathered.append(change)
-        log = group.raft.log
-        self._gathering.append((group, log.last_term, log.last_index, promises))
-        group.sequence = self._next
+        self.batch.append(change)
+        log = replica.raft.log
+        self._batch_waiters.append((replica, log.last_term, log.last_index, messages))
+        replica.last_log_sequence = self._next_sequence
 
-    def promise(self, group: Group, promises: Sequence[tuple[int, Message]]) -> None:
+    def send_after_sync(self, replica: Replica, messages: Sequence[tuple[int, RaftMessage]]) -> None:
         """Send these when all that this group has asked to persist is durable."""
-        if group.sequence == self._next:
-            pending = self._gathering
-        elif group.sequence in self._pending:
-            pending = self._pending[group.sequence]
+        if replica.last_log_sequence == self._next_sequence:
+            waiters = self._batch_waiters
+        elif replica.last_log_sequence in self._in_flight:
+            waiters = self._in_flight[replica.last_log_sequence]
         else:
-            for target, message in promises:
-                self._host.send_raft(group, target, message)
+            for target, message in messages:
+                self._store.send_raft(replica, target, message)
             return
-        log = group.raft.log
-        pending.append((group, log.last_term, log.last_index, promises))
+        log = replica.raft.log
+        waiters.append((replica, log.last_term, log.last_index, messages))
 
-    def forget(self, number: int) -> int:
+    def delete_log(self, group_id: int) -> int:
         """The group's log counts for nothing; the number of the record that says so."""
-        self.gathered.append(GroupRecord(number, gone=True))
-        return self._next
+        self.batch.append(GroupRecord(group_id, destroyed=True))
+        return self._next_sequence

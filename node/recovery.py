@@ -19,103 +19,105 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from node.codec import Message
-from node.directory import Directory, StoredIdentity, open_stopped
+from node.directory import DataDir, StoredIdentity, open_stopped_data_dir
 from node.errors import DirectoryError, DiskError
-from node.journal import Journal
-from node.ports import GroupRecord, Record, Recovered, Synced
-from node.raft.messages import Entry, Position
-from node.repair import Affected, open_state
-from node.state import State
+from node.journal import LogStore
+from node.ports import GroupRecord, LogRecord, LogSynced, RecoveredLog
+from node.raft.messages import Entry, EntryId
+from node.repair import FindAffected, open_state_store
+from node.state import StateStore
 
 
-class Amendment(Message, frozen=True, tag=36):
+class LogRewrite(Message, frozen=True, tag=36):
     """What becomes of one group's log: `hard`, and `entries` (term, kind, body) from index `first` on.
 
     `last` (index, term) and `term` are those of the log as it was looked at. With a `base` (index, term) the log
     begins anew after it; (0, 0) for none.
     """
 
-    group: int
+    group_id: int
     last: tuple[int, int]
     term: int
-    hard: tuple[int, int, int]
+    hard_state: tuple[int, int, int]
     base: tuple[int, int]
-    first: int
+    first_index: int
     entries: tuple[tuple[int, int, bytes], ...]
 
     @property
     def end(self) -> tuple[int, int]:
         """(index, term) of the last entry, once it is done."""
-        return self.first + len(self.entries) - 1, self.entries[-1][0]
+        return self.first_index + len(self.entries) - 1, self.entries[-1][0]
 
 
-class DirectoryChange(Message, frozen=True, tag=37):
+class DataDirChange(Message, frozen=True, tag=37):
     """All that a recovery changes in the directory of `node`, as it was looked at in its `life`.
 
     `cluster` becomes `successor`, and `routes` are where group 0 is then.
     """
 
     node: int
-    life: int
+    incarnation: int
     cluster: bytes
-    successor: bytes
+    new_cluster: bytes
     routes: tuple[tuple[int, str], ...]
-    amendments: tuple[Amendment, ...]
+    rewrites: tuple[LogRewrite, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Stopped:
+class StoppedNode:
     """What lies in the directory of a stopped node: logs, (applied index, mark) by group, and the applied rows.
 
     What is put into `view` is forgotten when the directory is closed.
     """
 
     identity: StoredIdentity
-    logs: dict[int, Recovered]
-    marks: dict[int, tuple[int, bytes]]
-    view: State
+    logs: dict[int, RecoveredLog]
+    replica_states: dict[int, tuple[int, bytes]]
+    view: StateStore
 
 
 @contextmanager
-def examined(path: str | Path, affected: Affected) -> Iterator[Stopped]:
+def open_stopped_node(path: str | Path, find_affected: FindAffected) -> Iterator[StoppedNode]:
     """Look at the directory of a stopped node. Raises `DirectoryError` (it runs, or is none) and `DiskError`."""
-    directory = open_stopped(path)
+    directory = open_stopped_data_dir(path)
     try:
-        if directory.recovering() is not None:
+        if directory.pending_recovery() is not None:
             raise DirectoryError(
                 f"recover was cut short in {path}: run `argosy recover apply` again, with the same plan"
             )
         identity = _identity(directory)
         logs = read_logs(directory)
-        state = open_state(directory.state_path, lambda _: None, affected)
+        state = open_state_store(directory.state_path, lambda _: None, find_affected)
         try:
-            yield Stopped(identity, logs, state.marks(), state)
+            yield StoppedNode(identity, logs, state.replica_states(), state)
         finally:
             state.close(flush=False)
     finally:
         directory.close()
 
 
-def change(path: str | Path, order: DirectoryChange, before: Callable[[dict[int, Recovered]], bytes]) -> bool:
+def apply_data_dir_change(
+    path: str | Path, change: DataDirChange, make_backup: Callable[[dict[int, RecoveredLog]], bytes]
+) -> bool:
     """Carry the change out, or go on with it where it was cut short; False if it was done before.
 
     `before` makes, of the logs as they were, what is kept for people. Raises `DirectoryError` where the directory is
     not as it was looked at; then nothing is changed.
     """
-    directory = open_stopped(path)
+    directory = open_stopped_data_dir(path)
     try:
         identity = _identity(directory)
-        if identity.node != order.node:
-            raise DirectoryError(f"{path} is that of node {identity.node}, not of node {order.node}")
-        begun = directory.recovering()
-        if begun not in (None, order.successor):
+        if identity.node != change.node:
+            raise DirectoryError(f"{path} is that of node {identity.node}, not of node {change.node}")
+        pending_plan = directory.pending_recovery()
+        if pending_plan not in (None, change.new_cluster):
             raise DirectoryError(f"in {path} another plan was begun and cut short: apply that one to its end")
-        if identity.cluster == order.cluster:
-            _amend(directory, order, before, fresh=begun is None)
-            directory.enter_cluster(order.successor, order.routes)
-        elif identity.cluster != order.successor:
-            raise DirectoryError(f"{path} belongs to cluster {identity.cluster.hex()}, not to {order.cluster.hex()}")
-        elif begun is None:
+        if identity.cluster == change.cluster:
+            _rewrite_logs(directory, change, make_backup, fresh=pending_plan is None)
+            directory.switch_cluster(change.new_cluster, change.routes)
+        elif identity.cluster != change.new_cluster:
+            raise DirectoryError(f"{path} belongs to cluster {identity.cluster.hex()}, not to {change.cluster.hex()}")
+        elif pending_plan is None:
             return False
         directory.end_recovery()
         return True
@@ -123,42 +125,48 @@ def change(path: str | Path, order: DirectoryChange, before: Callable[[dict[int,
         directory.close()
 
 
-def _amend(
-    directory: Directory, order: DirectoryChange, before: Callable[[dict[int, Recovered]], bytes], fresh: bool
+def _rewrite_logs(
+    directory: DataDir, change: DataDirChange, make_backup: Callable[[dict[int, RecoveredLog]], bytes], fresh: bool
 ) -> None:
-    told: list[object] = []
-    journal = Journal(directory.journal_path, told.append)
+    events: list[object] = []
+    log_store = LogStore(directory.log_path, events.append)
     try:
-        logs = journal.recover()
-        if fresh or not _is_done(logs, order.amendments):
-            _expect_unchanged(directory, logs, order)
-            directory.begin_recovery(order.successor, order.successor.hex()[:8], before(logs))
-            if order.amendments:
-                journal.submit(Record(1, [_record(each) for each in order.amendments]))
+        logs = log_store.recover()
+        if fresh or not _is_done(logs, change.rewrites):
+            _check_unchanged(directory, logs, change)
+            directory.begin_recovery(change.new_cluster, change.new_cluster.hex()[:8], make_backup(logs))
+            if change.rewrites:
+                log_store.submit(LogRecord(1, [_to_group_record(each) for each in change.rewrites]))
         else:
-            told.append(Synced(0))
+            events.append(LogSynced(0))
     finally:
-        journal.close()
-    if order.amendments and not any(isinstance(each, Synced) for each in told):
-        raise DiskError(f"the logs in {directory.path} were not changed: {journal.space.refused or told}")
+        log_store.close()
+    if change.rewrites and not any(isinstance(each, LogSynced) for each in events):
+        raise DiskError(f"the logs in {directory.path} were not changed: {log_store.space.write_error or events}")
 
 
-def _record(each: Amendment) -> GroupRecord:
-    entries = [Entry(*entry) for entry in each.entries]
-    return GroupRecord(each.group, each.hard, each.first, entries, None if each.base == (0, 0) else each.base)
+def _to_group_record(rewrite: LogRewrite) -> GroupRecord:
+    entries = [Entry(*entry) for entry in rewrite.entries]
+    return GroupRecord(
+        rewrite.group_id,
+        rewrite.hard_state,
+        rewrite.first_index,
+        entries,
+        None if rewrite.base == (0, 0) else rewrite.base,
+    )
 
 
-def _is_done(logs: dict[int, Recovered], amendments: Sequence[Amendment]) -> bool:
+def _is_done(logs: dict[int, RecoveredLog], rewrites: Sequence[LogRewrite]) -> bool:
     """One record holds them all."""
-    return all(last_of(logs.get(each.group, Recovered())) == each.end for each in amendments)
+    return all(last_entry_id(logs.get(each.group_id, RecoveredLog())) == each.end for each in rewrites)
 
 
-def _expect_unchanged(directory: Directory, logs: dict[int, Recovered], order: DirectoryChange) -> None:
+def _check_unchanged(directory: DataDir, logs: dict[int, RecoveredLog], change: DataDirChange) -> None:
     identity = _identity(directory)
-    changed = identity.life != order.life
-    for each in order.amendments:
-        log = logs.get(each.group, Recovered())
-        changed |= last_of(log) != each.last or log.hard[0] != each.term
+    changed = identity.incarnation != change.incarnation
+    for each in change.rewrites:
+        log = logs.get(each.group_id, RecoveredLog())
+        changed |= last_entry_id(log) != each.last or log.hard_state[0] != each.term
     if changed:
         raise DirectoryError(
             f"{directory.path} has changed since the plan was made (was its node started?): "
@@ -166,21 +174,21 @@ def _expect_unchanged(directory: Directory, logs: dict[int, Recovered], order: D
         )
 
 
-def last_of(log: Recovered) -> Position:
+def last_entry_id(log: RecoveredLog) -> EntryId:
     """The position of a log's last entry, or its base."""
     index, term = log.base
-    return Position(index + len(log.entries), log.entries[-1].term if log.entries else term)
+    return EntryId(index + len(log.entries), log.entries[-1].term if log.entries else term)
 
 
-def _identity(directory: Directory) -> StoredIdentity:
+def _identity(directory: DataDir) -> StoredIdentity:
     assert directory.identity is not None, "an opened directory of a stopped node has an identity"
     return directory.identity
 
 
-def read_logs(directory: Directory) -> dict[int, Recovered]:
+def read_logs(directory: DataDir) -> dict[int, RecoveredLog]:
     """Read and check the whole Raft log store of a stopped node."""
-    journal = Journal(directory.journal_path, lambda _: None)
+    log_store = LogStore(directory.log_path, lambda _: None)
     try:
-        return journal.recover()
+        return log_store.recover()
     finally:
-        journal.close()
+        log_store.close()

@@ -9,71 +9,86 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from itertools import islice
 from typing import TYPE_CHECKING
 
-from node.config import RELIEF_SECONDS, RETIRE_LOOK_SECONDS, RETIRE_SECONDS, SPACE_LOOK_SECONDS
-from node.context import PeerLinks, StoreContext
-from node.flow import Flow, Sleep
+from node.config import DISK_SPACE_POLL_SECONDS, DRAIN_POLL_SECONDS, DRAIN_TIMEOUT_SECONDS, LEADER_DRAIN_RETRY_SECONDS
+from node.context import PeerConnections, StoreContext
+from node.flow import Coro, Sleep
 from node.raft.messages import Role
-from node.space import Space
+from node.space import DiskSpaceMonitor
 
 if TYPE_CHECKING:
-    from node.group import Group
+    from node.group import Replica
 
-GROUPS_PER_LOOK_MAX = 100
+TRANSFERS_PER_CHECK_MAX = 100
 
 
-def relieve(
-    host: StoreContext, peers: PeerLinks, spaces: Sequence[Space], refuse_held: Callable[[str], None]
-) -> Flow[None]:
+def drain_leaders_on_full_disk(
+    store: StoreContext,
+    peers: PeerConnections,
+    monitors: Sequence[DiskSpaceMonitor],
+    refuse_held: Callable[[str], None],
+) -> Coro[None]:
     """Look after the room that a node has, for as long as it lives."""
-    tried: dict[int, float] = {}
+    last_attempt_at: dict[int, float] = {}
     while True:
-        yield Sleep(SPACE_LOOK_SECONDS)
-        why = host.replicas.short()
-        if not why:
-            tried.clear()
+        yield Sleep(DISK_SPACE_POLL_SECONDS)
+        reason = store.replicas.write_stall_reason()
+        if not reason:
+            last_attempt_at.clear()
             continue
-        if any(space.refused for space in spaces):  # the journal may wait: so does who waits for it
-            refuse_held(why)
+        if any(monitor.write_error for monitor in monitors):  # the journal may wait: so does who waits for it
+            refuse_held(reason)
         due = (
             each
-            for each in _successors(host, peers, spaces[0].full_nodes)
-            if host.now - tried.get(each[0].number, float("-inf")) >= RELIEF_SECONDS
+            for each in _transfer_candidates(store, peers, monitors[0].full_nodes)
+            if store.now - last_attempt_at.get(each[0].group_id, float("-inf")) >= LEADER_DRAIN_RETRY_SECONDS
         )
-        for group, target in islice(due, GROUPS_PER_LOOK_MAX):
-            tried[group.number] = host.now
-            group.hand_on(target)
+        for replica, target in islice(due, TRANSFERS_PER_CHECK_MAX):
+            last_attempt_at[replica.group_id] = store.now
+            replica.transfer_leadership(target)
 
 
-def retire(host: StoreContext, peers: PeerLinks) -> Flow[int]:
+def drain_leaders_for_shutdown(store: StoreContext, peers: PeerConnections) -> Coro[int]:
     """Before a node stops: hand on all that others can lead, so that nobody waits for an election. How many groups."""
-    until, told = host.now + RETIRE_SECONDS, set()
-    while host.now < until and (led := list(islice(_successors(host, peers), GROUPS_PER_LOOK_MAX))):
-        for group, target in led:
-            group.hand_on(target)
-            told.add(group.number)
-        yield Sleep(RETIRE_LOOK_SECONDS)
-    return len(told)
+    deadline, transferred = store.now + DRAIN_TIMEOUT_SECONDS, set()
+    while store.now < deadline and (
+        candidates := list(islice(_transfer_candidates(store, peers), TRANSFERS_PER_CHECK_MAX))
+    ):
+        for replica, target in candidates:
+            replica.transfer_leadership(target)
+            transferred.add(replica.group_id)
+        yield Sleep(DRAIN_POLL_SECONDS)
+    return len(transferred)
 
 
-def _successors(host: StoreContext, peers: PeerLinks, full: Collection[int] = ()) -> "Iterator[tuple[Group, int]]":
+def _transfer_candidates(
+    store: StoreContext, peers: PeerConnections, full_nodes: Collection[int] = ()
+) -> "Iterator[tuple[Replica, int]]":
     """The groups that are led here and could be led elsewhere, each with the replica that would take it."""
-    for group in list(host.replicas.groups.values()):
-        target = _successor(host, peers, group, full)
+    for replica in list(store.replicas.by_group.values()):
+        target = _pick_transfer_target(store, peers, replica, full_nodes)
         if target:
-            yield group, target
+            yield replica, target
 
 
-def _successor(host: StoreContext, peers: PeerLinks, group: "Group", full: Collection[int]) -> int:
+def _pick_transfer_target(
+    store: StoreContext, peers: PeerConnections, replica: "Replica", full_nodes: Collection[int]
+) -> int:
     """The voter that is furthest, on a linked node that is not `full`; 0 if there is none, or nothing to hand on.
 
     A node that has just started may not lead yet, and gives no support either (P6).
     """
-    if group.raft.role != Role.LEADER or not group.leading:
+    if replica.raft.role != Role.LEADER or not replica.leader_term:
         return 0
-    match = {each.replica: each.match for each in group.raft.status().progress}
+    match = {each.replica_id: each.match for each in replica.raft.status().progress}
     others = [
-        each for each in group.raft.configuration.voters if each.replica != group.replica and each.node not in full
+        each
+        for each in replica.raft.configuration.voters
+        if each.replica_id != replica.replica_id and each.node not in full_nodes
     ]
-    linked = [each for each in others if each.node in peers.link_of]
-    able = [each.replica for each in linked if not host.settings.leases or group.raft.support.runs(each.node, host.now)]
-    return max(able, key=lambda replica: match.get(replica, 0), default=0)
+    connected = [each for each in others if each.node in peers.connection_by_node]
+    eligible = [
+        each.replica_id
+        for each in connected
+        if not store.settings.leases or replica.raft.support.is_supported_by(each.node, store.now)
+    ]
+    return max(eligible, key=lambda replica_id: match.get(replica_id, 0), default=0)

@@ -10,42 +10,49 @@ from dataclasses import replace
 from math import inf
 
 from node.config import (
-    LOG_KEPT_BYTES,
-    LOG_KEPT_TIMES,
-    LOG_LIGHT_BYTES,
-    LOGS_KEPT_TIMES,
-    Settings,
+    LIVE_FOLLOWER_RETENTION_FACTOR,
+    LOG_RETAINED_BYTES,
+    NODE_RETENTION_FACTOR,
+    SMALL_LOG_BYTES,
+    NodeSettings,
 )
 from node.context import StoreContext
-from node.errors import RECOVER, DiskError
-from node.flow import Flow, Sleep
-from node.group import Group
-from node.liveness import Liveness
-from node.machine import Machine, StartGroup, StopGroup
-from node.mark import decode_mark, encode_mark, encode_quarantine, encode_tombstone, read_quarantine, read_tombstone
-from node.ports import Assembly, GroupRecord, JournalPort, Recovered, StatePort
+from node.errors import RECOVERY_ADVICE, DiskError
+from node.flow import Coro, Sleep
+from node.group import Replica
+from node.liveness import ReplicaLiveness
+from node.machine import StartGroup, StateMachine, StopGroup
+from node.mark import (
+    decode_quarantine,
+    decode_replica_state,
+    decode_tombstone,
+    encode_quarantine,
+    encode_replica_state,
+    encode_tombstone,
+)
+from node.ports import GroupRecord, LogStorePort, RecoveredLog, StateStorePort, StoreHooks
 from node.raft.core import Raft
-from node.raft.membership import NOBODY, decode_configuration, members
+from node.raft.membership import EMPTY_CONFIGURATION, all_members, decode_configuration
 from node.raft.messages import (
     Campaign,
     Compact,
     Configuration,
     Entry,
+    EntryId,
     HardState,
-    Position,
     Role,
 )
 from node.raft.settings import RaftSettings
-from node.space import Space, space_of
+from node.space import DiskSpaceMonitor, disk_monitor_of
 
-IDLE_SECONDS = 0.2  # until a group with nothing to do sleeps: to wake it costs nothing
-GATHERED_ENTRIES_MAX = 10  # that a follower applies together
-FIRST = Position(1, 1)  # where the log of a new group begins: what it holds at first is not in its log
-CAMPAIGN_HEARTBEATS = 1.5
-FIRST_SPREAD_SECONDS = 0.1  # of group 0's elections: all others wait for it
+QUIESCE_AFTER_SECONDS = 0.2  # until a group with nothing to do sleeps: to wake it costs nothing
+FOLLOWER_APPLY_BATCH_MAX = 10  # that a follower applies together
+INITIAL_ENTRY_ID = EntryId(1, 1)  # where the log of a new group begins: what it holds at first is not in its log
+SPLIT_CAMPAIGN_HEARTBEATS = 1.5
+PD_ELECTION_SPREAD_SECONDS = 0.1  # of group 0's elections: all others wait for it
 
 
-class Replicas:
+class ReplicaManager:
     """The replicas of one node by group.
 
     1. `gone` maps a group to the replica id below which nothing is created any more.
@@ -62,316 +69,349 @@ class Replicas:
 
     def __init__(
         self,
-        host: StoreContext,
-        journal: JournalPort,
-        state: StatePort,
-        assembly: Assembly,
-        liveness: Liveness,
-        chance: Callable[[], float],
+        store: StoreContext,
+        log_store: LogStorePort,
+        state: StateStorePort,
+        assembly: StoreHooks,
+        liveness: ReplicaLiveness,
+        rng: Callable[[], float],
     ) -> None:
-        self._host = host
-        self._journal = journal
+        self._store = store
+        self._log_store = log_store
         self._state = state
         self._assembly = assembly
         self._liveness = liveness
-        self._chance = chance
-        self._settings = raft_settings(host.settings)
-        self._first_settings = replace(
-            self._settings, spread_seconds=FIRST_SPREAD_SECONDS, campaigns_per_second_max=inf
+        self._rng = rng
+        self._settings = raft_settings(store.settings)
+        self._pd_settings = replace(
+            self._settings, election_spread_seconds=PD_ELECTION_SPREAD_SECONDS, campaigns_per_second_max=inf
         )
-        self.groups: dict[int, Group] = {}
-        self.gone: dict[int, int] = {}
+        self.by_group: dict[int, Replica] = {}
+        self.tombstones: dict[int, int] = {}
         self.quarantined: dict[int, int] = {}
-        self._replayed: dict[int, int] = {}  # the commit index of each log at the start, if a split is to be replayed
-        self._spaces: tuple[Space, ...] = ()
-        self._going: dict[int, int] = {}
-        self._unmarked: dict[int, Recovered] = {}
+        # the commit index of each log at the start, if a split is to be replayed
+        self._replay_targets: dict[int, int] = {}
+        self._disk_monitors: tuple[DiskSpaceMonitor, ...] = ()
+        self._destroying: dict[int, int] = {}
+        self._logs_without_state: dict[int, RecoveredLog] = {}
         # The groups of which much more is kept than the state needs: for nodes that do not run, and for such that do.
         # First those that were cut longest ago.
         self._lagging: dict[bool, dict[int, None]] = {False: {}, True: {}}
 
-    def holds(self, group: Group) -> bool:
+    def contains(self, replica: Replica) -> bool:
         """Whether this replica is still here; it may have been removed, and even made anew, since somebody took it."""
-        return self.groups.get(group.number) is group
+        return self.by_group.get(replica.group_id) is replica
 
     # -- coming ----------------------------------------------------------------------------------------------------
 
     def recover(self) -> None:
         """Every replica as the disk holds it."""
-        logs = self._journal.recover()
-        unmarked: dict[int, Recovered] = {}
-        for number, (applied, mark) in sorted(self._state.marks().items()):
-            gone = read_tombstone(mark)
-            if gone:
-                self.gone[number] = gone
-                log_is_there = logs.pop(number, None) is not None
-                if read_quarantine(mark):
-                    self.quarantined[number] = read_quarantine(mark)
-                elif log_is_there:
-                    self._going[number] = self._host.records.forget(number)
+        logs = self._log_store.recover()
+        logs_without_state: dict[int, RecoveredLog] = {}
+        for group_id, (applied, replica_state) in sorted(self._state.replica_states().items()):
+            tombstone = decode_tombstone(replica_state)
+            if tombstone:
+                self.tombstones[group_id] = tombstone
+                has_log = logs.pop(group_id, None) is not None
+                if decode_quarantine(replica_state):
+                    self.quarantined[group_id] = decode_quarantine(replica_state)
+                elif has_log:
+                    self._destroying[group_id] = self._store.log_batcher.delete_log(group_id)
                 continue
-            log = logs.pop(number, Recovered())
-            if applied == 0 and log.base == FIRST:
-                unmarked[number] = log  # its split made it whole, and only the mark of that was lost
+            log = logs.pop(group_id, RecoveredLog())
+            if applied == 0 and log.base == INITIAL_ENTRY_ID:
+                logs_without_state[group_id] = log  # its split made it whole, and only the mark of that was lost
             else:
-                self._revive(number, applied, mark, log)
-        self._unmarked = logs | unmarked
-        if any(log.base == FIRST for log in self._unmarked.values()):
-            self._replayed = {number: log.hard[2] for number, log in self._unmarked.items()}
-            self._replayed.update((number, group.raft.commit) for number, group in self.groups.items())
+                self._load_replica(group_id, applied, replica_state, log)
+        self._logs_without_state = logs | logs_without_state
+        if any(log.base == INITIAL_ENTRY_ID for log in self._logs_without_state.values()):
+            self._replay_targets = {group_id: log.hard_state[2] for group_id, log in self._logs_without_state.items()}
+            self._replay_targets.update((group_id, replica.raft.commit) for group_id, replica in self.by_group.items())
         if not self.quarantined:
             self._state.discard_corrupt_files()
-        self._bury()
-        self._spaces = tuple(each for each in map(space_of, (self._journal, self._state)) if each is not None)
-        for space in self._spaces:
-            space.node = self._host.identity.node
+        self._destroy_merged_replicas()
+        self._disk_monitors = tuple(
+            each for each in map(disk_monitor_of, (self._log_store, self._state)) if each is not None
+        )
+        for monitor in self._disk_monitors:
+            monitor.node = self._store.identity.node
 
     @property
-    def disk_monitors(self) -> tuple[Space, ...]:
+    def disk_monitors(self) -> tuple[DiskSpaceMonitor, ...]:
         """The free space monitors of the log store and the state store. Empty before `recover`, or without a disk."""
-        return self._spaces
+        return self._disk_monitors
 
-    def short(self) -> str:
+    def write_stall_reason(self) -> str:
         """Why this node takes no writes, for want of room; empty if it does."""
-        return next(filter(None, (space.short() for space in self._spaces)), "")
+        return next(filter(None, (monitor.write_stall_reason() for monitor in self._disk_monitors)), "")
 
-    def _bury(self) -> None:
+    def _destroy_merged_replicas(self) -> None:
         """A merge that was durable when the node died ends the right side here, if its tombstone was not."""
-        widest: Machine | None = None
-        for group, machine in sorted(machines(self.groups), key=lambda pair: pair[1].span()):
-            if widest is not None and widest.replaces(machine):
-                self._end(group, group.replica, None)
+        widest: StateMachine | None = None
+        for replica, machine in sorted(initialized_replicas(self.by_group), key=lambda pair: pair[1].span()):
+            if widest is not None and widest.has_absorbed(machine):
+                self._destroy(replica, replica.replica_id, None)
             elif widest is None or machine.span()[1] > widest.span()[1]:
                 widest = machine
 
-    def _revive(self, number: int, applied: int, mark: bytes, log: Recovered) -> None:
+    def _load_replica(self, group_id: int, applied: int, replica_state: bytes, log: RecoveredLog) -> None:
         """A replica whose mark is durable begins again."""
-        replica, configuration, machine, start = decode_mark(mark)
-        base, entries, anew = joined(number, applied, start, log)
-        hard = HardState(*log.hard)
-        behind = hard.term < base.term  # as of a right side that has had no leader
+        replica_id, configuration, machine_state, start = decode_replica_state(replica_state)
+        base, entries, reset_log = reconcile_log(group_id, applied, start, log)
+        hard_state = HardState(*log.hard_state)
+        behind = hard_state.term < base.term  # as of a right side that has had no leader
         if behind:
-            hard = HardState(base.term, 0, hard.commit)
-        log = Recovered(hard, base, entries)
-        group = self._add(number, replica, configuration, log, applied, machine if configuration.voters else None)
-        if anew:
-            self._host.records.persist(group, GroupRecord(number, hard=hard, base=(base.index, base.term)), ())
+            hard_state = HardState(base.term, 0, hard_state.commit)
+        log = RecoveredLog(hard_state, base, entries)
+        replica = self._create_replica(
+            group_id, replica_id, configuration, log, applied, machine_state if configuration.voters else None
+        )
+        if reset_log:
+            self._store.log_batcher.persist(
+                replica, GroupRecord(group_id, hard_state=hard_state, base=(base.index, base.term)), ()
+            )
         elif behind:
-            self._host.records.persist(group, GroupRecord(number, hard=hard), ())
+            self._store.log_batcher.persist(replica, GroupRecord(group_id, hard_state=hard_state), ())
 
-    def _add(
+    def _create_replica(
         self,
-        number: int,
-        replica: int,
+        group_id: int,
+        replica_id: int,
         configuration: Configuration,
-        log: Recovered,
+        log: RecoveredLog,
         applied: int,
-        machine: bytes | None,
-    ) -> Group:
+        machine_state: bytes | None,
+    ) -> Replica:
         """A replica begins with this log, applied so far; without the mark of a machine it waits for a snapshot."""
-        host = self._host
+        store = self._store
         raft = Raft(
-            replica, configuration, HardState(*log.hard), Position(*log.base), log.entries, applied,
-            self._settings if number else self._first_settings, self._chance, host.now, self._liveness.table,
+            replica_id, configuration, HardState(*log.hard_state), EntryId(*log.base), log.entries, applied,
+            self._settings if group_id else self._pd_settings, self._rng, store.now, self._liveness.table,
         )  # fmt: skip
-        made = None if machine is None else self._assembly.machine(number, machine, self._state)
-        group = Group(host, number, replica, raft, made)
-        before = self.groups.get(number)
-        if before is not None:  # uninitialised: its place in the books of support is this one's
-            group.placed = before.placed
-        self.groups[number] = group
-        host.touch(group)
-        host.timers.cycled(group)  # the only voter elects itself in the first step
-        return group
+        state_machine = (
+            None if machine_state is None else self._assembly.create_machine(group_id, machine_state, self._state)
+        )
+        replica = Replica(store, group_id, replica_id, raft, state_machine)
+        previous = self.by_group.get(group_id)
+        if previous is not None:  # uninitialised: its place in the books of support is this one's
+            replica.indexed_configuration = previous.indexed_configuration
+        self.by_group[group_id] = replica
+        store.schedule(replica)
+        store.timers.reschedule(replica)  # the only voter elects itself in the first step
+        return replica
 
-    def split_off(self, parent: Group, effect: StartGroup) -> None:
+    def apply_split(self, parent: Replica, effect: StartGroup) -> None:
         """The right side of a split, at its first index; its mark is durable no later than the left's (in order)."""
-        number = effect.group
+        group_id = effect.group_id
         configuration = decode_configuration(effect.configuration)
-        node = self._host.identity.node
-        replica = next((each.replica for each in members(configuration) if each.node == node), 0)
-        present = self.groups.get(number)
+        node = self._store.identity.node
+        replica_id = next((each.replica_id for each in all_members(configuration) if each.node == node), 0)
+        existing = self.by_group.get(group_id)
         if (
-            not replica
-            or self.gone.get(number, 0) > replica
-            or number in self._going
-            or number in self.quarantined
-            or (present is not None and present.machine is not None)
+            not replica_id
+            or self.tombstones.get(group_id, 0) > replica_id
+            or group_id in self._destroying
+            or group_id in self.quarantined
+            or (existing is not None and existing.machine is not None)
         ):
             return
-        log = self._unmarked.pop(number, Recovered())  # a first start has none
-        term, vote, commit = log.hard
-        if present is not None:  # uninitialised: what it has promised stands
-            term, vote = present.raft.term, present.raft.vote
-        hard = HardState(term, vote, max(commit, FIRST.index))
-        entries = log.entries if log.base == FIRST else []
-        self._state.seal(number, FIRST.index, encode_mark(replica, configuration, effect.mark, FIRST))
-        kept = Recovered(hard, FIRST, entries)
-        group = self._add(number, replica, configuration, kept, FIRST.index, effect.mark)
-        if log.base != FIRST:
-            base = (FIRST.index, FIRST.term)
-            self._host.records.persist(group, GroupRecord(number, hard=hard, base=base), ())
+        log = self._logs_without_state.pop(group_id, RecoveredLog())  # a first start has none
+        term, vote, commit = log.hard_state
+        if existing is not None:  # uninitialised: what it has promised stands
+            term, vote = existing.raft.term, existing.raft.vote
+        hard_state = HardState(term, vote, max(commit, INITIAL_ENTRY_ID.index))
+        entries = log.entries if log.base == INITIAL_ENTRY_ID else []
+        self._state.commit_batch(
+            group_id,
+            INITIAL_ENTRY_ID.index,
+            encode_replica_state(replica_id, configuration, effect.machine_state, INITIAL_ENTRY_ID),
+        )
+        initial_log = RecoveredLog(hard_state, INITIAL_ENTRY_ID, entries)
+        replica = self._create_replica(
+            group_id, replica_id, configuration, initial_log, INITIAL_ENTRY_ID.index, effect.machine_state
+        )
+        if log.base != INITIAL_ENTRY_ID:
+            base = (INITIAL_ENTRY_ID.index, INITIAL_ENTRY_ID.term)
+            self._store.log_batcher.persist(replica, GroupRecord(group_id, hard_state=hard_state, base=base), ())
             # In the same record: whoever has the right side's log also knows that its split is committed.
             left = parent.raft
-            self._host.records.persist(parent, GroupRecord(parent.number, hard=(left.term, left.vote, left.commit)), ())
+            self._store.log_batcher.persist(
+                parent, GroupRecord(parent.group_id, hard_state=(left.term, left.vote, left.commit)), ()
+            )
         if parent.raft.role == Role.LEADER:
-            self._host.start(self._campaign(group))
+            self._store.start_task(self._campaign(replica))
 
-    def _campaign(self, group: Group) -> Flow[None]:
+    def _campaign(self, replica: Replica) -> Coro[None]:
         """The left's leader stands for the right too, once the others have heard that the split is committed."""
-        yield Sleep(CAMPAIGN_HEARTBEATS * self._host.settings.heartbeat_seconds)
-        if self.holds(group):
-            self._host.touch(group)
-            group.raft.step(Campaign())
+        yield Sleep(SPLIT_CAMPAIGN_HEARTBEATS * self._store.settings.heartbeat_seconds)
+        if self.contains(replica):
+            self._store.schedule(replica)
+            replica.raft.step(Campaign())
 
-    def receiver(self, number: int, replica: int) -> Group | None:
+    def get_or_create(self, group_id: int, replica_id: int) -> Replica | None:
         """The group that a Raft message is for; a replica that is named for the first time is created, empty."""
-        group = self.groups.get(number)
-        if group is not None:
-            return group if group.replica == replica and not group.restoring else None
-        if self.gone.get(number, 0) > replica or number in self._going or number in self.quarantined:
+        replica = self.by_group.get(group_id)
+        if replica is not None:
+            return replica if replica.replica_id == replica_id and not replica.restoring else None
+        if (
+            self.tombstones.get(group_id, 0) > replica_id
+            or group_id in self._destroying
+            or group_id in self.quarantined
+        ):
             return None
-        log = self._unmarked.get(number, Recovered())
+        log = self._logs_without_state.get(group_id, RecoveredLog())
         if log.base != (0, 0):
-            self._quarantine_orphan(number, replica)
+            self._quarantine_orphan(group_id, replica_id)
             return None  # a right side: its split is about to be applied again, and makes it what it was
-        self._unmarked.pop(number, None)
-        term, vote, _ = log.hard
-        self._state.seal(number, 0, encode_mark(replica, NOBODY, b""))
-        return self._add(number, replica, NOBODY, Recovered((term, vote, 0)), 0, None)
+        self._logs_without_state.pop(group_id, None)
+        term, vote, _ = log.hard_state
+        self._state.commit_batch(group_id, 0, encode_replica_state(replica_id, EMPTY_CONFIGURATION, b""))
+        return self._create_replica(group_id, replica_id, EMPTY_CONFIGURATION, RecoveredLog((term, vote, 0)), 0, None)
 
-    def _quarantine_orphan(self, number: int, replica: int) -> None:
+    def _quarantine_orphan(self, group_id: int, replica_id: int) -> None:
         """Quarantine the right side of a split if all logs have been replayed and none has made it again.
 
         Its left side was quarantined before the split was durable. It has acknowledged entries, so it must not start
         again empty under the same id, which is known only from the messages for it.
         """
-        for each in self.groups.values():
-            if each.machine is not None and each.raft.applied < self._replayed.get(each.number, 0):
+        for each in self.by_group.values():
+            if each.machine is not None and each.raft.applied < self._replay_targets.get(each.group_id, 0):
                 return
-        del self._unmarked[number]
-        self.gone[number], self.quarantined[number] = replica + 1, replica
-        self._state.forget(number, encode_quarantine(replica), None)
+        del self._logs_without_state[group_id]
+        self.tombstones[group_id], self.quarantined[group_id] = replica_id + 1, replica_id
+        self._state.destroy_group(group_id, encode_quarantine(replica_id), None)
 
-    def has_left(self, number: int, replica: int) -> bool:
+    def is_removed(self, group_id: int, replica_id: int) -> bool:
         """Whether that replica was here, and is no more or is about to go."""
-        group = self.groups.get(number)
-        return (self.gone.get(number, 0) if group is None else group.replica) > replica
+        replica = self.by_group.get(group_id)
+        return (self.tombstones.get(group_id, 0) if replica is None else replica.replica_id) > replica_id
 
     # -- going -----------------------------------------------------------------------------------------------------
 
-    def drop(self, number: int, replica: int) -> None:
+    def remove(self, group_id: int, replica_id: int) -> None:
         """This replica is removed: its rows go, a tombstone stays."""
-        group = self.groups.get(number)
-        if 0 < self.quarantined.get(number, 0) <= replica:
-            self._release(number, replica)
-        elif group is not None and group.replica <= replica:
-            self._end(group, replica, None if group.machine is None else group.machine.span())
+        replica = self.by_group.get(group_id)
+        if 0 < self.quarantined.get(group_id, 0) <= replica_id:
+            self._end_quarantine(group_id, replica_id)
+        elif replica is not None and replica.replica_id <= replica_id:
+            self._destroy(replica, replica_id, None if replica.machine is None else replica.machine.span())
 
-    def _release(self, number: int, replica: int) -> None:
+    def _end_quarantine(self, group_id: int, replica_id: int) -> None:
         """End a quarantine: a sound quorum has removed the replica, so its log and its old rows are not needed."""
-        del self.quarantined[number]
-        self.gone[number], self._going[number] = replica + 1, 0
-        self._state.forget(number, encode_tombstone(replica + 1), None)
+        del self.quarantined[group_id]
+        self.tombstones[group_id], self._destroying[group_id] = replica_id + 1, 0
+        self._state.destroy_group(group_id, encode_tombstone(replica_id + 1), None)
         if not self.quarantined:
             self._state.discard_corrupt_files()
 
-    def absorb(self, parent: Group, effect: StopGroup) -> None:
+    def apply_merge(self, parent: Replica, effect: StopGroup) -> None:
         """A merge: the parent has the rows now, so they stay; its mark is sealed before the tombstone (in order).
 
         Why the replica is here, and whole, is said in ranges/merging.py.
         """
-        group = self.groups.get(effect.group)
-        assert group is not None and group.machine is not None and group.machine.frozen == effect.merge, (
-            f"group {parent.number} takes over {effect.group}, which has not stopped here for merge {effect.merge}"
+        replica = self.by_group.get(effect.group_id)
+        assert (
+            replica is not None and replica.machine is not None and replica.machine.frozen_merge_id == effect.merge_id
+        ), (
+            f"group {parent.group_id} takes over {effect.group_id}, which has not stopped here for merge {effect.merge_id}"
         )
-        self._end(group, group.replica, None)
+        self._destroy(replica, replica.replica_id, None)
 
-    def _end(self, group: Group, replica: int, span: tuple[bytes, bytes] | None) -> None:
-        self._state.forget(group.number, self.leave(group, replica), span)
+    def _destroy(self, replica: Replica, replica_id: int, span: tuple[bytes, bytes] | None) -> None:
+        self._state.destroy_group(replica.group_id, self.detach(replica, replica_id), span)
 
-    def leave(self, group: Group, replica: int) -> bytes:
+    def detach(self, replica: Replica, replica_id: int) -> bytes:
         """It is here no more, as far as memory goes; the tombstone that is to become durable."""
-        number = group.number
-        group.stop()
-        del self.groups[number]
-        self._host.stir(number)
-        self.gone[number] = replica + 1
-        self._going[number] = 0
-        self._caught_up(number)
-        self._liveness.gone(group)
-        return encode_tombstone(replica + 1)
+        group_id = replica.group_id
+        replica.stop()
+        del self.by_group[group_id]
+        self._store.mark_changed(group_id)
+        self.tombstones[group_id] = replica_id + 1
+        self._destroying[group_id] = 0
+        self._clear_lagging(group_id)
+        self._liveness.on_replica_removed(replica)
+        return encode_tombstone(replica_id + 1)
 
-    def synced(self, upto: int) -> None:
+    def on_log_synced(self, sequence: int) -> None:
         """The journal holds all records up to this one: what they forget is forgotten."""
-        if self._going:
-            for number in [number for number, record in self._going.items() if 0 < record <= upto]:
-                del self._going[number]
+        if self._destroying:
+            for group_id in [group_id for group_id, record in self._destroying.items() if 0 < record <= sequence]:
+                del self._destroying[group_id]
 
-    def flushed(self, number: int, index: int) -> None:
+    def on_state_flushed(self, group_id: int, index: int) -> None:
         """The state holds a group durably up to here: its log may be cut, but for what followers still need."""
-        group = self.groups.get(number)
-        if index == 0 and number in self._going:  # the tombstone is durable, so the log may go after it
-            self._going[number] = self._host.records.forget(number)
-        if group is None or index <= group.flushed:
+        replica = self.by_group.get(group_id)
+        if index == 0 and group_id in self._destroying:  # the tombstone is durable, so the log may go after it
+            self._destroying[group_id] = self._store.log_batcher.delete_log(group_id)
+        if replica is None or index <= replica.flushed_index:
             return
-        group.flushed = index
-        self._cut(group)
+        replica.flushed_index = index
+        self._compact_log(replica)
         for lagging in self._lagging.values():
             if len(lagging) > 1:  # there may be more of them by now, and nobody writes to this one any more
-                self._cut(self.groups[next(iter(lagging))])
+                self._compact_log(self.by_group[next(iter(lagging))])
 
-    def rest(self, group: Group) -> None:
+    def on_quiesced(self, replica: Replica) -> None:
         """A group sleeps: who lagged may have caught up long after the last write."""
-        lead = group.raft.leadership
-        if group.raft.log.entries and (lead is None or all(each.match >= group.flushed for each in lead.others)):
-            self._cut(group)
+        leader_state = replica.raft.leader_state
+        if replica.raft.log.entries and (
+            leader_state is None or all(each.match >= replica.flushed_index for each in leader_state.followers)
+        ):
+            self._compact_log(replica)
 
-    def _cut(self, group: Group) -> None:
+    def _compact_log(self, replica: Replica) -> None:
         """Forget what the state holds durably, but for what followers still need: the more groups in which some lag,
         the less of each."""
-        number, raft, index = group.number, group.raft, group.flushed
-        kept = index
-        lead = raft.leadership
-        self._caught_up(number)
-        if lead is not None:
-            kept = min([index, *[each.match for each in lead.others]])
-            if kept < index:
-                host = self._host
-                runs = any(raft.support.runs(each.member.node, host.now) for each in lead.others if each.match < index)
-                lagging = self._lagging[runs]
-                times = min(LOG_KEPT_TIMES if runs else 1, LOGS_KEPT_TIMES / (len(lagging) + 1))
-                within = raft.log.within(index, int(times * LOG_KEPT_BYTES))
-                kept = max(kept, index - min(int(times * host.settings.log_kept_entries), within))
-                if index - kept > raft.log.within(index, LOG_LIGHT_BYTES):
-                    lagging[number] = None
-        if kept > raft.log.offset:
-            raft.step(Compact(kept))
-            self._journal.cut(number, raft.log.offset)
+        group_id, raft, index = replica.group_id, replica.raft, replica.flushed_index
+        compact_index = index
+        leader_state = raft.leader_state
+        self._clear_lagging(group_id)
+        if leader_state is not None:
+            compact_index = min([index, *[each.match for each in leader_state.followers]])
+            if compact_index < index:
+                store = self._store
+                is_live = any(
+                    raft.support.is_supported_by(each.member.node, store.now)
+                    for each in leader_state.followers
+                    if each.match < index
+                )
+                lagging = self._lagging[is_live]
+                factor = min(
+                    LIVE_FOLLOWER_RETENTION_FACTOR if is_live else 1, NODE_RETENTION_FACTOR / (len(lagging) + 1)
+                )
+                within = raft.log.count_within_bytes(index, int(factor * LOG_RETAINED_BYTES))
+                compact_index = max(
+                    compact_index, index - min(int(factor * store.settings.log_retained_entries), within)
+                )
+                if index - compact_index > raft.log.count_within_bytes(index, SMALL_LOG_BYTES):
+                    lagging[group_id] = None
+        if compact_index > raft.log.offset:
+            raft.step(Compact(compact_index))
+            self._log_store.compact(group_id, raft.log.offset)
 
-    def _caught_up(self, number: int) -> None:
+    def _clear_lagging(self, group_id: int) -> None:
         for groups in self._lagging.values():
-            groups.pop(number, None)
+            groups.pop(group_id, None)
 
 
-def joined(number: int, applied: int, start: Position, log: Recovered) -> tuple[Position, list[Entry], bool]:
+def reconcile_log(group_id: int, applied: int, start: EntryId, log: RecoveredLog) -> tuple[EntryId, list[Entry], bool]:
     """(base, entries, whether the log begins anew) of a group whose state ends at `applied`, with the base `start`.
 
     The state is ahead of the journal only where its rows came without a log: then the log begins anew there. The
     journal may even hold another entry at that place, if the node died before it could note the new base.
     Raises `DiskError` where they do not belong together.
     """
-    base, entries = Position(*log.base), log.entries
-    anew = applied == start.index and _term_at(log, applied) != start.term
-    if base.index > applied or (applied > base.index + len(entries) and not anew):
+    base, entries = EntryId(*log.base), log.entries
+    reset_log = applied == start.index and _term_at(log, applied) != start.term
+    if base.index > applied or (applied > base.index + len(entries) and not reset_log):
         raise DiskError(
-            f"the journal and the state of this directory do not belong together: of group {number} the state "
-            f"ends at {applied}, and the journal holds {base.index} to {base.index + len(entries)}; {RECOVER}"
+            f"the journal and the state of this directory do not belong together: of group {group_id} the state "
+            f"ends at {applied}, and the journal holds {base.index} to {base.index + len(entries)}; {RECOVERY_ADVICE}"
         )
-    return (start, [], True) if anew else (base, entries, False)
+    return (start, [], True) if reset_log else (base, entries, False)
 
 
-def _term_at(log: Recovered, index: int) -> int | None:
+def _term_at(log: RecoveredLog, index: int) -> int | None:
     """The term of the entry at an index of a recovered log; None if it does not hold it."""
     base, term = log.base
     if index == base:
@@ -379,24 +419,24 @@ def _term_at(log: Recovered, index: int) -> int | None:
     return log.entries[index - base - 1].term if base < index <= base + len(log.entries) else None
 
 
-def machines(groups: dict[int, Group]) -> list[tuple[Group, Machine]]:
+def initialized_replicas(replicas: dict[int, Replica]) -> list[tuple[Replica, StateMachine]]:
     """Every replica that is not waiting for its first snapshot."""
-    return [(each, each.machine) for each in groups.values() if each.machine is not None]
+    return [(each, each.machine) for each in replicas.values() if each.machine is not None]
 
 
-def raft_settings(settings: Settings) -> RaftSettings:
+def raft_settings(settings: NodeSettings) -> RaftSettings:
     """The core's part of a node's settings."""
     return RaftSettings(
         heartbeat_seconds=settings.heartbeat_seconds,
         election_seconds_min=settings.election_seconds_min,
         entries_per_append_max=settings.entries_per_append_max,
-        gathered_entries_max=GATHERED_ENTRIES_MAX,
+        apply_batch_entries_max=FOLLOWER_APPLY_BATCH_MAX,
         support=settings.leases,
         support_seconds=settings.support_seconds,
-        idle_seconds=IDLE_SECONDS,
+        idle_seconds=QUIESCE_AFTER_SECONDS,
     )
 
 
-def first_mark(configuration: Configuration, machine: bytes) -> bytes:
+def initial_replica_state(configuration: Configuration, machine_state: bytes) -> bytes:
     """The mark of a group at the start of a cluster: replica 1 at `FIRST`."""
-    return encode_mark(1, configuration, machine, FIRST)
+    return encode_replica_state(1, configuration, machine_state, INITIAL_ENTRY_ID)

@@ -23,13 +23,13 @@ class CommandRequest(Dispatchable):
     """
 
     __slots__ = ()
-    sort: ClassVar[RequestKind | None] = "command"
+    kind: ClassVar[RequestKind | None] = "command"
     # The number of rows that the command writes or removes. With None, it bypasses disk admission and is not paced.
     row_count: ClassVar[int | None] = None
     # Whether the command only deletes data. It may then use the disk's reserve, because it leads to free space.
     only_deletes: ClassVar[bool] = False
     # Whether a full disk must accept the command, because it resolves a transaction or collects garbage.
-    ends: ClassVar[bool] = False
+    allowed_when_disk_full: ClassVar[bool] = False
 
 
 class QueryRequest(Dispatchable):
@@ -39,7 +39,7 @@ class QueryRequest(Dispatchable):
     """
 
     __slots__ = ()
-    sort: ClassVar[RequestKind | None] = "query"
+    kind: ClassVar[RequestKind | None] = "query"
     # Whether the query may scan thousands of keys. It must then report their number in `Request.looks`, and it is
     # deferred to the next step once a step's scan budget is spent.
     is_long: ClassVar[bool] = False
@@ -51,13 +51,13 @@ class FollowerReadRequest(QueryRequest):
     """A query that a follower may answer after the leader has granted a read index (node/following.py)."""
 
     __slots__ = ()
-    sort: ClassVar[RequestKind | None] = "nearby"
+    kind: ClassVar[RequestKind | None] = "nearby"
 
-    def ask(self, machine: Any, requests: Sequence[Request]) -> Message:
+    def read_index_request(self, machine: Any, requests: Sequence[Request]) -> Message:
         """Return one query that asks the leader for a read index for all of `requests`."""
         raise NotImplementedError
 
-    def answer(self, machine: Any, request: Request, granted: Any) -> Any:
+    def try_answer(self, machine: Any, request: Request, granted: Any) -> Any:
         """Return the reply from the follower's state machine, or None if the leader must be asked first.
 
         `granted` is the result of `ask` once the leader has granted it and its index is applied, and None before.
@@ -69,7 +69,7 @@ class ServiceRequest(Dispatchable):
     """A request that the node serves with a coroutine, which is registered for its class in `Assembly.services`."""
 
     __slots__ = ()
-    sort: ClassVar[RequestKind | None] = "service"
+    kind: ClassVar[RequestKind | None] = "service"
     # The reply to send at once if a partition cuts this node off from the majority. With None, the client waits.
     reply_if_cut_off: ClassVar[Message | None] = None
 

@@ -1,22 +1,22 @@
 """The messages with which replicas are verified and compared. Each request names its group in the frame."""
 
-from node.codec import Message, Natural
+from node.codec import Message, UInt
 from node.requests import ServiceRequest
 
 
-class Service(ServiceRequest):
+class ScrubRequest(ServiceRequest):
     """A request that the node serves with a coroutine."""
 
     __slots__ = ()
 
 
-class VerifyRows(Service, Message, frozen=True, tag=190):
+class VerifyRows(ScrubRequest, Message, frozen=True, tag=190):
     """Asks any replica to verify its next few thousand stored rows. The reply is `RowsVerified` or `NoGroup`."""
 
     start: bytes = b""
 
 
-class RowsVerified(Message, frozen=True, tag=191):
+class VerifyRowsResponse(Message, frozen=True, tag=191):
     """`resume` is the next `start`, or None at the end of the span. `problem` is empty if the rows are sound."""
 
     rows: int
@@ -24,11 +24,11 @@ class RowsVerified(Message, frozen=True, tag=191):
     problem: str = ""
 
 
-class CompareReplicas(Service, Message, frozen=True, tag=192):
+class CompareReplicas(ScrubRequest, Message, frozen=True, tag=192):
     """Asks a leader to compare the rows of all replicas at one log index. The reply is `Comparison` or `NotLeader`."""
 
 
-class Comparison(Message, frozen=True, tag=193):
+class CompareReplicasResponse(Message, frozen=True, tag=193):
     """The nodes of a group's members, by the outcome of a comparison.
 
     `agreeing` is a majority of the voters with equal rows, and `differing` are the others that answered. If there is no
@@ -40,11 +40,11 @@ class Comparison(Message, frozen=True, tag=193):
     missing: tuple[int, ...]
 
 
-class GetDigest(Service, Message, frozen=True, tag=194):
+class GetDigest(ScrubRequest, Message, frozen=True, tag=194):
     """Asks a replica for its digest at a checkpoint entry. The reply is `DigestResponse` or `NoGroup`."""
 
-    replica: Natural
-    index: Natural
+    replica_id: UInt
+    index: UInt
 
 
 class DigestResponse(Message, frozen=True, tag=195):
@@ -53,12 +53,12 @@ class DigestResponse(Message, frozen=True, tag=195):
     digest: tuple[int, ...]
 
 
-class ComparisonResult(Service, Message, frozen=True, tag=196):
+class ReportComparison(ScrubRequest, Message, frozen=True, tag=196):
     """Tells a replica that it has `diverged` from a majority, or that its group is `inconsistent` without one.
 
     With neither flag, a majority agrees with the replica. The reply is `Done` or `NoGroup`.
     """
 
-    replica: Natural
+    replica_id: UInt
     diverged: bool
     inconsistent: bool

@@ -7,29 +7,29 @@ Does not own when a group sleeps (node/raft/sleep.py) nor the exchange (node/sup
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from node.shared import Shared
+from node.shared import Interner
 
 _MASK = (1 << 64) - 1
-Sleeping = tuple[int, int]  # group, term
+GroupTerm = tuple[int, int]  # group, term
 
 
-def mixed(group: int, term: int) -> int:
+def hash_group(group_id: int, term: int) -> int:
     """64 bits that stand for one sleeping group."""
-    mix = (group * 0x9E3779B97F4A7C15 + term * 0xC2B2AE3D27D4EB4F + 1) & _MASK
+    mix = (group_id * 0x9E3779B97F4A7C15 + term * 0xC2B2AE3D27D4EB4F + 1) & _MASK
     mix = ((mix ^ (mix >> 30)) * 0xBF58476D1CE4E5B9) & _MASK
     mix = ((mix ^ (mix >> 27)) * 0x94D049BB133111EB) & _MASK
     return mix ^ (mix >> 31)
 
 
-class _Where(NamedTuple):
+class _Quiescence(NamedTuple):
     """How a group sleeps: led here or not, in which term, and the nodes at the other ends. Shared by all that do."""
 
-    led: bool
+    is_leader: bool
     term: int
     nodes: tuple[int, ...]
 
 
-class Sleepers:
+class QuiescedSet:
     """The groups that sleep on this node.
 
     1. A group is led here, or follows a leader elsewhere, or is awake; what was said last counts.
@@ -37,65 +37,65 @@ class Sleepers:
     """
 
     def __init__(self) -> None:
-        self.where: dict[int, _Where] = {}  # of each group that sleeps; only this class changes it
-        self._shared = Shared[_Where]()
-        self._sums: dict[tuple[bool, int], int] = {}  # (led, node)
+        self.groups: dict[int, _Quiescence] = {}  # of each group that sleeps; only this class changes it
+        self._interner = Interner[_Quiescence]()
+        self._checksums: dict[tuple[bool, int], int] = {}  # (led, node)
 
     def __len__(self) -> int:
-        return len(self.where)
+        return len(self.groups)
 
-    def leads(self, group: int, term: int, nodes: Iterable[int]) -> None:
+    def add_leader(self, group_id: int, term: int, nodes: Iterable[int]) -> None:
         """A group that is led here in this term sleeps, with followers on these nodes."""
-        self._sleeps(group, _Where(True, term, tuple(sorted(nodes))))
+        self._set(group_id, _Quiescence(True, term, tuple(sorted(nodes))))
 
-    def is_led(self, group: int, term: int) -> bool:
+    def has_leader(self, group_id: int, term: int) -> bool:
         """Whether that is what was said last of the group."""
-        where = self.where.get(group)
-        return where is not None and where.led and where.term == term
+        entry = self.groups.get(group_id)
+        return entry is not None and entry.is_leader and entry.term == term
 
-    def follows(self, group: int, term: int, node: int) -> None:
+    def add_follower(self, group_id: int, term: int, node: int) -> None:
         """A group sleeps here that follows the leader of this term on `node`."""
-        self._sleeps(group, _Where(False, term, (node,)))
+        self._set(group_id, _Quiescence(False, term, (node,)))
 
-    def wakes(self, group: int) -> None:
+    def discard(self, group_id: int) -> None:
         """A group is awake, or gone."""
-        where = self.where.pop(group, None)
-        if where is not None:
-            self._add(group, where)
+        entry = self.groups.pop(group_id, None)
+        if entry is not None:
+            self._toggle_checksums(group_id, entry)
 
-    def _sleeps(self, group: int, where: _Where) -> None:
-        before = self.where.get(group)
-        if before == where:
+    def _set(self, group_id: int, entry: _Quiescence) -> None:
+        previous = self.groups.get(group_id)
+        if previous == entry:
             return
-        if before is not None:
-            self._add(group, before)
-        self.where[group] = self._shared.same(where)
-        self._add(group, where)
+        if previous is not None:
+            self._toggle_checksums(group_id, previous)
+        self.groups[group_id] = self._interner.intern(entry)
+        self._toggle_checksums(group_id, entry)
 
-    def _add(self, group: int, where: _Where) -> None:
+    def _toggle_checksums(self, group_id: int, entry: _Quiescence) -> None:
         """Into the sums, or out of them: the same, twice is nothing."""
-        mix = mixed(group, where.term)
-        for node in where.nodes:
-            self._sums[where.led, node] = self._sums.get((where.led, node), 0) ^ mix
+        mix = hash_group(group_id, entry.term)
+        for node in entry.nodes:
+            self._checksums[entry.is_leader, node] = self._checksums.get((entry.is_leader, node), 0) ^ mix
 
-    def led_sum(self, node: int) -> int:
+    def leader_checksum(self, node: int) -> int:
         """The sum of those led here with a follower on `node`."""
-        return self._sums.get((True, node), 0)
+        return self._checksums.get((True, node), 0)
 
-    def followed_sum(self, node: int) -> int:
+    def follower_checksum(self, node: int) -> int:
         """The sum of those that follow a leader on `node`."""
-        return self._sums.get((False, node), 0)
+        return self._checksums.get((False, node), 0)
 
-    def led(self, node: int) -> tuple[Sleeping, ...]:
+    def led_groups(self, node: int) -> tuple[GroupTerm, ...]:
         """Those led here with a follower on `node`, in order."""
-        return tuple(sorted(self._rows(True, node)))
+        return tuple(sorted(self._iter_groups(True, node)))
 
-    def doubtful(self, node: int, listed: Sequence[Sleeping]) -> tuple[int, ...]:
+    def mismatched_groups(self, node: int, listed: Sequence[GroupTerm]) -> tuple[int, ...]:
         """The groups that follow a leader on `node` which does not list them, in order."""
         known = set(listed)
-        return tuple(sorted(row[0] for row in self._rows(False, node) if row not in known))
+        return tuple(sorted(row[0] for row in self._iter_groups(False, node) if row not in known))
 
-    def _rows(self, led: bool, node: int) -> Iterator[Sleeping]:
-        for group, where in self.where.items():
-            if where.led == led and node in where.nodes:
-                yield group, where.term
+    def _iter_groups(self, is_leader: bool, node: int) -> Iterator[GroupTerm]:
+        for group_id, entry in self.groups.items():
+            if entry.is_leader == is_leader and node in entry.nodes:
+                yield group_id, entry.term

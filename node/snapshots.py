@@ -8,30 +8,38 @@ from collections import defaultdict, deque
 from dataclasses import dataclass, field
 
 from node.config import (
-    CONTROL_GROUP,
-    DUMP_RETRY_SECONDS,
-    INCOMING_SECONDS,
-    SNAPSHOT_CHUNKS_AHEAD,
-    SNAPSHOTS_AT_ONCE,
-    TAKEN_LOOK_SECONDS,
+    CONCURRENT_SNAPSHOTS_MAX,
+    EXPORT_RETRY_SECONDS,
+    PD_GROUP_ID,
+    SNAPSHOT_CHUNK_TIMEOUT_SECONDS,
+    SNAPSHOT_CHUNKS_IN_FLIGHT,
+    SNAPSHOT_POLL_SECONDS,
 )
-from node.context import PeerLinks, StoreContext
-from node.flow import Flow, Send, Sleep
-from node.group import Group
-from node.machine import Machine
-from node.mark import decode_mark, encode_mark
-from node.messages import AskProgress
-from node.ports import Assembly, Dumped, StatePort
-from node.raft.messages import Configuration, NotRestored, Position, Restored, Role, SnapshotOffer, SnapshotSent
-from node.raft.progress import Sending
-from node.replicas import Replicas, machines
+from node.context import PeerConnections, StoreContext
+from node.flow import Coro, Send, Sleep
+from node.group import Replica
+from node.machine import StateMachine
+from node.mark import decode_replica_state, encode_replica_state
+from node.messages import GetProgress
+from node.ports import SnapshotExported, StateStorePort, StoreHooks
+from node.raft.messages import (
+    Configuration,
+    EntryId,
+    Role,
+    SnapshotApplied,
+    SnapshotOffer,
+    SnapshotRejected,
+    SnapshotSent,
+)
+from node.raft.progress import ProgressState
+from node.replicas import ReplicaManager, initialized_replicas
 
 
 @dataclass(eq=False, slots=True)
-class _Outgoing:
+class _OutgoingSnapshot:
     """A snapshot that a follower needs, as the core asked for it in this term."""
 
-    group: Group
+    replica: Replica
     term: int
     follower: int
     node: int  # the follower's
@@ -39,17 +47,17 @@ class _Outgoing:
 
 
 @dataclass(slots=True)
-class _Incoming:
+class _IncomingSnapshot:
     """A snapshot on its way in: chunks in order, then the mark, which stays empty unless all of them have come."""
 
     source: int
     index: int
-    fed: float  # when something of it came last
+    last_chunk_at: float  # when something of it came last
     chunks: list[bytes] = field(default_factory=list)
-    mark: bytes = b""
+    replica_state: bytes = b""
 
 
-class Snapshots:
+class SnapshotManager:
     """The snapshots of one node that are under way.
 
     1. Two replicas on one node never overlap: a snapshot whose span another machine here holds is not taken, unless
@@ -64,181 +72,198 @@ class Snapshots:
     """
 
     def __init__(
-        self, host: StoreContext, peers: PeerLinks, replicas: Replicas, state: StatePort, assembly: Assembly
+        self,
+        store: StoreContext,
+        peers: PeerConnections,
+        replicas: ReplicaManager,
+        state: StateStorePort,
+        assembly: StoreHooks,
     ) -> None:
-        self._host = host
+        self._store = store
         self._peers = peers
         self._assembly = assembly
         self._replicas = replicas
         self._state = state
-        self._dumps: dict[int, _Outgoing] = {}  # by ticket
-        self._due: defaultdict[int, deque[_Outgoing]] = defaultdict(deque)  # by node
-        self._busy: list[int] = []  # the node of each that is under way
-        self._tickets = 0
-        self._incoming: dict[int, _Incoming] = {}
-        self._offers: dict[int, tuple[Position, Configuration, list[int]]] = {}
+        self._exports: dict[int, _OutgoingSnapshot] = {}  # by ticket
+        self._queued: defaultdict[int, deque[_OutgoingSnapshot]] = defaultdict(deque)  # by node
+        self._active_nodes: list[int] = []  # the node of each that is under way
+        self._last_export_id = 0
+        self._incoming: dict[int, _IncomingSnapshot] = {}
+        self._restoring: dict[int, tuple[EntryId, Configuration, list[int]]] = {}
 
-    def begin(self, group: Group, follower: int) -> None:
+    def queue_snapshot(self, replica: Replica, follower: int) -> None:
         """A follower needs a snapshot: dump the span, aside, when its turn has come."""
-        out = _Outgoing(group, group.raft.term, follower, group.node_of(follower))
-        if group.number == CONTROL_GROUP:
-            self._due[out.node].appendleft(out)
+        outgoing = _OutgoingSnapshot(replica, replica.raft.term, follower, replica.node_of(follower))
+        if replica.group_id == PD_GROUP_ID:
+            self._queued[outgoing.node].appendleft(outgoing)
         else:
-            self._due[out.node].append(out)
-        self._next(out.node)
+            self._queued[outgoing.node].append(outgoing)
+        self._start_queued(outgoing.node)
 
-    def _next(self, node: int) -> None:
+    def _start_queued(self, node: int) -> None:
         """Begin those for a node whose turn it is; group 0 waits for nobody."""
-        due, host = self._due[node], self._host
-        while due and (self._busy.count(node) < SNAPSHOTS_AT_ONCE or due[0].group.number == CONTROL_GROUP):
-            out = due.popleft()
-            group = out.group
-            if host.settings.leases and not group.raft.support.runs(node, host.now):
-                self._sent(out, None)  # others would wait for its silence
-            elif self._leads(out):
-                assert group.machine is not None, "a leader has a machine"
-                self._busy.append(node)
-                self._tickets += 1
-                self._dumps[self._tickets] = out
-                out.span = group.machine.span()
-                self._state.dump(self._tickets, group.number, *out.span)
-        if not due:
-            del self._due[node]
+        queue, store = self._queued[node], self._store
+        while queue and (
+            self._active_nodes.count(node) < CONCURRENT_SNAPSHOTS_MAX or queue[0].replica.group_id == PD_GROUP_ID
+        ):
+            outgoing = queue.popleft()
+            replica = outgoing.replica
+            if store.settings.leases and not replica.raft.support.is_supported_by(node, store.now):
+                self._report_sent(outgoing, None)  # others would wait for its silence
+            elif self._is_still_leader(outgoing):
+                assert replica.machine is not None, "a leader has a machine"
+                self._active_nodes.append(node)
+                self._last_export_id += 1
+                self._exports[self._last_export_id] = outgoing
+                outgoing.span = replica.machine.span()
+                self._state.export_snapshot(self._last_export_id, replica.group_id, *outgoing.span)
+        if not queue:
+            del self._queued[node]
 
-    def dumped(self, event: Dumped) -> None:
+    def on_exported(self, event: SnapshotExported) -> None:
         """The rows are there: send them, then let the core offer them."""
-        self._host.start(self._hand_on(self._dumps.pop(event.ticket), event))
+        self._store.start_task(self._send_exported(self._exports.pop(event.export_id), event))
 
-    def _hand_on(self, out: _Outgoing, found: Dumped) -> Flow[None]:
+    def _send_exported(self, outgoing: _OutgoingSnapshot, export: SnapshotExported) -> Coro[None]:
         """Without a mark there was no room for the rows."""
-        if not found.mark:
-            yield Sleep(DUMP_RETRY_SECONDS)
-        base = self._base(out, found) if found.mark and self._leads(out) else None
+        if not export.replica_state:
+            yield Sleep(EXPORT_RETRY_SECONDS)
+        base = (
+            self._snapshot_base(outgoing, export) if export.replica_state and self._is_still_leader(outgoing) else None
+        )
         if base is None:
-            self._sent(out, None)
+            self._report_sent(outgoing, None)
         else:
-            yield from self._send(out, base, found)
-        self._busy.remove(out.node)
-        self._next(out.node)
+            yield from self._send_chunks(outgoing, base, export)
+        self._active_nodes.remove(outgoing.node)
+        self._start_queued(outgoing.node)
 
-    def _base(self, out: _Outgoing, found: Dumped) -> Position | None:
+    def _snapshot_base(self, outgoing: _OutgoingSnapshot, export: SnapshotExported) -> EntryId | None:
         """Where the rows stand; None if they cannot be used, as where the log does not go on from there any more."""
-        term, machine = out.group.raft.log.term(found.index), out.group.machine
+        term, machine = outgoing.replica.raft.log.term(export.index), outgoing.replica.machine
         if term is None:
             return None  # first of all: at 0 the mark is still that of the empty replica which a split has made whole
         assert machine is not None, "a leader has a machine"
-        if machine.span_of(decode_mark(found.mark)[2]) != out.span:
+        if machine.span_of_state(decode_replica_state(export.replica_state)[2]) != outgoing.span:
             return None  # a split stands between the mark and the span that was asked for: begin anew
-        return Position(found.index, term)
+        return EntryId(export.index, term)
 
-    def _send(self, out: _Outgoing, base: Position, found: Dumped) -> Flow[None]:
+    def _send_chunks(self, outgoing: _OutgoingSnapshot, base: EntryId, export: SnapshotExported) -> Coro[None]:
         """Each chunk is read when its turn has come: together they may be larger than memory. The follower holds all of
         them until they are durable there, which is waited for."""
-        group, node, outbox = out.group, out.node, self._peers
-        whole, last = True, len(found.chunks)
+        replica, node, outbox = outgoing.replica, outgoing.node, self._peers
+        ok, last = True, len(export.chunks)
         for count in range(last + 1):
-            if count and count % SNAPSHOT_CHUNKS_AHEAD == 0:
-                heard = yield Send(node, group.number, 0, AskProgress(), INCOMING_SECONDS)
-                whole = heard is not None and self._leads(out)  # a later leadership sends one of its own
-            place, piece = (count, found.chunks[count]) if count < last else (-1 - last, found.mark)
-            row = (group.number, group.replica, out.follower, place, piece, base.index)
-            if not (whole and outbox.snapshot(node, row)):
-                self._sent(out, None)
+            if count and count % SNAPSHOT_CHUNKS_IN_FLIGHT == 0:
+                reply = yield Send(node, replica.group_id, 0, GetProgress(), SNAPSHOT_CHUNK_TIMEOUT_SECONDS)
+                ok = reply is not None and self._is_still_leader(outgoing)  # a later leadership sends one of its own
+            position, chunk = (count, export.chunks[count]) if count < last else (-1 - last, export.replica_state)
+            row = (replica.group_id, replica.replica_id, outgoing.follower, position, chunk, base.index)
+            if not (ok and outbox.send_snapshot_chunk(node, row)):
+                self._report_sent(outgoing, None)
                 return
-        self._sent(out, base)
-        while last > 1 and heard is not None and self._is_awaited(out):
-            yield Sleep(TAKEN_LOOK_SECONDS)
-            heard = yield Send(node, group.number, 0, AskProgress(), INCOMING_SECONDS)
+        self._report_sent(outgoing, base)
+        while last > 1 and reply is not None and self._is_unacknowledged(outgoing):
+            yield Sleep(SNAPSHOT_POLL_SECONDS)
+            reply = yield Send(node, replica.group_id, 0, GetProgress(), SNAPSHOT_CHUNK_TIMEOUT_SECONDS)
 
-    def _is_awaited(self, out: _Outgoing) -> bool:
+    def _is_unacknowledged(self, outgoing: _OutgoingSnapshot) -> bool:
         """Whether a follower has yet to say that it holds what it was offered, or that it needs another snapshot.
 
         Without a link to it others may answer in its place (node/passing.py), and what it held on the way is gone.
         """
-        lead = out.group.raft.leadership if self._leads(out) and out.node in self._peers.link_of else None
-        standing = None if lead is None else lead.standing(out.follower)
-        return standing is not None and standing.sending is Sending.PROBE
+        leader_state = (
+            outgoing.replica.raft.leader_state
+            if self._is_still_leader(outgoing) and outgoing.node in self._peers.connection_by_node
+            else None
+        )
+        progress = None if leader_state is None else leader_state.progress_of(outgoing.follower)
+        return progress is not None and progress.state is ProgressState.PROBE
 
-    def _sent(self, out: _Outgoing, base: Position | None) -> None:
+    def _report_sent(self, outgoing: _OutgoingSnapshot, base: EntryId | None) -> None:
         """Tell the core, if it still leads as it did when it asked: the snapshot is on its way, or (None) is not."""
-        if self._leads(out):
-            self._host.touch(out.group)
-            out.group.raft.step(SnapshotSent(out.follower, base))
+        if self._is_still_leader(outgoing):
+            self._store.schedule(outgoing.replica)
+            outgoing.replica.raft.step(SnapshotSent(outgoing.follower, base))
 
-    def _leads(self, out: _Outgoing) -> bool:
-        raft = out.group.raft
-        return self._replicas.holds(out.group) and raft.role == Role.LEADER and raft.term == out.term
+    def _is_still_leader(self, outgoing: _OutgoingSnapshot) -> bool:
+        raft = outgoing.replica.raft
+        return self._replicas.contains(outgoing.replica) and raft.role == Role.LEADER and raft.term == outgoing.term
 
-    def take_chunk(self, row: tuple[int, int, int, int, bytes, int]) -> None:
+    def handle_chunk(self, row: tuple[int, int, int, int, bytes, int]) -> None:
         """A chunk of rows, or (place < 0) the mark that ends them."""
-        number, source, target, place, chunk, index = row
-        group = self._replicas.groups.get(number)
-        if group is None or group.replica != target or group.restoring:
+        group_id, source, target, position, chunk, index = row
+        replica = self._replicas.by_group.get(group_id)
+        if replica is None or replica.replica_id != target or replica.restoring:
             return
-        incoming = self._incoming.get(number)
-        if place == 0 or place == -1:  # the first of all, or all there is
-            incoming = self._incoming[number] = _Incoming(source, index, self._host.now)
-            self._host.start(self._forget_unless_fed(number, incoming))
+        incoming = self._incoming.get(group_id)
+        if position == 0 or position == -1:  # the first of all, or all there is
+            incoming = self._incoming[group_id] = _IncomingSnapshot(source, index, self._store.now)
+            self._store.start_task(self._expire_incoming(group_id, incoming))
         if incoming is None or (incoming.source, incoming.index) != (source, index):
             return
-        incoming.fed = self._host.now
-        if place == -1 - len(incoming.chunks):
-            incoming.mark = chunk
-        elif place == len(incoming.chunks):
+        incoming.last_chunk_at = self._store.now
+        if position == -1 - len(incoming.chunks):
+            incoming.replica_state = chunk
+        elif position == len(incoming.chunks):
             incoming.chunks.append(chunk)
 
-    def _forget_unless_fed(self, number: int, incoming: _Incoming) -> Flow[None]:
+    def _expire_incoming(self, group_id: int, incoming: _IncomingSnapshot) -> Coro[None]:
         """What is never offered is not kept for ever."""
-        while self._incoming.get(number) is incoming:
-            left = incoming.fed + INCOMING_SECONDS - self._host.now
-            if left <= 0:
-                del self._incoming[number]
+        while self._incoming.get(group_id) is incoming:
+            remaining = incoming.last_chunk_at + SNAPSHOT_CHUNK_TIMEOUT_SECONDS - self._store.now
+            if remaining <= 0:
+                del self._incoming[group_id]
             else:
-                yield Sleep(left)
+                yield Sleep(remaining)
 
-    def take_offer(self, group: Group, offer: SnapshotOffer) -> None:
+    def handle_offer(self, replica: Replica, offer: SnapshotOffer) -> None:
         """Restore what has come, unless another replica's span would overlap (traps 15)."""
-        base, number = offer.base, group.number
-        incoming = self._incoming.pop(number, None)
-        if incoming is None or not incoming.mark or incoming.index != base.index:
-            group.raft.step(NotRestored())  # the chunks went by another link than the offer, and were lost with it
+        base, group_id = offer.base, replica.group_id
+        incoming = self._incoming.pop(group_id, None)
+        if incoming is None or not incoming.replica_state or incoming.index != base.index:
+            # the chunks went by another link than the offer, and were lost with it
+            replica.raft.step(SnapshotRejected())
             return
-        _, configuration, machine, _ = decode_mark(incoming.mark)
-        made = self._assembly.machine(number, machine, self._state)
-        first, last = made.span()
+        _, configuration, machine_state, _ = decode_replica_state(incoming.replica_state)
+        state_machine = self._assembly.create_machine(group_id, machine_state, self._state)
+        first, last = state_machine.span()
         others = [
-            pair for pair in machines(self._replicas.groups) if pair[0] is not group and _overlap(first, last, pair[1])
+            pair
+            for pair in initialized_replicas(self._replicas.by_group)
+            if pair[0] is not replica and _overlaps(first, last, pair[1])
         ]
-        if not all(made.replaces(other) for _, other in others):
-            group.raft.step(NotRestored())
+        if not all(state_machine.has_absorbed(other) for _, other in others):
+            replica.raft.step(SnapshotRejected())
             return
-        gone = [(each.number, self._replicas.leave(each, each.replica)) for each, _ in others]
-        group.restoring = True
-        self._offers[number] = (base, configuration, [other for other, _ in gone])
-        group.machine, group.marked = made, None  # it counts its moves anew: whatever it says next is to be stored
-        mark = encode_mark(group.replica, configuration, machine, base)
-        self._state.restore(number, base.index, mark, first, last, incoming.chunks, gone)
+        removed = [(each.group_id, self._replicas.detach(each, each.replica_id)) for each, _ in others]
+        replica.restoring = True
+        self._restoring[group_id] = (base, configuration, [other for other, _ in removed])
+        # it counts its moves anew: whatever it says next is to be stored
+        replica.machine, replica.saved_configuration = state_machine, None
+        replica_state = encode_replica_state(replica.replica_id, configuration, machine_state, base)
+        self._state.restore(group_id, base.index, replica_state, first, last, incoming.chunks, removed)
 
-    def restored(self, number: int) -> None:
+    def on_restored(self, group_id: int) -> None:
         """The snapshot is durable: the machine begins from it, and the log after it."""
-        group = self._replicas.groups.get(number)
-        if number not in self._offers:
+        replica = self._replicas.by_group.get(group_id)
+        if group_id not in self._restoring:
             return
-        base, configuration, gone = self._offers.pop(number)
-        for other in gone:
-            self._replicas.flushed(other, 0)
-        if group is None:
+        base, configuration, removed = self._restoring.pop(group_id)
+        for other in removed:
+            self._replicas.on_state_flushed(other, 0)
+        if replica is None:
             return
-        group.restoring = False
-        group.flushed = base.index
-        group.configuration = configuration
-        assert group.machine is not None, "set when the offer was taken"
-        group.machine.configuration = configuration
-        group.machine.restore(group.machine.mark())
-        self._host.touch(group)
-        group.raft.step(Restored(base, configuration))
+        replica.restoring = False
+        replica.flushed_index = base.index
+        replica.configuration = configuration
+        assert replica.machine is not None, "set when the offer was taken"
+        replica.machine.configuration = configuration
+        replica.machine.restore(replica.machine.encode_state())
+        self._store.schedule(replica)
+        replica.raft.step(SnapshotApplied(base, configuration))
 
 
-def _overlap(first: bytes, last: bytes, other: Machine) -> bool:
+def _overlaps(first: bytes, last: bytes, other: StateMachine) -> bool:
     start, end = other.span()
     return first < end and start < last

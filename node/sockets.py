@@ -14,72 +14,72 @@ from typing import Any, Final
 
 from mypy_extensions import mypyc_attr
 
-from node.address import is_loopback, parse, written
+from node.address import format_address, is_loopback, parse_address
 from node.errors import AddressError
-from node.forks import owned
+from node.forks import fork_registry
 
 READ, WRITE = selectors.EVENT_READ, selectors.EVENT_WRITE
 BACKLOG: Final = 1024
 ACCEPTS_PER_POLL_MAX: Final = 64
-DEAF_SECONDS: Final = 0.5  # without accepting, when the process is out of descriptors
-SILENCE_SECONDS: Final = 10  # after which TCP gives an unanswering machine up
+ACCEPT_PAUSE_SECONDS: Final = 0.5  # without accepting, when the process is out of descriptors
+TCP_TIMEOUT_SECONDS: Final = 10  # after which TCP gives an unanswering machine up
 UNACKNOWLEDGED_TRIES: Final = 2  # a single one may be ordinary packet loss
 FOREVER_SECONDS: Final = 86_400.0  # a longer wait has no end
-Place = tuple[int, Any]  # a socket family and an address of that family
+Endpoint = tuple[int, Any]  # a socket family and an address of that family
 Socket = socket.socket
 
 
-def look_up(address: str) -> list[Place] | str:
+def resolve_address(address: str) -> list[Endpoint] | str:
     """Where an address may be reached, or why not. Blocks if its host is a name."""
     try:
-        host, port = parse(address)
-        found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+        host, port = parse_address(address)
+        results = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
     except AddressError as error:
         return str(error)
     except (OSError, UnicodeError) as error:
         return f"cannot resolve {address!r}: {error}"
-    return [(family, place) for family, _, _, _, place in found]
+    return [(family, sockaddr) for family, _, _, _, sockaddr in results]
 
 
-def resolve_here(address: str, done: Callable[[list[Place] | str], None]) -> None:
+def resolve_blocking(address: str, done: Callable[[list[Endpoint] | str], None]) -> None:
     """Look a name up while the caller waits."""
-    done(look_up(address))
+    done(resolve_address(address))
 
 
-def connecting(place: Place) -> Socket:
+def start_connect(endpoint: Endpoint) -> Socket:
     """A socket on its way to a place. Raises OSError."""
-    family, where = place
-    own = socket.socket(family, socket.SOCK_STREAM)
-    tune(own)
+    family, sockaddr = endpoint
+    sock = socket.socket(family, socket.SOCK_STREAM)
+    configure_socket(sock)
     try:
-        own.connect(where)
+        sock.connect(sockaddr)
     except BlockingIOError:
         pass
     except OSError:
-        own.close()
+        sock.close()
         raise
-    hurry(own)
-    return own
+    tune_loopback(sock)
+    return sock
 
 
-def connect_trouble(own: Socket) -> str:
+def connect_error(sock: Socket) -> str:
     """Why a connection that was under way did not come about; empty if it did."""
-    failure = own.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
+    failure = sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
     return os.strerror(failure) if failure else ""
 
 
-def tune(own: Socket) -> None:
+def configure_socket(sock: Socket) -> None:
     """The options of every link's socket."""
-    own.setblocking(False)
-    own.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    own.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-    for name, number in (("TCP_KEEPIDLE", SILENCE_SECONDS), ("TCP_USER_TIMEOUT", SILENCE_SECONDS * 1000)):
+    sock.setblocking(False)
+    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    for name, number in (("TCP_KEEPIDLE", TCP_TIMEOUT_SECONDS), ("TCP_USER_TIMEOUT", TCP_TIMEOUT_SECONDS * 1000)):
         option = getattr(socket, name, None)
         if option is not None:
-            own.setsockopt(socket.IPPROTO_TCP, option, number)
+            sock.setsockopt(socket.IPPROTO_TCP, option, number)
 
 
-def is_unacknowledged(own: Socket) -> bool:
+def is_unacknowledged(sock: Socket) -> bool:
     """Return whether TCP has retransmitted or probed repeatedly without an acknowledgement. Only Linux reports that.
 
     Bytes 2 and 3 of `struct tcp_info` (linux/tcp.h) count consecutive retransmission timeouts and unanswered probes.
@@ -89,17 +89,17 @@ def is_unacknowledged(own: Socket) -> bool:
     if sys.platform != "linux":
         return False
     try:
-        info = own.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 4)
+        info = sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 4)
     except OSError:
         return False
     return max(info[2], info[3]) >= UNACKNOWLEDGED_TRIES
 
 
-def hurry(own: Socket) -> None:
+def tune_loopback(sock: Socket) -> None:
     """Between programs of one machine no packet is lost: what paces them for the sake of a network only takes time."""
-    if is_loopback(own.getsockname()[0]) and hasattr(socket, "TCP_CONGESTION"):
+    if is_loopback(sock.getsockname()[0]) and hasattr(socket, "TCP_CONGESTION"):
         with suppress(OSError):  # it is there wherever Linux is, unless somebody has forbidden it
-            own.setsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, b"reno")
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, b"reno")
 
 
 @mypyc_attr(weakrefs=True)
@@ -119,37 +119,37 @@ class Poller:
         self._waiter.register(descriptor, READ)
         self._watched: dict[int, int] = {}
         self._woken = False
-        self._found: list[tuple[selectors.SelectorKey, int]] = []  # by `look`, for the next `select`
+        self._prefetched: list[tuple[selectors.SelectorKey, int]] = []  # by `look`, for the next `select`
         self.watched_ready = False  # a watched descriptor was; who looks after them sets it back
-        self._wake_source, self._wake_target = os.pipe()
-        for each in (self._wake_source, self._wake_target):
+        self._wake_read_fd, self._wake_write_fd = os.pipe()
+        for each in (self._wake_read_fd, self._wake_write_fd):
             os.set_blocking(each, False)
-        self._selector.register(self._wake_source, READ, self._on_wake)
+        self._selector.register(self._wake_read_fd, READ, self._on_wake)
         self.register, self.modify, self.unregister = (
             self._selector.register,
             self._selector.modify,
             self._selector.unregister,
         )
-        owned.add(self)
+        fork_registry.add(self)
 
-    def select(self, seconds: float) -> list[tuple[selectors.SelectorKey, int]]:
+    def select(self, timeout: float) -> list[tuple[selectors.SelectorKey, int]]:
         """What is ready, waiting so long for something; `key.data` is what was registered."""
-        found, self._found = self._found, []
-        return found or self._selector.select(seconds if seconds < FOREVER_SECONDS else None)
+        events, self._prefetched = self._prefetched, []
+        return events or self._selector.select(timeout if timeout < FOREVER_SECONDS else None)
 
-    def look(self, seconds: float) -> None:
+    def prefetch(self, timeout: float) -> None:
         """Wait until something is ready, for the thread whose `select` comes next: that need not look again."""
-        self._found = self.select(seconds)
+        self._prefetched = self.select(timeout)
 
-    def wait(self, seconds: float) -> None:
+    def wait(self, timeout: float) -> None:
         """Wait until something is ready, and take nothing: for a thread that does not poll."""
-        self._waiter.select(seconds if seconds < FOREVER_SECONDS else None)
+        self._waiter.select(timeout if timeout < FOREVER_SECONDS else None)
 
     def wake(self) -> None:
         """End a `select` or `wait`, or let the next one return at once. Any thread."""
         if not self._woken:
             self._woken = True
-            os.write(self._wake_target, b"!")
+            os.write(self._wake_write_fd, b"!")
 
     def watch(self, descriptor: int, events: int) -> None:
         """Have somebody else's descriptor end a wait when it is ready (READ, WRITE; 0: no more)."""
@@ -160,7 +160,7 @@ class Poller:
             self._watched[descriptor] = events
             self._selector.register(descriptor, events, self._on_watched)
 
-    def let_go_in_child(self) -> None:
+    def release_after_fork(self) -> None:
         """In a forked child, which has the same selector as its parent: change nothing in it from now on.
 
         The sockets are closed: as long as any process holds them, their links stand and their port is taken.
@@ -172,18 +172,18 @@ class Poller:
 
     def close(self) -> None:
         """Close the selector; the sockets are their owners'."""
-        owned.discard(self)
+        fork_registry.discard(self)
         self._woken = True  # by now: the pipe's number may soon be that of another file
         self._waiter.close()
         self._selector.close()
-        os.close(self._wake_source)
-        os.close(self._wake_target)
+        os.close(self._wake_read_fd)
+        os.close(self._wake_write_fd)
 
     def _on_watched(self) -> None:
         self.watched_ready = True
 
     def _on_wake(self) -> None:
-        os.read(self._wake_source, 64)
+        os.read(self._wake_read_fd, 64)
         self._woken = False
 
 
@@ -193,55 +193,55 @@ class Listener:
     `deaf_until` is when `hear_again` is due, after the process had no descriptors left; infinity while it hears.
     """
 
-    def __init__(self, address: str, safe: bool, poller: Poller, ready: Callable[[], None]) -> None:
+    def __init__(self, address: str, allow_remote: bool, poller: Poller, on_ready: Callable[[], None]) -> None:
         """Raises `AddressError`; also if it is not `safe` and other machines can reach the address."""
-        self._socket = _listening(address, safe)
+        self._socket = _open_listening_socket(address, allow_remote)
         self._poller = poller
-        self._ready = ready
-        self.deaf_until = float("inf")
-        poller.register(self._socket, READ, ready)
-        self.address = written(*self._socket.getsockname()[:2])
+        self._on_ready = on_ready
+        self.paused_until = float("inf")
+        poller.register(self._socket, READ, on_ready)
+        self.address = format_address(*self._socket.getsockname()[:2])
 
-    def accept(self, now: float, note: Callable[..., None], most: int) -> list[Socket]:
+    def accept(self, now: float, log: Callable[..., None], limit: int) -> list[Socket]:
         """The sockets of those who want a link, at most `most` at a time."""
         accepted: list[Socket] = []
         try:
-            for _ in range(min(most, ACCEPTS_PER_POLL_MAX)):
+            for _ in range(min(limit, ACCEPTS_PER_POLL_MAX)):
                 accepted.append(self._socket.accept()[0])
-                hurry(accepted[-1])
+                tune_loopback(accepted[-1])
         except BlockingIOError:
             pass
         except OSError as error:
-            note("no link accepted", why=str(error))
+            log("no link accepted", why=str(error))
             self._poller.unregister(self._socket)
-            self.deaf_until = now + DEAF_SECONDS
+            self.paused_until = now + ACCEPT_PAUSE_SECONDS
         return accepted
 
-    def hear_again(self) -> None:
+    def resume(self) -> None:
         """Try again whether there are descriptors."""
-        self.deaf_until = float("inf")
-        self._poller.register(self._socket, READ, self._ready)
+        self.paused_until = float("inf")
+        self._poller.register(self._socket, READ, self._on_ready)
 
     def close(self) -> None:
         """Listen no more."""
-        if self.deaf_until == float("inf"):
+        if self.paused_until == float("inf"):
             self._poller.unregister(self._socket)
         self._socket.close()
 
 
-def _listening(address: str, safe: bool) -> Socket:
+def _open_listening_socket(address: str, allow_remote: bool) -> Socket:
     """A listening socket. Raises `AddressError`; also if it is not `safe` and other machines can reach the address."""
-    places = look_up(address)
-    if isinstance(places, str):
-        raise AddressError(places)
-    if not safe and not all(is_loopback(place[0]) for _, place in places):
+    endpoints = resolve_address(address)
+    if isinstance(endpoints, str):
+        raise AddressError(endpoints)
+    if not allow_remote and not all(is_loopback(sockaddr[0]) for _, sockaddr in endpoints):
         raise AddressError(f"other machines can reach {address}: give TLS files, or say that it may be insecure")
-    family, place = places[0]
+    family, sockaddr = endpoints[0]
     listener = socket.socket(family, socket.SOCK_STREAM)
     try:
         listener.setblocking(False)
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        listener.bind(place)
+        listener.bind(sockaddr)
         listener.listen(BACKLOG)
     except OSError as error:
         listener.close()

@@ -17,12 +17,12 @@ class SpanSet:
             low, high = bisect_left(self._bounds, start), bisect_right(self._bounds, end)
             self._bounds[low:high] = ([] if low & 1 else [start]) + ([] if high & 1 else [end])
 
-    def around(self, key: bytes) -> Span | None:
+    def containing(self, key: bytes) -> Span | None:
         """Return the span that contains a key, or None."""
-        place = bisect_right(self._bounds, key)
-        return (self._bounds[place - 1], self._bounds[place]) if place & 1 else None
+        index = bisect_right(self._bounds, key)
+        return (self._bounds[index - 1], self._bounds[index]) if index & 1 else None
 
-    def within(self, start: bytes, end: bytes) -> list[Span]:
+    def intersection(self, start: bytes, end: bytes) -> list[Span]:
         """Return the parts of the set with `start <= key < end`."""
         low, high = bisect_right(self._bounds, start), bisect_left(self._bounds, end)
         bounds = ([start] if low & 1 else []) + self._bounds[low:high] + ([end] if high & 1 else [])

@@ -14,30 +14,30 @@ from typing import Any
 
 from mypy_extensions import mypyc_attr
 
-from node.config import OVERLAY_BYTES_MAX, OVERLAY_ROWS_MAX, SPACE_RETRY_SECONDS
-from node.directory import make_folder
-from node.dump import NOTHING, Dump, copy_small
-from node.environment import usage_of
+from node.config import DISK_FULL_RETRY_SECONDS, MEMTABLE_BYTES_MAX, MEMTABLE_ROWS_MAX
+from node.directory import make_directory
+from node.dump import EMPTY_EXPORT, SnapshotExport, export_inline
+from node.environment import measure_usage
 from node.errors import CorruptionError, DiskError, NodeError
-from node.feed import Feed
-from node.forks import owned
-from node.layout import Layout, corrupt
-from node.overlay import NOT_MET, ROW_BYTES
-from node.ports import Digested, Dumped, Failed, Flushed, Restored
-from node.reading import DAMAGE, Reading
-from node.space import PAGE_BYTES, Space, Usage
-from node.suspicion import suspect
-from node.verify import Verifier
-from node.writer import FAILURES, Answer, Order, frame
+from node.feed import WriterClient
+from node.forks import fork_registry
+from node.layout import StateTrees, corruption_error
+from node.overlay import NO_LOOKUP, ROW_MEMORY_BYTES
+from node.ports import DigestComputed, DiskFailed, SnapshotExported, SnapshotRestored, StateFlushed
+from node.reading import CORRUPTION_ERRORS, StateReader
+from node.space import PAGE_BYTES, DiskSpaceMonitor, LmdbUsage
+from node.suspicion import mark_suspect
+from node.verify import StateVerifier
+from node.writer import ERROR_TYPES, WriterCommand, WriterResponse, encode_pipe_frame
 
 FLUSH_ROWS = 100_000  # a generation of this many rows is closed if the writer has nothing to commit
 FRAME_ROWS = 1024  # rows gathered before they go into the pipe, unless the writer has none of them yet
 RELEASE_ROWS = 2000  # given back per pump, 0.3 ms
-KEPT_FILES = "corrupt-*.mdb"  # the files that node/repair.py has replaced
+CORRUPT_FILE_PATTERN = "corrupt-*.mdb"  # the files that node/repair.py has replaced
 
 
 @mypyc_attr(allow_interpreted_subclasses=True, weakrefs=True)
-class State(Reading):
+class StateStore(StateReader):
     """The rows of one node (`StatePort`).
 
     1. A generation leaves only when the writer has acknowledged its last frame; the read transaction is given up in
@@ -46,7 +46,9 @@ class State(Reading):
     3. While the writer has no room, everything is kept; it is reminded until it has (`_remind_at`).
     """
 
-    def __init__(self, path: str | Path, notify: Callable[[object], None], feed: type[Feed] = Feed) -> None:
+    def __init__(
+        self, path: str | Path, notify: Callable[[object], None], writer_class: type[WriterClient] = WriterClient
+    ) -> None:
         """Open the folder `path`, made if missing, and start its writer; waits for an older writer to end.
 
         `notify` is told what happens outside of `pump`. `feed` is `Feed`, or a kind of it. Raises `DiskError`.
@@ -54,328 +56,356 @@ class State(Reading):
         super().__init__()
         self._notify = notify
         self._path = Path(path)
-        self.space = Space(self._path, store=self)
-        self._remind_at = float("inf")
-        self._wanted = False
+        self.space = DiskSpaceMonitor(self._path, owner=self)
+        self._retry_at = float("inf")
+        self._commit_requested = False
         self._keys: list[bytes] = []
         self._values: list[bytes | None] = []
-        self._lengths = bytearray()
-        self._groups: list[int] = []
+        self._suffix_lengths = bytearray()
+        self._group_ids: list[int] = []
         self._indexes: list[int] = []
-        self._group_marks: list[bytes | None] = []
-        self._sealed = 0  # how many of the rows in `_keys` are sealed
+        self._replica_states: list[bytes | None] = []
+        self._batched_rows = 0  # how many of the rows in `_keys` are sealed
         self._load = 0.0
-        self._pumps = 0
-        self._fed = False  # the writer holds rows of the newest generation, so it will ask for their commit
-        self._awaited: deque[tuple[int, Flushed | Restored | None]] = deque()  # None: a generation's end
-        self._dumps: deque[Dump] = deque()  # the first one runs
+        self._poll_count = 0
+        self._writer_has_rows = False  # the writer holds rows of the newest generation, so it will ask for their commit
+        # None: a generation's end
+        self._pending_commits: deque[tuple[int, StateFlushed | SnapshotRestored | None]] = deque()
+        self._exports: deque[SnapshotExport] = deque()  # the first one runs
         try:
-            make_folder(self._path)
-            self._feed = feed(self._path)
+            make_directory(self._path)
+            self._writer = writer_class(self._path)
         except OSError as error:
             raise DiskError(f"the state environment {self._path} cannot be opened: {error}") from error
-        owned.add(self)  # from now on a forked child would keep the writer's pipe open
+        fork_registry.add(self)  # from now on a forked child would keep the writer's pipe open
         try:
-            self._sequence = self._greet()
-            self._layout = Layout(self._path, readonly=True, map_bytes=self._feed.map_bytes)
-            self._marks = self._layout.read_marks()
-            self._descriptor = os.open(self._path / "data.mdb", os.O_RDONLY | os.O_CLOEXEC)
+            self._sequence = self._await_writer_hello()
+            self._trees = StateTrees(self._path, readonly=True, map_bytes=self._writer.map_bytes)
+            self._initial_replica_states = self._trees.read_replica_states()
+            self._data_fd = os.open(self._path / "data.mdb", os.O_RDONLY | os.O_CLOEXEC)
         except BaseException:
-            self._feed.close()
+            self._writer.close()
             raise
 
-    def _greet(self) -> int:
+    def _await_writer_hello(self) -> int:
         """Wait for the writer's first word: it makes a fresh environment."""
         while True:
-            for answer in self._feed.pump(wait=True):
-                if answer[0] == Answer.FAILED:
-                    raise FAILURES[answer[2]](answer[1])
-                return int(answer[1])
+            for response in self._writer.poll(wait=True):
+                if response[0] == WriterResponse.FAILED:
+                    raise ERROR_TYPES[response[2]](response[1])
+                return int(response[1])
 
     # -- View: writing, and batches -----------------------------------------------------------------------------
 
-    def put(self, head: bytes, tail: bytes, value: bytes) -> None:
+    def put(self, prefix: bytes, suffix: bytes, value: bytes) -> None:
         """Write one row. Only from inside `Machine.apply`. Raises ValueError for a tail longer than 255 bytes."""
-        self._lengths.append(len(tail))
-        self._keys.append(self.write(head, tail, value))
+        self._suffix_lengths.append(len(suffix))
+        self._keys.append(self.write(prefix, suffix, value))
         self._values.append(value)
 
-    def delete(self, head: bytes, tail: bytes) -> None:
+    def delete(self, prefix: bytes, suffix: bytes) -> None:
         """Remove one row, if it is there. Only from inside `Machine.apply`."""
-        self._lengths.append(len(tail))
-        self._keys.append(self.write(head, tail, None))
+        self._suffix_lengths.append(len(suffix))
+        self._keys.append(self.write(prefix, suffix, None))
         self._values.append(None)
 
-    def seal(self, group: int, index: int, mark: bytes | None) -> None:
+    def commit_batch(self, group_id: int, index: int, replica_state: bytes | None) -> None:
         """The rows put since the last seal belong to `group` and bring it to `index`; `mark` None: unchanged."""
-        self._groups.append(group)
+        self._group_ids.append(group_id)
         self._indexes.append(index)
-        self._group_marks.append(mark)
-        self._sealed = len(self._keys)
-        self._newest.marks[group] = index
+        self._replica_states.append(replica_state)
+        self._batched_rows = len(self._keys)
+        self._active.applied_indexes[group_id] = index
 
     def load(self) -> float:
         """How full the overlay is, 0 to 1 (or more, if rows went on coming), but for the rows of the last frame."""
         return self._load
 
-    def _weigh(self) -> None:
+    def _update_load(self) -> None:
         rows = self.row_count()
         # The frames that are kept hold keys and values once more.
-        size = 2 * self._feed.kept_bytes + ROW_BYTES * rows
-        self._load = max(rows / OVERLAY_ROWS_MAX, size / OVERLAY_BYTES_MAX)
+        size = 2 * self._writer.unacked_bytes + ROW_MEMORY_BYTES * rows
+        self._load = max(rows / MEMTABLE_ROWS_MAX, size / MEMTABLE_BYTES_MAX)
 
-    def usage(self) -> Usage:
+    def usage(self) -> LmdbUsage:
         """Return the use of the LMDB file. Each uncommitted row is assumed to copy one page."""
-        layout = self._layout
-        if layout is None:
-            return Usage()
-        values = self._feed.kept_bytes + sum([len(value) for value in self._values if value is not None])
-        committed = usage_of(layout.environment, (layout.rows, layout.marks, layout.digests))
-        return Usage(*committed[:3], 2 * values + PAGE_BYTES * self.row_count())
+        trees = self._trees
+        if trees is None:
+            return LmdbUsage()
+        values = self._writer.unacked_bytes + sum([len(value) for value in self._values if value is not None])
+        committed = measure_usage(trees.environment, (trees.rows, trees.metadata, trees.digests))
+        return LmdbUsage(*committed[:3], 2 * values + PAGE_BYTES * self.row_count())
 
     def commit_soon(self) -> None:
         """Commit the sealed rows as soon as the writer has finished its previous commit."""
-        self._wanted = True
+        self._commit_requested = True
 
-    def marks(self) -> dict[int, tuple[int, bytes]]:
+    def replica_states(self) -> dict[int, tuple[int, bytes]]:
         """As they were when this was opened: group -> (durable applied index, mark)."""
-        return dict(self._marks)
+        return dict(self._initial_replica_states)
 
     # -- the writer ---------------------------------------------------------------------------------------------
 
     def filenos(self) -> tuple[int, ...]:
         """Descriptors to watch for reading (ask again after each `pump`)."""
-        if self._failed:
+        if self._failure:
             return ()
-        running = (self._dumps[0].fileno(),) if self._dumps else ()
-        return (self._feed.filenos()[0], *running)
+        running = (self._exports[0].fileno(),) if self._exports else ()
+        return (self._writer.filenos()[0], *running)
 
     def wants_write(self) -> bool:
         """Whether something waits for room in the pipe: then watch `write_fileno` for writing, and `pump`."""
-        return not self._failed and self._feed.wants_write()
+        return not self._failure and self._writer.wants_write()
 
     def write_fileno(self) -> int:
         """The descriptor of the writer's pipe (ask again after each `pump`)."""
-        return self._feed.filenos()[1]
+        return self._writer.filenos()[1]
 
     def pump(self) -> list[Any]:
         """Move what moves without blocking; returns events. Call it after each step and when a descriptor is ready."""
-        if self._failed or self._quiet():
+        if self._failure or self._can_skip_poll():
             return []
-        return self._move(wait=False)
+        return self._poll_children(wait=False)
 
-    def _quiet(self) -> bool:
+    def _can_skip_poll(self) -> bool:
         """Nothing to send or to give back; then only every eighth pump looks for answers, which are rare."""
-        self._pumps += 1
+        self._poll_count += 1
         return bool(
-            self._pumps & 7
-            and (not self._groups or (self._fed and len(self._keys) < FRAME_ROWS))
-            and not (self._wanted or self._dumps or self._retired or self._feed.wants_write() or self.space.refused)
+            self._poll_count & 7
+            and (not self._group_ids or (self._writer_has_rows and len(self._keys) < FRAME_ROWS))
+            and not (
+                self._commit_requested
+                or self._exports
+                or self._retired
+                or self._writer.wants_write()
+                or self.space.write_error
+            )
         )
 
-    def _move(self, wait: bool) -> list[Any]:
+    def _poll_children(self, wait: bool) -> list[Any]:
         events: list[Any] = []
         try:
-            self._feed_rows()
-            if self.space.refused and self.space.now() >= self._remind_at:
-                self._remind_at = float("inf")  # its answer sets it anew
-                self._feed.remind()
-            for answer in self._feed.pump(wait):
-                self._on_answer(answer, events)
-            if self._dumps:
-                self._look_at_dumps(events)
+            self._send_rows()
+            if self.space.write_error and self.space.now() >= self._retry_at:
+                self._retry_at = float("inf")  # its answer sets it anew
+                self._writer.request_retry()
+            for response in self._writer.poll(wait):
+                self._on_response(response, events)
+            if self._exports:
+                self._poll_exports(events)
         except (NodeError, OSError) as error:
             self._fail(error, events)
-        self.release(RELEASE_ROWS)
+        self.free_retired(RELEASE_ROWS)
         return events
 
     def _fail(self, error: Exception, events: list[Any]) -> None:
         if isinstance(error, CorruptionError):
-            self._damaged(error)
-        self._failed = str(error)
-        events.append(Failed(self._failed))
+            self._on_corruption(error)
+        self._failure = str(error)
+        events.append(DiskFailed(self._failure))
 
-    def _next(self) -> int:
+    def _next_sequence(self) -> int:
         self._sequence += 1
         return self._sequence
 
-    def _feed_rows(self) -> None:
-        if self._groups and (len(self._keys) >= FRAME_ROWS or not self._fed):
-            self._encode()
-        if (self._wanted or self.newest_rows() >= FLUSH_ROWS) and self.generations() == 1:
-            self._close_newest()
+    def _send_rows(self) -> None:
+        if self._group_ids and (len(self._keys) >= FRAME_ROWS or not self._writer_has_rows):
+            self._push_rows_frame()
+        if (self._commit_requested or self.active_row_count() >= FLUSH_ROWS) and self.memtable_count() == 1:
+            self._flush_active()
 
-    def _encode(self) -> None:
+    def _push_rows_frame(self) -> None:
         """Put the sealed rows into a frame."""
-        assert self._sealed == len(self._keys), "rows are sealed in the step that puts them"
-        sequence = self._next()
-        self._feed.push(
+        assert self._batched_rows == len(self._keys), "rows are sealed in the step that puts them"
+        sequence = self._next_sequence()
+        self._writer.push(
             sequence,
-            frame(
+            encode_pipe_frame(
                 (
-                    Order.ROWS, sequence, self._groups, self._indexes, self._group_marks,
-                    bytes(self._lengths), self._keys, self._values,
+                    WriterCommand.ROWS, sequence, self._group_ids, self._indexes, self._replica_states,
+                    bytes(self._suffix_lengths), self._keys, self._values,
                 )
             ),
         )  # fmt: skip
-        for column in (self._groups, self._indexes, self._group_marks, self._keys, self._values, self._lengths):
+        for column in (
+            self._group_ids,
+            self._indexes,
+            self._replica_states,
+            self._keys,
+            self._values,
+            self._suffix_lengths,
+        ):
             column.clear()
-        self._sealed = 0
-        self._fed = True
-        self._weigh()
+        self._batched_rows = 0
+        self._writer_has_rows = True
+        self._update_load()
 
-    def _close_newest(self) -> None:
+    def _flush_active(self) -> None:
         """End the newest generation, if there is anything in it, and have it committed."""
-        self._wanted = False
-        self._met = NOT_MET  # what comes next may change rows below
-        if self._groups:
-            self._encode()
-        if not self._newest.marks:
+        self._commit_requested = False
+        self._last_lookup = NO_LOOKUP  # what comes next may change rows below
+        if self._group_ids:
+            self._push_rows_frame()
+        if not self._active.applied_indexes:
             return
-        sequence = self._next()
-        self._feed.push(sequence, frame((Order.COMMIT, sequence)))
-        self._awaited.append((sequence, None))
-        self.close_generation()
-        self._fed = False
+        sequence = self._next_sequence()
+        self._writer.push(sequence, encode_pipe_frame((WriterCommand.COMMIT, sequence)))
+        self._pending_commits.append((sequence, None))
+        self.rotate()
+        self._writer_has_rows = False
 
-    def _on_answer(self, answer: tuple[Any, ...], events: list[Any]) -> None:
-        if answer[0] == Answer.FAILED:
-            self._fail(FAILURES[answer[2]](answer[1]), events)
-        elif answer[0] == Answer.DIGEST:
-            events.append(Digested(answer[1], answer[2], tuple(answer[3])))
-        elif answer[0] == Answer.FULL:
-            self.space.refused = str(answer[1])
-            self._remind_at = self.space.now() + SPACE_RETRY_SECONDS
-        elif answer[0] == Answer.WANTED:
-            self._wanted = True
-            self._feed_rows()
+    def _on_response(self, response: tuple[Any, ...], events: list[Any]) -> None:
+        if response[0] == WriterResponse.FAILED:
+            self._fail(ERROR_TYPES[response[2]](response[1]), events)
+        elif response[0] == WriterResponse.DIGEST:
+            events.append(DigestComputed(response[1], response[2], tuple(response[3])))
+        elif response[0] == WriterResponse.DISK_FULL:
+            self.space.write_error = str(response[1])
+            self._retry_at = self.space.now() + DISK_FULL_RETRY_SECONDS
+        elif response[0] == WriterResponse.COMMIT_DUE:
+            self._commit_requested = True
+            self._send_rows()
         else:  # HELLO of a new writer, or COMMITTED: the environment holds everything up to this sequence
-            self._on_durable(answer[1], events)
+            self._on_durable(response[1], events)
 
     def _on_durable(self, sequence: int, events: list[Any]) -> None:
-        self.space.refused = ""
-        self._renew()
-        while self._awaited and self._awaited[0][0] <= sequence:
-            event = self._awaited.popleft()[1]
-            events.append(Flushed(tuple(self.retire().marks.items())) if event is None else event)
-        self._weigh()
-        self._feed_rows()
+        self.space.write_error = ""
+        self._end_read()
+        while self._pending_commits and self._pending_commits[0][0] <= sequence:
+            event = self._pending_commits.popleft()[1]
+            events.append(StateFlushed(tuple(self.retire_oldest().applied_indexes.items())) if event is None else event)
+        self._update_load()
+        self._send_rows()
 
     def flush(self) -> None:
         """Have everything that is sealed committed now, not only when it is worth a commit."""
-        self._close_newest()
+        self._flush_active()
 
     def wait_flushed(self) -> list[Any]:
         """Flush and block until all of it is durable. Returns the events; raises `DiskError`, also for a full disk."""
         events: list[Any] = []
         self.flush()
-        while self._awaited and not (self._failed or self.space.refused):
-            events += self._move(wait=True)
-        if self._awaited:
-            raise DiskError(self._failed or self.space.refused)
+        while self._pending_commits and not (self._failure or self.space.write_error):
+            events += self._poll_children(wait=True)
+        if self._pending_commits:
+            raise DiskError(self._failure or self.space.write_error)
         return events
 
-    def bootstrap(self, rows: Iterable[tuple[bytes, bytes, bytes]], marks: Mapping[int, tuple[int, bytes]]) -> None:
+    def bootstrap(
+        self, rows: Iterable[tuple[bytes, bytes, bytes]], replica_states: Mapping[int, tuple[int, bytes]]
+    ) -> None:
         """The first write of a fresh directory: (head, tail, value) rows and marks in one commit; blocks."""
-        assert marks, "rows belong to groups"
-        for head, tail, value in rows:
-            self.put(head, tail, value)
-        for group, (index, mark) in marks.items():
-            self.seal(group, index, mark)
+        assert replica_states, "rows belong to groups"
+        for prefix, suffix, value in rows:
+            self.put(prefix, suffix, value)
+        for group_id, (index, replica_state) in replica_states.items():
+            self.commit_batch(group_id, index, replica_state)
         self.wait_flushed()
-        self._marks.update(marks)
+        self._initial_replica_states.update(replica_states)
 
     # -- snapshots ----------------------------------------------------------------------------------------------
 
     def restore(
-        self, group: int, index: int, mark: bytes, first: bytes, last: bytes, chunks: Sequence[bytes],
-        gone: Sequence[tuple[int, bytes]] = (),
+        self, group_id: int, index: int, replica_state: bytes, start: bytes, end: bytes, chunks: Sequence[bytes],
+        tombstones: Sequence[tuple[int, bytes]] = (),
     ) -> None:  # fmt: skip
         """Replace the rows of a span and the mark of a group, and put the tombstones of `gone`, in one commit."""
-        self._close_newest()
-        sequence = self._next()
-        order = (Order.RESTORE, sequence, group, index, mark, first, last, tuple(gone), len(chunks))
-        self._feed.push(sequence, frame(order))
+        self._flush_active()
+        sequence = self._next_sequence()
+        command = (
+            WriterCommand.RESTORE,
+            sequence,
+            group_id,
+            index,
+            replica_state,
+            start,
+            end,
+            tuple(tombstones),
+            len(chunks),
+        )
+        self._writer.push(sequence, encode_pipe_frame(command))
         for chunk in chunks:
-            self._feed.push(sequence, frame((Order.CHUNK, chunk)))
-        self._awaited.append((sequence, Restored(group)))
+            self._writer.push(sequence, encode_pipe_frame((WriterCommand.CHUNK, chunk)))
+        self._pending_commits.append((sequence, SnapshotRestored(group_id)))
 
-    def forget(self, group: int, tombstone: bytes, span: tuple[bytes, bytes] | None) -> None:
+    def destroy_group(self, group_id: int, tombstone: bytes, span: tuple[bytes, bytes] | None) -> None:
         """Remove a group's rows and set its mark to a tombstone, its index to 0; `Flushed` says when, with that 0."""
-        self._close_newest()
-        sequence = self._next()
-        self._feed.push(sequence, frame((Order.FORGET, sequence, group, tombstone, span)))
-        self._awaited.append((sequence, Flushed(((group, 0),))))
+        self._flush_active()
+        sequence = self._next_sequence()
+        self._writer.push(sequence, encode_pipe_frame((WriterCommand.DESTROY, sequence, group_id, tombstone, span)))
+        self._pending_commits.append((sequence, StateFlushed(((group_id, 0),))))
 
-    def dump(self, ticket: int, group: int, first: bytes, last: bytes) -> None:
+    def export_snapshot(self, export_id: int, group_id: int, start: bytes, end: bytes) -> None:
         """Copy the rows of a span, as durable, and the group's mark aside; `Dumped` follows.
 
         A small one is copied here and now; of the others one at a time runs.
         """
         if self._transaction is None:
-            self._begin()
+            self._begin_read()
         try:
-            with Verifier(self._path, self._descriptor) as verifier:
-                small = copy_small(verifier, group, first, last)
+            with StateVerifier(self._path, self._data_fd) as verifier:
+                small = export_inline(verifier, group_id, start, end)
         except CorruptionError as error:
-            raise self._damaged(error) from None
+            raise self._on_corruption(error) from None
         if small is not None:
-            self._notify(Dumped(ticket, *small))
+            self._notify(SnapshotExported(export_id, *small))
             return
-        self._dumps.append(Dump(self._path, ticket, group, first, last))
-        if len(self._dumps) == 1:
-            self._start_dump()
+        self._exports.append(SnapshotExport(self._path, export_id, group_id, start, end))
+        if len(self._exports) == 1:
+            self._start_export()
 
-    def _start_dump(self) -> None:
+    def _start_export(self) -> None:
         """Start the next one; one for which there is no room, of whatever kind, is told as done with nothing."""
-        while self._dumps:
+        while self._exports:
             try:
-                self._dumps[0].start()
+                self._exports[0].start()
                 return
             except OSError:
-                self._notify(Dumped(self._dumps.popleft().ticket, *NOTHING))
+                self._notify(SnapshotExported(self._exports.popleft().export_id, *EMPTY_EXPORT))
 
-    def _look_at_dumps(self, events: list[Any]) -> None:
+    def _poll_exports(self, events: list[Any]) -> None:
         try:
-            found = self._dumps[0].look()
+            found = self._exports[0].poll()
         except OSError:  # it was killed, and could not be started again
-            found = NOTHING
+            found = EMPTY_EXPORT
         except DiskError:
-            self._dumps.popleft()
+            self._exports.popleft()
             raise
         if found is None:
             return
-        dump = self._dumps.popleft()
-        index, mark, chunks = found
-        events.append(Dumped(dump.ticket, index, mark, chunks))
-        self._start_dump()
+        export = self._exports.popleft()
+        index, replica_state, chunks = found
+        events.append(SnapshotExported(export.export_id, index, replica_state, chunks))
+        self._start_export()
 
     # -- integrity ----------------------------------------------------------------------------------------------
 
-    def digest(self, group: int, index: int, first: bytes, last: bytes) -> None:
+    def digest(self, group_id: int, index: int, start: bytes, end: bytes) -> None:
         """Have the writer compute the digest of a span, right after it has committed all that is sealed now."""
-        self._close_newest()
-        self._feed.push(self._sequence, frame((Order.DIGEST, self._sequence, group, index, first, last)))
+        self._flush_active()
+        self._writer.push(
+            self._sequence, encode_pipe_frame((WriterCommand.DIGEST, self._sequence, group_id, index, start, end))
+        )
 
-    def verify(self, first: bytes, last: bytes, segments: int) -> tuple[bytes, int]:
+    def verify(self, start: bytes, end: bytes, segments: int) -> tuple[bytes, int]:
         """Verify up to `segments` segments of a span, even if they were verified before (see `StatePort`)."""
         self._verifier = None  # Its cached pages would hide new damage.
         try:
-            return self._verify_segments(first, last, segments)
-        except DAMAGE as error:
-            found = self._damaged(error)
-            self._notify(Failed(str(found)))
+            return self._verify_segments(start, end, segments)
+        except CORRUPTION_ERRORS as error:
+            found = self._on_corruption(error)
+            self._notify(DiskFailed(str(found)))
             raise found from None
 
-    def condemn(self, group: int, replica: int) -> None:
+    def mark_diverged(self, group_id: int, replica_id: int) -> None:
         """Stop the node, so that its next start quarantines a replica that differs from its majority."""
-        suspect(self._path, [(group, replica)])
-        error = corrupt(self._path, f"the rows of group {group} differ from those of its other replicas")
-        self._notify(Failed(str(self._damaged(error))))
+        mark_suspect(self._path, [(group_id, replica_id)])
+        error = corruption_error(self._path, f"the rows of group {group_id} differ from those of its other replicas")
+        self._notify(DiskFailed(str(self._on_corruption(error))))
 
     def discard_corrupt_files(self) -> None:
         """Delete the files that a repair has set aside."""
-        for file in self._path.glob(KEPT_FILES):
+        for file in self._path.glob(CORRUPT_FILE_PATTERN):
             with suppress(OSError):
                 file.unlink()
 
@@ -387,30 +417,30 @@ class State(Reading):
         A full disk is no reason to wait, nor an error: the journal has it.
         """
         try:
-            if flush and not self._failed and not self.space.refused:
+            if flush and not self._failure and not self.space.write_error:
                 self.wait_flushed()
         except DiskError:
-            if self._failed:
+            if self._failure:
                 raise
         finally:
-            owned.discard(self)
-            for dump in self._dumps:
-                dump.cancel()
-            self._dumps.clear()
-            self._renew()
-            if self._layout is not None:
-                self._layout.environment.close()
-            if self._descriptor >= 0:
-                os.close(self._descriptor)
-                self._descriptor = -1
-            self._feed.close()
+            fork_registry.discard(self)
+            for export in self._exports:
+                export.cancel()
+            self._exports.clear()
+            self._end_read()
+            if self._trees is not None:
+                self._trees.environment.close()
+            if self._data_fd >= 0:
+                os.close(self._data_fd)
+                self._data_fd = -1
+            self._writer.close()
 
-    def let_go_in_child(self) -> None:
+    def release_after_fork(self) -> None:
         """In a forked child: the state belongs to the parent (traps 26).
 
         The environment is let go, not closed: that would end a read of the parent's which a thread had under way.
         """
-        self._failed = f"this process is a fork of the node that owns {self._path}: it must not touch the state"
-        self._transaction = self._cursor = self._layout = None
-        self._layers = ()
-        self._feed.close_in_child()
+        self._failure = f"this process is a fork of the node that owns {self._path}: it must not touch the state"
+        self._transaction = self._cursor = self._trees = None
+        self._memtables = ()
+        self._writer.close_in_child()

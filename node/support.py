@@ -61,66 +61,66 @@ from dataclasses import dataclass, field
 from math import inf
 
 from node.codec import Message
-from node.config import Settings
-from node.raft.leases import Support as Table
-from node.raft.messages import Lapsed, Supported
-from node.sleepers import Sleepers
+from node.config import NodeSettings
+from node.raft.leases import SupportTable
+from node.raft.messages import SupportGranted, SupportWithdrawn
+from node.sleepers import QuiescedSet
 
-HEARD_PROMISES = 1.5  # P7: "lately" is so many promises ago
-MOMENT_SECONDS = 0.01  # Z7: from the tick that shows a pause to the next one
-LIFE_SHIFT = 32  # stretches of one life; a number never comes again in another one
+ECHO_AGE_FACTOR = 1.5  # P7: "lately" is so many promises ago
+PAUSE_GRACE_SECONDS = 0.01  # Z7: from the tick that shows a pause to the next one
+INCARNATION_SHIFT = 32  # stretches of one life; a number never comes again in another one
 
 
-class Ask(Message, frozen=True, tag=40):
+class SupportRequest(Message, frozen=True, tag=40):
     """Support us for `seconds`. `stamp` is our clock's; `heard` the newest stamp of yours that reached us, in your
     life `heard_life` (0: none yet); `asleep` sums what sleeps under us with you."""
 
-    life: int
-    stamp: float
-    seconds: float
-    heard: float
-    heard_life: int
-    asleep: int
+    incarnation: int
+    sent_at: float
+    duration: float
+    echo_sent_at: float
+    echo_incarnation: int
+    quiesced_checksum: int
 
 
-class Grant(Message, frozen=True, tag=41):
+class SupportGrant(Message, frozen=True, tag=41):
     """You are promised support, in answer to the ask of your life and stamp, in this stretch."""
 
-    asker_life: int
-    stamp: float
-    stretch: int
+    requester_incarnation: int
+    request_sent_at: float
+    support_epoch: int
 
 
-class AskSleepers(Message, frozen=True, tag=42):
+class GetQuiesced(Message, frozen=True, tag=42):
     """Which of the groups that you lead with us sleep? `question` comes back with the answer."""
 
-    question: int
+    query_id: int
 
 
-class SleepersAre(Message, frozen=True, tag=43):
+class QuiescedResponse(Message, frozen=True, tag=43):
     """(group, term) of all that sleep under us with you."""
 
-    question: int
+    query_id: int
     groups: tuple[tuple[int, int], ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Unsupported:
+class SupportExpired:
     """A node's promise to us has run out: sleeping groups that we lead with it wake and count again (Z6)."""
 
     node: int
 
 
 @dataclass(frozen=True, slots=True)
-class Doubtful:
+class QuiescenceMismatch:
     """These groups sleep here, and their leader's node does not list them: let them ask it (Z3, Z4)."""
 
     node: int
     groups: tuple[int, ...]
 
 
-SupportMessage = Ask | Grant | AskSleepers | SleepersAre
-SupportInput = Supported | Lapsed | Unsupported | Doubtful
+SupportMessage = SupportRequest | SupportGrant | GetQuiesced | QuiescedResponse
+SupportInput = SupportGranted | SupportWithdrawn | SupportExpired | QuiescenceMismatch
 
 
 @dataclass(slots=True)
@@ -132,21 +132,21 @@ class SupportReady:
 
 
 @dataclass(slots=True)
-class _Partner:
+class _Peer:
     """Another node, as far as support goes."""
 
-    life: int = 0  # of the asks that we heed
-    heard: float = 0.0  # the newest stamp in them
-    promised_until: float = inf  # infinity: no promise runs
-    lapsed: bool = False  # and not all groups have heard of it: no new stretch
-    asked: float = -inf  # our newest stamp to it
-    granted_until: float = inf  # infinity: no promise of it runs, and that is known
-    question: int = 0  # the one under way
-    compared: tuple[int, int] = (0, 0)  # the sums (theirs, ours) that it is about
-    explained: tuple[int, int] = (0, 0)  # sums that differ, but a list gave no reason for doubt
+    incarnation: int = 0  # of the asks that we heed
+    last_sent_at: float = 0.0  # the newest stamp in them
+    supporting_until: float = inf  # infinity: no promise runs
+    withdrawing: bool = False  # and not all groups have heard of it: no new stretch
+    last_requested_at: float = -inf  # our newest stamp to it
+    supported_until: float = inf  # infinity: no promise of it runs, and that is known
+    query_id: int = 0  # the one under way
+    queried_checksums: tuple[int, int] = (0, 0)  # the sums (theirs, ours) that it is about
+    accepted_checksums: tuple[int, int] = (0, 0)  # sums that differ, but a list gave no reason for doubt
 
 
-class Support:
+class SupportManager:
     """All promises of one node, given and got.
 
     1. `table.promised` holds a node from the start of a stretch until its `Lapsed` is among the inputs.
@@ -154,37 +154,43 @@ class Support:
     """
 
     def __init__(
-        self, node: int, life: int, settings: Settings, table: Table, now: float, restarted: bool = True
+        self,
+        node: int,
+        incarnation: int,
+        settings: NodeSettings,
+        table: SupportTable,
+        now: float,
+        restarted: bool = True,
     ) -> None:
         """`table` is the one that the cores read; `restarted`: an earlier life may have promised something (P6)."""
-        assert 0 < life < 1 << (64 - LIFE_SHIFT), "a life is a small count that begins at 1"
+        assert 0 < incarnation < 1 << (64 - INCARNATION_SHIFT), "a life is a small count that begins at 1"
         self.node = node
-        self.life = life
-        self.sleepers = Sleepers()
-        self.quiet_until = now + settings.support_seconds if restarted else now
+        self.incarnation = incarnation
+        self.quiesced = QuiescedSet()
+        self.grace_until = now + settings.support_seconds if restarted else now
         self._table = table
-        self._seconds = settings.support_seconds
-        self._every = settings.support_every_seconds
+        self._duration = settings.support_seconds
+        self._interval = settings.support_interval_seconds
         error = settings.clock_rate_error
-        self._lease_seconds = self._seconds * (1 - error) / (1 + error)
-        self._partners: dict[int, _Partner] = {}
-        self._asked: tuple[int, ...] = ()
-        self._ask_at = now
-        self._ticked = now
+        self._lease_seconds = self._duration * (1 - error) / (1 + error)
+        self._peers: dict[int, _Peer] = {}
+        self._request_targets: tuple[int, ...] = ()
+        self._next_request_at = now
+        self._last_tick_at = now
         self.wake_at = inf  # when `tick` is due; infinity if nobody is asked and no promise runs
-        self._stretches = 0
-        self._questions = 0
+        self._epoch_counter = 0
+        self._query_counter = 0
         self._ready = SupportReady()
 
-    def share(self, nodes: Iterable[int]) -> None:
+    def set_peers(self, nodes: Iterable[int]) -> None:
         """The nodes with which this one shares groups: those are asked."""
-        self._asked = tuple(sorted(set(nodes) - {self.node}))
-        if self._asked:
-            self.wake_at = min(self.wake_at, self._ask_at)
+        self._request_targets = tuple(sorted(set(nodes) - {self.node}))
+        if self._request_targets:
+            self.wake_at = min(self.wake_at, self._next_request_at)
 
-    def told(self, node: int) -> None:
+    def finish_withdrawal(self, node: int) -> None:
         """All groups have heard of this node's lapse: a new stretch may begin (P2)."""
-        self._partner(node).lapsed = False
+        self._peer(node).withdrawing = False
 
     def ready(self) -> SupportReady:
         """What is to be done since the last call; taken once."""
@@ -193,127 +199,136 @@ class Support:
 
     def tick(self, now: float) -> None:
         """Time is now: ask who is to be asked, and act on promises that have ended. After the step's messages (Z7)."""
-        paused = now - self._ticked > self._seconds / 2 and bool(self._partners)
-        self._ticked = now
-        if now >= self._ask_at:
-            self._ask_at = now + self._every
-            for node in self._asked:
-                self._ask(node, now)
+        paused = now - self._last_tick_at > self._duration / 2 and bool(self._peers)
+        self._last_tick_at = now
+        if now >= self._next_request_at:
+            self._next_request_at = now + self._interval
+            for node in self._request_targets:
+                self._request_support(node, now)
         if paused:  # what came meanwhile may not all be taken in yet
-            self.wake_at = now + MOMENT_SECONDS
+            self.wake_at = now + PAUSE_GRACE_SECONDS
             return
-        self.wake_at = self._ask_at if self._asked else inf
-        for node, partner in self._partners.items():
-            if partner.promised_until <= now:
-                self._lapse(node, partner)
-            if partner.granted_until <= now:
-                partner.granted_until = inf
-                self._ready.inputs.append(Unsupported(node))
-            self.wake_at = min(self.wake_at, partner.promised_until, partner.granted_until)
+        self.wake_at = self._next_request_at if self._request_targets else inf
+        for node, peer in self._peers.items():
+            if peer.supporting_until <= now:
+                self._withdraw(node, peer)
+            if peer.supported_until <= now:
+                peer.supported_until = inf
+                self._ready.inputs.append(SupportExpired(node))
+            self.wake_at = min(self.wake_at, peer.supporting_until, peer.supported_until)
 
-    def take(self, source: int, message: SupportMessage, now: float) -> None:
+    def receive(self, source: int, message: SupportMessage, now: float) -> None:
         """A message of another node's support has come."""
         match message:
-            case Ask():
-                self.on_ask(source, message, now)
-            case Grant():
+            case SupportRequest():
+                self.on_request(source, message, now)
+            case SupportGrant():
                 self.on_grant(source, message, now)
-            case AskSleepers():
-                self._send(source, SleepersAre(message.question, self.sleepers.led(source)))
-            case SleepersAre():
-                self.on_sleepers(source, message)
+            case GetQuiesced():
+                self._send(source, QuiescedResponse(message.query_id, self.quiesced.led_groups(source)))
+            case QuiescedResponse():
+                self.on_quiesced_response(source, message)
 
     # -- giving ----------------------------------------------------------------------------------------------------
 
-    def on_ask(self, source: int, ask: Ask, now: float) -> None:
+    def on_request(self, source: int, request: SupportRequest, now: float) -> None:
         """P1: promise, unless P6 or P7 forbid it."""
-        partner, promised = self._partner(source), self._table.promised
-        if ask.life < partner.life:
+        peer, supporting = self._peer(source), self._table.supporting
+        if request.incarnation < peer.incarnation:
             return  # late, from a former life
-        if ask.life > partner.life:
-            if source in promised:
-                self._lapse(source, partner)
-            partner.life, partner.heard = ask.life, ask.stamp
-        partner.heard = max(partner.heard, ask.stamp)
-        self._compare(source, partner, ask.asleep)
-        heard = self._heard_lately(ask, now)
-        if not heard and now - partner.asked > self._seconds / 2:
-            self._ask(source, now)
-        if now < self.quiet_until or not ask.seconds <= self._seconds or not heard:
+        if request.incarnation > peer.incarnation:
+            if source in supporting:
+                self._withdraw(source, peer)
+            peer.incarnation, peer.last_sent_at = request.incarnation, request.sent_at
+        peer.last_sent_at = max(peer.last_sent_at, request.sent_at)
+        self._compare_checksums(source, peer, request.quiesced_checksum)
+        has_echo = self._has_recent_echo(request, now)
+        if not has_echo and now - peer.last_requested_at > self._duration / 2:
+            self._request_support(source, now)
+        if now < self.grace_until or not request.duration <= self._duration or not has_echo:
             return
-        if source not in promised:
-            if partner.lapsed:
+        if source not in supporting:
+            if peer.withdrawing:
                 return
-            self._stretches += 1
-            promised[source] = (self.life << LIFE_SHIFT) + self._stretches
-        partner.promised_until = now + self._seconds
-        self.wake_at = min(self.wake_at, partner.promised_until)
-        self._send(source, Grant(ask.life, ask.stamp, promised[source]))
+            self._epoch_counter += 1
+            supporting[source] = (self.incarnation << INCARNATION_SHIFT) + self._epoch_counter
+        peer.supporting_until = now + self._duration
+        self.wake_at = min(self.wake_at, peer.supporting_until)
+        self._send(source, SupportGrant(request.incarnation, request.sent_at, supporting[source]))
 
-    def _heard_lately(self, ask: Ask, now: float) -> bool:
+    def _has_recent_echo(self, request: SupportRequest, now: float) -> bool:
         """P7; the stamp that comes back is of our own clock, so it can be compared."""
-        return ask.heard_life == self.life and 0.0 <= now - ask.heard <= HEARD_PROMISES * self._seconds
+        return (
+            request.echo_incarnation == self.incarnation
+            and 0.0 <= now - request.echo_sent_at <= ECHO_AGE_FACTOR * self._duration
+        )
 
-    def _lapse(self, node: int, partner: _Partner) -> None:
+    def _withdraw(self, node: int, peer: _Peer) -> None:
         """P2: the stretch is over."""
-        partner.promised_until, partner.lapsed = inf, True
-        del self._table.promised[node]
-        self._ready.inputs.append(Lapsed(node))
+        peer.supporting_until, peer.withdrawing = inf, True
+        del self._table.supporting[node]
+        self._ready.inputs.append(SupportWithdrawn(node))
 
     # -- asking ----------------------------------------------------------------------------------------------------
 
-    def _ask(self, node: int, now: float) -> None:
+    def _request_support(self, node: int, now: float) -> None:
         """P4: the stamp is taken here, before the message meets any queue."""
-        partner = self._partner(node)
-        partner.asked = now
-        asleep = self.sleepers.led_sum(node)
-        self._send(node, Ask(self.life, now, self._seconds, partner.heard, partner.life, asleep))
+        peer = self._peer(node)
+        peer.last_requested_at = now
+        checksum = self.quiesced.leader_checksum(node)
+        self._send(
+            node, SupportRequest(self.incarnation, now, self._duration, peer.last_sent_at, peer.incarnation, checksum)
+        )
 
-    def on_grant(self, source: int, grant: Grant, now: float) -> None:
+    def on_grant(self, source: int, grant: SupportGrant, now: float) -> None:
         """P4: count from the stamp. The groups hear of it only if the stretch is new or an earlier one had run out."""
-        partner = self._partner(source)
-        until = grant.stamp + self._lease_seconds
-        if grant.asker_life != self.life or not grant.stamp <= partner.asked or until <= now:
+        peer = self._peer(source)
+        until = grant.request_sent_at + self._lease_seconds
+        if (
+            grant.requester_incarnation != self.incarnation
+            or not grant.request_sent_at <= peer.last_requested_at
+            or until <= now
+        ):
             return
-        granted = self._table.granted
-        stretch, ends = granted.get(source, (0, -inf))
-        if grant.stretch < stretch:
+        supported_by = self._table.supported_by
+        epoch, expires_at = supported_by.get(source, (0, -inf))
+        if grant.support_epoch < epoch:
             return  # late, from an earlier stretch
-        self._table.grant(source, grant.stretch, until)
-        partner.granted_until = granted[source][1]
+        self._table.record_grant(source, grant.support_epoch, until)
+        peer.supported_until = supported_by[source][1]
         self.wake_at = min(self.wake_at, until)
-        if ends <= now or grant.stretch != stretch:
-            self._ready.inputs.append(Supported(source, grant.stretch))
+        if expires_at <= now or grant.support_epoch != epoch:
+            self._ready.inputs.append(SupportGranted(source, grant.support_epoch))
 
     # -- sleep -----------------------------------------------------------------------------------------------------
 
-    def _compare(self, source: int, partner: _Partner, asleep: int) -> None:
+    def _compare_checksums(self, source: int, peer: _Peer, checksum: int) -> None:
         """Z3: if the sums differ and nobody knows why, have the list sent."""
-        sums = (asleep, self.sleepers.followed_sum(source))
-        if sums[0] == sums[1] or sums == partner.explained:
+        checksums = (checksum, self.quiesced.follower_checksum(source))
+        if checksums[0] == checksums[1] or checksums == peer.accepted_checksums:
             return
-        partner.compared = sums
-        self._questions += 1
-        partner.question = self._questions
-        self._send(source, AskSleepers(partner.question))
+        peer.queried_checksums = checksums
+        self._query_counter += 1
+        peer.query_id = self._query_counter
+        self._send(source, GetQuiesced(peer.query_id))
 
-    def on_sleepers(self, source: int, answer: SleepersAre) -> None:
+    def on_quiesced_response(self, source: int, response: QuiescedResponse) -> None:
         """Z3: a list counts only as the answer to the question under way."""
-        partner = self._partner(source)
-        if answer.question != partner.question or not answer.question:
+        peer = self._peer(source)
+        if response.query_id != peer.query_id or not response.query_id:
             return
-        partner.question = 0
-        groups = self.sleepers.doubtful(source, answer.groups)
+        peer.query_id = 0
+        groups = self.quiesced.mismatched_groups(source, response.groups)
         if not groups:
-            partner.explained = partner.compared
+            peer.accepted_checksums = peer.queried_checksums
         else:
-            self._ready.inputs.append(Doubtful(source, groups))
+            self._ready.inputs.append(QuiescenceMismatch(source, groups))
 
-    def _partner(self, node: int) -> _Partner:
-        partner = self._partners.get(node)
-        if partner is None:
-            partner = self._partners[node] = _Partner()
-        return partner
+    def _peer(self, node: int) -> _Peer:
+        peer = self._peers.get(node)
+        if peer is None:
+            peer = self._peers[node] = _Peer()
+        return peer
 
     def _send(self, node: int, message: SupportMessage) -> None:
         self._ready.messages.append((node, message))

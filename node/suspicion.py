@@ -9,19 +9,19 @@ from contextlib import suppress
 from pathlib import Path
 
 from node.codec import decode_plain, encode_plain
-from node.directory import sync_folder, write_whole
+from node.directory import sync_directory, write_atomic
 from node.errors import Malformed
 
 MARKER_FILE = "suspect"
 
 
-def suspect(path: Path, diverged: Iterable[tuple[int, int]] = ()) -> None:
+def mark_suspect(path: Path, diverged: Iterable[tuple[int, int]] = ()) -> None:
     """Mark the state store in `path`, and add (group, replica id) pairs to the diverged replicas.
 
     A failure is ignored: without the marker, the same checks find the same damage again.
     """
     with suppress(OSError):
-        write_whole(path, MARKER_FILE, encode_plain(sorted({*diverged_replicas(path), *diverged})))
+        write_atomic(path, MARKER_FILE, encode_plain(sorted({*diverged_replicas(path), *diverged})))
 
 
 def is_suspect(path: Path) -> bool:
@@ -32,13 +32,15 @@ def is_suspect(path: Path) -> bool:
 def diverged_replicas(path: Path) -> list[tuple[int, int]]:
     """Return the (group, replica id) pairs in the marker."""
     try:
-        return [(int(group), int(replica)) for group, replica in decode_plain((path / MARKER_FILE).read_bytes())]
+        return [
+            (int(group_id), int(replica_id)) for group_id, replica_id in decode_plain((path / MARKER_FILE).read_bytes())
+        ]
     except (OSError, Malformed, TypeError, ValueError):
         return []
 
 
-def clear_suspicion(path: Path) -> None:
+def clear_suspect_marker(path: Path) -> None:
     """Remove the marker, if there is one."""
     if is_suspect(path):
         (path / MARKER_FILE).unlink()
-        sync_folder(path)
+        sync_directory(path)

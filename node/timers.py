@@ -9,15 +9,15 @@ import heapq
 from collections.abc import Callable, Hashable
 from math import inf
 
-from node.config import CONTROL_GROUP
-from node.group import Group
+from node.config import PD_GROUP_ID
+from node.group import Replica
 
-DUE_FIRST = 64  # groups in one step, before it is known how long such a step takes
-DUE_MAX = 256
+DUE_PER_STEP_INITIAL = 64  # groups in one step, before it is known how long such a step takes
+DUE_PER_STEP_MAX = 256
 STEP_SECONDS_MAX = 0.05  # a step that took longer held too many; promises between nodes run for 0.7 s
 
 
-class Timers:
+class ReplicaTimers:
     """Deadlines and alarms, each a heap without removals.
 
     1. A group whose deadline is not infinite has a row at `scheduled`, which is never after the deadline.
@@ -26,84 +26,85 @@ class Timers:
     3. No row is before `soonest`: until then nobody need call `due` and `ring`.
     """
 
-    def __init__(self, find: Callable[[int], Group | None]) -> None:
-        self._find = find
+    def __init__(self, get_replica: Callable[[int], Replica | None]) -> None:
+        self._get_replica = get_replica
         self._deadlines: list[tuple[float, int]] = []
-        self._alarms: list[tuple[float, int, Group, Hashable]] = []
-        self._alarm_number = 0
-        self.soonest = inf
-        self._most = DUE_FIRST
-        self._left_at: float | None = None  # when groups that were due had to wait for the next step, if they had to
+        self._timeouts: list[tuple[float, int, Replica, Hashable]] = []
+        self._timeout_sequence = 0
+        self.earliest = inf
+        self._step_limit = DUE_PER_STEP_INITIAL
+        # when groups that were due had to wait for the next step, if they had to
+        self._deferred_at: float | None = None
 
     def wake_at(self) -> float:
         """When the first deadline or alarm is due."""
-        alarms, first = self._alarms, self._first()
-        return alarms[0][0] if alarms and alarms[0][0] < first else first
+        timeouts, first = self._timeouts, self._next_deadline()
+        return timeouts[0][0] if timeouts and timeouts[0][0] < first else first
 
-    def _first(self) -> float:
+    def _next_deadline(self) -> float:
         deadlines = self._deadlines
         while deadlines:
-            at, number = deadlines[0]
-            group = self._find(number)
-            if group is None or group.scheduled != at:
+            scheduled_at, group_id = deadlines[0]
+            replica = self._get_replica(group_id)
+            if replica is None or replica.scheduled_at != scheduled_at:
                 heapq.heappop(deadlines)
-            elif group.raft.deadline <= at:
-                return at
+            elif replica.raft.deadline <= scheduled_at:
+                return scheduled_at
             else:
-                group.scheduled = inf
+                replica.scheduled_at = inf
                 heapq.heappop(deadlines)
-                self.cycled(group)
+                self.reschedule(replica)
         return inf
 
-    def cycled(self, group: Group) -> None:
+    def reschedule(self, replica: Replica) -> None:
         """A group's deadline may have come nearer."""
-        deadline = group.raft.deadline
-        if deadline < group.scheduled:
-            group.scheduled = deadline
-            heapq.heappush(self._deadlines, (deadline, group.number))
-            if deadline < self.soonest:
-                self.soonest = deadline
+        deadline = replica.raft.deadline
+        if deadline < replica.scheduled_at:
+            replica.scheduled_at = deadline
+            heapq.heappush(self._deadlines, (deadline, replica.group_id))
+            if deadline < self.earliest:
+                self.earliest = deadline
 
-    def due(self, now: float, busy: int) -> list[Group]:
+    def pop_due(self, now: float, busy_count: int) -> list[Replica]:
         """The groups whose deadline has come, each handed out once. If they are many, some wait for the next step, but
         never group 0; it comes at once, so it shows how long this one took. `busy` groups are at work already: what has
         begun goes first, but leaves an eighth of the room."""
-        found: list[Group] = []
-        if self._left_at is None:
+        due: list[Replica] = []
+        if self._deferred_at is None:
             if not self._deadlines or self._deadlines[0][0] > now:
-                return found  # no row stands after its deadline
-            self._most = DUE_FIRST
+                return due  # no row stands after its deadline
+            self._step_limit = DUE_PER_STEP_INITIAL
         else:
-            slow = now - self._left_at > STEP_SECONDS_MAX
-            self._most = max(1, self._most // 2) if slow else min(DUE_MAX, 2 * self._most)
-            control = self._find(CONTROL_GROUP)
-            if control is not None and control.raft.deadline <= now:  # all others need it
-                control.scheduled = inf
-                found.append(control)
-        most = max(self._most - busy, self._most // 8)
-        while self._first() <= now:
-            if found and len(found) >= most:
-                self._left_at = now
-                return found
-            group = self._find(heapq.heappop(self._deadlines)[1])
-            assert group is not None, "the first row is of a group that is here"
-            group.scheduled = inf
-            found.append(group)
-        self._left_at = None
-        return found
+            slow = now - self._deferred_at > STEP_SECONDS_MAX
+            self._step_limit = max(1, self._step_limit // 2) if slow else min(DUE_PER_STEP_MAX, 2 * self._step_limit)
+            pd_replica = self._get_replica(PD_GROUP_ID)
+            if pd_replica is not None and pd_replica.raft.deadline <= now:  # all others need it
+                pd_replica.scheduled_at = inf
+                due.append(pd_replica)
+        limit = max(self._step_limit - busy_count, self._step_limit // 8)
+        while self._next_deadline() <= now:
+            if due and len(due) >= limit:
+                self._deferred_at = now
+                return due
+            replica = self._get_replica(heapq.heappop(self._deadlines)[1])
+            assert replica is not None, "the first row is of a group that is here"
+            replica.scheduled_at = inf
+            due.append(replica)
+        self._deferred_at = None
+        return due
 
-    def alarm(self, at: float, group: Group, token: Hashable) -> None:
+    def add_timeout(self, deadline: float, replica: Replica, token: Hashable) -> None:
         """Wake the token then."""
-        self._alarm_number += 1
-        heapq.heappush(self._alarms, (at, self._alarm_number, group, token))
-        self.soonest = min(self.soonest, at)
+        self._timeout_sequence += 1
+        heapq.heappush(self._timeouts, (deadline, self._timeout_sequence, replica, token))
+        self.earliest = min(self.earliest, deadline)
 
-    def ring(self, now: float) -> None:
+    def fire_timeouts(self, now: float) -> None:
         """Wake what is due. What is set meanwhile, for this very moment too, waits for the next step."""
-        alarms = self._alarms
+        timeouts = self._timeouts
         due = []
-        while alarms and alarms[0][0] <= now:
-            due.append(heapq.heappop(alarms))
-        self.soonest = self.wake_at()
-        for _, _, group, token in due:
-            group.ring(token)
+        while timeouts and timeouts[0][0] <= now:
+            due.append(heapq.heappop(timeouts))
+        self.earliest = self.wake_at()
+        for _, _, replica, token in due:
+            replica.on_timeout(token)

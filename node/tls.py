@@ -14,12 +14,12 @@ from pathlib import Path
 
 from node.errors import Malformed, NodeError
 
-PLAIN_BYTES_MAX = 256 << 10  # one read of decrypted bytes
-_ANOTHER = "the other side has another authority than our certificate: `argosy cert show` tells them apart"
-_ALERTS = {  # what OpenSSL calls the other side's refusals that a person can act on
+READ_BYTES_MAX = 256 << 10  # one read of decrypted bytes
+_DIFFERENT_CA_MESSAGE = "the other side has another authority than our certificate: `argosy cert show` tells them apart"
+_ALERT_MESSAGES = {  # what OpenSSL calls the other side's refusals that a person can act on
     "SSLV3_ALERT_CERTIFICATE_EXPIRED": "our certificate has ended: make a new one with `argosy cert`",
-    "TLSV1_ALERT_DECRYPT_ERROR": _ANOTHER,
-    "TLSV1_ALERT_UNKNOWN_CA": _ANOTHER,
+    "TLSV1_ALERT_DECRYPT_ERROR": _DIFFERENT_CA_MESSAGE,
+    "TLSV1_ALERT_UNKNOWN_CA": _DIFFERENT_CA_MESSAGE,
 }
 
 
@@ -27,7 +27,7 @@ class NotANodeCertificate(NodeError):
     """A node was given a certificate that does not allow serving, such as that of a client."""
 
 
-class Tls:
+class TlsContexts:
     """The two contexts of one process, from `ca.crt`, `<name>.crt` and `<name>.key` of a folder. Raises `NodeError`.
 
     Each link that is made asks for one, and so takes files that were renewed.
@@ -36,35 +36,35 @@ class Tls:
     2. If the process `serves` as a node, a certificate that is not a node's cannot be used.
     """
 
-    def __init__(self, folder: str | PathLike[str], name: str = "node", serves: bool = False) -> None:
-        folder = Path(folder).absolute()  # its program may change the working directory
-        self._paths = [folder / "ca.crt", folder / f"{name}.crt", folder / f"{name}.key"]
-        self._serves = serves
-        self._seen = stamp(self._paths)
+    def __init__(self, directory: str | PathLike[str], name: str = "node", is_node: bool = False) -> None:
+        directory = Path(directory).absolute()  # its program may change the working directory
+        self._paths = [directory / "ca.crt", directory / f"{name}.crt", directory / f"{name}.key"]
+        self._is_node = is_node
+        self._signature = file_signature(self._paths)
         self._load()
 
     def _load(self) -> None:
-        contexts = _contexts(self._paths)
-        if self._serves:
+        contexts = _load_contexts(self._paths)
+        if self._is_node:
             _require_node_certificate(self._paths[1])
-        self._serving, self._dialling = contexts
+        self._server_context, self._client_context = contexts
 
     @property
-    def serving(self) -> ssl.SSLContext:
+    def server_context(self) -> ssl.SSLContext:
         """For a link that somebody else has dialled."""
-        self._look()
-        return self._serving
+        self._reload_if_changed()
+        return self._server_context
 
     @property
-    def dialling(self) -> ssl.SSLContext:
+    def client_context(self) -> ssl.SSLContext:
         """For a link that we have dialled."""
-        self._look()
-        return self._dialling
+        self._reload_if_changed()
+        return self._client_context
 
-    def _look(self) -> None:
-        found = stamp(self._paths)
-        if found != self._seen:
-            self._seen = found
+    def _reload_if_changed(self) -> None:
+        signature = file_signature(self._paths)
+        if signature != self._signature:
+            self._signature = signature
             try:
                 self._load()
             except NotANodeCertificate as error:
@@ -73,25 +73,25 @@ class Tls:
                 pass  # maybe only some of them are written yet: the others change the stamp
 
 
-class UntrustingTls(Tls):
+class ProbeTlsContexts(TlsContexts):
     """A context without a certificate that trusts no authority. Its handshakes fail, but show that a peer uses TLS."""
 
     def __init__(self) -> None:
         self._paths = []
-        self._seen = ()
-        self._serves = False
-        self._serving = self._dialling = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        self._dialling.check_hostname = False
+        self._signature = ()
+        self._is_node = False
+        self._server_context = self._client_context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        self._client_context.check_hostname = False
 
 
-def stamp(paths: Iterable[Path]) -> tuple[tuple[int, int], ...]:
+def file_signature(paths: Iterable[Path]) -> tuple[tuple[int, int], ...]:
     """Another one if a file is, or who may read it: the numbers and times of those that are there."""
-    found = []
+    signature = []
     for path in paths:
         with suppress(OSError):
             status = path.stat()
-            found.append((status.st_ino, status.st_ctime_ns))
-    return tuple(found)
+            signature.append((status.st_ino, status.st_ctime_ns))
+    return tuple(signature)
 
 
 def _require_node_certificate(path: Path) -> None:
@@ -99,10 +99,10 @@ def _require_node_certificate(path: Path) -> None:
     from cryptography.hazmat.primitives.serialization import Encoding
 
     try:
-        shown = x509.load_pem_x509_certificate(path.read_bytes()).public_bytes(Encoding.DER)
+        der = x509.load_pem_x509_certificate(path.read_bytes()).public_bytes(Encoding.DER)
     except (OSError, ValueError) as error:
         raise NodeError(f"{path} is not a certificate: {error}") from error
-    if not _allows_serving(shown):
+    if not _allows_serving(der):
         raise NotANodeCertificate(
             f"{path} is not a node certificate: it lacks the serverAuth usage, as client certificates do. "
             "Create one with `argosy cert node FOLDER --authority CA_FOLDER`"
@@ -120,22 +120,22 @@ def _allows_serving(certificate: bytes) -> bool:
     return x509.oid.ExtendedKeyUsageOID.SERVER_AUTH in usage.value
 
 
-def _contexts(paths: list[Path]) -> tuple[ssl.SSLContext, ssl.SSLContext]:
+def _load_contexts(paths: list[Path]) -> tuple[ssl.SSLContext, ssl.SSLContext]:
     try:
         for path in paths:
             if not path.is_file():
                 raise NodeError(f"TLS needs {path}, which is not there")
-        return _context(ssl.PROTOCOL_TLS_SERVER, *paths), _context(ssl.PROTOCOL_TLS_CLIENT, *paths)
+        return _create_context(ssl.PROTOCOL_TLS_SERVER, *paths), _create_context(ssl.PROTOCOL_TLS_CLIENT, *paths)
     except (ssl.SSLError, OSError) as error:
         raise NodeError(f"TLS files in {paths[0].parent} cannot be used: {error}") from error
 
 
-def _context(protocol: int, authority: Path, certificate: Path, key: Path) -> ssl.SSLContext:
+def _create_context(protocol: int, ca_file: Path, certificate: Path, key: Path) -> ssl.SSLContext:
     context = ssl.SSLContext(protocol)
     context.minimum_version = ssl.TLSVersion.TLSv1_3
     context.check_hostname = False
     context.verify_mode = ssl.CERT_REQUIRED
-    context.load_verify_locations(authority)
+    context.load_verify_locations(ca_file)
     context.load_cert_chain(certificate, key)
     if protocol == ssl.PROTOCOL_TLS_SERVER:
         context.num_tickets = 0  # a link is never resumed
@@ -149,12 +149,12 @@ class TlsPipe:
     2. `outgoing` is to be sent after every `receive` and `send`.
     """
 
-    __slots__ = ("_incoming", "_object", "_outgoing", "established")
+    __slots__ = ("_incoming", "_outgoing", "_ssl_object", "established")
 
-    def __init__(self, context: ssl.SSLContext, serving: bool) -> None:
+    def __init__(self, context: ssl.SSLContext, server_side: bool) -> None:
         self._incoming = ssl.MemoryBIO()
         self._outgoing = ssl.MemoryBIO()
-        self._object = context.wrap_bio(self._incoming, self._outgoing, server_side=serving)
+        self._ssl_object = context.wrap_bio(self._incoming, self._outgoing, server_side=server_side)
         self.established = False
 
     def receive(self, received: bytes | memoryview) -> bytes:
@@ -162,7 +162,7 @@ class TlsPipe:
         self._incoming.write(received)
         try:
             if not self.established:
-                self._object.do_handshake()
+                self._ssl_object.do_handshake()
                 self.established = True
             return self._read()
         except ssl.SSLWantReadError:
@@ -174,30 +174,30 @@ class TlsPipe:
             ) from error
         except ssl.SSLError as error:
             reason: str | None = getattr(error, "reason", None)  # OpenSSL does not name each end of a handshake
-            raise Malformed(f"TLS: {_ALERTS.get(reason or '', reason or error)}") from error
+            raise Malformed(f"TLS: {_ALERT_MESSAGES.get(reason or '', reason or error)}") from error
 
     def _read(self) -> bytes:
         parts = []
         try:
-            while part := self._object.read(PLAIN_BYTES_MAX):
+            while part := self._ssl_object.read(READ_BYTES_MAX):
                 parts.append(part)
         except (ssl.SSLWantReadError, ssl.SSLZeroReturnError):
             pass
         return parts[0] if len(parts) == 1 else b"".join(parts)
 
-    def send(self, plain: bytes) -> None:
+    def send(self, plaintext: bytes) -> None:
         """Encrypt; the bytes are in `outgoing` then."""
-        self._object.write(plain)
+        self._ssl_object.write(plaintext)
 
     def outgoing(self) -> bytes:
         """What is to be sent now."""
         return self._outgoing.read() if self._outgoing.pending else b""
 
-    def shown(self) -> bytes | None:
+    def peer_certificate(self) -> bytes | None:
         """The other side's certificate, in DER."""
-        return self._object.getpeercert(binary_form=True)
+        return self._ssl_object.getpeercert(binary_form=True)
 
-    def proves_node(self) -> bool:
+    def peer_is_node(self) -> bool:
         """Whether the other side's certificate may serve: that of a node."""
-        shown = self.shown()
-        return shown is not None and _allows_serving(shown)
+        der = self.peer_certificate()
+        return der is not None and _allows_serving(der)

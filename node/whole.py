@@ -11,9 +11,9 @@ import os
 from pathlib import Path
 from typing import Any
 
-from node.directory import sync_folder, write_whole
-from node.errors import RECOVER, CorruptionError, DiskError
-from node.pages import Torn, check_pages
+from node.directory import sync_directory, write_atomic
+from node.errors import RECOVERY_ADVICE, CorruptionError, DiskError
+from node.pages import CorruptPageError, check_pages
 
 ID_BYTES = 16
 ID_KEY = b"\x00"  # sorts before every other key
@@ -24,61 +24,63 @@ def id_path(path: Path) -> Path:
     return path.with_name(path.name + ".id")
 
 
-def expect_whole(path: Path, leaves: bool) -> bytes:
+def check_environment(path: Path, check_leaves: bool) -> bytes:
     """Check the environment in `path` before it is opened. Raises `DiskError` if it is damaged or missing.
 
     Returns the id recorded at the last start, or empty bytes if there is none. `leaves` is passed to `check_pages`.
     """
     file = path / "data.mdb"
-    known = known_id(path)
+    expected_id = read_environment_id(path)
     try:
         size = file.stat().st_size if file.exists() else 0
         if size:
-            check_pages(file, leaves)
-        elif known:
+            check_pages(file, check_leaves)
+        elif expected_id:
             problem = "is empty" if file.exists() else "is missing"
-            raise DiskError(f"{file} {problem}, but it held data when the node last ran; {RECOVER}")
-    except Torn as error:
-        raise CorruptionError(f"{file} is corrupt: {error}; {RECOVER}", str(error)) from error
+            raise DiskError(f"{file} {problem}, but it held data when the node last ran; {RECOVERY_ADVICE}")
+    except CorruptPageError as error:
+        raise CorruptionError(f"{file} is corrupt: {error}; {RECOVERY_ADVICE}", str(error)) from error
     except OSError as error:
         raise DiskError(f"{file} cannot be read: {error}") from error
-    return known
+    return expected_id
 
 
-def name_of(path: Path, known: bytes, environment: Any, database: Any = None) -> bytes:
+def ensure_environment_id(path: Path, expected_id: bytes, environment: Any, database: Any = None) -> bytes:
     """Return the id stored in the open environment, and create one if it has none.
 
     Raises `DiskError` if `known` is not empty and differs from the stored id.
     """
     with environment.begin(db=database) as transaction:
-        found = transaction.get(ID_KEY)
-    if known and found != known:
-        raise DiskError(f"{path} was replaced or is corrupt: its id does not match {id_path(path)}; {RECOVER}")
-    if found is None:
-        found = os.urandom(ID_BYTES)
+        stored_id = transaction.get(ID_KEY)
+    if expected_id and stored_id != expected_id:
+        raise DiskError(f"{path} was replaced or is corrupt: its id does not match {id_path(path)}; {RECOVERY_ADVICE}")
+    if stored_id is None:
+        stored_id = os.urandom(ID_BYTES)
         with environment.begin(write=True, db=database) as transaction:
-            transaction.put(ID_KEY, found)
-    return bytes(found)
+            transaction.put(ID_KEY, stored_id)
+    return bytes(stored_id)
 
 
-def remember(path: Path, name: bytes) -> None:
+def write_environment_id(path: Path, environment_id: bytes) -> None:
     """Record the environment's id. Every later start requires this environment and the other files in its folder."""
     # The directory entries must be durable before the id file claims that the files exist.
-    sync_folder(path)
+    sync_directory(path)
     try:
-        write_whole(path.parent, id_path(path).name, name)
+        write_atomic(path.parent, id_path(path).name, environment_id)
     except OSError as error:
         raise DiskError(f"{id_path(path)} cannot be written: {error}") from error
 
 
-def known_id(path: Path) -> bytes:
+def read_environment_id(path: Path) -> bytes:
     """Return the id that the environment in `path` had at the last start, or empty bytes if it never started."""
     try:
-        found = id_path(path).read_bytes()
+        stored_id = id_path(path).read_bytes()
     except FileNotFoundError:
         return b""
     except OSError as error:
         raise DiskError(f"{id_path(path)} cannot be read: {error}") from error
-    if len(found) != ID_BYTES:
-        raise DiskError(f"{id_path(path)} is corrupt: it has {len(found)} bytes instead of {ID_BYTES}; {RECOVER}")
-    return found
+    if len(stored_id) != ID_BYTES:
+        raise DiskError(
+            f"{id_path(path)} is corrupt: it has {len(stored_id)} bytes instead of {ID_BYTES}; {RECOVERY_ADVICE}"
+        )
+    return stored_id

@@ -7,7 +7,7 @@ replicas; four numbers; entries, which also carry what has no place in these. Do
 
 from typing import Annotated, Any, Final
 
-from node.codec import Natural, at_most
+from node.codec import UInt, max_length
 from node.config import ENTRIES_PER_APPEND_MAX
 from node.errors import Malformed
 from node.raft.membership import decode_configuration, encode_configuration
@@ -15,95 +15,97 @@ from node.raft.messages import (
     Append,
     AppendReject,
     AppendReply,
-    AskLeader,
     Entry,
-    GoToSleep,
+    EntryId,
+    EntryKind,
     Heartbeat,
     HeartbeatReply,
-    Kind,
-    Message,
-    Position,
+    ProbeLeader,
+    Quiesce,
+    RaftMessage,
     SnapshotOffer,
-    Stopped,
+    SteppedDown,
     TimeoutNow,
     VoteReply,
     VoteRequest,
 )
 
-_KINDS: Final = frozenset(map(int, Kind))
-_new: Final[Any] = tuple.__new__  # three times as fast as Position(…)
+_ENTRY_KINDS: Final = frozenset(map(int, EntryKind))
+_new_tuple: Final[Any] = tuple.__new__  # three times as fast as Position(…)
 
-Entries = Annotated[tuple[Entry, ...], at_most(ENTRIES_PER_APPEND_MAX)]
-Row = tuple[Natural, Natural, Natural, Natural, Natural, Natural, Natural, Natural, Entries]
+Entries = Annotated[tuple[Entry, ...], max_length(ENTRIES_PER_APPEND_MAX)]
+RaftRow = tuple[UInt, UInt, UInt, UInt, UInt, UInt, UInt, UInt, Entries]
 
 
-def pack_row(group: int, source: int, target: int, sent: Message) -> Row:
+def encode_raft_row(group_id: int, source: int, target: int, message: RaftMessage) -> RaftRow:
     """A message from one replica of a group to another, as a row of a frame."""
-    if type(sent) is Append:
-        base = sent.base
-        return 3, group, source, target, sent.term, base.index, base.term, sent.commit, tuple(sent.entries)
-    if type(sent) is AppendReply:
-        return 4, group, source, target, sent.term, sent.matched, sent.stretch, 0, ()
-    if type(sent) is Heartbeat:
-        return 6, group, source, target, sent.term, sent.commit, sent.round, 0, ()
-    if type(sent) is HeartbeatReply:
-        return 7, group, source, target, sent.term, sent.round, sent.stretch, 0, ()
-    tag, numbers, entries = _rare(sent)
-    one, two, three, four = (*numbers, 0, 0, 0, 0)[:4]
-    return tag, group, source, target, one, two, three, four, entries
+    if type(message) is Append:
+        base = message.prev
+        return 3, group_id, source, target, message.term, base.index, base.term, message.commit, tuple(message.entries)
+    if type(message) is AppendReply:
+        return 4, group_id, source, target, message.term, message.matched, message.support_epoch, 0, ()
+    if type(message) is Heartbeat:
+        return 6, group_id, source, target, message.term, message.commit, message.round, 0, ()
+    if type(message) is HeartbeatReply:
+        return 7, group_id, source, target, message.term, message.round, message.support_epoch, 0, ()
+    tag, numbers, entries = _encode_uncommon(message)
+    field1, field2, field3, field4 = (*numbers, 0, 0, 0, 0)[:4]
+    return tag, group_id, source, target, field1, field2, field3, field4, entries
 
 
-def _rare(sent: Message) -> tuple[int, tuple[int, ...], tuple[Entry, ...]]:
-    match sent:
-        case VoteRequest(term, last, pre, forced):
-            return 1, (term, *last, pre + 2 * forced), ()
-        case VoteReply(term, granted, pre):
-            return 2, (term, int(granted), int(pre)), ()
-        case AppendReject(term, refused, hint, stretch):
-            return 5, (term, refused, *hint), (Entry(stretch, 0, b""),)
+def _encode_uncommon(message: RaftMessage) -> tuple[int, tuple[int, ...], tuple[Entry, ...]]:
+    match message:
+        case VoteRequest(term, last, pre_vote, forced):
+            return 1, (term, *last, pre_vote + 2 * forced), ()
+        case VoteReply(term, granted, pre_vote):
+            return 2, (term, int(granted), int(pre_vote)), ()
+        case AppendReject(term, rejected_index, hint, epoch):
+            return 5, (term, rejected_index, *hint), (Entry(epoch, 0, b""),)
         case SnapshotOffer(term, base, configuration):
             return 8, (term, *base), (Entry(0, 0, encode_configuration(configuration)),)
-        case GoToSleep(term, commit):
+        case Quiesce(term, commit):
             return 10, (term, commit), ()
-    return {TimeoutNow: 9, Stopped: 11, AskLeader: 12}[type(sent)], (sent.term,), ()
+    return {TimeoutNow: 9, SteppedDown: 11, ProbeLeader: 12}[type(message)], (message.term,), ()
 
 
-def unpack_row(row: Row) -> tuple[int, int, int, Any]:
+def decode_raft_row(row: RaftRow) -> tuple[int, int, int, Any]:
     """(group, source, target, message). Raises `Malformed` for what `pack_row` cannot have made."""
-    tag, group, source, target, one, two, three, four, entries = row
+    tag, group_id, source, target, field1, field2, field3, field4, entries = row
     if tag == 3:
         for entry in entries:
-            if entry.kind not in _KINDS:
+            if entry.kind not in _ENTRY_KINDS:
                 raise Malformed("an Append with entries of unknown kinds")
-        return group, source, target, Append(one, _new(Position, (two, three)), entries, four)
+        return group_id, source, target, Append(field1, _new_tuple(EntryId, (field2, field3)), entries, field4)
     if tag == 4:
-        return group, source, target, AppendReply(one, two, three)
+        return group_id, source, target, AppendReply(field1, field2, field3)
     if tag == 6 and not entries:
-        return group, source, target, Heartbeat(one, two, three)
+        return group_id, source, target, Heartbeat(field1, field2, field3)
     if tag == 7 and not entries:
-        return group, source, target, HeartbeatReply(one, two, three)
-    return group, source, target, _read_rare(tag, one, two, three, four, entries)
+        return group_id, source, target, HeartbeatReply(field1, field2, field3)
+    return group_id, source, target, _decode_uncommon(tag, field1, field2, field3, field4, entries)
 
 
-def _read_rare(tag: int, one: int, two: int, three: int, four: int, entries: tuple[Entry, ...]) -> Message:
+def _decode_uncommon(
+    tag: int, field1: int, field2: int, field3: int, field4: int, entries: tuple[Entry, ...]
+) -> RaftMessage:
     match tag, len(entries):
-        case 1, 0 if four < 4:  # two flags
-            return VoteRequest(one, Position(two, three), bool(four & 1), bool(four & 2))
-        case 2, 0 if two < 2 and three < 2:
-            return VoteReply(one, bool(two), bool(three))
+        case 1, 0 if field4 < 4:  # two flags
+            return VoteRequest(field1, EntryId(field2, field3), bool(field4 & 1), bool(field4 & 2))
+        case 2, 0 if field2 < 2 and field3 < 2:
+            return VoteReply(field1, bool(field2), bool(field3))
         case 5, 1:
-            return AppendReject(one, two, Position(three, four), entries[0].term)
+            return AppendReject(field1, field2, EntryId(field3, field4), entries[0].term)
         case 8, 1:
             try:
-                return SnapshotOffer(one, Position(two, three), decode_configuration(entries[0].body))
-            except ValueError as trouble:
-                raise Malformed("a snapshot's configuration is none") from trouble
+                return SnapshotOffer(field1, EntryId(field2, field3), decode_configuration(entries[0].body))
+            except ValueError as error:
+                raise Malformed("a snapshot's configuration is none") from error
         case 9, 0:
-            return TimeoutNow(one)
+            return TimeoutNow(field1)
         case 10, 0:
-            return GoToSleep(one, two)
+            return Quiesce(field1, field2)
         case 11, 0:
-            return Stopped(one)
+            return SteppedDown(field1)
         case 12, 0:
-            return AskLeader(one)
+            return ProbeLeader(field1)
     raise Malformed("a row is nothing that one replica says to another")

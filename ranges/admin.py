@@ -7,93 +7,98 @@ told to the catalog (ranges/placement/driver.py). The merge is in ranges/merging
 from collections.abc import Sequence
 
 from node.codec import Message
-from node.machine import Answer, Applied, Proposal, Request, StartGroup, Wait
+from node.machine import Answer, ApplyResult, Proposal, Request, StartGroup, Wait
 from node.messages import Refused
 from node.raft.membership import encode_configuration
-from ranges.asked import Command, Query, Whole
-from ranges.descriptor import Descriptor
-from ranges.keys import is_key
-from ranges.machine import RangeMachine
+from ranges.asked import RangeCommand, RangeQuery, RangeWide
+from ranges.descriptor import RangeDescriptor
+from ranges.keys import is_valid_key
+from ranges.machine import RangeStateMachine
 
 
-class SplitDone(Message, frozen=True, tag=91):
+class SplitResponse(Message, frozen=True, tag=91):
     """Both sides as they are now. The right one's leader is elected like any group's (M2)."""
 
-    left: Descriptor
-    right: Descriptor
+    left: RangeDescriptor
+    right: RangeDescriptor
 
 
-class Split(Command, Message, frozen=True, tag=90):
+class Split(RangeCommand, Message, frozen=True, tag=90):
     """Command: the range keeps [start, at); the new `group` takes [at, end), on the same nodes, moving no bytes.
 
     The message's span version is the one at which the order was given: after any other split it is stale (M1), so
     a copy that comes late or twice splits nothing. -> SplitDone | Refused
     """
 
-    at: bytes
-    group: int
+    split_key: bytes
+    new_group_id: int
 
     def check(self) -> None:
         """Its limits."""
-        if not is_key(self.at) or self.group <= 0:
-            raise ValueError(f"a split needs a key and a group of its own, not {self.at!r} and {self.group}")
+        if not is_valid_key(self.split_key) or self.new_group_id <= 0:
+            raise ValueError(
+                f"a split needs a key and a group of its own, not {self.split_key!r} and {self.new_group_id}"
+            )
 
     def within(self, start: bytes, end: bytes) -> bool:
         """The key lies strictly inside, so that both sides hold something."""
-        return start < self.at < end
+        return start < self.split_key < end
 
-    def admit(self, machine: RangeMachine, request: Request, now: float) -> Proposal | Answer | Wait:
+    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Split only between changes of members, never during one (traps 15)."""
-        refused = _refused(machine)
+        refused = _check_no_membership_change(machine)
         return machine.propose(request) if refused is None else Answer(refused)
 
-    def apply(self, machine: RangeMachine, commit: int, tick: int, commits: Sequence[int]) -> Applied:
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
         """Every replica splits at the same entry; each node starts the member of the right side that is its own."""
-        refused = _refused(machine)
+        refused = _check_no_membership_change(machine)
         if refused is not None:
-            return Applied(refused)
-        right, mark, wakes = machine.split(self.at, self.group)
-        start = StartGroup(self.group, 0, encode_configuration(machine.configuration), mark)  # replica 0: by node
-        return Applied(SplitDone(machine.descriptor, right), wakes, (start,))
+            return ApplyResult(refused)
+        right, machine_state, wakes = machine.split(self.split_key, self.new_group_id)
+        # replica 0: by node
+        start = StartGroup(self.new_group_id, 0, encode_configuration(machine.configuration), machine_state)
+        return ApplyResult(SplitResponse(machine.descriptor, right), wakes, (start,))
 
 
-def _refused(machine: RangeMachine) -> Refused | None:
+def _check_no_membership_change(machine: RangeStateMachine) -> Refused | None:
     configuration = machine.configuration
     if configuration.outgoing or configuration.learners:
-        return Refused(f"group {machine.group} changes its members: split it when that is done")
+        return Refused(f"group {machine.group_id} changes its members: split it when that is done")
     return None
 
 
-class SplitKeyIs(Message, frozen=True, tag=93):
+class SplitKeyResponse(Message, frozen=True, tag=93):
     """A key with about half of the bytes on each side; None: not found yet, ask again."""
 
     key: bytes | None
 
 
-class FindSplitKey(Whole, Query, Message, frozen=True, tag=92):
+class FindSizeSplitKey(RangeWide, RangeQuery, Message, frozen=True, tag=92):
     """Query: where half of the bytes lie on each side. Each walks on for some rows; ask until there is an answer.
 
     -> SplitKeyIs | Refused, where no key divides them.
     """
 
-    def read(self, machine: RangeMachine, request: Request, now: float) -> Answer | Wait:
+    def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Leader memory is not touched."""
-        return _answer(machine, machine.sample_split_key(), "bytes")
+        return _split_key_answer(machine, machine.find_size_split_key(), "bytes")
 
 
-class FindLoadKey(Whole, Query, Message, frozen=True, tag=71):
+class FindLoadSplitKey(RangeWide, RangeQuery, Message, frozen=True, tag=71):
     """Query: where half of the requests lie on each side. The first begins to watch them; ask until there is an answer.
 
     -> SplitKeyIs | Refused, where no key divides them.
     """
 
-    def read(self, machine: RangeMachine, request: Request, now: float) -> Answer | Wait:
+    def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Leader memory is not touched."""
-        return _answer(machine, machine.sample_load_key(now), "requests")
+        return _split_key_answer(machine, machine.find_load_split_key(now), "requests")
 
 
-def _answer(machine: RangeMachine, found: tuple[bool, bytes | None], what: str) -> Answer:
-    done, key = found
+def _split_key_answer(machine: RangeStateMachine, result: tuple[bool, bytes | None], metric: str) -> Answer:
+    done, key = result
     if done and key is None:
-        return Answer(Refused(f"no key of group {machine.group} has enough of its {what} on either side"))
-    return Answer(SplitKeyIs(key))
+        return Answer(Refused(f"no key of group {machine.group_id} has enough of its {metric} on either side"))
+    return Answer(SplitKeyResponse(key))

@@ -7,15 +7,15 @@ Owns their form, and what many of them have in common. Most are defined on floor
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from node.machine import Answer, Applied, Permit, Proposal, Request, Wait
+from node.machine import Answer, ApplyResult, GrantReadIndex, Proposal, Request, Wait
 from node.requests import CommandRequest, QueryRequest
-from ranges.floors import LeaderMemory
+from ranges.floors import RangeLeaderState
 
 if TYPE_CHECKING:
-    from ranges.machine import RangeMachine
+    from ranges.machine import RangeStateMachine
 
 
-class Command(CommandRequest):
+class RangeCommand(CommandRequest):
     """A command of a range. `commit`, `tick` and `commits` come from the stamp that its `admit` made.
 
     A subclass implements the methods below. It also overrides each attribute whose default does not fit: `row_count`,
@@ -28,20 +28,22 @@ class Command(CommandRequest):
         """Do all keys that it must have here lie in [start, end)?"""
         raise NotImplementedError
 
-    def admit(self, machine: "RangeMachine", request: Request, now: float) -> Proposal | Answer | Wait:
+    def admit(self, machine: "RangeStateMachine", request: Request, now: float) -> Proposal | Answer | Wait:
         """On the leader: choose the timestamps, register what is pending, and stamp it (`machine.propose`)."""
         raise NotImplementedError
 
-    def apply(self, machine: "RangeMachine", commit: int, tick: int, commits: Sequence[int]) -> Applied:
+    def apply(
+        self, machine: "RangeStateMachine", commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
         """On every replica, with the same reply and rows."""
         raise NotImplementedError
 
-    def release(self, memory: LeaderMemory, commit: int, commits: Sequence[int]) -> Sequence[bytes]:
+    def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
         """On the leader, after apply or a refusal there: give back what `admit` registered; keys to wake."""
         return ()
 
 
-class Query(QueryRequest):
+class RangeQuery(QueryRequest):
     """A query of a range, answered by its leader in one step (L4)."""
 
     __slots__ = ()
@@ -50,12 +52,12 @@ class Query(QueryRequest):
         """Do all keys and spans that it asks for lie in [start, end)?"""
         raise NotImplementedError
 
-    def read(self, machine: "RangeMachine", request: Request, now: float) -> Answer | Wait | Permit:
+    def read(self, machine: "RangeStateMachine", request: Request, now: float) -> Answer | Wait | GrantReadIndex:
         """Answer it, or wait, or give leave."""
         raise NotImplementedError
 
 
-class Whole:
+class RangeWide:
     """What concerns a whole range, and no key. It stands before `Command` or `Query` among the bases."""
 
     __slots__ = ()
@@ -65,7 +67,7 @@ class Whole:
         return True
 
 
-class WhileFrozen:
+class AllowedWhileFrozen:
     """A command that a frozen range takes all the same: it freezes or thaws."""
 
     __slots__ = ()

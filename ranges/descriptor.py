@@ -7,50 +7,50 @@ range's own log: its machine knows the span, its Raft configuration the replicas
 from functools import lru_cache
 
 from node.codec import Message
-from node.raft.membership import CONFIGURATIONS_SHARED_MAX
+from node.raft.membership import CONFIGURATION_CACHE_SIZE
 from node.raft.messages import Configuration
 
 
-class Replica(Message, frozen=True, tag=65):
+class ReplicaDescriptor(Message, frozen=True, tag=65):
     """One member of a group: the node it is on, its id (never used twice in the group), whether it votes."""
 
     node: int
-    replica: int
-    voter: bool
+    replica_id: int
+    is_voter: bool
 
 
-class Descriptor(Message, frozen=True, tag=64):
+class RangeDescriptor(Message, frozen=True, tag=64):
     """A range: `group` serves the range keys in [start, end).
 
     The span version rises at every split and merge, the configuration version at every change of replicas.
     `replicas` is empty where the sender does not know them.
     """
 
-    group: int
+    group_id: int
     start: bytes
     end: bytes
-    span_version: int
+    range_version: int
     configuration_version: int
-    replicas: tuple[Replica, ...]
+    replicas: tuple[ReplicaDescriptor, ...]
 
     @property
     def epoch(self) -> tuple[int, int]:
         """What orders all descriptors of one group. Messages carry the span version alone (M1)."""
-        return self.span_version, self.configuration_version
+        return self.range_version, self.configuration_version
 
     def __str__(self) -> str:
-        where = " ".join(f"n{each.node}" + ("" if each.voter else "?") for each in self.replicas)
-        return f"g{self.group} [{self.start!r}, {self.end!r}) v{self.span_version}.{self.configuration_version} {where}"
+        where = " ".join(f"n{each.node}" + ("" if each.is_voter else "?") for each in self.replicas)
+        return f"g{self.group_id} [{self.start!r}, {self.end!r}) v{self.range_version}.{self.configuration_version} {where}"
 
 
-def holders(descriptor: Descriptor) -> str:
+def format_replicas(descriptor: RangeDescriptor) -> str:
     """The nodes that hold a range, for people."""
-    return " ".join(f"{each.node}{'' if each.voter else ' (learner)'}" for each in descriptor.replicas)
+    return " ".join(f"{each.node}{'' if each.is_voter else ' (learner)'}" for each in descriptor.replicas)
 
 
-@lru_cache(maxsize=CONFIGURATIONS_SHARED_MAX)
-def replicas_of(configuration: Configuration) -> tuple[Replica, ...]:
+@lru_cache(maxsize=CONFIGURATION_CACHE_SIZE)
+def replica_descriptors(configuration: Configuration) -> tuple[ReplicaDescriptor, ...]:
     """The members of a Raft configuration, in the order of their ids; those of both halves of a joint one vote."""
     voters = set(configuration.voters) | set(configuration.outgoing)
-    everybody = sorted(voters | set(configuration.learners))
-    return tuple(Replica(member.node, member.replica, member in voters) for member in everybody)
+    all_members = sorted(voters | set(configuration.learners))
+    return tuple(ReplicaDescriptor(member.node, member.replica_id, member in voters) for member in all_members)

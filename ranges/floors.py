@@ -8,78 +8,80 @@ Does not own rows (ranges/mvcc.py) nor when to ask (txn/commands.py, txn/queries
 from bisect import bisect_left, bisect_right, insort
 from typing import Any
 
-from ranges.config import FLOOR_KEYS_MAX, FLOOR_SPANS_MAX
-from ranges.keys import SUBSTEP_LAST
+from ranges.config import TS_CACHE_KEYS_MAX, TS_CACHE_SPANS_MAX
+from ranges.keys import LOGICAL_MAX
 
 
-class SpanFloors:
+class SpanTimestampCache:
     """A floor over spans: a step function from keys to timestamps, zero where nothing was scanned.
 
     1. `starts` ascends strictly; the step i covers [starts[i], starts[i + 1]) and the last one is zero.
     2. Neighbouring steps differ.
     """
 
-    __slots__ = ("floors", "starts")
+    __slots__ = ("starts", "timestamps")
 
     def __init__(self) -> None:
         self.starts: list[bytes] = []
-        self.floors: list[int] = []
+        self.timestamps: list[int] = []
 
     def __len__(self) -> int:
         return len(self.starts)
 
-    def floor(self, key: bytes) -> int:
+    def get(self, key: bytes) -> int:
         """The largest timestamp at which a span that holds `key` was read."""
-        place = bisect_right(self.starts, key) - 1
-        return self.floors[place] if place >= 0 else 0
+        index = bisect_right(self.starts, key) - 1
+        return self.timestamps[index] if index >= 0 else 0
 
-    def raise_to(self, start: bytes, end: bytes, at: int) -> None:
+    def add(self, start: bytes, end: bytes, read_ts: int) -> None:
         """The span [start, end) was read at `at`."""
         if start >= end:
             return
-        first, last = self._cut(start), self._cut(end)
-        self.floors[first:last] = [max(each, at) for each in self.floors[first:last]]
-        self._join(max(first - 1, 0), last + 1)
+        first, last = self._split_at(start), self._split_at(end)
+        self.timestamps[first:last] = [max(each, read_ts) for each in self.timestamps[first:last]]
+        self._coalesce(max(first - 1, 0), last + 1)
 
-    def forget_half(self) -> int:
+    def evict_oldest_half(self) -> int:
         """Drop the older half of the spans; the largest timestamp that was dropped."""
-        read = sorted(filter(None, self.floors))
-        mark = read[len(read) // 2]
-        self.floors = [each if each > mark else 0 for each in self.floors]
-        self._join(0, len(self.starts))
-        return mark
+        read = sorted(filter(None, self.timestamps))
+        cutoff = read[len(read) // 2]
+        self.timestamps = [each if each > cutoff else 0 for each in self.timestamps]
+        self._coalesce(0, len(self.starts))
+        return cutoff
 
     def check(self) -> None:
         """Assert the invariants."""
         assert all(a < b for a, b in zip(self.starts, self.starts[1:], strict=False)), "steps are out of order"
-        assert all(a != b for a, b in zip(self.floors, self.floors[1:], strict=False)), "neighbouring steps are equal"
-        assert not self.floors or self.floors[-1] == 0, "the last step must end what was scanned"
+        assert all(a != b for a, b in zip(self.timestamps, self.timestamps[1:], strict=False)), (
+            "neighbouring steps are equal"
+        )
+        assert not self.timestamps or self.timestamps[-1] == 0, "the last step must end what was scanned"
 
-    def _cut(self, key: bytes) -> int:
+    def _split_at(self, key: bytes) -> int:
         """The step that begins at `key`, made by cutting one in two if there is none."""
-        place = bisect_left(self.starts, key)
-        if place == len(self.starts) or self.starts[place] != key:
-            self.floors.insert(place, self.floors[place - 1] if place else 0)
-            self.starts.insert(place, key)
-        return place
+        index = bisect_left(self.starts, key)
+        if index == len(self.starts) or self.starts[index] != key:
+            self.timestamps.insert(index, self.timestamps[index - 1] if index else 0)
+            self.starts.insert(index, key)
+        return index
 
-    def _join(self, first: int, last: int) -> None:
+    def _coalesce(self, first: int, last: int) -> None:
         """Make neighbours that are equal one step, and drop what is zero before the first."""
-        starts, floors = self.starts[first:last], self.floors[first:last]
-        before = self.floors[first - 1] if first else 0
+        starts, timestamps = self.starts[first:last], self.timestamps[first:last]
+        before = self.timestamps[first - 1] if first else 0
         kept: list[int] = []
-        for place, floor in enumerate(floors):
-            if floor != before:
-                kept.append(place)
-            before = floor
-        self.starts[first:last] = [starts[place] for place in kept]
-        self.floors[first:last] = [floors[place] for place in kept]
+        for index, ts in enumerate(timestamps):
+            if ts != before:
+                kept.append(index)
+            before = ts
+        self.starts[first:last] = [starts[index] for index in kept]
+        self.timestamps[first:last] = [timestamps[index] for index in kept]
 
 
-_NONE: dict[bytes, int] = {}  # which nobody fills
+_EMPTY: dict[bytes, int] = {}  # which nobody fills
 
 
-class LeaderMemory:
+class RangeLeaderState:
     """The memory of one leadership.
 
     1. `floor(key)` never falls: what is forgotten has raised `low`, which counts for every key and span (R2).
@@ -89,104 +91,115 @@ class LeaderMemory:
     5. `parked` holds the tokens of pending keys and standing intents that somebody may wait for, until they are woken.
     """
 
-    __slots__ = ("_older", "_recent", "_spans", "low", "merging", "open", "parked", "pending")
+    __slots__ = (
+        "_older",
+        "_recent",
+        "_spans",
+        "in_flight",
+        "low_water_mark",
+        "merge_entries_in_flight",
+        "parked",
+        "writes_enabled",
+    )
 
     def __init__(self) -> None:
-        self.low = 0
-        self.merging = 0
-        self.open = False
-        self.pending: dict[bytes, list[int]] = {}
+        self.low_water_mark = 0
+        self.merge_entries_in_flight = 0
+        self.writes_enabled = False
+        self.in_flight: dict[bytes, list[int]] = {}
         self.parked: dict[tuple[Any, ...], None] = {}  # an empty set takes four times as much, in each range
         self._recent: dict[bytes, int] = {}
-        self._older = _NONE
-        self._spans: SpanFloors | None = None  # until one is read
+        self._older = _EMPTY
+        self._spans: SpanTimestampCache | None = None  # until one is read
 
     # -- floors --------------------------------------------------------------------------------------------------
 
-    def raise_low(self, at: int) -> None:
+    def raise_low_water_mark(self, read_ts: int) -> None:
         """Everything counts as read at `at`."""
-        if at > self.low:
-            self.low = at
+        if read_ts > self.low_water_mark:
+            self.low_water_mark = read_ts
 
-    def raise_key(self, key: bytes, at: int) -> None:
+    def record_read(self, key: bytes, read_ts: int) -> None:
         """R2 for a key, present or absent."""
         recent = self._recent
-        if at > recent.get(key, 0):
-            recent[key] = at
-            if len(recent) > FLOOR_KEYS_MAX:
+        if read_ts > recent.get(key, 0):
+            recent[key] = read_ts
+            if len(recent) > TS_CACHE_KEYS_MAX:
                 # Forgetting a whole generation costs nothing per read; the low-water mark stands in for it.
-                self.raise_low(max(self._older.values(), default=0))
+                self.raise_low_water_mark(max(self._older.values(), default=0))
                 self._older, self._recent = recent, {}
 
-    def raise_span(self, start: bytes, end: bytes, at: int) -> None:
+    def record_span_read(self, start: bytes, end: bytes, read_ts: int) -> None:
         """R2 for a span: all keys in [start, end), found or not."""
         if self._spans is None:
-            self._spans = SpanFloors()
-        self._spans.raise_to(start, end, at)
-        if len(self._spans) > FLOOR_SPANS_MAX:
-            self.raise_low(self._spans.forget_half())
+            self._spans = SpanTimestampCache()
+        self._spans.add(start, end, read_ts)
+        if len(self._spans) > TS_CACHE_SPANS_MAX:
+            self.raise_low_water_mark(self._spans.evict_oldest_half())
 
-    def floor(self, key: bytes) -> int:
+    def max_read_ts(self, key: bytes) -> int:
         """The largest T at which the key may have been read."""
-        floor = self.low
+        ts = self.low_water_mark
         read = self._recent.get(key, 0)
-        if read > floor:
-            floor = read
+        if read > ts:
+            ts = read
         if self._older:
             read = self._older.get(key, 0)
-            if read > floor:
-                floor = read
+            if read > ts:
+                ts = read
         if self._spans is not None:
-            read = self._spans.floor(key)
-            if read > floor:
-                floor = read
-        return floor
+            read = self._spans.get(key)
+            if read > ts:
+                ts = read
+        return ts
 
     # -- writes under way ------------------------------------------------------------------------------------------
 
-    def choose(self, key: bytes, least: int, start: int, newest: int) -> int:
+    def choose_commit_ts(self, key: bytes, min_commit_ts: int, start_ts: int, latest_ts: int) -> int:
         """C_k of a write by an attempt with A = `least` and S = `start`, where `newest` is the newest version.
 
         0 if the sub-steps above what was read or written are used up (the answer is then Pushed).
         """
-        taken = self.floor(key)
-        if taken == start:
-            taken = 0  # nobody else reads at S: it is the attempt's own read, and at S it may stand
-        if newest > taken:
-            taken = newest
-        pending = self.pending.get(key)
-        if pending is not None and pending[-1] > taken:
-            taken = pending[-1]
-        if least > taken:
-            return least
-        return 0 if taken & SUBSTEP_LAST == SUBSTEP_LAST else taken + 1
+        max_ts = self.max_read_ts(key)
+        if max_ts == start_ts:
+            max_ts = 0  # nobody else reads at S: it is the attempt's own read, and at S it may stand
+        if latest_ts > max_ts:
+            max_ts = latest_ts
+        in_flight = self.in_flight.get(key)
+        if in_flight is not None and in_flight[-1] > max_ts:
+            max_ts = in_flight[-1]
+        if min_commit_ts > max_ts:
+            return min_commit_ts
+        return 0 if max_ts & LOGICAL_MAX == LOGICAL_MAX else max_ts + 1
 
-    def register(self, key: bytes, commit: int) -> None:
+    def register_write(self, key: bytes, commit_ts: int) -> None:
         """A write of the key at `commit` is being proposed."""
-        pending = self.pending.get(key)
-        if pending is None:
-            self.pending[key] = [commit]
+        in_flight = self.in_flight.get(key)
+        if in_flight is None:
+            self.in_flight[key] = [commit_ts]
         else:
-            insort(pending, commit)
+            insort(in_flight, commit_ts)
 
-    def release(self, key: bytes, commit: int) -> bool:
+    def release_write(self, key: bytes, commit_ts: int) -> bool:
         """It has been applied, or refused at application. True if somebody is parked on the key."""
-        pending = self.pending.get(key)
-        assert pending is not None and commit in pending, f"{key!r} was released at {commit} but never registered"
-        if len(pending) == 1:
-            del self.pending[key]
+        in_flight = self.in_flight.get(key)
+        assert in_flight is not None and commit_ts in in_flight, (
+            f"{key!r} was released at {commit_ts} but never registered"
+        )
+        if len(in_flight) == 1:
+            del self.in_flight[key]
         else:
-            pending.remove(commit)
+            in_flight.remove(commit_ts)
         return bool(self.parked) and self.wake(("key", key))
 
-    def blocked(self, key: bytes, at: int) -> bool:
+    def is_blocked(self, key: bytes, read_ts: int) -> bool:
         """R1: must a read of the key at `at` wait?"""
-        pending = self.pending.get(key)
-        return pending is not None and pending[0] <= at
+        in_flight = self.in_flight.get(key)
+        return in_flight is not None and in_flight[0] <= read_ts
 
-    def blocked_in(self, start: bytes, end: bytes, at: int) -> bytes | None:
+    def first_blocked_key(self, start: bytes, end: bytes, read_ts: int) -> bytes | None:
         """R1 for a span: the least key for which a read at `at` must wait, if there is one."""
-        found = [key for key, pending in self.pending.items() if pending[0] <= at and start <= key < end]
+        found = [key for key, in_flight in self.in_flight.items() if in_flight[0] <= read_ts and start <= key < end]
         return min(found, default=None)
 
     def wake(self, token: tuple[Any, ...]) -> bool:

@@ -10,30 +10,30 @@ from collections.abc import Callable, Hashable, Sequence
 from struct import Struct, unpack_from
 from typing import Any, Final
 
-from node.codec import decode_own
-from node.flow import Flow, Sleep
-from node.machine import Answer, Applied, Machine, Permit, Proposal, Request, View, Wait
+from node.codec import decode_trusted
+from node.flow import Coro, Sleep
+from node.machine import Answer, ApplyResult, GrantReadIndex, Proposal, Request, StateMachine, StateView, Wait
 from node.raft.messages import Configuration
-from ranges.asked import Command, Query, WhileFrozen
-from ranges.config import MARKED_SIZE_STEP_BYTES, PENDING_WAIT_SECONDS, SETTLE_WAIT_SECONDS, TICK_RETRY_SECONDS
-from ranges.descriptor import Descriptor, replicas_of
-from ranges.floors import LeaderMemory
-from ranges.keys import head
-from ranges.marks import Mark, unpack_mark
-from ranges.messages import Intent, NotYet, StaleSpan
-from ranges.mvcc import KeyRows
-from ranges.sampler import Keyed, LoadSampler, Sampler
+from ranges.asked import AllowedWhileFrozen, RangeCommand, RangeQuery
+from ranges.config import IN_FLIGHT_WAIT_SECONDS, INTENT_WAIT_SECONDS, SIZE_PERSIST_STEP_BYTES, TIMESTAMP_RETRY_SECONDS
+from ranges.descriptor import RangeDescriptor, replica_descriptors
+from ranges.floors import RangeLeaderState
+from ranges.keys import encode_key
+from ranges.marks import RangeState, unpack_range_state
+from ranges.messages import EpochNotMatch, Intent, RangeNotReady
+from ranges.mvcc import MvccStorage
+from ranges.sampler import KeyedRequest, LoadSplitKeyFinder, SplitKeyFinder
 
-_stamp: Final = Struct(">QQII")  # C, tick, the message's span version, number of further timestamps
-NOBODY: Final = Configuration(0, 0, ())
+_ENTRY_HEADER: Final = Struct(">QQII")  # C, tick, the message's span version, number of further timestamps
+EMPTY_CONFIGURATION: Final = Configuration(0, 0, ())
 
 
-def stamp(span_version: int, commit: int = 0, tick: int = 0, further: int = 0) -> bytes:
+def pack_entry_header(range_version: int, commit_ts: int = 0, request_ts: int = 0, extra_count: int = 0) -> bytes:
     """What stands before the command of every entry; so many further timestamps follow it."""
-    return _stamp.pack(commit, tick, span_version, further)
+    return _ENTRY_HEADER.pack(commit_ts, request_ts, range_version, extra_count)
 
 
-class RangeMachine:
+class RangeStateMachine:
     """One range: `node.machine.Machine` over versioned rows.
 
     1. `start < end`; `span_version` rises with every change of either.
@@ -48,326 +48,368 @@ class RangeMachine:
     """
 
     __slots__ = (
-        "_duties", "_load", "_marked_size", "_moves", "_right", "_sampler", "_settle", "_tick", "absorbed", "asked",
-        "closed", "configuration", "end", "ended", "frozen", "group", "heir", "memory", "quiet", "rows", "safe",
-        "span_version",
+        "_background_tasks",
+        "_get_timestamp",
+        "_load_finder",
+        "_persisted_size",
+        "_resolve_intent",
+        "_size_finder",
+        "_split_sibling",
+        "_state_version",
+        "closed_state",
+        "committed_merge_id",
+        "configuration",
+        "end",
+        "finished_merge_id",
+        "frozen_merge_id",
+        "group_id",
+        "leader_state",
+        "merge_target",
+        "min_start_ts",
+        "mvcc",
+        "range_version",
+        "request_count",
+        "safe_point",
         "start",
     )  # fmt: skip
 
     def __init__(
         self,
-        group: int,
-        view: View,
-        mark: bytes,
-        settle: Callable[[Intent], Flow[None]],
-        tick: Callable[[], Flow[int | None]],
+        group_id: int,
+        view: StateView,
+        machine_state: bytes,
+        resolve_intent: Callable[[Intent], Coro[None]],
+        get_timestamp: Callable[[], Coro[int | None]],
     ) -> None:
-        self.group = group
-        self.rows = KeyRows(view)
-        self.memory: LeaderMemory | None = None
-        self.configuration = NOBODY
-        self._settle = settle
-        self._tick = tick
-        self._duties: Sequence[Flow[Any]] = ()
-        self.asked = 0  # requests that came to this replica while it led
-        self._moves = 0
-        self.restore(mark)
+        self.group_id = group_id
+        self.mvcc = MvccStorage(view)
+        self.leader_state: RangeLeaderState | None = None
+        self.configuration = EMPTY_CONFIGURATION
+        self._resolve_intent = resolve_intent
+        self._get_timestamp = get_timestamp
+        self._background_tasks: Sequence[Coro[Any]] = ()
+        self.request_count = 0  # requests that came to this replica while it led
+        self._state_version = 0
+        self.restore(machine_state)
 
     # -- the durable part --------------------------------------------------------------------------------------------
 
-    def restore(self, mark: bytes) -> None:
+    def restore(self, machine_state: bytes) -> None:
         """Begin again from a mark, over the rows that the view now holds."""
-        found = unpack_mark(mark)
-        self.start, self.end, self.span_version = found.start, found.end, found.span_version
-        self.closed, self.safe, self.rows.size = found.closed, found.safe, found.size
-        self.frozen, self.heir, self.ended, self.absorbed = found.frozen, found.heir, found.ended, found.absorbed
-        self._marked_size = self.rows.size
-        self._forget_span()
-        self.quiet = (0, 0)
+        state = unpack_range_state(machine_state)
+        self.start, self.end, self.range_version = state.start, state.end, state.range_version
+        self.min_start_ts, self.safe_point, self.mvcc.size = state.min_start_ts, state.safe_point, state.size
+        self.frozen_merge_id, self.merge_target, self.finished_merge_id, self.committed_merge_id = (
+            state.frozen_merge_id,
+            state.merge_target,
+            state.finished_merge_id,
+            state.committed_merge_id,
+        )
+        self._persisted_size = self.mvcc.size
+        self._on_span_changed()
+        self.closed_state = (0, 0)
 
-    def _forget_span(self) -> None:
+    def _on_span_changed(self) -> None:
         """It has another span: what was found out about the one before is of no use."""
-        self._moves += 1
-        self._sampler: Sampler | None = None
-        self._load: LoadSampler | None = None
-        self._right: Descriptor | None = None
+        self._state_version += 1
+        self._size_finder: SplitKeyFinder | None = None
+        self._load_finder: LoadSplitKeyFinder | None = None
+        self._split_sibling: RangeDescriptor | None = None
 
-    def mark(self) -> bytes:
+    def encode_state(self) -> bytes:
         """All that outlives this machine beside its rows."""
-        bounds = self.span_version, self.closed, self.safe, self.rows.size
-        return Mark(self.start, self.end, *bounds, self.frozen, self.heir, self.ended, self.absorbed).packed()
+        bounds = self.range_version, self.min_start_ts, self.safe_point, self.mvcc.size
+        return RangeState(
+            self.start,
+            self.end,
+            *bounds,
+            self.frozen_merge_id,
+            self.merge_target,
+            self.finished_merge_id,
+            self.committed_merge_id,
+        ).pack()
 
     @property
-    def moves(self) -> int:
+    def state_version(self) -> int:
         """How often the mark became another one; a size that is only a little off does not count."""
-        if abs(self.rows.size - self._marked_size) >= MARKED_SIZE_STEP_BYTES:
-            self._marked_size = self.rows.size
-            self._moves += 1
-        return self._moves
+        if abs(self.mvcc.size - self._persisted_size) >= SIZE_PERSIST_STEP_BYTES:
+            self._persisted_size = self.mvcc.size
+            self._state_version += 1
+        return self._state_version
 
     def span(self) -> tuple[bytes, bytes]:
         """The heads of this range: first <= head < last."""
-        return head(self.start), head(self.end)
+        return encode_key(self.start), encode_key(self.end)
 
-    def span_of(self, mark: bytes) -> tuple[bytes, bytes]:
+    def span_of_state(self, machine_state: bytes) -> tuple[bytes, bytes]:
         """The heads that a mark names."""
-        found = unpack_mark(mark)
-        return head(found.start), head(found.end)
+        state = unpack_range_state(machine_state)
+        return encode_key(state.start), encode_key(state.end)
 
     @property
     def size(self) -> int:
         """About how many bytes the rows hold; exact but for splits, which count each side as half."""
-        return self.rows.size
+        return self.mvcc.size
 
     @property
-    def descriptor(self) -> Descriptor:
+    def descriptor(self) -> RangeDescriptor:
         """The range as replies name it; its replicas are those of `configuration`, which the group sets."""
-        version, replicas = self.configuration.version, replicas_of(self.configuration)
-        return Descriptor(self.group, self.start, self.end, self.span_version, version, replicas)
+        version, replicas = self.configuration.version, replica_descriptors(self.configuration)
+        return RangeDescriptor(self.group_id, self.start, self.end, self.range_version, version, replicas)
 
-    def sample_split_key(self) -> tuple[bool, bytes | None]:
+    def find_size_split_key(self) -> tuple[bool, bytes | None]:
         """Walk on through the rows, with bounded work: (done, a key near the middle of the bytes if there is one)."""
-        if self._sampler is None:
-            self._sampler = Sampler(self.rows.view, self.start, self.end)
-        return self._sampler.step(self.rows.size)
+        if self._size_finder is None:
+            self._size_finder = SplitKeyFinder(self.mvcc.view, self.start, self.end)
+        return self._size_finder.step(self.mvcc.size)
 
-    def sample_load_key(self, now: float) -> tuple[bool, bytes | None]:
+    def find_load_split_key(self, now: float) -> tuple[bool, bytes | None]:
         """Watch the requests for a while: (done, a key near their middle if there is a useful one)."""
-        watched = self._load = self._load or LoadSampler(now)
-        if not watched.is_done(now):
+        finder = self._load_finder = self._load_finder or LoadSplitKeyFinder(now)
+        if not finder.is_done(now):
             return False, None
-        self._load = None
-        return True, watched.middle(self.start, self.end)
+        self._load_finder = None
+        return True, finder.split_key(self.start, self.end)
 
-    def _count(self, message: Any) -> None:
-        self.asked += 1
-        if self._load is not None and isinstance(message, Keyed):
-            self._load.take(message.reach())
+    def _record_request(self, message: Any) -> None:
+        self.request_count += 1
+        if self._load_finder is not None and isinstance(message, KeyedRequest):
+            self._load_finder.record(message.key_bounds())
 
     @property
-    def leading(self) -> LeaderMemory:
+    def active_leader_state(self) -> RangeLeaderState:
         """The leader's memory, where a rule needs it."""
-        assert self.memory is not None, f"group {self.group} has no leader memory: it does not lead"
-        return self.memory
+        assert self.leader_state is not None, f"group {self.group_id} has no leader memory: it does not lead"
+        return self.leader_state
 
     # -- leadership ----------------------------------------------------------------------------------------------------
 
-    def lead(self, term: int) -> None:
+    def on_become_leader(self, term: int) -> None:
         """L1 is done: memory begins, reads are served; writes wait for L2's tick."""
-        memory = LeaderMemory()
-        self.memory = memory
-        self._duties = [self._open(memory)]
+        leader_state = RangeLeaderState()
+        self.leader_state = leader_state
+        self._background_tasks = [self._enable_writes(leader_state)]
 
-    def follow(self) -> None:
+    def on_step_down(self) -> None:
         """Leadership is over, and its memory with it."""
-        self.memory = None
-        self._load = None
-        self._duties = ()
+        self.leader_state = None
+        self._load_finder = None
+        self._background_tasks = ()
 
-    def duties(self, now: float) -> Sequence[Flow[Any]]:
+    def background_tasks(self, now: float) -> Sequence[Coro[Any]]:
         """L2's tick, once for each leadership."""
-        duties, self._duties = self._duties, ()
-        return duties
+        tasks, self._background_tasks = self._background_tasks, ()
+        return tasks
 
-    def _open(self, memory: LeaderMemory) -> Flow[None]:
+    def _enable_writes(self, leader_state: RangeLeaderState) -> Coro[None]:
         """L2: a tick asked for after this leadership began becomes the low-water mark; then writes are let in."""
-        while self.memory is memory and not memory.open:
-            tick = yield from self._tick()
-            if tick is None:
-                yield Sleep(TICK_RETRY_SECONDS)
+        while self.leader_state is leader_state and not leader_state.writes_enabled:
+            ts = yield from self._get_timestamp()
+            if ts is None:
+                yield Sleep(TIMESTAMP_RETRY_SECONDS)
             else:
-                memory.raise_low(tick)
-                memory.open = True
+                leader_state.raise_low_water_mark(ts)
+                leader_state.writes_enabled = True
 
     # -- the two doors of the leader -----------------------------------------------------------------------------------
 
     def admit(self, request: Request, now: float) -> Proposal | Answer | Wait:
         """M1, M3 and L2, then the command's own rules."""
-        command: Command = request.message  # type: ignore[assignment]
-        if request.span != self.span_version or not command.within(self.start, self.end):
-            return Answer(self.refusal(request.span))
-        if self.frozen and not isinstance(command, WhileFrozen):
-            return Answer(NotYet())
-        memory = self.memory
-        assert memory is not None, f"group {self.group} was asked to admit a write: it does not lead"
-        if not memory.open:
-            return Wait(("open", self.group), self._open(memory))
-        self._count(command)
+        command: RangeCommand = request.message  # type: ignore[assignment]
+        if request.range_version != self.range_version or not command.within(self.start, self.end):
+            return Answer(self.routing_error(request.range_version))
+        if self.frozen_merge_id and not isinstance(command, AllowedWhileFrozen):
+            return Answer(RangeNotReady())
+        leader_state = self.leader_state
+        assert leader_state is not None, f"group {self.group_id} was asked to admit a write: it does not lead"
+        if not leader_state.writes_enabled:
+            return Wait(("open", self.group_id), self._enable_writes(leader_state))
+        self._record_request(command)
         return command.admit(self, request, now)
 
-    def read(self, request: Request, now: float) -> Answer | Wait | Permit:
+    def read(self, request: Request, now: float) -> Answer | Wait | GrantReadIndex:
         """M1 and M3, then the query's own rules."""
-        query: Query = request.message  # type: ignore[assignment]
-        if request.span != self.span_version or not query.within(self.start, self.end):
-            return Answer(self.refusal(request.span))
-        if self.frozen:
-            return Answer(NotYet())
-        self._count(query)
+        query: RangeQuery = request.message  # type: ignore[assignment]
+        if request.range_version != self.range_version or not query.within(self.start, self.end):
+            return Answer(self.routing_error(request.range_version))
+        if self.frozen_merge_id:
+            return Answer(RangeNotReady())
+        self._record_request(query)
         return query.read(self, request, now)
 
-    def refusal(self, span_version: int) -> StaleSpan | NotYet:
+    def routing_error(self, range_version: int) -> EpochNotMatch | RangeNotReady:
         """M1: what to answer to a message routed by that span version."""
-        if span_version > self.span_version or (self.frozen and span_version == self.span_version):
-            return NotYet()
-        return StaleSpan((self.descriptor,) if self._right is None else (self.descriptor, self._right))
+        if range_version > self.range_version or (self.frozen_merge_id and range_version == self.range_version):
+            return RangeNotReady()
+        return EpochNotMatch(
+            (self.descriptor,) if self._split_sibling is None else (self.descriptor, self._split_sibling)
+        )
 
-    def propose(self, request: Request, commit: int = 0, commits: Sequence[int] = ()) -> Proposal:
+    def propose(self, request: Request, commit_ts: int = 0, key_commit_ts: Sequence[int] = ()) -> Proposal:
         """An admitted command."""
-        first = stamp(request.span, commit, request.tick, len(commits))
-        return Proposal(first + Struct(f">{len(commits)}Q").pack(*commits) if commits else first)
+        first = pack_entry_header(request.range_version, commit_ts, request.ts, len(key_commit_ts))
+        return Proposal(first + Struct(f">{len(key_commit_ts)}Q").pack(*key_commit_ts) if key_commit_ts else first)
 
-    def wait_settled(self, intent: Intent, seconds: float = SETTLE_WAIT_SECONDS) -> Wait:
+    def wait_for_intent(self, intent: Intent, timeout: float = INTENT_WAIT_SECONDS) -> Wait:
         """Wait until somebody's intent is settled, which a flow behind sees to."""
-        return self._wait(("intent", intent.key, intent.id), self._settle(intent), seconds)
+        return self._wait(("intent", intent.key, intent.txn_id), self._resolve_intent(intent), timeout)
 
-    def wait_decided(self, name: bytes, seconds: float) -> Wait:
+    def wait_for_txn(self, txn_id: bytes, timeout: float) -> Wait:
         """Wait until the attempt has a verdict."""
-        return Wait(("verdict", name), None, seconds)
+        return Wait(("verdict", txn_id), None, timeout)
 
-    def wait_applied(self, key: bytes) -> Wait:
+    def wait_for_write(self, key: bytes) -> Wait:
         """R1: wait until a write of the key that is under way has been applied."""
-        return self._wait(("key", key), None, PENDING_WAIT_SECONDS)
+        return self._wait(("key", key), None, IN_FLIGHT_WAIT_SECONDS)
 
-    def _wait(self, token: tuple[Any, ...], flow: Flow[Any] | None, seconds: float) -> Wait:
-        self.leading.parked[token] = None
-        return Wait(token, flow, seconds)
+    def _wait(self, token: tuple[Any, ...], coroutine: Coro[Any] | None, timeout: float) -> Wait:
+        self.active_leader_state.parked[token] = None
+        return Wait(token, coroutine, timeout)
 
     # -- the state -----------------------------------------------------------------------------------------------------
 
-    def apply(self, body: bytes, request: Request | None) -> Applied:
+    def apply(self, body: bytes, request: Request | None) -> ApplyResult:
         """M1 again, then the command; what it had registered in leader memory is released in any case.
 
         A freeze raises the span version, so M1 also refuses whatever was let in before it (M3).
         """
-        commit, tick, span_version, count = _stamp.unpack_from(body)
-        commits = unpack_from(f">{count}Q", body, _stamp.size) if count else ()
-        command: Command = request.message if request is not None else decode_own(body[_stamp.size + 8 * count :])  # type: ignore[assignment]
-        if span_version == self.span_version and command.within(self.start, self.end):
-            applied = command.apply(self, commit, tick, commits)
+        commit_ts, request_ts, range_version, count = _ENTRY_HEADER.unpack_from(body)
+        key_commit_ts = unpack_from(f">{count}Q", body, _ENTRY_HEADER.size) if count else ()
+        command: RangeCommand = (
+            request.message if request is not None else decode_trusted(body[_ENTRY_HEADER.size + 8 * count :])
+        )  # type: ignore[assignment]
+        if range_version == self.range_version and command.within(self.start, self.end):
+            applied = command.apply(self, commit_ts, request_ts, key_commit_ts)
         else:
-            applied = Applied(self.refusal(span_version))
-        memory = self.memory
-        if memory is not None:
-            woken = command.release(memory, commit, commits)
+            applied = ApplyResult(self.routing_error(range_version))
+        leader_state = self.leader_state
+        if leader_state is not None:
+            woken = command.release(leader_state, commit_ts, key_commit_ts)
             if woken:
                 tokens = [("key", key) for key in woken]
-                applied.wakes = (*applied.wakes, *tokens)
+                applied.wake_tokens = (*applied.wake_tokens, *tokens)
         return applied
 
-    def make_quiet(self, until: int) -> None:
+    def raise_closed_ts(self, ts: int) -> None:
         """The leader let in no write at or below `until` any more, and all that it had let in is applied here."""
-        self.quiet = (self.span_version, max(until, self.quiet_until))
+        self.closed_state = (self.range_version, max(ts, self.closed_ts))
 
     @property
-    def quiet_until(self) -> int:
+    def closed_ts(self) -> int:
         """Up to when this replica may answer by itself; 0 where the span has changed since."""
-        span_version, until = self.quiet
-        return until if span_version == self.span_version else 0
+        range_version, ts = self.closed_state
+        return ts if range_version == self.range_version else 0
 
-    def settled(self, key: bytes, name: bytes) -> Sequence[Hashable]:
+    def intent_wake_tokens(self, key: bytes, txn_id: bytes) -> Sequence[Hashable]:
         """Inside apply: what to wake since the attempt's intent on the key is settled: it may be the primary's."""
-        token = ("intent", key, name)
-        decided = self.decided(name)
-        return (token, *decided) if self.memory is not None and self.memory.wake(token) else decided
+        token = ("intent", key, txn_id)
+        decided = self.txn_wake_tokens(txn_id)
+        return (token, *decided) if self.leader_state is not None and self.leader_state.wake(token) else decided
 
-    def decided(self, name: bytes) -> Sequence[Hashable]:
+    def txn_wake_tokens(self, txn_id: bytes) -> Sequence[Hashable]:
         """Inside apply: what to wake since the attempt has a verdict."""
-        return () if self.memory is None else (("verdict", name),)
+        return () if self.leader_state is None else (("verdict", txn_id),)
 
-    def raise_closed(self, until: int) -> None:
+    def raise_min_start_ts(self, ts: int) -> None:
         """F5's first step: from now on no attempt with S at or below `until` writes here."""
-        self.closed = max(self.closed, until)
-        self._moves += 1
+        self.min_start_ts = max(self.min_start_ts, ts)
+        self._state_version += 1
 
-    def raise_safe(self, until: int) -> None:
+    def raise_safe_point(self, ts: int) -> None:
         """F5's third step: nothing at all is taken from attempts with S at or below `until`."""
-        self.safe = max(self.safe, until)
-        self.raise_closed(until)
+        self.safe_point = max(self.safe_point, ts)
+        self.raise_min_start_ts(ts)
 
-    def split(self, at: bytes, group: int) -> tuple[Descriptor, bytes, Sequence[Hashable]]:
+    def split(self, split_key: bytes, group_id: int) -> tuple[RangeDescriptor, bytes, Sequence[Hashable]]:
         """Inside apply: keep [start, at) and give [at, end) to `group`: (the right side, its mark, tokens to wake).
 
         No row moves. `closed` and `safe` go with both sides, and so do the members. What was proposed for the right and
         is not yet applied meets M1 and is released then; who waits for a settlement is woken, to meet M1 too.
         """
-        assert self.start < at < self.end, f"{at!r} does not lie inside [{self.start!r}, {self.end!r})"
-        self.span_version += 1
-        right = self.rows.size // 2
-        mark = Mark(at, self.end, self.span_version, self.closed, self.safe, right).packed()
-        beside = self.descriptor.but(group=group, start=at)
-        self.end = at
-        self.rows.size -= right
-        self._forget_span()
-        self._right = beside  # for what later refusals name beside the left
-        return beside, mark, self._wake_sleepers()
+        assert self.start < split_key < self.end, f"{split_key!r} does not lie inside [{self.start!r}, {self.end!r})"
+        self.range_version += 1
+        right = self.mvcc.size // 2
+        machine_state = RangeState(
+            split_key, self.end, self.range_version, self.min_start_ts, self.safe_point, right
+        ).pack()
+        sibling = self.descriptor.replace(group_id=group_id, start=split_key)
+        self.end = split_key
+        self.mvcc.size -= right
+        self._on_span_changed()
+        self._split_sibling = sibling  # for what later refusals name beside the left
+        return sibling, machine_state, self._wake_intent_waiters()
 
     # -- merges (M3) -----------------------------------------------------------------------------------------------
 
     @property
-    def fixed(self) -> bool:
+    def membership_locked(self) -> bool:
         """The members stay: the range is frozen, or an entry of a merge, which counts on them, is under way."""
-        return self.frozen > 0 or (self.memory is not None and self.memory.merging > 0)
+        return self.frozen_merge_id > 0 or (
+            self.leader_state is not None and self.leader_state.merge_entries_in_flight > 0
+        )
 
-    def replaces(self, other: Machine) -> bool:
+    def has_absorbed(self, other: StateMachine) -> bool:
         """The other has been merged into this range, at once or by and by: it began where this range now goes on.
 
         A range never moves its start, so a key that one begins at is somebody else's only once the range is no more;
         and of two owners of a key the one with the larger span version came later.
         """
         return (
-            isinstance(other, RangeMachine)
+            isinstance(other, RangeStateMachine)
             and self.start < other.start < self.end
-            and self.span_version > other.span_version
+            and self.range_version > other.range_version
         )
 
-    def freeze(self, merge: int, heir: int) -> Sequence[Hashable]:
+    def prepare_merge(self, merge_id: int, merge_target: int) -> Sequence[Hashable]:
         """Inside apply: from now on nothing is read or written here. What was routed before it meets M1."""
-        assert not self.frozen, f"group {self.group} is frozen for merge {self.frozen} already"
-        self.frozen, self.heir = merge, heir
-        self.span_version += 1
-        self._moves += 1
-        return self._wake_sleepers()
+        assert not self.frozen_merge_id, f"group {self.group_id} is frozen for merge {self.frozen_merge_id} already"
+        self.frozen_merge_id, self.merge_target = merge_id, merge_target
+        self.range_version += 1
+        self._state_version += 1
+        return self._wake_intent_waiters()
 
-    def thaw(self, merge: int) -> None:
+    def abort_merge(self, merge_id: int) -> None:
         """Inside apply: the merge is over for ever, on whichever side this is; a frozen range serves again."""
-        self.ended = max(self.ended, merge)
-        if self.frozen == merge:
-            self.frozen = self.heir = 0
-        self._moves += 1
+        self.finished_merge_id = max(self.finished_merge_id, merge_id)
+        if self.frozen_merge_id == merge_id:
+            self.frozen_merge_id = self.merge_target = 0
+        self._state_version += 1
 
-    def absorb(self, merge: int, right: Descriptor, bounds: tuple[int, int, int], tick: int) -> Sequence[Hashable]:
+    def commit_merge(
+        self, merge_id: int, right: RangeDescriptor, right_state: tuple[int, int, int], request_ts: int
+    ) -> Sequence[Hashable]:
         """Inside apply: take over the span of a frozen range; `bounds` are its closed, safe and size. No row moves.
 
         `tick` was asked for after the right's leader had applied the freeze: larger than whatever was read there.
         """
-        assert self.end == right.start, f"group {right.group} begins at {right.start!r}, not at {self.end!r}"
-        assert merge > self.ended, f"merge {merge} is over here"
+        assert self.end == right.start, f"group {right.group_id} begins at {right.start!r}, not at {self.end!r}"
+        assert merge_id > self.finished_merge_id, f"merge {merge_id} is over here"
         self.end = right.end
-        self.span_version = max(self.span_version, right.span_version) + 1
-        self.ended = self.absorbed = merge
-        closed, safe, size = bounds
-        self.raise_closed(closed)
-        self.raise_safe(safe)
-        self.rows.size += size
-        self._forget_span()
-        if self.memory is not None:
-            self.memory.raise_low(tick)
-        return self._wake_sleepers()
+        self.range_version = max(self.range_version, right.range_version) + 1
+        self.finished_merge_id = self.committed_merge_id = merge_id
+        min_start_ts, safe_point, size = right_state
+        self.raise_min_start_ts(min_start_ts)
+        self.raise_safe_point(safe_point)
+        self.mvcc.size += size
+        self._on_span_changed()
+        if self.leader_state is not None:
+            self.leader_state.raise_low_water_mark(request_ts)
+        return self._wake_intent_waiters()
 
-    def renew(self, span_version: int, end: bytes, ended: int) -> None:
+    def unsafe_recover(self, range_version: int, end: bytes, finished_merge_id: int) -> None:
         """Inside apply: begin again after a recovery (ranges/renewal.py), in no merge, ending at `end`."""
-        assert span_version > self.span_version, "a span version rises"
+        assert range_version > self.range_version, "a span version rises"
         assert self.start < end <= self.end, "a recovery makes no range longer"
-        self.span_version, self.end = span_version, end
-        self.frozen = self.heir = 0
-        self.ended = max(self.ended, ended)
-        self._forget_span()
+        self.range_version, self.end = range_version, end
+        self.frozen_merge_id = self.merge_target = 0
+        self.finished_merge_id = max(self.finished_merge_id, finished_merge_id)
+        self._on_span_changed()
 
-    def _wake_sleepers(self) -> Sequence[Hashable]:
+    def _wake_intent_waiters(self) -> Sequence[Hashable]:
         """Who is parked, to meet M1; those parked on pending writes are woken as these are released."""
-        if self.memory is None:
+        if self.leader_state is None:
             return ()
-        gone = sorted(token for token in self.memory.parked if token[0] == "intent")
+        gone = sorted(token for token in self.leader_state.parked if token[0] == "intent")
         for token in gone:
-            del self.memory.parked[token]
+            del self.leader_state.parked[token]
         return gone

@@ -52,119 +52,133 @@ from collections.abc import Hashable, Sequence
 from typing import ClassVar
 
 from node.codec import Message
-from node.machine import Answer, Applied, Proposal, Request, StopGroup, Wait
+from node.machine import Answer, ApplyResult, Proposal, Request, StopGroup, Wait
 from node.messages import Done, Refused
-from ranges.asked import Command, WhileFrozen, Whole
-from ranges.descriptor import Descriptor
-from ranges.floors import LeaderMemory
-from ranges.machine import RangeMachine
+from ranges.asked import AllowedWhileFrozen, RangeCommand, RangeWide
+from ranges.descriptor import RangeDescriptor
+from ranges.floors import RangeLeaderState
+from ranges.machine import RangeStateMachine
 
 
-class _Step(Whole, Command):
+class _MergeCommand(RangeWide, RangeCommand):
     """What the four commands have in common: they hold the members still until applied."""
 
     __slots__ = ()
 
-    def admit(self, machine: RangeMachine, request: Request, now: float) -> Proposal | Answer | Wait:
+    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Every check stands in `apply`."""
-        machine.leading.merging += 1
+        machine.active_leader_state.merge_entries_in_flight += 1
         return machine.propose(request)
 
-    def release(self, memory: LeaderMemory, commit: int, commits: Sequence[int]) -> Sequence[bytes]:
+    def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
         """Applied or refused: the members may change again, unless the range is frozen."""
-        memory.merging -= 1
+        leader_state.merge_entries_in_flight -= 1
         return ()
 
 
-class Frozen(Message, frozen=True, tag=95):
+class PrepareMergeResponse(Message, frozen=True, tag=95):
     """The leader has applied the freeze; all that an heir must know, and that stays so until a thaw."""
 
-    right: Descriptor
-    closed: int
-    safe: int
+    right: RangeDescriptor
+    min_start_ts: int
+    safe_point: int
     size: int
 
 
-class Freeze(_Step, WhileFrozen, Message, frozen=True, tag=94):
+class PrepareMerge(_MergeCommand, AllowedWhileFrozen, Message, frozen=True, tag=94):
     """Command to the right side: refuse everything from now on, since `heir` may take over. -> Frozen | Refused"""
 
-    merge: int
-    heir: int
+    merge_id: int
+    merge_target: int
 
-    def apply(self, machine: RangeMachine, commit: int, tick: int, commits: Sequence[int]) -> Applied:
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
         """Once; a second copy is answered alike. Not after the merge is over, nor while members change."""
         wakes: Sequence[Hashable] = ()
-        if machine.frozen != self.merge:
-            if self.merge <= machine.ended or machine.frozen:
-                return Applied(Refused(f"group {machine.group}: merge {self.merge} is over, or another one came first"))
+        if machine.frozen_merge_id != self.merge_id:
+            if self.merge_id <= machine.finished_merge_id or machine.frozen_merge_id:
+                return ApplyResult(
+                    Refused(f"group {machine.group_id}: merge {self.merge_id} is over, or another one came first")
+                )
             if machine.configuration.outgoing or machine.configuration.learners:
-                return Applied(Refused(f"group {machine.group} changes its members: merge it when that is done"))
-            wakes = machine.freeze(self.merge, self.heir)
-        frozen = Frozen(machine.descriptor, machine.closed, machine.safe, machine.size)
-        return Applied(frozen, wakes)
+                return ApplyResult(Refused(f"group {machine.group_id} changes its members: merge it when that is done"))
+            wakes = machine.prepare_merge(self.merge_id, self.merge_target)
+        response = PrepareMergeResponse(machine.descriptor, machine.min_start_ts, machine.safe_point, machine.size)
+        return ApplyResult(response, wakes)
 
 
-class Absorbed(Message, frozen=True, tag=97):
+class MergeCommitted(Message, frozen=True, tag=97):
     """The merge has come about; the left side as it is now."""
 
-    left: Descriptor
+    left: RangeDescriptor
 
 
-class Absorb(_Step, Message, frozen=True, tag=96):
+class CommitMerge(_MergeCommand, Message, frozen=True, tag=96):
     """Command to the left side: take over the frozen right, if nothing has changed. -> Absorbed | Refused
 
     `right`, `closed`, `safe`, `size` are those of `Frozen`; `configuration` is the left's configuration version under
     which every replica was seen to hold its rows. The tick is the low-water mark (M3).
     """
 
-    wants_tick: ClassVar[bool] = True
-    merge: int
-    right: Descriptor
-    closed: int
-    safe: int
+    needs_timestamp: ClassVar[bool] = True
+    merge_id: int
+    right: RangeDescriptor
+    min_start_ts: int
+    safe_point: int
     size: int
-    configuration: int
+    configuration_version: int
 
-    def apply(self, machine: RangeMachine, commit: int, tick: int, commits: Sequence[int]) -> Applied:
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
         """Every replica at the same entry; on each node the right's replica ends with it."""
-        why = self._why_not(machine)
-        if why:
-            return Applied(Refused(f"group {machine.group} does not take over group {self.right.group}: {why}"))
-        wakes = machine.absorb(self.merge, self.right, (self.closed, self.safe, self.size), tick)
-        return Applied(Absorbed(machine.descriptor), wakes, (StopGroup(self.right.group, self.merge),))
+        reason = self._refusal_reason(machine)
+        if reason:
+            return ApplyResult(
+                Refused(f"group {machine.group_id} does not take over group {self.right.group_id}: {reason}")
+            )
+        wakes = machine.commit_merge(
+            self.merge_id, self.right, (self.min_start_ts, self.safe_point, self.size), request_ts
+        )
+        return ApplyResult(MergeCommitted(machine.descriptor), wakes, (StopGroup(self.right.group_id, self.merge_id),))
 
-    def _why_not(self, machine: RangeMachine) -> str:
+    def _refusal_reason(self, machine: RangeStateMachine) -> str:
         configuration, right = machine.configuration, self.right
-        if self.merge <= machine.ended:
-            return f"merge {self.merge} is over"
+        if self.merge_id <= machine.finished_merge_id:
+            return f"merge {self.merge_id} is over"
         if machine.end != right.start:
             return "they are no neighbours any more"
-        if configuration.version != self.configuration or configuration.outgoing or configuration.learners:
+        if configuration.version != self.configuration_version or configuration.outgoing or configuration.learners:
             return "its members have changed"
         if sorted(each.node for each in configuration.voters) != sorted(each.node for each in right.replicas):
             return "they lie on different nodes"
         return ""
 
 
-class Forgo(_Step, Message, frozen=True, tag=98):
+class AbortMerge(_MergeCommand, Message, frozen=True, tag=98):
     """Command to the left side: the merge is not to come about, unless it has. -> Done (never any more) | Absorbed"""
 
-    merge: int
+    merge_id: int
 
-    def apply(self, machine: RangeMachine, commit: int, tick: int, commits: Sequence[int]) -> Applied:
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
         """The first of this and `Absorb` wins."""
-        if self.merge == machine.absorbed:
-            return Applied(Absorbed(machine.descriptor))
-        machine.thaw(self.merge)
-        return Applied(Done())
+        if self.merge_id == machine.committed_merge_id:
+            return ApplyResult(MergeCommitted(machine.descriptor))
+        machine.abort_merge(self.merge_id)
+        return ApplyResult(Done())
 
 
-class Thaw(_Step, WhileFrozen, Message, frozen=True, tag=99):
+class RollbackMerge(_MergeCommand, AllowedWhileFrozen, Message, frozen=True, tag=99):
     """Command to the right side, after the left has forgone the merge: serve again, and never freeze for it. -> Done"""
 
-    merge: int
+    merge_id: int
 
-    def apply(self, machine: RangeMachine, commit: int, tick: int, commits: Sequence[int]) -> Applied:
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
         """Whether the freeze has been applied, or comes later."""
-        machine.thaw(self.merge)
-        return Applied(Done())
+        machine.abort_merge(self.merge_id)
+        return ApplyResult(Done())

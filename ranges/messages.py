@@ -6,19 +6,19 @@ Read next: ranges/machine.py.
 """
 
 from node.codec import Message
-from ranges.descriptor import Descriptor
+from ranges.descriptor import RangeDescriptor
 
 
-class StaleSpan(Message, frozen=True, tag=66):
+class EpochNotMatch(Message, frozen=True, tag=66):
     """The message's span version is not the range's, or its keys are elsewhere (M1). Changed nothing: definite.
 
     The descriptors are the range's own and, if it has just been split, its right side's.
     """
 
-    descriptors: tuple[Descriptor, ...]
+    descriptors: tuple[RangeDescriptor, ...]
 
 
-class NotYet(Message, frozen=True, tag=67):
+class RangeNotReady(Message, frozen=True, tag=67):
     """Send again, by newer routes: the message's span version is newer than what this replica has applied (M1), or
     the range is being merged (M3). Definite.
     """
@@ -32,10 +32,10 @@ class Intent(Message, frozen=True, tag=69):
     """
 
     key: bytes
-    id: bytes
-    S: int
-    age: int
-    commit: int
+    txn_id: bytes
+    start_ts: int
+    priority: int
+    commit_ts: int
     primary: bytes
-    keys: tuple[bytes, ...]
-    inside: bool
+    write_keys: tuple[bytes, ...]
+    reads_in_write_set: bool

@@ -7,32 +7,34 @@ Read next: ranges/merging.py.
 from collections.abc import Sequence
 
 from node.codec import Message
-from node.machine import Answer, Applied, Request
+from node.machine import Answer, ApplyResult, Request
 from node.messages import Done, Refused
-from ranges.asked import Command, WhileFrozen
-from ranges.machine import RangeMachine
+from ranges.asked import AllowedWhileFrozen, RangeCommand
+from ranges.machine import RangeStateMachine
 
 
-class Renew(Command, WhileFrozen, Message, frozen=True, tag=70):
+class UnsafeRecoverRange(RangeCommand, AllowedWhileFrozen, Message, frozen=True, tag=70):
     """Command: be newer than all that was ever known of this range, end at `end`, and be in no merge up to `ended`.
 
     The span version is larger than any that a lost replica may have come to, so that no route to what it had become
     leads here (M1). What lies behind `end` is a newer range's, elsewhere.
     """
 
-    span_version: int
+    range_version: int
     end: bytes
-    ended: int
+    finished_merge_id: int
 
     def within(self, start: bytes, end: bytes) -> bool:
         """The range may become shorter, never longer."""
         return start < self.end <= end
 
-    def admit(self, machine: RangeMachine, request: Request, now: float) -> Answer:
+    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Answer:
         """Nobody may order this of a range that lives."""
-        return Answer(Refused(f"group {machine.group} is not being recovered"))
+        return Answer(Refused(f"group {machine.group_id} is not being recovered"))
 
-    def apply(self, machine: RangeMachine, commit: int, tick: int, commits: Sequence[int]) -> Applied:
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
         """Once, as the first entry after the last that survived."""
-        machine.renew(self.span_version, self.end, self.ended)
-        return Applied(Done())
+        machine.unsafe_recover(self.range_version, self.end, self.finished_merge_id)
+        return ApplyResult(Done())

@@ -11,33 +11,35 @@ from dataclasses import dataclass
 from math import inf
 from typing import Any, TypeVar
 
-from node.config import CONTROL_GROUP
-from node.flow import BUSY_SECONDS_MAX, HERE, Flow, Send
-from node.messages import Busy, NoGroup, NotLeader
-from ranges.descriptor import Descriptor
-from ranges.directory import Directory
-from ranges.keys import FIRST_KEY
-from ranges.messages import NotYet, StaleSpan
-from ranges.pace import TRY_SECONDS_MAX, Pace, Pauses
-from ranges.placement.messages import Lookup, RoutesAre, Ticks, TicksAre
+from node.config import PD_GROUP_ID
+from node.flow import BUSY_SECONDS_MAX, LOCAL_NODE, Coro, Send
+from node.messages import Busy, GroupNotFound, NotLeader
+from ranges.descriptor import RangeDescriptor
+from ranges.directory import RangeCache
+from ranges.keys import MIN_KEY
+from ranges.messages import EpochNotMatch, RangeNotReady
+from ranges.pace import RPC_TIMEOUT_SECONDS_MAX, Backoff, RetryState
+from ranges.placement.messages import GetRoutes, GetTimestamps, RoutesResponse, TimestampsResponse
 
-TRY_SECONDS = 0.8  # for one copy, more behind many bytes; a dead leader costs no more before others are asked
-LATE_SECONDS = BUSY_SECONDS_MAX + 1.0  # a wait that ends later than this has seen the whole process stand still
+RPC_TIMEOUT_SECONDS = 0.8  # for one copy, more behind many bytes; a dead leader costs no more before others are asked
+# a wait that ends later than this has seen the whole process stand still
+PROCESS_STALL_SECONDS = BUSY_SECONDS_MAX + 1.0
 WRITES_PER_SECOND = 10_000  # of one message, at least
-LOOKUP_RANGES = 64  # descriptors asked for at once
-SILENT_SECONDS = 10.0  # for which somebody who was silent is asked last, unless it answers
-RESTED_SECONDS = 5.0  # without a timestamp that was told
-RENEW_SECONDS_MAX = 3_600.0  # a plain client hears an answer with its next operation, whenever that is
+LOOKUP_PREFETCH_RANGES = 64  # descriptors asked for at once
+UNRESPONSIVE_SECONDS = 10.0  # for which somebody who was silent is asked last, unless it answers
+TIMESTAMP_STALE_SECONDS = 5.0  # without a timestamp that was told
+PD_REFRESH_TIMEOUT_SECONDS = 3_600.0  # a plain client hears an answer with its next operation, whenever that is
 
 T = TypeVar("T")
 
-ONE_TICK = Ticks(1)
-MOVED = StaleSpan(())  # as a reply of `call`: the span version is no longer that of the first copy
-ROUTING = frozenset((NotLeader, NoGroup, Busy, NotYet, StaleSpan))  # what a caller never sees, but for MOVED
+GET_ONE_TIMESTAMP = GetTimestamps(1)
+MOVED = EpochNotMatch(())  # as a reply of `call`: the span version is no longer that of the first copy
+# what a caller never sees, but for MOVED
+ROUTING_ERRORS = frozenset((NotLeader, GroupNotFound, Busy, RangeNotReady, EpochNotMatch))
 
 
 @dataclass(slots=True)
-class Call:
+class SendResult:
     """What came of a message's copies.
 
     `reply` is the last one's answer, None if nobody answered in time. `open` counts the copies without a definite
@@ -45,26 +47,26 @@ class Call:
     """
 
     reply: Any = None
-    open: int = 0
-    span: int = 0
-    why: str = ""  # why a leader took nothing, for people: a full disk, or too much to do
+    ambiguous: int = 0
+    range_version: int = 0
+    reason: str = ""  # why a leader took nothing, for people: a full disk, or too much to do
 
 
-def _none_of(nodes: Sequence[int]) -> int:
+def _no_nearest(nodes: Sequence[int]) -> int:
     return 0
 
 
-def _missed(group: int, reply: Any) -> int | None:
+def _leaderless_group(group_id: int, reply: Any) -> int | None:
     """The group, if a copy has not met its leader."""
-    return group if reply is None or type(reply) is NotLeader else None
+    return group_id if reply is None or type(reply) is NotLeader else None
 
 
-def seconds_for(writes: int) -> float:
+def write_timeout(write_count: int) -> float:
     """For one copy with so many writes: another one, sent before they are done, is as much work again."""
-    return TRY_SECONDS + writes / WRITES_PER_SECOND
+    return RPC_TIMEOUT_SECONDS + write_count / WRITES_PER_SECOND
 
 
-def one(_: object) -> int:
+def unit_size(_: object) -> int:
     """The size of an item for `Router.group`, where they are only to be counted."""
     return 1
 
@@ -79,55 +81,66 @@ class Router:
        SILENT_SECONDS: it would cost as much for each range.
     """
 
-    __slots__ = ("_heard", "_pauses", "_silent", "chance", "directory", "near", "now", "told")
+    __slots__ = (
+        "_backoff",
+        "_latest_ts_at",
+        "_unresponsive_until",
+        "latest_ts",
+        "nearest_node",
+        "now",
+        "range_cache",
+        "rng",
+    )
 
-    def __init__(self, directory: Directory, chance: Callable[[], float], now: Callable[[], float]) -> None:
-        self.directory = directory
-        self.chance = chance
+    def __init__(self, range_cache: RangeCache, rng: Callable[[], float], now: Callable[[], float]) -> None:
+        self.range_cache = range_cache
+        self.rng = rng
         self.now = now
-        self._pauses = Pauses(chance, now)
-        self.told = 0
-        self._heard = -inf  # when it last rose
-        self._silent: dict[int, float] = {}  # nodes, and until when they are asked last
-        self.near: Callable[[Sequence[int]], int] = _none_of
+        self._backoff = Backoff(rng, now)
+        self.latest_ts = 0
+        self._latest_ts_at = -inf  # when it last rose
+        self._unresponsive_until: dict[int, float] = {}  # nodes, and until when they are asked last
+        self.nearest_node: Callable[[Sequence[int]], int] = _no_nearest
 
-    def hear(self, timestamp: int) -> None:
+    def observe_timestamp(self, timestamp: int) -> None:
         """A timestamp was told: everything handed out later is larger."""
-        if timestamp > self.told:
-            self.told = timestamp
-            self._heard = self.now()
+        if timestamp > self.latest_ts:
+            self.latest_ts = timestamp
+            self._latest_ts_at = self.now()
 
     @property
-    def has_rested(self) -> bool:
+    def is_timestamp_stale(self) -> bool:
         """Is `told` old? Whoever looks for a version of that time or later may find very many of a key."""
-        return self.now() - self._heard > RESTED_SECONDS
+        return self.now() - self._latest_ts_at > TIMESTAMP_STALE_SECONDS
 
-    def _pace(self, seconds: float = TRY_SECONDS) -> Pace:
-        return Pace(self.chance, seconds, {node for node, until in self._silent.items() if until > self.now()})
+    def _new_retry_state(self, timeout: float = RPC_TIMEOUT_SECONDS) -> RetryState:
+        return RetryState(
+            self.rng, timeout, {node for node, deadline in self._unresponsive_until.items() if deadline > self.now()}
+        )
 
-    def _has_answered(self, group: int, node: int) -> None:
-        self._silent.pop(node, None)
-        self._pauses.found(group)
-        if node != HERE:
-            self.directory.lead(group, node)
+    def _record_success(self, group_id: int, node: int) -> None:
+        self._unresponsive_until.pop(node, None)
+        self._backoff.end_outage(group_id)
+        if node != LOCAL_NODE:
+            self.range_cache.set_leader(group_id, node)
 
-    def _was_silent(self, group: int, node: int) -> None:
-        self._silent[node] = self.now() + SILENT_SECONDS
-        if self.directory.leaders.get(group) == node:
-            self.directory.depose(node)
+    def _record_timeout(self, group_id: int, node: int) -> None:
+        self._unresponsive_until[node] = self.now() + UNRESPONSIVE_SECONDS
+        if self.range_cache.leaders.get(group_id) == node:
+            self.range_cache.evict_leader(node)
 
-    def note(self, descriptor: Descriptor, node: int, reply: Any) -> None:
+    def record_failure(self, descriptor: RangeDescriptor, node: int, reply: Any) -> None:
         """A copy that its caller sent by itself came to nothing there: the next one shall go elsewhere."""
-        group = descriptor.group
+        group_id = descriptor.group_id
         if reply is None:
-            self._was_silent(group, node)
-        if reply is None or type(reply) is NoGroup:
+            self._record_timeout(group_id, node)
+        if reply is None or type(reply) is GroupNotFound:
             others = [each.node for each in descriptor.replicas if each.node != node]
-            self.directory.lead(group, others[int(self.chance() * len(others))] if others else 0)
+            self.range_cache.set_leader(group_id, others[int(self.rng() * len(others))] if others else 0)
         elif type(reply) is NotLeader:
-            self._learn_leader(group, node, reply)
-        elif type(reply) is StaleSpan:
-            self.directory.learn(reply.descriptors)
+            self._update_leader(group_id, node, reply)
+        elif type(reply) is EpochNotMatch:
+            self.range_cache.update(reply.descriptors)
 
     # -- ranges ----------------------------------------------------------------------------------------------------
 
@@ -135,215 +148,223 @@ class Router:
         self,
         key: bytes,
         message: Any,
-        seconds: float,
+        timeout: float,
         *,
-        call: Call | None = None,
-        follow: bool = True,
-        above_span: int = 0,
-        try_seconds: float = TRY_SECONDS,
-    ) -> Flow[Call]:
+        result: SendResult | None = None,
+        follow_range_change: bool = True,
+        newer_than_version: int = 0,
+        rpc_timeout: float = RPC_TIMEOUT_SECONDS,
+    ) -> Coro[SendResult]:
         """Send to the leader of the range that holds `key` until it is answered or `seconds` are over.
 
         `follow` False: it stops with MOVED where the span version is not that of the first copy: the message's keys may
         lie in several ranges. `above_span`: only under a larger one (M4). `call` goes on with an earlier call's count.
         """
-        call = call or Call()
-        call.reply = None
-        until, pace = self.now() + seconds, self._pace(try_seconds)
+        result = result or SendResult()
+        result.reply = None
+        deadline, retry = self.now() + timeout, self._new_retry_state(rpc_timeout)
         while True:
-            descriptor = self.directory.find(key)
-            if descriptor is None or descriptor.span_version <= above_span:
-                descriptor = yield from self.locate(key, until - self.now())
-            left = until - self.now()
-            if left <= 0:
-                return call
-            if descriptor is None or descriptor.span_version <= above_span:
-                yield self._pauses.sleep(pace, until)
+            descriptor = self.range_cache.find(key)
+            if descriptor is None or descriptor.range_version <= newer_than_version:
+                descriptor = yield from self.locate(key, deadline - self.now())
+            remaining = deadline - self.now()
+            if remaining <= 0:
+                return result
+            if descriptor is None or descriptor.range_version <= newer_than_version:
+                yield self._backoff.sleep(retry, deadline)
                 continue
-            if not follow and call.span and descriptor.span_version != call.span:
-                call.reply = MOVED
-                return call
-            node = self.directory.leaders.get(descriptor.group, 0)
-            if not node or node in pace.silent:
-                node = pace.next_node(node, tuple([each.node for each in descriptor.replicas]))
-            call.span = max(call.span, descriptor.span_version)
-            call.open += 1
-            reply = yield Send(node, descriptor.group, descriptor.span_version, message, min(pace.seconds, left))
-            until += self._slept(until - left + min(pace.seconds, left))
+            if not follow_range_change and result.range_version and descriptor.range_version != result.range_version:
+                result.reply = MOVED
+                return result
+            node = self.range_cache.leaders.get(descriptor.group_id, 0)
+            if not node or node in retry.unresponsive:
+                node = retry.next_node(node, tuple([each.node for each in descriptor.replicas]))
+            result.range_version = max(result.range_version, descriptor.range_version)
+            result.ambiguous += 1
+            reply = yield Send(
+                node, descriptor.group_id, descriptor.range_version, message, min(retry.timeout, remaining)
+            )
+            deadline += self._stall_seconds(deadline - remaining + min(retry.timeout, remaining))
             if reply is not None:
-                call.open -= 1
-                if type(reply) not in ROUTING:
-                    self._has_answered(descriptor.group, node)
-                    call.reply = reply
-                    return call
-            if (yield from self._mend(call, pace, key, descriptor, node, reply)):
-                yield self._pauses.sleep(pace, until, _missed(descriptor.group, reply))
-            if not follow and type(reply) is StaleSpan:
-                call.reply = MOVED
-                return call
+                result.ambiguous -= 1
+                if type(reply) not in ROUTING_ERRORS:
+                    self._record_success(descriptor.group_id, node)
+                    result.reply = reply
+                    return result
+            if (yield from self._handle_routing_error(result, retry, key, descriptor, node, reply)):
+                yield self._backoff.sleep(retry, deadline, _leaderless_group(descriptor.group_id, reply))
+            if not follow_range_change and type(reply) is EpochNotMatch:
+                result.reply = MOVED
+                return result
 
-    def _slept(self, due: float) -> float:
+    def _stall_seconds(self, due: float) -> float:
         """For how long this process stood still, as with its machine's lid closed, if a wait until `due` ends now: then
         nobody was asked, so the time for an answer is longer by that."""
         late = self.now() - due
-        return late if late > LATE_SECONDS else 0.0
+        return late if late > PROCESS_STALL_SECONDS else 0.0
 
-    def _mend(self, call: Call, pace: Pace, key: bytes, descriptor: Descriptor, node: int, reply: Any) -> Flow[bool]:
+    def _handle_routing_error(
+        self, result: SendResult, retry: RetryState, key: bytes, descriptor: RangeDescriptor, node: int, reply: Any
+    ) -> Coro[bool]:
         """Learn from a copy that was not answered, or sent on its way; whether to pause: the same may come again."""
-        group, directory = descriptor.group, self.directory
+        group_id, range_cache = descriptor.group_id, self.range_cache
         match reply:
             case None:
-                self._was_silent(group, node)
-                if pace.was_silent(node):
-                    yield from self.locate(key, TRY_SECONDS)
+                self._record_timeout(group_id, node)
+                if retry.record_timeout(node):
+                    yield from self.locate(key, RPC_TIMEOUT_SECONDS)
             case NotLeader(_, other, _):
-                known = directory.leaders.get(group, 0)
-                self._learn_leader(group, node, reply)
+                known = range_cache.leaders.get(group_id, 0)
+                self._update_leader(group_id, node, reply)
                 if not other:  # It may be cut off from the leader, and would delay the next query as well.
-                    pace.silent.add(node)
-                if pace.was_refused():
-                    directory.lead(group, 0)  # former replicas may name each other for ever
-                    yield from self.locate(key, TRY_SECONDS)
-                elif other and other not in (known, node) and pace.may_jump():
+                    retry.unresponsive.add(node)
+                if retry.record_redirect():
+                    range_cache.set_leader(group_id, 0)  # former replicas may name each other for ever
+                    yield from self.locate(key, RPC_TIMEOUT_SECONDS)
+                elif other and other not in (known, node) and retry.try_skip_delay():
                     return False
-            case NoGroup():
-                directory.lead(group, 0)
-                directory.forget(descriptor)
-            case StaleSpan(descriptors):
-                directory.learn(descriptors)
-                found = directory.find(key)
-                if pace.was_refused():
-                    yield from self.locate(key, TRY_SECONDS)  # it was split often: not one step for each
-                elif found is not descriptor and pace.may_jump():
+            case GroupNotFound():
+                range_cache.set_leader(group_id, 0)
+                range_cache.evict(descriptor)
+            case EpochNotMatch(descriptors):
+                range_cache.update(descriptors)
+                found = range_cache.find(key)
+                if retry.record_redirect():
+                    yield from self.locate(key, RPC_TIMEOUT_SECONDS)  # it was split often: not one step for each
+                elif found is not descriptor and retry.try_skip_delay():
                     return False
-                directory.forget(descriptor)
-            case NotYet():  # it is behind, or its range ends in a merge: group 0 hears of that
-                directory.lead(group, node)
-                yield from self.locate(key, TRY_SECONDS)
+                range_cache.evict(descriptor)
+            case RangeNotReady():  # it is behind, or its range ends in a merge: group 0 hears of that
+                range_cache.set_leader(group_id, node)
+                yield from self.locate(key, RPC_TIMEOUT_SECONDS)
             case _:  # Busy: the same one a little later
-                call.why = reply.why or "the leader of the range has too much to do"
-                directory.lead(group, node)
+                result.reason = reply.reason or "the leader of the range has too much to do"
+                range_cache.set_leader(group_id, node)
         return True
 
-    def locate(self, key: bytes, seconds: float) -> Flow[Descriptor | None]:
+    def locate(self, key: bytes, timeout: float) -> Coro[RangeDescriptor | None]:
         """Ask group 0 where the key is; None if it does not say in time."""
-        reply = yield from self.control(Lookup(key, LOOKUP_RANGES), seconds)
-        if type(reply) is not RoutesAre:
+        reply = yield from self.call_pd(GetRoutes(key, LOOKUP_PREFETCH_RANGES), timeout)
+        if type(reply) is not RoutesResponse:
             return None
-        self._learn_routes(reply)
-        return self.directory.find(key)
+        self._update_routes(reply)
+        return self.range_cache.find(key)
 
-    def renew(self) -> Flow[None]:
+    def refresh_pd_nodes(self) -> Coro[None]:
         """Ask once where group 0 is by now. Silence says nothing of who leads."""
-        node = self.directory.leaders.get(CONTROL_GROUP, HERE)
-        reply = yield Send(node, CONTROL_GROUP, 0, Lookup(FIRST_KEY, 1), RENEW_SECONDS_MAX)
-        if type(reply) is RoutesAre:
-            self._learn_routes(reply)
+        node = self.range_cache.leaders.get(PD_GROUP_ID, LOCAL_NODE)
+        reply = yield Send(node, PD_GROUP_ID, 0, GetRoutes(MIN_KEY, 1), PD_REFRESH_TIMEOUT_SECONDS)
+        if type(reply) is RoutesResponse:
+            self._update_routes(reply)
         elif reply is not None:
-            self._learn_leader(CONTROL_GROUP, node, reply)
+            self._update_leader(PD_GROUP_ID, node, reply)
 
-    def _learn_routes(self, reply: RoutesAre) -> None:
-        directory = self.directory
-        directory.learn_addresses(reply.addresses)
-        directory.learn_control(reply.control)
-        directory.learn(reply.descriptors)
+    def _update_routes(self, reply: RoutesResponse) -> None:
+        range_cache = self.range_cache
+        range_cache.update_addresses(reply.addresses)
+        range_cache.update_pd_nodes(reply.pd_nodes)
+        range_cache.update(reply.descriptors)
         for descriptor, node in zip(reply.descriptors, reply.leaders, strict=False):
-            if node and descriptor.group not in directory.leaders:
-                directory.lead(descriptor.group, node)
+            if node and descriptor.group_id not in range_cache.leaders:
+                range_cache.set_leader(descriptor.group_id, node)
 
-    def group(
+    def batch_by_range(
         self, items: Sequence[T], key: Callable[[T], bytes], size: Callable[[T], int], size_max: int
-    ) -> Flow[list[tuple[T, ...]]]:
+    ) -> Coro[list[tuple[T, ...]]]:
         """Cut items that ascend by key into runs that lie in one range each and are at most so large.
 
         A single larger item is a run alone; so is one whose range nobody can tell in time.
         """
-        groups: list[tuple[T, ...]] = []
-        first, room, end, until = 0, size_max, b"", self.now() + TRY_SECONDS_MAX
-        for place, item in enumerate(items):
+        batches: list[tuple[T, ...]] = []
+        first, room, end, deadline = 0, size_max, b"", self.now() + RPC_TIMEOUT_SECONDS_MAX
+        for index, item in enumerate(items):
             own, needs = key(item), size(item)
             if own >= end or room < needs:
-                if place > first:
-                    groups.append(tuple(items[first:place]))
-                first, room = place, size_max
-                found = self.directory.find(own)
+                if index > first:
+                    batches.append(tuple(items[first:index]))
+                first, room = index, size_max
+                found = self.range_cache.find(own)
                 if found is None:
-                    found = yield from self.locate(own, until - self.now())
+                    found = yield from self.locate(own, deadline - self.now())
                 end = own + b"\x00" if found is None else found.end
             room -= needs
         if items:
-            groups.append(tuple(items[first:]))
-        return groups
+            batches.append(tuple(items[first:]))
+        return batches
 
-    def call_group(self, descriptor: Descriptor, message: Any, seconds: float) -> Flow[Any]:
+    def call_group(self, descriptor: RangeDescriptor, message: Any, timeout: float) -> Coro[Any]:
         """Send to the leader of this very group, under this span version. None: nobody answered in time.
 
         A `StaleSpan` is handed back: the order was meant for what the group was.
         """
         nodes = tuple(each.node for each in descriptor.replicas)
-        return (yield from self._ask(descriptor.group, descriptor.span_version, nodes, message, seconds))
+        return (
+            yield from self._call_with_retry(descriptor.group_id, descriptor.range_version, nodes, message, timeout)
+        )
 
     # -- group 0 ---------------------------------------------------------------------------------------------------
 
-    def control(self, message: Any, seconds: float) -> Flow[Any]:
+    def call_pd(self, message: Any, timeout: float) -> Coro[Any]:
         """Send to group 0's leader; None if nobody answered in time. Raises ValueError for what breaks a limit."""
         message.check()
-        return (yield from self._ask(CONTROL_GROUP, 0, None, message, seconds))
+        return (yield from self._call_with_retry(PD_GROUP_ID, 0, None, message, timeout))
 
-    def ticks(self, count: int = 1, seconds: float = TRY_SECONDS_MAX) -> Flow[int | None]:
+    def get_timestamps(self, count: int = 1, timeout: float = RPC_TIMEOUT_SECONDS_MAX) -> Coro[int | None]:
         """So many ticks, asked for now (O3): the first, the others follow by whole ticks; None if none came in time."""
-        message, directory = ONE_TICK if count == 1 else Ticks(count), self.directory
-        reply, node = None, directory.leaders.get(CONTROL_GROUP, 0)
+        message, range_cache = GET_ONE_TIMESTAMP if count == 1 else GetTimestamps(count), self.range_cache
+        reply, node = None, range_cache.leaders.get(PD_GROUP_ID, 0)
         if node:  # with a known leader one Send, no further layer: every transaction passes here
-            first_seconds = min(TRY_SECONDS, seconds)
-            reply = yield Send(node, CONTROL_GROUP, 0, message, first_seconds)
-            if type(reply) is not TicksAre:
-                self._learn_leader(CONTROL_GROUP, node, reply)
-                seconds -= first_seconds if reply is None else 0.0
-        if type(reply) is not TicksAre:
-            reply = yield from self._ask(CONTROL_GROUP, 0, None, message, seconds)
-        if type(reply) is not TicksAre:
+            first_timeout = min(RPC_TIMEOUT_SECONDS, timeout)
+            reply = yield Send(node, PD_GROUP_ID, 0, message, first_timeout)
+            if type(reply) is not TimestampsResponse:
+                self._update_leader(PD_GROUP_ID, node, reply)
+                timeout -= first_timeout if reply is None else 0.0
+        if type(reply) is not TimestampsResponse:
+            reply = yield from self._call_with_retry(PD_GROUP_ID, 0, None, message, timeout)
+        if type(reply) is not TimestampsResponse:
             return None
         first: int = reply.first
-        self.hear(first)
+        self.observe_timestamp(first)
         return first
 
-    def _ask(self, group: int, span: int, nodes: tuple[int, ...] | None, message: Any, seconds: float) -> Flow[Any]:
-        directory, until = self.directory, self.now() + seconds
-        pace = self._pace()
+    def _call_with_retry(
+        self, group_id: int, range_version: int, nodes: tuple[int, ...] | None, message: Any, timeout: float
+    ) -> Coro[Any]:
+        range_cache, deadline = self.range_cache, self.now() + timeout
+        retry = self._new_retry_state()
         while True:
-            members = directory.control if nodes is None else nodes
-            hint = directory.leaders.get(group, 0)
-            left = until - self.now()
-            if left <= 0:
+            members = range_cache.pd_nodes if nodes is None else nodes
+            hint = range_cache.leaders.get(group_id, 0)
+            remaining = deadline - self.now()
+            if remaining <= 0:
                 return None
             # All known members of group 0 may be gone: any node, or a client's seed, may know those of today. The one
             # at hand may be as wrong as we are.
-            spares = directory.nodes if nodes is None and members else None
-            node, patience = pace.next_node(hint, members, spares), pace.seconds
-            reply = yield Send(node, group, span, message, min(patience, left))
-            until += self._slept(until - left + min(patience, left))
+            fallback_nodes = range_cache.nodes if nodes is None and members else None
+            node, rpc_timeout = retry.next_node(hint, members, fallback_nodes), retry.timeout
+            reply = yield Send(node, group_id, range_version, message, min(rpc_timeout, remaining))
+            deadline += self._stall_seconds(deadline - remaining + min(rpc_timeout, remaining))
             kind = type(reply)
-            if reply is not None and (kind not in ROUTING or kind is StaleSpan):
-                self._has_answered(group, node)
+            if reply is not None and (kind not in ROUTING_ERRORS or kind is EpochNotMatch):
+                self._record_success(group_id, node)
                 return reply
             if reply is None:
-                pace.was_silent(node)
+                retry.record_timeout(node)
             elif kind is NotLeader and not reply.node:
-                pace.silent.add(node)  # it knows nobody, or was not even reached
-            self._learn_leader(group, node, reply)
-            if kind is NotLeader and reply.node and reply.node not in (hint, node) and pace.may_jump():
+                retry.unresponsive.add(node)  # it knows nobody, or was not even reached
+            self._update_leader(group_id, node, reply)
+            if kind is NotLeader and reply.node and reply.node not in (hint, node) and retry.try_skip_delay():
                 continue
-            yield self._pauses.sleep(pace, until, _missed(group, reply))
+            yield self._backoff.sleep(retry, deadline, _leaderless_group(group_id, reply))
 
-    def _learn_leader(self, group: int, node: int, reply: Any) -> None:
+    def _update_leader(self, group_id: int, node: int, reply: Any) -> None:
         """What a copy that was not answered, or sent on its way, says of who leads."""
-        kind, directory = type(reply), self.directory
+        kind, range_cache = type(reply), self.range_cache
         if reply is None:
-            self._was_silent(group, node)
+            self._record_timeout(group_id, node)
         if kind is NotLeader:
             if reply.address:
-                directory.learn_addresses(((reply.node, reply.address),))
-            directory.lead(group, reply.node if reply.node != node else 0)
-        elif reply is None or kind is NoGroup:
-            directory.lead(group, 0)
+                range_cache.update_addresses(((reply.node, reply.address),))
+            range_cache.set_leader(group_id, reply.node if reply.node != node else 0)
+        elif reply is None or kind is GroupNotFound:
+            range_cache.set_leader(group_id, 0)

@@ -11,9 +11,9 @@ from functools import reduce
 from typing import Any
 
 from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.functions import limited
-from sql_lite_frontend.types import NUMBERS, Type
-from sql_lite_frontend.values import CONTEXT, ZERO, integer, numeric, real
+from sql_lite_frontend.functions import check_text_length
+from sql_lite_frontend.types import NUMBER_TYPES, Type
+from sql_lite_frontend.values import DECIMAL_CONTEXT, ZERO, check_integer, check_real, normalize_numeric
 
 
 class Count:
@@ -22,7 +22,7 @@ class Count:
     def __init__(self) -> None:
         self.total: Any = 0
 
-    def take(self, values: list[Any]) -> None:
+    def update(self, values: list[Any]) -> None:
         """More values, none of them NULL."""
         self.total += len(values)
 
@@ -37,7 +37,7 @@ class Sum(Count):
     def __init__(self) -> None:
         self.total = None
 
-    def take(self, values: list[Any]) -> None:
+    def update(self, values: list[Any]) -> None:
         """More values, none of them NULL. Raises 22003."""
         if not values:
             return
@@ -49,13 +49,15 @@ class Sum(Count):
         elif type(values[0]) is int:
             self.total = sum(values, self.total or 0)
         else:
-            self.total = numeric(reduce(CONTEXT.add, values, ZERO if self.total is None else self.total))
+            self.total = normalize_numeric(
+                reduce(DECIMAL_CONTEXT.add, values, ZERO if self.total is None else self.total)
+            )
 
     def result(self) -> Any:
         """The value of the aggregate. Raises 22003."""
         if self.total is None or type(self.total) is Decimal:
             return self.total
-        return integer(self.total) if type(self.total) is int else real(self.total)
+        return check_integer(self.total) if type(self.total) is int else check_real(self.total)
 
 
 class Average(Sum):
@@ -65,117 +67,117 @@ class Average(Sum):
         super().__init__()
         self._count = 0
 
-    def take(self, values: list[Any]) -> None:
+    def update(self, values: list[Any]) -> None:
         """More values, none of them NULL."""
         self._count += len(values)
-        super().take(values)
+        super().update(values)
 
     def result(self) -> Any:
         """The value of the aggregate."""
         if self.total is None:
             return None
         if type(self.total) is Decimal:
-            return numeric(CONTEXT.divide(self.total, self._count))
+            return normalize_numeric(DECIMAL_CONTEXT.divide(self.total, self._count))
         return self.total / self._count
 
 
-class Least(Count):
+class Min(Count):
     """MIN."""
 
     def __init__(self) -> None:
         self.total = None
 
-    def take(self, values: list[Any]) -> None:
+    def update(self, values: list[Any]) -> None:
         """More values, none of them NULL."""
         if values:
             found = min(values)
             self.total = found if self.total is None else min(self.total, found)
 
 
-class Greatest(Least):
+class Max(Min):
     """MAX."""
 
-    def take(self, values: list[Any]) -> None:
+    def update(self, values: list[Any]) -> None:
         """More values, none of them NULL."""
         if values:
             found = max(values)
             self.total = found if self.total is None else max(self.total, found)
 
 
-class Distinct:
+class DistinctAggregate:
     """Any other aggregate, of each value once."""
 
     def __init__(self, inner: Count) -> None:
         self._inner = inner
         self.seen: dict[Any, None] = {}
 
-    def take(self, values: list[Any]) -> None:
+    def update(self, values: list[Any]) -> None:
         """More values, none of them NULL."""
         seen = self.seen
-        fresh = [value for value in dict.fromkeys(values) if value not in seen]
-        seen.update(dict.fromkeys(fresh))
-        self._inner.take(fresh)
+        unseen = [value for value in dict.fromkeys(values) if value not in seen]
+        seen.update(dict.fromkeys(unseen))
+        self._inner.update(unseen)
 
     def result(self) -> Any:
         """The value of the aggregate."""
         return self._inner.result()
 
 
-class Joined(Count):
+class StringAgg(Count):
     """GROUP_CONCAT: texts one behind another, in the order in which they come."""
 
     def __init__(self, separator: str) -> None:
         self.total = None
         self._separator = separator
 
-    def take(self, values: list[Any]) -> None:
+    def update(self, values: list[Any]) -> None:
         """More values, none of them NULL."""
         if values:
             some = self._separator.join(values)
-            self.total = limited(some if self.total is None else self.total + self._separator + some)
+            self.total = check_text_length(some if self.total is None else self.total + self._separator + some)
 
 
-class Spread(Count):
+class Variance(Count):
     """VARIANCE, and with `root` STDDEV, of a sample or of all there is (`whole`), by Welford's sums."""
 
-    def __init__(self, whole: bool, root: bool) -> None:
+    def __init__(self, population: bool, stddev: bool) -> None:
         super().__init__()
-        self._whole, self._root = whole, root
-        self._mean = self._squares = 0.0
+        self._population, self._stddev = population, stddev
+        self._mean = self._sum_squares = 0.0
 
-    def take(self, values: list[Any]) -> None:
+    def update(self, values: list[Any]) -> None:
         """More values, none of them NULL."""
         for value in map(float, values):
             self.total += 1
-            away = value - self._mean
-            self._mean += away / self.total
-            self._squares += away * (value - self._mean)
+            delta = value - self._mean
+            self._mean += delta / self.total
+            self._sum_squares += delta * (value - self._mean)
 
     def result(self) -> Any:
         """The value of the aggregate; NULL of too few values."""
-        count = self.total if self._whole else self.total - 1
+        count = self.total if self._population else self.total - 1
         if count < 1:
             return None
-        found = real(self._squares / count)
-        return math.sqrt(found) if self._root else found
+        found = check_real(self._sum_squares / count)
+        return math.sqrt(found) if self._stddev else found
 
 
 AGGREGATES: dict[str, Callable[..., Count]] = {
     "count": Count,
     "sum": Sum,
     "avg": Average,
-    "min": Least,
-    "max": Greatest,
-    "bool_and": Least,
-    "bool_or": Greatest,
-    "group_concat": Joined,
-    "string_agg": Joined,
-    "stddev": lambda: Spread(False, True),
-    "stddev_pop": lambda: Spread(True, True),
-    "variance": lambda: Spread(False, False),
-    "var_pop": lambda: Spread(True, False),
+    "min": Min,
+    "max": Max,
+    "bool_and": Min,
+    "bool_or": Max,
+    "group_concat": StringAgg,
+    "string_agg": StringAgg,
+    "stddev": lambda: Variance(False, True),
+    "stddev_pop": lambda: Variance(True, True),
+    "variance": lambda: Variance(False, False),
+    "var_pop": lambda: Variance(True, False),
 }
-JOINING = ("group_concat", "string_agg")  # they take a separator
+STRING_AGGREGATES = ("group_concat", "string_agg")  # they take a separator
 
 
 def aggregate_type(name: str, argument: Type) -> Type | None:
@@ -184,11 +186,11 @@ def aggregate_type(name: str, argument: Type) -> Type | None:
         return Type.INTEGER
     if name in ("min", "max"):
         return argument
-    if name in JOINING:
+    if name in STRING_AGGREGATES:
         return Type.TEXT
     if name in ("bool_and", "bool_or"):
         return Type.BOOLEAN if argument in (Type.BOOLEAN, Type.NULL) else None
-    if argument not in (*NUMBERS, Type.NULL):
+    if argument not in (*NUMBER_TYPES, Type.NULL):
         return None
     if name == "avg":
         return argument if argument in (Type.EXACT_REAL, Type.NUMERIC) else Type.REAL

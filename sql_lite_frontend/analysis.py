@@ -9,74 +9,74 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from node.flow import Flow
+from node.flow import Coro
 from sql_lite_frontend import plan
 from sql_lite_frontend.expressions import Rows
-from sql_lite_frontend.operators import Execution, Maker, Operator
+from sql_lite_frontend.operators import ExecutionContext, Operator, OperatorFactory
 
 
 @dataclass(slots=True)
-class Figure:
+class OperatorStats:
     """What one node of a plan did. `times`: how often it was begun; `seconds`: with its sources'."""
 
-    times: int = 0
+    loops: int = 0
     rows: int = 0
     batches: int = 0
     seconds: float = 0.0
 
 
-class Watch:
+class Profiler:
     """The figures of a plan's nodes, by the identity of the node; `now` in seconds."""
 
     def __init__(self, now: Callable[[], float]) -> None:
         self.now = now
-        self.figures: dict[int, Figure] = {}
+        self.node_stats: dict[int, OperatorStats] = {}
 
-    def over(self, node: Any, make: Maker) -> Maker:
+    def instrument(self, node: Any, factory: OperatorFactory) -> OperatorFactory:
         """The node's maker, watched."""
-        figure = self.figures[id(node)] = Figure()
+        stats = self.node_stats[id(node)] = OperatorStats()
 
-        def watched(execution: Execution) -> Operator:
-            figure.times += 1
-            return Watched(make(execution), figure, self.now)
+        def watched(execution: ExecutionContext) -> Operator:
+            stats.loops += 1
+            return ProfiledOperator(factory(execution), stats, self.now)
 
         return watched
 
-    def note(self, node: Any) -> str:
+    def annotation(self, node: Any) -> str:
         """What is told of a node; nothing of one whose rows another fetches."""
-        figure = self.figures.get(id(node))
-        if figure is None or not figure.times:
+        stats = self.node_stats.get(id(node))
+        if stats is None or not stats.loops:
             return ""
-        own = figure.seconds - sum(
-            [self.figures[id(each)].seconds for each in plan.sources(node) if id(each) in self.figures]
+        own = stats.seconds - sum(
+            [self.node_stats[id(each)].seconds for each in plan.children(node) if id(each) in self.node_stats]
         )
-        often = "" if figure.times == 1 else f", {figure.times:,} times"
-        plural = "" if figure.batches == 1 else "es"
-        return f"rows {figure.rows:,} in {figure.batches:,} batch{plural}{often}, {max(0.0, own) * 1000:.1f} ms"
+        often = "" if stats.loops == 1 else f", {stats.loops:,} times"
+        plural = "" if stats.batches == 1 else "es"
+        return f"rows {stats.rows:,} in {stats.batches:,} batch{plural}{often}, {max(0.0, own) * 1000:.1f} ms"
 
 
-class Watched:
+class ProfiledOperator:
     """An operator, and a figure that counts what it does."""
 
-    def __init__(self, operator: Operator, figure: Figure, now: Callable[[], float]) -> None:
+    def __init__(self, operator: Operator, stats: OperatorStats, now: Callable[[], float]) -> None:
         self._operator = operator
-        self._figure = figure
+        self._stats = stats
         self._now = now
-        self.over = operator.over
+        self.exhausted = operator.exhausted
 
-    def next(self) -> Flow[Rows | None]:
+    def next(self) -> Coro[Rows | None]:
         """The operator's rows."""
-        began, figure = self._now(), self._figure
+        started, stats = self._now(), self._stats
         rows = yield from self._operator.next()
-        figure.seconds += self._now() - began
-        self.over = self._operator.over
+        stats.seconds += self._now() - started
+        self.exhausted = self._operator.exhausted
         if rows is not None:
-            figure.batches += 1
-            figure.rows += len(rows)
+            stats.batches += 1
+            stats.rows += len(rows)
         return rows
 
 
-def counted(source: Operator) -> Flow[int]:
+def count_rows(source: Operator) -> Coro[int]:
     """How many rows come, all of which are thrown away."""
     count = 0
     while (rows := (yield from source.next())) is not None:

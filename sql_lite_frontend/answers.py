@@ -9,127 +9,137 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from node.flow import Flow
+from node.flow import Coro
 from sql_lite_frontend import plan
 from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.expressions import Among, OnRows, Rows, tuples
-from sql_lite_frontend.limits import HELD_BYTES_MAX
-from sql_lite_frontend.operators import Execution, Held, Maker, Operator, row_bytes
+from sql_lite_frontend.expressions import BatchFunction, InSet, Rows, compile_projection
+from sql_lite_frontend.limits import OPERATOR_MEMORY_MAX
+from sql_lite_frontend.operators import ExecutionContext, MemoryTracker, Operator, OperatorFactory, estimate_row_bytes
 
-LATER = ("21", "22")  # classes of errors that are an answer
-Values = tuple[Any, ...]
+DEFERRED_ERROR_CLASSES = ("21", "22")  # classes of errors that are an answer
+CorrelationKey = tuple[Any, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class CompiledInitPlan:
     """A subquery that is answered before its statement, and which parameter the answer is."""
 
-    form: str
-    place: int
-    make: Maker
+    kind: str
+    position: int
+    factory: OperatorFactory
 
 
-def answered(answers: Sequence[Answer], more: int, execution: Execution) -> Flow[Execution]:
+def run_init_plans(
+    init_plans: Sequence[CompiledInitPlan], extra_params: int, execution: ExecutionContext
+) -> Coro[ExecutionContext]:
     """The execution with the answers of all subqueries that need nothing from outside."""
-    given = [*execution.given, *(None,) * more]
-    made = Execution(execution.transaction, given)
-    for each in answers:
-        given[each.place] = yield from answer(each.form, each.make(made))
+    params = [*execution.params, *(None,) * extra_params]
+    made = ExecutionContext(execution.transaction, params)
+    for each in init_plans:
+        params[each.position] = yield from evaluate_subquery(each.kind, each.factory(made))
     return made
 
 
-def answer(form: str, source: Operator) -> Flow[Any]:
+def evaluate_subquery(kind: str, source: Operator) -> Coro[Any]:
     """What the rows of a subquery say: one value, whether there is one, or all of them."""
     try:
-        if form == "in":
-            return (yield from _all(source))
-        rows = yield from _some(source, 1 if form == "exists" else 2)
-        if form == "exists":
+        if kind == "in":
+            return (yield from _collect_values(source))
+        rows = yield from _read_rows(source, 1 if kind == "exists" else 2)
+        if kind == "exists":
             return bool(rows)
         if len(rows) > 1:
             raise SqlError("21000", "a subquery as a value gave more than one row", hint="LIMIT 1, or IN")
         return rows[0][0] if rows else None
     except SqlError as error:
-        if error.state[:2] in LATER:
+        if error.state[:2] in DEFERRED_ERROR_CLASSES:
             return error
         raise
 
 
-def _some(source: Operator, count: int) -> Flow[Rows]:
-    found: Rows = []
-    while len(found) < count and (rows := (yield from source.next())) is not None:
-        found += rows
-    return found
+def _read_rows(source: Operator, count: int) -> Coro[Rows]:
+    result: Rows = []
+    while len(result) < count and (rows := (yield from source.next())) is not None:
+        result += rows
+    return result
 
 
-def _all(source: Operator) -> Flow[Among]:
-    held, found = Held("a subquery of IN"), set[Any]()
+def _collect_values(source: Operator) -> Coro[InSet]:
+    memory, result = MemoryTracker("a subquery of IN"), set[Any]()
     while (rows := (yield from source.next())) is not None:
-        fresh = {row for row in rows if row[0] not in found}
-        held.add(list(fresh))
-        found.update(row[0] for row in fresh)
-    return Among(frozenset(found - {None}), None in found)
+        fresh = {row for row in rows if row[0] not in result}
+        memory.add(list(fresh))
+        result.update(row[0] for row in fresh)
+    return InSet(frozenset(result - {None}), None in result)
 
 
-class Apply:
+class ApplyOperator:
     """Each row, and behind it the answer of a subquery for some of its values.
 
     1. A subquery is carried out once for each combination of values, as long as its answers may be held.
     """
 
-    def __init__(self, execution: Execution, source: Operator, node: plan.Apply, keys: OnRows, query: Maker) -> None:
+    def __init__(
+        self,
+        execution: ExecutionContext,
+        source: Operator,
+        node: plan.Apply,
+        keys: BatchFunction,
+        query: OperatorFactory,
+    ) -> None:
         self._execution = execution
         self._source = source
-        self._form, self._places = node.form, node.places
+        self._kind, self._positions = node.kind, node.positions
         self._keys = keys
         self._query = query
-        self._answers: dict[Values, Any] = {}
+        self._results: dict[CorrelationKey, Any] = {}
         self._bytes = 0
-        self.over = False
+        self.exhausted = False
 
-    def next(self) -> Flow[Rows | None]:
+    def next(self) -> Coro[Rows | None]:
         """The next rows."""
         rows = yield from self._source.next()
-        self.over = self._source.over
+        self.exhausted = self._source.exhausted
         if rows is None:
             return None
-        keys = self._keys(rows, self._execution.given)
-        wanted = dict.fromkeys(keys)
-        for key in wanted:
-            if key not in self._answers:
-                found = yield from self._answer(key)
-                self._keep(key, found, wanted)
-        answers = self._answers
-        return [(*row, answers[key]) for row, key in zip(rows, keys, strict=True)]
+        keys = self._keys(rows, self._execution.params)
+        needed = dict.fromkeys(keys)
+        for key in needed:
+            if key not in self._results:
+                result = yield from self._evaluate(key)
+                self._cache_result(key, result, needed)
+        results = self._results
+        return [(*row, results[key]) for row, key in zip(rows, keys, strict=True)]
 
-    def _answer(self, key: Values) -> Flow[Any]:
-        given = list(self._execution.given)
-        for place, value in zip(self._places, key, strict=True):
-            given[place] = value
+    def _evaluate(self, key: CorrelationKey) -> Coro[Any]:
+        params = list(self._execution.params)
+        for position, value in zip(self._positions, key, strict=True):
+            params[position] = value
         return (
-            yield from answer(
-                self._form, self._query(Execution(self._execution.transaction, given, self._execution.kept))
+            yield from evaluate_subquery(
+                self._kind,
+                self._query(ExecutionContext(self._execution.transaction, params, self._execution.materialized)),
             )
         )
 
-    def _keep(self, key: Values, found: Any, wanted: dict[Values, None]) -> None:
+    def _cache_result(self, key: CorrelationKey, result: Any, needed: dict[CorrelationKey, None]) -> None:
         """Hold an answer; where they are too many, only those that these rows need. Raises 53200."""
-        self._answers[key] = found
-        self._bytes += _bytes(key, found)
-        if self._bytes > HELD_BYTES_MAX:
-            self._answers = {each: made for each, made in self._answers.items() if each in wanted}
-            self._bytes = sum(_bytes(each, made) for each, made in self._answers.items())
-            if self._bytes > HELD_BYTES_MAX:
-                raise SqlError("53200", f"answers of a subquery hold at most {HELD_BYTES_MAX >> 20} MiB")
+        self._results[key] = result
+        self._bytes += _estimate_result_bytes(key, result)
+        if self._bytes > OPERATOR_MEMORY_MAX:
+            self._results = {each: made for each, made in self._results.items() if each in needed}
+            self._bytes = sum(_estimate_result_bytes(each, made) for each, made in self._results.items())
+            if self._bytes > OPERATOR_MEMORY_MAX:
+                raise SqlError("53200", f"answers of a subquery hold at most {OPERATOR_MEMORY_MAX >> 20} MiB")
 
 
-def _bytes(key: Values, found: Any) -> int:
-    some = next(iter(found.values), None) if isinstance(found, Among) else found
-    count = len(found.values) if isinstance(found, Among) else 1
-    return row_bytes(key) + count * row_bytes((some,))
+def _estimate_result_bytes(key: CorrelationKey, result: Any) -> int:
+    some = next(iter(result.values), None) if isinstance(result, InSet) else result
+    count = len(result.values) if isinstance(result, InSet) else 1
+    return estimate_row_bytes(key) + count * estimate_row_bytes((some,))
 
 
-def apply_maker(node: plan.Apply, source: Maker, query: Maker) -> Maker:
+def build_apply(node: plan.Apply, source: OperatorFactory, query: OperatorFactory) -> OperatorFactory:
     """An apply."""
-    keys = tuples(node.arguments, node.source.fields)
-    return lambda execution: Apply(execution, source(execution), node, keys, query)
+    keys = compile_projection(node.arguments, node.source.fields)
+    return lambda execution: ApplyOperator(execution, source(execution), node, keys, query)

@@ -18,8 +18,8 @@ class Field:
     type: Type
     nullable: bool
     table: str = ""
-    place: int = -1  # in its table
-    written: bool = False  # is_written was true of all its values
+    position: int = -1  # in its table
+    literal: bool = False  # is_written was true of all its values
 
     def __str__(self) -> str:
         return f"{self.table}.{self.name}" if self.table else self.name
@@ -50,14 +50,14 @@ class Parameter:
     With a `name`: a subquery's answer, or a column around a subquery (sql_lite_frontend/subqueries.py).
     """
 
-    place: int
+    position: int
     type: Type
     nullable: bool
     name: str = ""
-    written: bool = True
+    literal: bool = True
 
     def __str__(self) -> str:
-        return self.name or f"?{self.place + 1}"
+        return self.name or f"?{self.position + 1}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,14 +91,14 @@ class Operation:
 Expression = Field | Constant | Parameter | Operation
 
 
-def is_written(number: Expression) -> bool:
+def is_literal(expression: Expression) -> bool:
     """Is it a number as it was written or given, here or in a query inside? Then it is exact beside a NUMERIC."""
-    match number:
+    match expression:
         case Constant():
             return True
         case Operation(name, arguments):
-            return name in ("answer", "to_REAL") and is_written(arguments[0])
-    return number.written
+            return name in ("answer", "to_REAL") and is_literal(arguments[0])
+    return expression.literal
 
 
 def walk(expression: Expression) -> Iterator[Expression]:
@@ -109,7 +109,7 @@ def walk(expression: Expression) -> Iterator[Expression]:
             yield from walk(each)
 
 
-def fields(*expressions: Expression | None) -> dict[Field, None]:
+def referenced_fields(*expressions: Expression | None) -> dict[Field, None]:
     """The fields that these need, in the order in which they first stand there."""
     return {
         each: None
@@ -120,29 +120,29 @@ def fields(*expressions: Expression | None) -> dict[Field, None]:
     }
 
 
-def exchange(expression: Expression, new: Callable[[Expression], Expression | None]) -> Expression:
+def substitute(expression: Expression, replacer: Callable[[Expression], Expression | None]) -> Expression:
     """The expression with every part exchanged for which `new` has something."""
-    found = new(expression)
-    if found is not None:
-        return found
+    replacement = replacer(expression)
+    if replacement is not None:
+        return replacement
     if not isinstance(expression, Operation):
         return expression
-    arguments = tuple(exchange(each, new) for each in expression.arguments)
+    arguments = tuple(substitute(each, replacer) for each in expression.arguments)
     return expression if arguments == expression.arguments else replace(expression, arguments=arguments, exact=None)
 
 
-def parts_of_and(condition: Expression | None) -> tuple[Expression, ...]:
+def split_conjuncts(condition: Expression | None) -> tuple[Expression, ...]:
     """What must all be true."""
     if condition is None:
         return ()
     if isinstance(condition, Operation) and condition.name == "and":
-        return tuple(part for each in condition.arguments for part in parts_of_and(each))
+        return tuple(part for each in condition.arguments for part in split_conjuncts(each))
     return (condition,)
 
 
-def join_and(*conditions: Expression | None) -> Expression | None:
+def conjoin(*conditions: Expression | None) -> Expression | None:
     """One condition for all of these; None says nothing."""
-    parts = tuple(part for each in conditions for part in parts_of_and(each))
+    parts = tuple(part for each in conditions for part in split_conjuncts(each))
     if len(parts) < 2:
         return parts[0] if parts else None
     return Operation("and", parts, Type.BOOLEAN, any(each.nullable for each in parts))

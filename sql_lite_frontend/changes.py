@@ -9,28 +9,28 @@ from dataclasses import replace
 from typing import Any
 
 from sql_lite_frontend import bound, plan, plan_writes, tree
-from sql_lite_frontend.binder import Scope, as_result, assign
+from sql_lite_frontend.binder import Scope, assignment_cast, to_client_type
 from sql_lite_frontend.bound import Constant, Expression, Field, Operation
-from sql_lite_frontend.checks import guard_of
-from sql_lite_frontend.clauses import output_names, written_out
+from sql_lite_frontend.checks import plan_checks
+from sql_lite_frontend.clauses import expand_stars, output_names
 from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.queries import make, scan_of
-from sql_lite_frontend.rows import layout
-from sql_lite_frontend.scans import scanned
+from sql_lite_frontend.queries import plan_query, table_scan
+from sql_lite_frontend.rows import row_layout
+from sql_lite_frontend.scans import compile_decoder
 from sql_lite_frontend.schema import Column, Index, Table
-from sql_lite_frontend.subqueries import Clause, Context, Made
+from sql_lite_frontend.subqueries import ClauseBinder, PlanContext, QueryPlan
 from sql_lite_frontend.values import fit_numeric
 
 EXCLUDED = "excluded"  # the name of the row that could not be inserted
 
 
-class Change:
+class DmlPlanner:
     """Makes the plan of one statement that writes."""
 
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: PlanContext) -> None:
         self._context = context
 
-    def make(self, statement: tree.Insert | tree.Update | tree.Delete) -> Made:
+    def build(self, statement: tree.Insert | tree.Update | tree.Delete) -> QueryPlan:
         """Raises SqlError with the place."""
         match statement:
             case tree.Insert():
@@ -39,7 +39,7 @@ class Change:
                 root = self._update(statement)
             case tree.Delete():
                 root = self._delete(statement)
-        return Made(root, () if root.returning is None else root.returning.names)
+        return QueryPlan(root, () if root.returning is None else root.returning.names)
 
     def _returning(
         self, statement: tree.Insert | tree.Update | tree.Delete, scan: plan.Scan
@@ -48,179 +48,190 @@ class Change:
         if not statement.returning:
             return None
         scope = Scope()
-        scope.enter(scan.alias, scan.fields)
-        clause = Clause(self._context, scope)
-        outputs = written_out(statement.returning, scope)
-        made = tuple(as_result(clause.bind(each.expression)) for each in outputs)
-        clause.nothing("RETURNING", outputs[0].expression.at)
+        scope.add_table(scan.alias, scan.fields)
+        clause = ClauseBinder(self._context, scope)
+        outputs = expand_stars(statement.returning, scope)
+        made = tuple(to_client_type(clause.bind(each.expression)) for each in outputs)
+        clause.reject_correlated("RETURNING", outputs[0].expression.location)
         return plan_writes.Returning(scan.fields, made, output_names(outputs))
 
     # -- insert ------------------------------------------------------------------------------------------------------
 
     def _insert(self, statement: tree.Insert) -> plan_writes.Insert:
-        scan = scan_of(statement.table, self._context.tables)
+        scan = table_scan(statement.table, self._context.tables)
         table = scan.table
         if statement.columns is None:
-            places = []
+            positions = []
         else:
-            places = [place_of(table, each) for each in statement.columns] or list(range(len(table.columns)))
-        if len(set(places)) != len(places):
+            positions = [column_position(table, each) for each in statement.columns] or list(range(len(table.columns)))
+        if len(set(positions)) != len(positions):
             assert statement.columns, "columns that are not named are different"
-            raise SqlError("42701", "INSERT names a column twice", statement.columns[0].at)
-        source = self._source(statement, table, places)
-        conflict = self._conflict(statement.conflict, scan)
-        return plan_writes.Insert(table, source, guard_of(table), conflict, self._returning(statement, scan))
+            raise SqlError("42701", "INSERT names a column twice", statement.columns[0].location)
+        source = self._source(statement, table, positions)
+        conflict = self._on_conflict(statement.conflict, scan)
+        return plan_writes.Insert(table, source, plan_checks(table), conflict, self._returning(statement, scan))
 
-    def _source(self, statement: tree.Insert, table: Table, places: list[int]) -> plan.Listed | plan.Project:
+    def _source(self, statement: tree.Insert, table: Table, positions: list[int]) -> plan.Values | plan.Project:
         if statement.query is None:
-            return self._listed(statement, table, places)
-        query = make(self._context, statement.query, None)
-        _check_width(len(query.columns), len(places), statement.table.at)
+            return self._values(statement, table, positions)
+        query = plan_query(self._context, statement.query, None)
+        _check_width(len(query.columns), len(positions), statement.table.location)
         fields = query.root.fields
-        row = self._row(table, dict(zip(places, fields, strict=True)), statement.table.at)
-        return plan.Project(query.root, row, _fields(row))
+        row = self._full_row(table, dict(zip(positions, fields, strict=True)), statement.table.location)
+        return plan.Project(query.root, row, _output_fields(row))
 
-    def _listed(self, statement: tree.Insert, table: Table, places: list[int]) -> plan.Listed:
-        clause = Clause(self._context, Scope())
+    def _values(self, statement: tree.Insert, table: Table, positions: list[int]) -> plan.Values:
+        clause = ClauseBinder(self._context, Scope())
         rows = []
         for cells in statement.rows:
-            at = cells[0].at if cells else -1
-            _check_width(len(cells), len(places), at)
-            rows.append(self._row(table, dict(zip(places, map(clause.bind, cells), strict=True)), at))
-        return plan.Listed(_fields(rows[0]), tuple(rows))
+            location = cells[0].location if cells else -1
+            _check_width(len(cells), len(positions), location)
+            rows.append(self._full_row(table, dict(zip(positions, map(clause.bind, cells), strict=True)), location))
+        return plan.Values(_output_fields(rows[0]), tuple(rows))
 
-    def _conflict(self, written: tree.Conflict | None, scan: plan.Scan) -> plan_writes.Conflict | None:
+    def _on_conflict(self, on_conflict: tree.OnConflict | None, scan: plan.Scan) -> plan_writes.OnConflict | None:
         """ON CONFLICT. A name without a table is of the row that is there."""
-        if written is None:
+        if on_conflict is None:
             return None
-        table, targets = scan.table, _targets(scan.table, written)
-        if written.changes is None:
-            return plan_writes.Conflict(targets)
+        table, targets = scan.table, _conflict_targets(scan.table, on_conflict)
+        if on_conflict.assignments is None:
+            return plan_writes.OnConflict(targets)
         scope = Scope()
         other = [replace(each, table=EXCLUDED) for each in scan.fields]
-        scope.enter(scan.alias, scan.fields)
-        scope.enter(EXCLUDED, other)
+        scope.add_table(scan.alias, scan.fields)
+        scope.add_table(EXCLUDED, other)
         scope.hidden = set(other)
-        clause = Clause(self._context, scope)
-        new = _new_values(scan, written.changes, clause)
-        condition = None if written.where is None else clause.condition(written.where)
-        clause.nothing("ON CONFLICT", written.at)
-        indexes = _changed(table, new)
-        old = known_of(table, indexes)
-        made = (*(scan.fields[place] for place in old), *(new.get(at, field) for at, field in enumerate(scan.fields)))
-        renewal = plan_writes.Renewal(
-            tuple(scope.fields), condition, made, old, tuple(new), indexes, guard_of(table, new)
+        clause = ClauseBinder(self._context, scope)
+        new = _bind_assignments(scan, on_conflict.assignments, clause)
+        condition = None if on_conflict.where is None else clause.bind_condition(on_conflict.where)
+        clause.reject_correlated("ON CONFLICT", on_conflict.location)
+        indexes = _affected_indexes(table, new)
+        old = old_column_positions(table, indexes)
+        made = (
+            *(scan.fields[position] for position in old),
+            *(new.get(i, field) for i, field in enumerate(scan.fields)),
         )
-        return plan_writes.Conflict(targets, renewal)
+        update = plan_writes.OnConflictUpdate(
+            tuple(scope.fields), condition, made, old, tuple(new), indexes, plan_checks(table, new)
+        )
+        return plan_writes.OnConflict(targets, update)
 
-    def _row(self, table: Table, given: Mapping[int, Expression], at: int) -> tuple[Expression, ...]:
+    def _full_row(self, table: Table, values: Mapping[int, Expression], location: int) -> tuple[Expression, ...]:
         return tuple(
-            stored(column, given[place], at) if place in given else required(column, default_of(column))
-            for place, column in enumerate(table.columns)
+            coerce_to_column(column, values[position], location)
+            if position in values
+            else enforce_not_null(column, column_default(column))
+            for position, column in enumerate(table.columns)
         )
 
     # -- update and delete ---------------------------------------------------------------------------------------------
 
-    def _found(self, statement: tree.Update | tree.Delete) -> tuple[plan.Scan, Scope, Any]:
+    def _target_rows(self, statement: tree.Update | tree.Delete) -> tuple[plan.Scan, Scope, Any]:
         """The scan of the table, and the rows that the condition finds."""
-        scan, scope = scan_of(statement.table, self._context.tables), Scope()
-        scope.enter(scan.alias, scan.fields)
+        scan, scope = table_scan(statement.table, self._context.tables), Scope()
+        scope.add_table(scan.alias, scan.fields)
         if statement.where is None:
             return scan, scope, scan
-        clause = Clause(self._context, scope)
-        condition = clause.condition(statement.where)
-        return scan, scope, plan.Filter(clause.around(scan), condition)
+        clause = ClauseBinder(self._context, scope)
+        condition = clause.bind_condition(statement.where)
+        return scan, scope, plan.Filter(clause.attach_applies(scan), condition)
 
-    def _columns_and(
-        self, scan: plan.Scan, source: Any, old: Sequence[int], row: tuple[Expression, ...]
+    def _project_old_and_new(
+        self, scan: plan.Scan, source: Any, old_positions: Sequence[int], row: tuple[Expression, ...]
     ) -> plan.Project:
-        made = (*(scan.fields[place] for place in old), *row)
-        return plan.Project(source, made, _fields(made))
+        made = (*(scan.fields[position] for position in old_positions), *row)
+        return plan.Project(source, made, _output_fields(made))
 
     def _update(self, statement: tree.Update) -> plan_writes.Update:
-        scan, scope, source = self._found(statement)
-        clause = Clause(self._context, scope)
-        new = _new_values(scan, statement.changes, clause)
-        row = tuple(new.get(place, field) for place, field in enumerate(scan.fields))
-        indexes = _changed(scan.table, new)
-        old = known_of(scan.table, indexes)
-        made = self._columns_and(scan, clause.around(source), old, row)
+        scan, scope, source = self._target_rows(statement)
+        clause = ClauseBinder(self._context, scope)
+        new = _bind_assignments(scan, statement.assignments, clause)
+        row = tuple(new.get(position, field) for position, field in enumerate(scan.fields))
+        indexes = _affected_indexes(scan.table, new)
+        old = old_column_positions(scan.table, indexes)
+        made = self._project_old_and_new(scan, clause.attach_applies(source), old, row)
         return plan_writes.Update(
-            scan.table, made, old, indexes, guard_of(scan.table, new), self._returning(statement, scan)
+            scan.table, made, old, indexes, plan_checks(scan.table, new), self._returning(statement, scan)
         )
 
     def _delete(self, statement: tree.Delete) -> plan_writes.Delete:
-        scan, _, source = self._found(statement)
+        scan, _, source = self._target_rows(statement)
         returning = self._returning(statement, scan)
-        old = known_of(scan.table, scan.table.indexes)
+        old = old_column_positions(scan.table, scan.table.indexes)
         if returning is not None:
-            used = bound.fields(*returning.expressions)
-            old = tuple(dict.fromkeys((*old, *(each.place for each in used))))
-            returning = replace(returning, fields=tuple(scan.fields[place] for place in old))
-        return plan_writes.Delete(scan.table, self._columns_and(scan, source, old, ()), old, returning)
+            used = bound.referenced_fields(*returning.expressions)
+            old = tuple(dict.fromkeys((*old, *(each.position for each in used))))
+            returning = replace(returning, fields=tuple(scan.fields[position] for position in old))
+        return plan_writes.Delete(scan.table, self._project_old_and_new(scan, source, old, ()), old, returning)
 
 
-def _new_values(scan: plan.Scan, changes: Sequence[tuple[tree.Column, Any]], clause: Clause) -> dict[int, Expression]:
+def _bind_assignments(
+    scan: plan.Scan, assignments: Sequence[tuple[tree.Column, Any]], clause: ClauseBinder
+) -> dict[int, Expression]:
     """What SET says, by the places of the columns. Raises 42701 and others."""
     new = dict[int, Expression]()
-    for column, term in changes:
+    for column, node in assignments:
         if column.table not in ("", scan.alias):
-            raise SqlError("42P01", f"SET changes columns of {scan.alias}, not of {column.table}", column.at)
-        place = place_of(scan.table, column)
-        if place in new:
-            raise SqlError("42701", f"SET names {column.name} twice", column.at)
-        new[place] = stored(scan.table.columns[place], clause.bind(term), column.at)
+            raise SqlError("42P01", f"SET changes columns of {scan.alias}, not of {column.table}", column.location)
+        position = column_position(scan.table, column)
+        if position in new:
+            raise SqlError("42701", f"SET names {column.name} twice", column.location)
+        new[position] = coerce_to_column(scan.table.columns[position], clause.bind(node), column.location)
     return new
 
 
-def _changed(table: Table, new: Mapping[int, Expression]) -> tuple[Index, ...]:
+def _affected_indexes(table: Table, assigned: Mapping[int, Expression]) -> tuple[Index, ...]:
     """The indexes whose entries change with these columns."""
-    return tuple(each for each in table.indexes if not new.keys().isdisjoint(each.entry))
+    return tuple(each for each in table.indexes if not assigned.keys().isdisjoint(each.entry_columns))
 
 
-def _targets(table: Table, written: tree.Conflict) -> tuple[Index, ...]:
+def _conflict_targets(table: Table, on_conflict: tree.OnConflict) -> tuple[Index, ...]:
     """The keys that ON CONFLICT means. Raises 42P10, 42703 and 42601."""
-    if not written.target:
-        if written.changes is None:
-            return table.unique
-        said = "ON CONFLICT DO UPDATE without the columns of a key"
-        raise SqlError("42601", said, written.at, f"ON CONFLICT ({table.names(table.key)}) DO UPDATE")
-    wanted = {place_of(table, each) for each in written.target}
-    found = tuple(each for each in table.unique if set(each.columns) == wanted and not each.building)
+    if not on_conflict.target:
+        if on_conflict.assignments is None:
+            return table.unique_indexes
+        message = "ON CONFLICT DO UPDATE without the columns of a key"
+        raise SqlError(
+            "42601", message, on_conflict.location, f"ON CONFLICT ({table.column_names(table.primary_key)}) DO UPDATE"
+        )
+    wanted = {column_position(table, each) for each in on_conflict.target}
+    found = tuple(each for each in table.unique_indexes if set(each.columns) == wanted and not each.building)
     if not found:
-        keys = dict.fromkeys(each.columns for each in table.unique)
-        said = f"({table.names(sorted(wanted))}) is no unique key of table {table.name}"
-        hint = "there are: " + ", ".join(f"({table.names(each)})" for each in keys)
-        raise SqlError("42P10", said, written.target[0].at, hint[:200])
+        keys = dict.fromkeys(each.columns for each in table.unique_indexes)
+        message = f"({table.column_names(sorted(wanted))}) is no unique key of table {table.name}"
+        hint = "there are: " + ", ".join(f"({table.column_names(each)})" for each in keys)
+        raise SqlError("42P10", message, on_conflict.target[0].location, hint[:200])
     return found
 
 
-def known_of(table: Table, indexes: Sequence[Index]) -> tuple[int, ...]:
+def old_column_positions(table: Table, indexes: Sequence[Index]) -> tuple[int, ...]:
     """The places of what must be known of a row as it is: the primary key, then what entries of these indexes hold."""
-    return tuple(dict.fromkeys((*table.key, *(place for each in indexes for place in each.entry))))
+    return tuple(
+        dict.fromkeys((*table.primary_key, *(position for each in indexes for position in each.entry_columns)))
+    )
 
 
-def place_of(table: Table, column: tree.Column) -> int:
+def column_position(table: Table, column: tree.Column) -> int:
     """Where a table has a column. Raises 42703."""
-    for place, each in enumerate(table.columns):
+    for position, each in enumerate(table.columns):
         if each.name == column.name:
-            return place
-    raise SqlError("42703", f"table {table.name} has no column {column.name}", column.at)
+            return position
+    raise SqlError("42703", f"table {table.name} has no column {column.name}", column.location)
 
 
-def stored(column: Column, value: Expression, at: int) -> Expression:
+def coerce_to_column(column: Column, value: Expression, location: int) -> Expression:
     """A value as the column takes it."""
-    made = assign(value, column.type, f"column {column.name}", at)
+    made = assignment_cast(value, column.type, f"column {column.name}", location)
     if column.digits:
 
-        def fit(given: Any, digits: int = column.digits, scale: int = column.scale) -> Any:
-            return fit_numeric(given, digits, scale)
+        def fit(number: Any, digits: int = column.digits, scale: int = column.scale) -> Any:
+            return fit_numeric(number, digits, scale)
 
         made = Operation(f"fit_{column.digits}_{column.scale}", (made,), column.type, made.nullable, fit)
-    return required(column, made)
+    return enforce_not_null(column, made)
 
 
-def required(column: Column, value: Expression) -> Expression:
+def enforce_not_null(column: Column, value: Expression) -> Expression:
     """The value, and an error instead of NULL where the column takes none."""
     if not column.not_null or not value.nullable:
         return value
@@ -232,19 +243,19 @@ def required(column: Column, value: Expression) -> Expression:
     return Operation("coalesce", (value, failing), value.type, False)
 
 
-def default_of(column: Column) -> Constant:
+def column_default(column: Column) -> Constant:
     """The column's default, or NULL."""
     if not column.default:
         return Constant(None, column.type)
-    field = Field(column.name, column.type, True, place=0)
-    ((value,),) = scanned(layout((column.type,)), (field,), None)([(b"", column.default)], ())
+    field = Field(column.name, column.type, True, position=0)
+    ((value,),) = compile_decoder(row_layout((column.type,)), (field,), None)([(b"", column.default)], ())
     return Constant(value, column.type)
 
 
-def _fields(row: Sequence[Expression]) -> tuple[Field, ...]:
-    return tuple(Field(f"c{place}", each.type, each.nullable) for place, each in enumerate(row))
+def _output_fields(row: Sequence[Expression]) -> tuple[Field, ...]:
+    return tuple(Field(f"c{position}", each.type, each.nullable) for position, each in enumerate(row))
 
 
-def _check_width(given: int, wanted: int, at: int) -> None:
-    if given != wanted:
-        raise SqlError("21000", f"{given} values for {wanted} columns", at)
+def _check_width(actual: int, expected: int, location: int) -> None:
+    if actual != expected:
+        raise SqlError("21000", f"{actual} values for {expected} columns", location)

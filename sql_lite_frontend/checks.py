@@ -12,79 +12,81 @@ from functools import lru_cache
 from typing import Any
 
 from sql_lite_frontend import bound, plan_writes, tree
-from sql_lite_frontend.binder import Binder, Scope, nothing_special
+from sql_lite_frontend.binder import Binder, Scope, no_hook
 from sql_lite_frontend.bound import Expression, Field, Operation
-from sql_lite_frontend.entries import key_said, taken
+from sql_lite_frontend.entries import format_key, tuple_getter
 from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.expressions import Rows, keeps
+from sql_lite_frontend.expressions import Rows, compile_filter
 from sql_lite_frontend.parse import parse
-from sql_lite_frontend.plan import fields_of
+from sql_lite_frontend.plan import table_fields
 from sql_lite_frontend.schema import Check, Table
 from sql_lite_frontend.types import Type
 
-READ_CACHED = 512
-SHOWN_LETTERS = 200
+PARSE_CACHE_SIZE = 512
+HINT_CHARS_MAX = 200
 
 
-def _bound(table: Table, fields: tuple[Field, ...], condition: Any) -> Expression:
+def _bind_check(table: Table, fields: tuple[Field, ...], condition: Any) -> Expression:
     scope = Scope()
-    scope.enter(table.name, fields)
-    return Binder(scope, (), {}, nothing_special).condition(condition)
+    scope.add_table(table.name, fields)
+    return Binder(scope, (), {}, no_hook).bind_condition(condition)
 
 
-def with_check(table: Table, made: tree.CheckMade) -> Table:
+def add_check(table: Table, definition: tree.CheckDef) -> Table:
     """The table with one constraint more. Raises 42703, 42804, 42803, 42710 and others, with the place."""
-    used = bound.fields(_bound(table, fields_of(table, table.name), made.condition))
-    places = [each.place for each in used] if len(used) == 1 else []
+    used = bound.referenced_fields(_bind_check(table, table_fields(table, table.name), definition.condition))
+    positions = [each.position for each in used] if len(used) == 1 else []
     others = [*(each.name for each in table.checks), *(each.name for each in table.indexes)]
-    name, count = made.name, 0
+    name, count = definition.name, 0
     while not name or name in others:
-        if made.name:
-            raise SqlError("42710", f"table {table.name} has a constraint {name} already", made.at)
-        name = table.constraint_name(places, "check", count)
+        if definition.name:
+            raise SqlError("42710", f"table {table.name} has a constraint {name} already", definition.location)
+        name = table.constraint_name(positions, "check", count)
         count += 1
-    return replace(table, checks=(*table.checks, Check(name, made.text)))
+    return replace(table, checks=(*table.checks, Check(name, definition.text)))
 
 
-@lru_cache(READ_CACHED)
-def _read(text: str) -> Any:
-    (made,) = parse(f"CREATE TABLE t (k INTEGER, CHECK {text})").statement.checks
-    return made.condition
+@lru_cache(PARSE_CACHE_SIZE)
+def _parse_check(text: str) -> Any:
+    (definition,) = parse(f"CREATE TABLE t (k INTEGER, CHECK {text})").statement.checks
+    return definition.condition
 
 
-def guard_of(table: Table, changed: Container[int] | None = None) -> plan_writes.Guard | None:
+def plan_checks(table: Table, changed: Container[int] | None = None) -> plan_writes.CheckConstraints | None:
     """What rows of this table are held to, or rows in which these columns change; None: to nothing."""
-    fields = fields_of(table, table.name)
-    conditions = [(each, _bound(table, fields, _read(each.text))) for each in table.checks]
+    fields = table_fields(table, table.name)
+    conditions = [(each, _bind_check(table, fields, _parse_check(each.text))) for each in table.checks]
     if changed is not None:
         conditions = [
             (each, condition)
             for each, condition in conditions
-            if any(field.place in changed for field in bound.fields(condition))
+            if any(field.position in changed for field in bound.referenced_fields(condition))
         ]
-    return plan_writes.Guard(fields, tuple(conditions)) if conditions else None
+    return plan_writes.CheckConstraints(fields, tuple(conditions)) if conditions else None
 
 
-def guarding(table: Table, guard: plan_writes.Guard | None) -> Callable[[Rows], None]:
+def compile_checks(table: Table, constraints: plan_writes.CheckConstraints | None) -> Callable[[Rows], None]:
     """What raises 23514 if a row, whole as it is to be written, makes a constraint false."""
-    if guard is None:
+    if constraints is None:
         return lambda rows: None
-    broken = [(each, keeps(_false(condition), guard.fields)) for each, condition in guard.conditions]
-    key_of = taken(table.key)
+    filters = [
+        (each, compile_filter(_is_false(condition), constraints.fields)) for each, condition in constraints.conditions
+    ]
+    key_values = tuple_getter(table.primary_key)
 
     def look(rows: Rows) -> None:
-        for check, breaking in broken:
-            for row in breaking(rows, ()):
-                raise _broken(table, check, key_of(row))
+        for check, find_violations in filters:
+            for row in find_violations(rows, ()):
+                raise _violation_error(table, check, key_values(row))
 
     return look
 
 
-def _false(condition: Expression) -> Expression:
+def _is_false(condition: Expression) -> Expression:
     """Is it false? NULL is not."""
     return Operation("is_false", (condition,), Type.BOOLEAN, False)
 
 
-def _broken(table: Table, check: Check, key: tuple[Any, ...]) -> SqlError:
-    said = f"a row of table {table.name} breaks CHECK {check.name}: {key_said(table, table.key, key)}"
-    return SqlError("23514", said, hint=f"CHECK {check.text}"[:SHOWN_LETTERS])
+def _violation_error(table: Table, check: Check, key: tuple[Any, ...]) -> SqlError:
+    message = f"a row of table {table.name} breaks CHECK {check.name}: {format_key(table, table.primary_key, key)}"
+    return SqlError("23514", message, hint=f"CHECK {check.text}"[:HINT_CHARS_MAX])

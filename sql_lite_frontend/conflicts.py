@@ -11,132 +11,137 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from node.flow import Flow
+from node.flow import Coro
 from sql_lite_frontend import plan_writes
 from sql_lite_frontend.bound import Field
-from sql_lite_frontend.entries import Entries, entry_layout, taken
+from sql_lite_frontend.entries import IndexEncoder, entry_layout, tuple_getter
 from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.expressions import Rows, keeps, tuples
+from sql_lite_frontend.expressions import Rows, compile_filter, compile_projection
 from sql_lite_frontend.keys import index_prefix
-from sql_lite_frontend.operators import Execution
-from sql_lite_frontend.pending import Pending, Placing, values_of
-from sql_lite_frontend.plan import fields_of
-from sql_lite_frontend.scans import scanned
+from sql_lite_frontend.operators import ExecutionContext
+from sql_lite_frontend.pending import RowWriter, WriteBuffer, get_values
+from sql_lite_frontend.plan import table_fields
+from sql_lite_frontend.scans import compile_decoder
 from sql_lite_frontend.schema import Index, Table
-from txn.transaction import Transaction
+from txn.transaction import KvTransaction
 
-Values = tuple[Any, ...]
-There = dict[bytes, bytes | None]
+Row = tuple[Any, ...]
+StoredValues = dict[bytes, bytes | None]
 
 
 @dataclass(frozen=True, slots=True)
-class Met:
+class ConflictingRow:
     """A row that is in the way: its key, and all its columns."""
 
     key: bytes
-    row: Values
+    row: Row
 
 
-class Conflicts:
+class ConflictHandler:
     """The conflicts of one plan's rows; made once for a plan."""
 
-    def __init__(self, table: Table, conflict: plan_writes.Conflict, placing: Placing) -> None:
-        self._placing = placing
-        self._targets = [_Target(table, each, placing) for each in conflict.targets]
-        self._renewing = None if conflict.renewal is None else _Renewing(table, conflict.renewal)
+    def __init__(self, table: Table, conflict: plan_writes.OnConflict, writer: RowWriter) -> None:
+        self._writer = writer
+        self._targets = [_ConflictTarget(table, each, writer) for each in conflict.targets]
+        self._updater = None if conflict.update is None else _ConflictUpdater(table, conflict.update)
 
-    def insert(self, pending: Pending, rows: Rows, execution: Execution) -> Flow[Rows]:
+    def insert(self, buffer: WriteBuffer, rows: Rows, execution: ExecutionContext) -> Coro[Rows]:
         """Put these rows, or do what is said of those in conflict; all rows that were put, as they will be."""
-        self._placing.check(rows)
+        self._writer.check(rows)
         wanted = [[(each, key) for each in self._targets if (key := each.key(row)) is not None] for row in rows]
-        there = yield from _found(execution.transaction, [key for some in wanted for _, key in some])
-        met: dict[bytes, Met] = {}
-        if self._renewing is not None:
+        existing = yield from _read_keys(execution.transaction, [key for some in wanted for _, key in some])
+        conflicting: dict[bytes, ConflictingRow] = {}
+        if self._updater is not None:
             for target in self._targets:
-                met |= yield from target.met(there, execution.transaction)
+                conflicting |= yield from target.find_conflicts(existing, execution.transaction)
         written: Rows = []
         for row, some in zip(rows, wanted, strict=True):
-            key = next((key for _, key in some if _is_taken(key, pending, there)), None)
+            key = next((key for _, key in some if _is_taken(key, buffer, existing)), None)
             if key is None:
-                pending.free.update(key for _, key in some if there[key] is None)
-                written += self._placing.insert(pending, [row])
-            elif self._renewing is not None:
-                written += self._renewing.renewed(pending, row, met.get(key), key, execution.given)
+                buffer.known_absent.update(key for _, key in some if existing[key] is None)
+                written += self._writer.insert(buffer, [row])
+            elif self._updater is not None:
+                written += self._updater.update(buffer, row, conflicting.get(key), key, execution.params)
         return written
 
-    def apart(self, rows: Rows) -> Iterator[Rows]:
+    def split_batches(self, rows: Rows) -> Iterator[Rows]:
         """The rows in parts, in their order; none has a key that an earlier one of its part has."""
         start, taken = 0, set[bytes]()
-        for place, row in enumerate(rows):
+        for position, row in enumerate(rows):
             keys = {key for each in self._targets if (key := each.key(row)) is not None}
             if not taken.isdisjoint(keys):
-                yield rows[start:place]
-                start, taken = place, set()
+                yield rows[start:position]
+                start, taken = position, set()
             taken |= keys
         yield rows[start:]
 
 
-def _is_taken(key: bytes, pending: Pending, there: There) -> bool:
-    return key in pending.puts or (key not in pending.deletes and there[key] is not None)
+def _is_taken(key: bytes, buffer: WriteBuffer, existing: StoredValues) -> bool:
+    return key in buffer.puts or (key not in buffer.deletes and existing[key] is not None)
 
 
-def _found(transaction: Transaction, keys: Sequence[bytes]) -> Flow[There]:
+def _read_keys(transaction: KvTransaction, keys: Sequence[bytes]) -> Coro[StoredValues]:
     asked = list(dict.fromkeys(keys))
-    values = yield from values_of(transaction, asked)
+    values = yield from get_values(transaction, asked)
     return dict(zip(asked, values, strict=True))
 
 
-class _Target:
+class _ConflictTarget:
     """A key that rows may have in common: the primary key, or that of a unique index."""
 
-    def __init__(self, table: Table, index: Index, placing: Placing) -> None:
-        self._placing = placing
-        self._whole = scanned(table.layout, fields_of(table), None)
-        self._of = taken(index.entry)
-        self._entries = None if index.is_primary else Entries(table, index)
-        self._prefix = index_prefix(table.id, index.number)
-        self._width, held = len(index.columns), table.held(index)
-        fields = [Field("", table.columns[place].type, False, place=held.index(place)) for place in table.key]
-        self._row_of = scanned(entry_layout(table, index), fields, None)
+    def __init__(self, table: Table, index: Index, writer: RowWriter) -> None:
+        self._writer = writer
+        self._decode_rows = compile_decoder(table.layout, table_fields(table), None)
+        self._key_values = tuple_getter(index.entry_columns)
+        self._encoder = None if index.is_primary else IndexEncoder(table, index)
+        self._prefix = index_prefix(table.id, index.id)
+        self._width, held = len(index.columns), table.stored_columns(index)
+        fields = [
+            Field("", table.columns[position].type, False, position=held.index(position))
+            for position in table.primary_key
+        ]
+        self._decode_primary_keys = compile_decoder(entry_layout(table, index), fields, None)
 
-    def key(self, row: Values) -> bytes | None:
+    def key(self, row: Row) -> bytes | None:
         """Where what this row must not share would stand; None where a NULL is in it."""
-        values = self._of(row)
-        if self._entries is None:
-            return self._placing.key(values)
-        return None if None in values[: self._width] else self._entries.key(values)
+        values = self._key_values(row)
+        if self._encoder is None:
+            return self._writer.key(values)
+        return None if None in values[: self._width] else self._encoder.key(values)
 
-    def met(self, there: There, transaction: Transaction) -> Flow[dict[bytes, Met]]:
+    def find_conflicts(self, existing: StoredValues, transaction: KvTransaction) -> Coro[dict[bytes, ConflictingRow]]:
         """The rows that have those of these keys that are of this kind and there."""
-        found = [(key, value) for key, value in there.items() if value is not None and key.startswith(self._prefix)]
-        if self._entries is None:
+        found = [(key, value) for key, value in existing.items() if value is not None and key.startswith(self._prefix)]
+        if self._encoder is None:
             stored = found
         else:
-            keys = [self._placing.key(each) for each in self._row_of(found, ())]
-            values = yield from values_of(transaction, keys)
+            keys = [self._writer.key(each) for each in self._decode_primary_keys(found, ())]
+            values = yield from get_values(transaction, keys)
             stored = [(key, value) for key, value in zip(keys, values, strict=True) if value is not None]
             assert len(stored) == len(found), "every entry has its row"
-        rows = self._whole(stored, ())
-        return {key: Met(own, row) for (key, _), (own, _), row in zip(found, stored, rows, strict=True)}
+        rows = self._decode_rows(stored, ())
+        return {key: ConflictingRow(own, row) for (key, _), (own, _), row in zip(found, stored, rows, strict=True)}
 
 
-class _Renewing:
+class _ConflictUpdater:
     """How rows that are in the way change."""
 
-    def __init__(self, table: Table, renewal: plan_writes.Renewal) -> None:
-        self._placing = Placing(renewal, table)
-        self._row = tuples(renewal.row, renewal.fields)
-        self._wanted: Callable[[Rows, Sequence[Any]], Any] | None = None
-        if renewal.condition is not None:
-            self._wanted = keeps(renewal.condition, renewal.fields)
+    def __init__(self, table: Table, update: plan_writes.OnConflictUpdate) -> None:
+        self._writer = RowWriter(update, table)
+        self._project = compile_projection(update.row, update.fields)
+        self._filter: Callable[[Rows, Sequence[Any]], Any] | None = None
+        if update.condition is not None:
+            self._filter = compile_filter(update.condition, update.fields)
 
-    def renewed(self, pending: Pending, row: Values, met: Met | None, key: bytes, given: Sequence[Any]) -> Rows:
+    def update(
+        self, buffer: WriteBuffer, row: Row, conflicting: ConflictingRow | None, key: bytes, params: Sequence[Any]
+    ) -> Rows:
         """The row in the way as it will be, in a list; none if it stays as it is. Raises 21000."""
-        if met is None or key in pending.puts or met.key in pending.puts:
+        if conflicting is None or key in buffer.puts or conflicting.key in buffer.puts:
             hint = "give one row for each key in a statement"
             raise SqlError("21000", "ON CONFLICT DO UPDATE meets a row that this statement wrote already", hint=hint)
-        pair = [(*met.row, *row)]
-        if self._wanted is not None and not self._wanted(pair, given):
+        pair = [(*conflicting.row, *row)]
+        if self._filter is not None and not self._filter(pair, params):
             return []
-        made: Rows = self._row(pair, given)
-        return self._placing.update(pending, made)
+        made: Rows = self._project(pair, params)
+        return self._writer.update(buffer, made)

@@ -16,65 +16,65 @@ from ranges.config import KEY_BYTES_MAX
 from sql_lite_frontend.bound import Field
 from sql_lite_frontend.errors import SqlError
 from sql_lite_frontend.keys import encode_tuple, index_prefix
-from sql_lite_frontend.rows import Layout, layout
-from sql_lite_frontend.scans import scanned
+from sql_lite_frontend.rows import RowLayout, row_layout
+from sql_lite_frontend.scans import compile_decoder
 from sql_lite_frontend.schema import Index, Table
 
-Values = tuple[Any, ...]
-SHOWN = 40  # characters of a value that an error names
+Row = tuple[Any, ...]
+SHOWN_CHARS_MAX = 40  # characters of a value that an error names
 
 
-def too_long(key: bytes) -> bool:
+def is_key_too_long(key: bytes) -> bool:
     """Is there no room for this key? Zero bytes count twice."""
     return len(key) + key.count(0) > KEY_BYTES_MAX
 
 
-def taken(places: Sequence[int]) -> Callable[[Values], Values]:
+def tuple_getter(positions: Sequence[int]) -> Callable[[Row], Row]:
     """What takes the values in these places out of a row."""
-    if len(places) == 1:
-        (only,) = places
+    if len(positions) == 1:
+        (only,) = positions
         return lambda row: (row[only],)
-    return itemgetter(*places)
+    return itemgetter(*positions)
 
 
-def entry_layout(table: Table, index: Index) -> Layout:
+def entry_layout(table: Table, index: Index) -> RowLayout:
     """How an index's entries are stored."""
-    return layout(tuple(table.columns[place].type for place in table.held(index)))
+    return row_layout(tuple(table.columns[position].type for position in table.stored_columns(index)))
 
 
-def key_said(table: Table, columns: Sequence[int], values: Values) -> str:
+def format_key(table: Table, columns: Sequence[int], values: Row) -> str:
     """The columns of a key and their values, for people: `(a, b) = (1, 'x')`."""
     texts = [repr(each) if isinstance(each, str | bytes) else str(each) for each in values]
-    shown = (each if len(each) <= SHOWN else f"{each[:SHOWN]}…" for each in texts)
-    return f"({table.names(columns)}) = ({', '.join(shown)})"
+    shown = (each if len(each) <= SHOWN_CHARS_MAX else f"{each[:SHOWN_CHARS_MAX]}…" for each in texts)
+    return f"({table.column_names(columns)}) = ({', '.join(shown)})"
 
 
-def stored_key_said(table: Table, index: Index, stored: bytes) -> str:
+def format_stored_key(table: Table, index: Index, stored: bytes) -> str:
     """The same of an entry as it is stored."""
-    held = table.held(index)
-    fields = [Field("", table.columns[each].type, False, place=held.index(each)) for each in index.columns]
-    (values,) = scanned(entry_layout(table, index), fields, None)([(b"", stored)], ())
-    return key_said(table, index.columns, values)
+    stored_columns = table.stored_columns(index)
+    fields = [Field("", table.columns[each].type, False, position=stored_columns.index(each)) for each in index.columns]
+    (values,) = compile_decoder(entry_layout(table, index), fields, None)([(b"", stored)], ())
+    return format_key(table, index.columns, values)
 
 
-class Entries:
+class IndexEncoder:
     """The entries of one index, from the values of its columns and the rest of the primary key."""
 
     def __init__(self, table: Table, index: Index) -> None:
         self.index = index
         self._width = len(index.columns)
-        self.prefix = index_prefix(table.id, index.number)
+        self.prefix = index_prefix(table.id, index.id)
         self._layout = entry_layout(table, index)
 
-    def key(self, values: Values) -> bytes:
+    def key(self, values: Row) -> bytes:
         """Where the entry stands. Raises 54000."""
-        own = values[: self._width]
-        key = self.prefix + encode_tuple(own if self.index.unique and None not in own else values)
-        if too_long(key):
-            said = f"an entry of index {self.index.name} has a key of at most {KEY_BYTES_MAX} bytes"
-            raise SqlError("54000", said, hint="zero bytes count twice")
+        indexed = values[: self._width]
+        key = self.prefix + encode_tuple(indexed if self.index.unique and None not in indexed else values)
+        if is_key_too_long(key):
+            message = f"an entry of index {self.index.name} has a key of at most {KEY_BYTES_MAX} bytes"
+            raise SqlError("54000", message, hint="zero bytes count twice")
         return key
 
-    def value(self, values: Values) -> bytes:
+    def value(self, values: Row) -> bytes:
         """What stands there."""
         return self._layout.encode(values)

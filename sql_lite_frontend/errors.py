@@ -5,7 +5,7 @@ Owns the codes in use and how an error is told. Read next: sql_lite_frontend/lim
 
 from txn.errors import ArgosyError
 
-STATES = {
+SQLSTATE_NAMES = {
     "08006": "connection failure",
     "0A000": "not supported",
     "21000": "wrong number of rows",
@@ -41,10 +41,10 @@ STATES = {
     "57014": "cancelled",
 }
 
-NEAR = 0.8  # how much of a word has to be right for a guess
+SUGGESTION_CUTOFF = 0.8  # how much of a word has to be right for a guess
 
 # What sqlglot makes of something -> what was written.
-AS_WRITTEN = {
+FEATURE_NAMES = {
     "ANONYMOUS instead of a table's name": "a function in FROM",
     "BITWISEAND": "&",
     "BITWISELEFTSHIFT": "<<",
@@ -67,7 +67,7 @@ AS_WRITTEN = {
 }
 
 # What is not supported -> what does the same.
-INSTEAD = {
+UNSUPPORTED_HINTS = {
     "REPLACE in INSERT": "INSERT … ON CONFLICT (KEY) DO UPDATE SET …",
     "IGNORE in INSERT": "INSERT … ON CONFLICT DO NOTHING",
     "REPLACE": "INSERT … ON CONFLICT (KEY) DO UPDATE SET …",
@@ -120,16 +120,16 @@ INSTEAD = {
     "LAST_INSERT_ROWID()": "INSERT … RETURNING",
     "INTERVAL": "it stands behind + or -, as in DATE '2024-02-29' + INTERVAL '1 year'",
 }
-INSTEAD["NOW()"] = INSTEAD["CURRENT_TIMESTAMP"]
-INSTEAD["WINDOWS in SELECT"] = INSTEAD["WINDOW"]
-NO_TABLE = "SHOW TABLES lists them, and one with large letters stands in double quotes"
+UNSUPPORTED_HINTS["NOW()"] = UNSUPPORTED_HINTS["CURRENT_TIMESTAMP"]
+UNSUPPORTED_HINTS["WINDOWS in SELECT"] = UNSUPPORTED_HINTS["WINDOW"]
+UNKNOWN_TABLE_HINT = "SHOW TABLES lists them, and one with large letters stands in double quotes"
 
 
 class SqlError(ArgosyError):
     """A statement did not happen. `state` is its SQLSTATE; `offset` the place in the text, None if it has none."""
 
     def __init__(self, state: str, message: str, offset: int | None = None, hint: str = "") -> None:
-        assert state in STATES, f"{state} has no name in STATES"
+        assert state in SQLSTATE_NAMES, f"{state} has no name in STATES"
         super().__init__(message)
         self.state = state
         self.message = message
@@ -137,7 +137,7 @@ class SqlError(ArgosyError):
         self.hint = hint
         self.text = ""
 
-    def locate(self, text: str) -> "SqlError":
+    def with_text(self, text: str) -> "SqlError":
         """The error, which now knows the text that `offset` counts in."""
         self.text = text
         return self
@@ -151,5 +151,7 @@ class SqlError(ArgosyError):
         return before.count("\n") + 1, self.offset - (before.rfind("\n") + 1) + 1
 
     def __str__(self) -> str:
-        place = "" if self.position is None else " (line {}, column {})".format(*self.position)
-        return f"{self.state} {STATES[self.state]}: {self.message}{place}" + (f"; {self.hint}" if self.hint else "")
+        location = "" if self.position is None else " (line {}, column {})".format(*self.position)
+        return f"{self.state} {SQLSTATE_NAMES[self.state]}: {self.message}{location}" + (
+            f"; {self.hint}" if self.hint else ""
+        )

@@ -23,10 +23,10 @@ from sql_lite_frontend import functions, values
 from sql_lite_frontend.errors import SqlError
 from sql_lite_frontend.functions import Signature
 from sql_lite_frontend.types import Type
-from sql_lite_frontend.values import NUMERIC_DIGITS_MAX, NUMERIC_PLACES_MAX, numeric, real
+from sql_lite_frontend.values import NUMERIC_DIGITS_MAX, NUMERIC_PLACES_MAX, check_real, normalize_numeric
 
 # The exponent limits keep every value, including a subnormal one, within the range of NUMERIC.
-CONTEXT = Context(
+EXACT_CONTEXT = Context(
     prec=NUMERIC_DIGITS_MAX,
     rounding=ROUND_HALF_UP,
     Emin=NUMERIC_DIGITS_MAX - 1 - NUMERIC_PLACES_MAX,
@@ -36,8 +36,8 @@ CONTEXT = Context(
 
 def from_literal(text: str) -> Decimal:
     """Return the value of a decimal literal. Raises 22003 if it is too large for REAL."""
-    real(float(text))
-    return numeric(CONTEXT.plus(Decimal(text)))
+    check_real(float(text))
+    return normalize_numeric(EXACT_CONTEXT.plus(Decimal(text)))
 
 
 def from_number(value: int | float) -> Decimal:
@@ -47,18 +47,18 @@ def from_number(value: int | float) -> Decimal:
 
 def to_real(value: Decimal) -> float:
     """Return the nearest float; zero has no sign. Raises 22003 if the value is too large."""
-    return real(float(value) + 0.0)
+    return check_real(float(value) + 0.0)
 
 
 CASTS: dict[Type, Callable[[Any], Any]] = {
     **values.CASTS,
-    Type.NUMERIC: numeric,
+    Type.NUMERIC: normalize_numeric,
     Type.REAL: to_real,
     Type.TEXT: lambda value: repr(to_real(value)),
 }
 
 
-def _operator(operation: Callable[[Any, Any], Decimal]) -> Callable[[Any, Any], Decimal]:
+def _checked_operator(operation: Callable[[Any, Any], Decimal]) -> Callable[[Any, Any], Decimal]:
     def calculate(left: Any, right: Any) -> Decimal:
         try:
             return operation(left, right)
@@ -71,11 +71,11 @@ def _operator(operation: Callable[[Any, Any], Decimal]) -> Callable[[Any, Any], 
 
 
 ARITHMETIC = {
-    "+": _operator(CONTEXT.add),
-    "-": _operator(CONTEXT.subtract),
-    "*": _operator(CONTEXT.multiply),
-    "/": _operator(CONTEXT.divide),
-    "%": _operator(values.decimal_remainder),
+    "+": _checked_operator(EXACT_CONTEXT.add),
+    "-": _checked_operator(EXACT_CONTEXT.subtract),
+    "*": _checked_operator(EXACT_CONTEXT.multiply),
+    "/": _checked_operator(EXACT_CONTEXT.divide),
+    "%": _checked_operator(values.decimal_remainder),
 }
 
 
@@ -92,22 +92,22 @@ def _power(base: Decimal, exponent: Decimal) -> Decimal:
     return _real_function("power", base, exponent)
 
 
-_decimal_power = _operator(CONTEXT.power)
+_decimal_power = _checked_operator(EXACT_CONTEXT.power)
 
 
 def _sqrt(value: Decimal) -> Decimal:
-    return CONTEXT.sqrt(value) if value > 0 else _real_function("sqrt", value)
+    return EXACT_CONTEXT.sqrt(value) if value > 0 else _real_function("sqrt", value)
 
 
-_X = Type.EXACT_REAL
+_EXACT = Type.EXACT_REAL
 FUNCTIONS: dict[str, list[Signature]] = {
-    "abs": [Signature((_X,), _X, Decimal.copy_abs)],
-    "sign": [Signature((_X,), Type.INTEGER, functions.sign)],
-    "round": [Signature((_X, *places), _X, functions.round_half_away) for places in ((), (Type.INTEGER,))],
-    "sqrt": [Signature((_X,), _X, _sqrt)],
-    **{name: [Signature((_X, _X), _X, _power)] for name in ("power", "pow")},
+    "abs": [Signature((_EXACT,), _EXACT, Decimal.copy_abs)],
+    "sign": [Signature((_EXACT,), Type.INTEGER, functions.sign)],
+    "round": [Signature((_EXACT, *places), _EXACT, functions.round_half_away) for places in ((), (Type.INTEGER,))],
+    "sqrt": [Signature((_EXACT,), _EXACT, _sqrt)],
+    **{name: [Signature((_EXACT, _EXACT), _EXACT, _power)] for name in ("power", "pow")},
     **{
-        name: [Signature((_X,), _X, partial(Decimal.to_integral_value, rounding=rounding))]
+        name: [Signature((_EXACT,), _EXACT, partial(Decimal.to_integral_value, rounding=rounding))]
         for name, rounding in (
             ("floor", ROUND_FLOOR),
             ("ceil", ROUND_CEILING),

@@ -8,34 +8,34 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields, is_dataclass, replace
 from typing import Any
 
-from node.flow import Flow
+from node.flow import Coro
 from sql_lite_frontend import plan, plan_writes, tree
-from sql_lite_frontend.answers import Answer, answered, apply_maker
-from sql_lite_frontend.bound import Parameter, parts_of_and, walk
-from sql_lite_frontend.changes import Change
-from sql_lite_frontend.clauses import for_client
+from sql_lite_frontend.answers import CompiledInitPlan, build_apply, run_init_plans
+from sql_lite_frontend.bound import Parameter, split_conjuncts, walk
+from sql_lite_frontend.changes import DmlPlanner
+from sql_lite_frontend.clauses import with_client_types
 from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.expressions import Givens, Rows
-from sql_lite_frontend.groups import group_maker
-from sql_lite_frontend.joins import join_maker
-from sql_lite_frontend.keeping import kept_maker, unkept
+from sql_lite_frontend.expressions import ParamRows, Rows
+from sql_lite_frontend.groups import build_aggregation
+from sql_lite_frontend.joins import build_join
+from sql_lite_frontend.keeping import build_materialize, fallback_scan
 from sql_lite_frontend.operators import (
-    Distinct,
-    Execution,
-    Maker,
-    combine_maker,
-    limit_maker,
-    mapping,
-    sort_maker,
+    ExecutionContext,
+    HashDistinct,
+    OperatorFactory,
+    build_limit,
+    build_set_operation,
+    build_sort,
+    compile_map,
 )
-from sql_lite_frontend.planner import planned
-from sql_lite_frontend.queries import make
+from sql_lite_frontend.planner import optimize
+from sql_lite_frontend.queries import plan_query
 from sql_lite_frontend.schema import Schema, Table
-from sql_lite_frontend.sources import OneRow, Span, listed_for_many, listed_maker, mapped_maker, scan_maker
-from sql_lite_frontend.subqueries import Context, Tables
-from sql_lite_frontend.types import Kind
-from sql_lite_frontend.writes import Writing
-from txn.transaction import Transaction
+from sql_lite_frontend.sources import PointPlan, SpanEvaluator, build_map, build_scan, build_values, compile_bulk_values
+from sql_lite_frontend.subqueries import PlanContext, Tables
+from sql_lite_frontend.types import TypeInfo
+from sql_lite_frontend.writes import WriteExecutor
+from txn.transaction import KvTransaction
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,147 +48,156 @@ class Executable:
     that there is to it.
     """
 
-    prepared: plan.Prepared
-    make: Maker
-    answers: tuple[Answer, ...] = ()
-    writing: Writing | None = None
-    many: Callable[[Givens], Rows] | None = None
-    apart: Callable[[Givens], Iterator[Rows]] | None = None
-    kinds: tuple[Kind, ...] = ()
-    point: Span | None = None
-    one_row: OneRow | None = None
+    prepared: plan.PreparedPlan
+    factory: OperatorFactory
+    init_plans: tuple[CompiledInitPlan, ...] = ()
+    writer: WriteExecutor | None = None
+    bulk_rows: Callable[[ParamRows], Rows] | None = None
+    bulk_batches: Callable[[ParamRows], Iterator[Rows]] | None = None
+    column_types: tuple[TypeInfo, ...] = ()
+    point_span: SpanEvaluator | None = None
+    point_plan: PointPlan | None = None
 
-    def first_key(self, given: tuple[Any, ...]) -> bytes | None:
+    def first_key(self, params: tuple[Any, ...]) -> bytes | None:
         """The key that will be read first, if that can be told from the parameters."""
-        if self.point is None:
+        if self.point_span is None:
             return None
         try:
-            return self.point.key(given)
+            return self.point_span.point_key(params)
         except SqlError:  # whoever carries the plan out tells of it, if it is still the right plan then
             return None
 
-    def start(self, transaction: Transaction, given: tuple[Any, ...]) -> Flow[Execution]:
+    def start(self, transaction: KvTransaction, params: tuple[Any, ...]) -> Coro[ExecutionContext]:
         """An execution for these parameters, with the answers of all subqueries that need nothing from outside."""
-        execution = Execution(transaction, given)
-        if self.prepared.more:
-            execution = yield from answered(self.answers, self.prepared.more, execution)
+        execution = ExecutionContext(transaction, params)
+        if self.prepared.extra_params:
+            execution = yield from run_init_plans(self.init_plans, self.prepared.extra_params, execution)
         return execution
 
 
-def prepare(statement: Any, tables: Tables, types: Sequence[Kind], names: Mapping[str, int]) -> plan.Prepared:
+def prepare(
+    statement: Any, tables: Tables, param_types: Sequence[TypeInfo], param_positions: Mapping[str, int]
+) -> plan.PreparedPlan:
     """The plan of a query, INSERT, UPDATE or DELETE. Raises SqlError."""
-    context = Context(tables, types, names, make)
+    context = PlanContext(tables, param_types, param_positions, plan_query)
     if isinstance(statement, tree.Query):
-        made = for_client(make(context, statement, None))
+        made = with_client_types(plan_query(context, statement, None))
     else:
-        made = Change(context).make(statement)
-    answers = tuple(replace(each, query=planned(each.query)) for each in context.answers)
-    return plan.Prepared(planned(made.root), made.columns, answers, context.more)
+        made = DmlPlanner(context).build(statement)
+    init_plans = tuple(replace(each, query=optimize(each.query)) for each in context.init_plans)
+    return plan.PreparedPlan(optimize(made.root), made.columns, init_plans, context.extra_params)
 
 
-Watcher = Callable[[Any, Maker], Maker]
+Instrumenter = Callable[[Any, OperatorFactory], OperatorFactory]
 
 
-def _unwatched(_: Any, made: Maker) -> Maker:
-    return made
+def _uninstrumented(_: Any, factory: OperatorFactory) -> OperatorFactory:
+    return factory
 
 
-def executable(prepared: plan.Prepared, watch: Watcher = _unwatched) -> Executable:
+def compile_plan(prepared: plan.PreparedPlan, instrument: Instrumenter = _uninstrumented) -> Executable:
     """The plan with its functions; each node's maker is what `watch` makes of it."""
-    answers = tuple(Answer(each.form, each.place, maker(each.query, watch)) for each in prepared.answers)
+    init_plans = tuple(
+        CompiledInitPlan(each.kind, each.position, build_operator(each.query, instrument))
+        for each in prepared.init_plans
+    )
     root = prepared.root
-    made = maker(root.source if prepared.writes else root, watch)
-    one_row = made if isinstance(made, OneRow) and not prepared.more else None
-    point = None if prepared.more else _point(root) if one_row is None else one_row.span
-    if not prepared.writes:
-        return Executable(prepared, made, answers, kinds=_kinds(root.fields), point=point, one_row=one_row)
-    kinds = () if root.returning is None else _kinds(root.returning.expressions)
-    return Executable(prepared, made, answers, Writing(root), kinds=kinds, point=point)
+    made = build_operator(root.source if prepared.is_write else root, instrument)
+    one_row = made if isinstance(made, PointPlan) and not prepared.extra_params else None
+    point = None if prepared.extra_params else _point_span(root) if one_row is None else one_row.span
+    if not prepared.is_write:
+        return Executable(
+            prepared, made, init_plans, column_types=_type_infos(root.fields), point_span=point, point_plan=one_row
+        )
+    column_types = () if root.returning is None else _type_infos(root.returning.expressions)
+    return Executable(prepared, made, init_plans, WriteExecutor(root), column_types=column_types, point_span=point)
 
 
-def _kinds(expressions: Sequence[Any]) -> tuple[Kind, ...]:
-    return tuple(Kind(each.type, each.nullable) for each in expressions)
+def _type_infos(expressions: Sequence[Any]) -> tuple[TypeInfo, ...]:
+    return tuple(TypeInfo(each.type, each.nullable) for each in expressions)
 
 
-def _point(node: Any) -> Span | None:
+def _point_span(node: Any) -> SpanEvaluator | None:
     """The span of the one key that all of a plan begins with, if there is one."""
     while not isinstance(node, plan.Scan):
         node = getattr(node, "source", None)
         if node is None:
             return None
-    return Span(node) if node.point and node.span.single else None
+    return SpanEvaluator(node) if node.is_point and node.span.is_single else None
 
 
-def executable_for_many(prepared: plan.Prepared) -> Executable:
+def compile_bulk_plan(prepared: plan.PreparedPlan) -> Executable:
     """The plan of a write with its functions, for many rows of parameters."""
-    made = executable(prepared)
+    made = compile_plan(prepared)
     root = prepared.root
-    if prepared.more or not isinstance(root.source, plan.Listed):
+    if prepared.extra_params or not isinstance(root.source, plan.Values):
         return made
-    many = listed_for_many(root.source)
-    if root.conflict is None or root.conflict.renewal is None:
-        return replace(made, many=many)
-    if len(root.source.rows) > 1 or not _is_same_for_all(root.table, root.conflict.renewal):
+    bulk_rows = compile_bulk_values(root.source)
+    if root.conflict is None or root.conflict.update is None:
+        return replace(made, bulk_rows=bulk_rows)
+    if len(root.source.rows) > 1 or not _can_batch_upsert(root.table, root.conflict.update):
         return made
-    assert made.writing is not None, "an INSERT writes"
-    apart = made.writing.apart
-    return replace(made, apart=lambda givens: apart(many(givens)))
+    assert made.writer is not None, "an INSERT writes"
+    bulk_batches = made.writer.split_batches
+    return replace(made, bulk_batches=lambda param_rows: bulk_batches(bulk_rows(param_rows)))
 
 
-def _is_same_for_all(table: Table, renewal: plan_writes.Renewal) -> bool:
+def _can_batch_upsert(table: Table, update: plan_writes.OnConflictUpdate) -> bool:
     """Is the same done for every row of parameters, and no key changed that another one of them may meet?"""
-    keys = {place for each in table.unique for place in each.columns}
-    parts = (part for each in (*renewal.row, *parts_of_and(renewal.condition)) for part in walk(each))
-    return keys.isdisjoint(renewal.places) and not any(isinstance(part, Parameter) for part in parts)
+    keys = {position for each in table.unique_indexes for position in each.columns}
+    parts = (part for each in (*update.row, *split_conjuncts(update.condition)) for part in walk(each))
+    return keys.isdisjoint(update.set_positions) and not any(isinstance(part, Parameter) for part in parts)
 
 
-def maker(node: Any, watch: Watcher) -> Maker:
+def build_operator(node: Any, instrument: Instrumenter) -> OperatorFactory:
     """What makes the operators of a plan."""
-    return watch(node, _maker(node, watch))
+    return instrument(node, _build_node(node, instrument))
 
 
-def _maker(node: Any, watch: Watcher) -> Maker:
+def _build_node(node: Any, instrument: Instrumenter) -> OperatorFactory:
     match node:
         case plan.Scan():
-            return scan_maker(node)
-        case plan.Listed():
-            return listed_maker(node)
+            return build_scan(node)
+        case plan.Values():
+            return build_values(node)
         case plan.Join():
-            return join_maker(node, maker(node.left, watch), maker(node.right, watch))
+            return build_join(node, build_operator(node.left, instrument), build_operator(node.right, instrument))
         case plan.Apply():
-            return apply_maker(node, maker(node.source, watch), maker(node.query, watch))
-        case plan.Combine():
-            return combine_maker(node, maker(node.left, watch), maker(node.right, watch))
-        case plan.Kept():
-            return kept_maker(node, maker(node.source, watch), scan_maker(unkept(node)))
-    source = maker(node.source, watch)
+            return build_apply(node, build_operator(node.source, instrument), build_operator(node.query, instrument))
+        case plan.SetOperation():
+            return build_set_operation(
+                node, build_operator(node.left, instrument), build_operator(node.right, instrument)
+            )
+        case plan.Materialize():
+            return build_materialize(node, build_operator(node.source, instrument), build_scan(fallback_scan(node)))
+    source = build_operator(node.source, instrument)
     match node:
         case plan.Filter() | plan.Project():
-            return mapped_maker(source, mapping(node))
-        case plan.Group():
-            return group_maker(node, source)
+            return build_map(source, compile_map(node))
+        case plan.GroupBy():
+            return build_aggregation(node, source)
         case plan.Sort():
-            return sort_maker(node, source)
+            return build_sort(node, source)
         case plan.Limit():
-            return limit_maker(node, source)
+            return build_limit(node, source)
     assert isinstance(node, plan.Distinct), f"{node!r} is no node of a plan"
-    return lambda execution: Distinct(source(execution))
+    return lambda execution: HashDistinct(source(execution))
 
 
-def tables_of(statement: Any, schema: Schema, transaction: Transaction) -> Flow[Tables]:
+def load_tables(statement: Any, schema: Schema, transaction: KvTransaction) -> Coro[Tables]:
     """The tables that a statement names."""
     found = {}
-    for name in dict.fromkeys(_names(statement)):
+    for name in dict.fromkeys(_table_names(statement)):
         found[name] = yield from schema.table(transaction, name)
     return found
 
 
-def _names(node: Any) -> Iterator[str]:
+def _table_names(node: Any) -> Iterator[str]:
     if isinstance(node, tree.TableName):
         yield node.name
     elif isinstance(node, tuple):
         for each in node:
-            yield from _names(each)
+            yield from _table_names(each)
     elif is_dataclass(node):
         for field in fields(node):
-            yield from _names(getattr(node, field.name))
+            yield from _table_names(getattr(node, field.name))

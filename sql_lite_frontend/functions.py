@@ -13,21 +13,28 @@ from typing import Any
 
 from sql_lite_frontend import times
 from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.types import TIMES, Type
-from sql_lite_frontend.values import CONTEXT, NUMERIC_PLACES_MAX, fit_numeric, integer, numeric, real
+from sql_lite_frontend.types import TEMPORAL_TYPES, Type
+from sql_lite_frontend.values import (
+    DECIMAL_CONTEXT,
+    NUMERIC_PLACES_MAX,
+    check_integer,
+    check_real,
+    fit_numeric,
+    normalize_numeric,
+)
 
 TEXT_BYTES_MAX = 1 << 20  # of a text that a function makes longer
 ROUND_PLACES_MAX = 300
 
-Z, N, R, T, B = Type.INTEGER, Type.NUMERIC, Type.REAL, Type.TEXT, Type.BLOB
+INT, NUM, REAL, TEXT, BLOB = Type.INTEGER, Type.NUMERIC, Type.REAL, Type.TEXT, Type.BLOB
 
 
 @dataclass(frozen=True, slots=True)
 class Signature:
     """One way to call a function."""
 
-    takes: tuple[Type, ...]
-    gives: Type
+    argument_types: tuple[Type, ...]
+    return_type: Type
     compute: Callable[..., Any]
 
 
@@ -48,12 +55,12 @@ def round_half_away(value: Any, places: int = 0) -> Any:
     exact = value if isinstance(value, Decimal) else Decimal(repr(value))
     if exact.as_tuple().exponent >= -places and places >= 0:  # type: ignore[operator]
         return value
-    made = exact.quantize(Decimal(1).scaleb(-places), rounding=ROUND_HALF_UP, context=CONTEXT_WIDE)
-    return numeric(made) if isinstance(value, Decimal) else real(float(made))
+    result = exact.quantize(Decimal(1).scaleb(-places), rounding=ROUND_HALF_UP, context=WIDE_CONTEXT)
+    return normalize_numeric(result) if isinstance(value, Decimal) else check_real(float(result))
 
 
-CONTEXT_WIDE = CONTEXT.copy()
-CONTEXT_WIDE.prec = NUMERIC_PLACES_MAX + 1
+WIDE_CONTEXT = DECIMAL_CONTEXT.copy()
+WIDE_CONTEXT.prec = NUMERIC_PLACES_MAX + 1
 
 
 def sign(value: Any) -> int:
@@ -61,56 +68,59 @@ def sign(value: Any) -> int:
     return int(value > 0) - int(value < 0)
 
 
-def _check_letters(count: int) -> None:
+def _check_length(count: int) -> None:
     """Raises 22003 for a text that would be too long."""
     if count > TEXT_BYTES_MAX:
         raise SqlError("22003", f"a function makes a text of at most {TEXT_BYTES_MAX} letters")
 
 
-def limited(text: str) -> str:
+def check_text_length(text: str) -> str:
     """The text, if it is not too long. Raises 22003."""
-    _check_letters(len(text))
+    _check_length(len(text))
     return text
 
 
 def _replace(text: str, old: str, new: str) -> str:
     if not old:
         return text
-    _check_letters(len(text) + text.count(old) * max(0, len(new) - len(old)))
+    _check_length(len(text) + text.count(old) * max(0, len(new) - len(old)))
     return text.replace(old, new)
 
 
-def _calculated(function: Callable[..., float]) -> Callable[..., float]:
+def _checked_math(function: Callable[..., float]) -> Callable[..., float]:
     def calculate(*values: float) -> float:
         try:
-            return real(function(*values))
+            return check_real(function(*values))
         except (ValueError, OverflowError):
-            said = ", ".join(map(repr, values))
-            raise SqlError("22003", f"{function.__name__} of {said} is no REAL") from None
+            shown = ", ".join(map(repr, values))
+            raise SqlError("22003", f"{function.__name__} of {shown} is no REAL") from None
 
     return calculate
 
 
 def _power(base: float, exponent: float) -> float:
     try:
-        made = base**exponent
+        result = base**exponent
     except (OverflowError, ZeroDivisionError):
         raise SqlError("22003", "the result is too large for REAL") from None
-    if isinstance(made, complex):
+    if isinstance(result, complex):
         raise SqlError("22003", "a root of a number below zero")
-    return real(made)
+    return check_real(result)
 
 
-def _whole(rounding: str, rounded: Callable[[float], int]) -> list[Signature]:
+def _rounding_signatures(rounding: str, round_float: Callable[[float], int]) -> list[Signature]:
     return [
-        Signature((Z,), Z, lambda value: value),
-        Signature((N,), N, lambda value: numeric(value.to_integral_value(rounding))),
-        Signature((R,), R, lambda value: float(rounded(value))),
+        Signature((INT,), INT, lambda value: value),
+        Signature((NUM,), NUM, lambda value: normalize_numeric(value.to_integral_value(rounding))),
+        Signature((REAL,), REAL, lambda value: float(round_float(value))),
     ]
 
 
-def _strip(way: Callable[..., str]) -> list[Signature]:
-    return [Signature((T,), T, lambda text: way(text, " ")), Signature((T, T), T, lambda text, what: way(text, what))]
+def _trim_signatures(strip: Callable[..., str]) -> list[Signature]:
+    return [
+        Signature((TEXT,), TEXT, lambda text: strip(text, " ")),
+        Signature((TEXT, TEXT), TEXT, lambda text, chars: strip(text, chars)),
+    ]
 
 
 def _left(text: str, count: int) -> str:
@@ -123,81 +133,81 @@ def _right(text: str, count: int) -> str:
 
 
 def _repeat(text: str, count: int) -> str:
-    _check_letters(len(text) * count)
+    _check_length(len(text) * count)
     return text * count
 
 
-def _pad(before: bool) -> Callable[..., str]:
+def _make_pad(left: bool) -> Callable[..., str]:
     def pad(text: str, length: int, fill: str = " ") -> str:
         missing = length - len(text)
         if missing <= 0 or not fill:
             return text[: max(0, length)]
-        _check_letters(length)
+        _check_length(length)
         more = (fill * (missing // len(fill) + 1))[:missing]
-        return more + text if before else text + more
+        return more + text if left else text + more
 
     return pad
 
 
-def _letter(code: int) -> str:
+def _chr(code: int) -> str:
     if not 0 < code < 0x110000 or 0xD800 <= code < 0xE000:
         raise SqlError("22003", f"{code} is no letter's number")
     return chr(code)
 
 
 def _concat(*texts: Any) -> Any:
-    return limited("".join(texts))
+    return check_text_length("".join(texts))
 
 
 FUNCTIONS: dict[str, list[Signature]] = {
     "abs": [
-        Signature((Z,), Z, lambda value: integer(abs(value))),
-        Signature((N,), N, Decimal.copy_abs),  # abs would round it
-        Signature((R,), R, abs),
+        Signature((INT,), INT, lambda value: check_integer(abs(value))),
+        Signature((NUM,), NUM, Decimal.copy_abs),  # abs would round it
+        Signature((REAL,), REAL, abs),
     ],
-    "sign": [Signature((each,), Z, sign) for each in (Z, N, R)],
+    "sign": [Signature((each,), INT, sign) for each in (INT, NUM, REAL)],
     "round": [
-        Signature((Z,), Z, lambda value: value),
-        Signature((N,), N, round_half_away),
-        Signature((N, Z), N, round_half_away),
-        Signature((R,), R, round_half_away),
-        Signature((R, Z), R, round_half_away),
+        Signature((INT,), INT, lambda value: value),
+        Signature((NUM,), NUM, round_half_away),
+        Signature((NUM, INT), NUM, round_half_away),
+        Signature((REAL,), REAL, round_half_away),
+        Signature((REAL, INT), REAL, round_half_away),
     ],
-    "fit": [Signature((N, Z, Z), N, fit_numeric)],
-    "floor": _whole(ROUND_FLOOR, math.floor),
-    "ceil": _whole(ROUND_CEILING, math.ceil),
-    "trunc": _whole(ROUND_DOWN, math.trunc),
-    "pi": [Signature((), R, lambda: math.pi)],
-    "ln": [Signature((R,), R, _calculated(math.log))],
-    "atan2": [Signature((R, R), R, _calculated(math.atan2))],
-    "power": [Signature((R, R), R, _power)],
-    "length": [Signature((T,), Z, len), Signature((B,), Z, len)],
-    "octet_length": [Signature((B,), Z, len), Signature((T,), Z, lambda text: len(text.encode("utf-8")))],
-    "lower": [Signature((T,), T, str.lower)],
-    "upper": [Signature((T,), T, str.upper)],
-    "substr": [Signature((each, Z, *more), each, _substr) for each in (T, B) for more in ((), (Z,))],
-    "trim": _strip(str.strip),
-    "ltrim": _strip(str.lstrip),
-    "rtrim": _strip(str.rstrip),
-    "replace": [Signature((T, T, T), T, _replace)],
-    "instr": [Signature((each, each), Z, lambda text, part: text.find(part) + 1) for each in (T, B)],
-    "left": [Signature((T, Z), T, _left)],
-    "right": [Signature((T, Z), T, _right)],
-    "reverse": [Signature((T,), T, lambda text: text[::-1])],
-    "repeat": [Signature((T, Z), T, _repeat)],
-    "lpad": [Signature((T, Z, *more), T, _pad(True)) for more in ((), (T,))],
-    "rpad": [Signature((T, Z, *more), T, _pad(False)) for more in ((), (T,))],
-    "starts_with": [Signature((T, T), Type.BOOLEAN, str.startswith)],
-    "ascii": [Signature((T,), Z, lambda text: ord(text[0]) if text else 0)],
-    "chr": [Signature((Z,), T, _letter)],
-    "date_part": [Signature((T, each), Z, times.part) for each in TIMES],
-    "date_trunc": [Signature((T, each), Type.TIMESTAMP, times.cut) for each in TIMES],
-    "later": [Signature((each, Z, T), Type.TIMESTAMP, times.later) for each in TIMES],
-    "strftime": [Signature((T, each), T, times.written) for each in TIMES],
-    "hex": [Signature((B,), T, lambda value: value.hex().upper())],
+    "fit": [Signature((NUM, INT, INT), NUM, fit_numeric)],
+    "floor": _rounding_signatures(ROUND_FLOOR, math.floor),
+    "ceil": _rounding_signatures(ROUND_CEILING, math.ceil),
+    "trunc": _rounding_signatures(ROUND_DOWN, math.trunc),
+    "pi": [Signature((), REAL, lambda: math.pi)],
+    "ln": [Signature((REAL,), REAL, _checked_math(math.log))],
+    "atan2": [Signature((REAL, REAL), REAL, _checked_math(math.atan2))],
+    "power": [Signature((REAL, REAL), REAL, _power)],
+    "length": [Signature((TEXT,), INT, len), Signature((BLOB,), INT, len)],
+    "octet_length": [Signature((BLOB,), INT, len), Signature((TEXT,), INT, lambda text: len(text.encode("utf-8")))],
+    "lower": [Signature((TEXT,), TEXT, str.lower)],
+    "upper": [Signature((TEXT,), TEXT, str.upper)],
+    "substr": [Signature((each, INT, *more), each, _substr) for each in (TEXT, BLOB) for more in ((), (INT,))],
+    "trim": _trim_signatures(str.strip),
+    "ltrim": _trim_signatures(str.lstrip),
+    "rtrim": _trim_signatures(str.rstrip),
+    "replace": [Signature((TEXT, TEXT, TEXT), TEXT, _replace)],
+    "instr": [Signature((each, each), INT, lambda text, part: text.find(part) + 1) for each in (TEXT, BLOB)],
+    "left": [Signature((TEXT, INT), TEXT, _left)],
+    "right": [Signature((TEXT, INT), TEXT, _right)],
+    "reverse": [Signature((TEXT,), TEXT, lambda text: text[::-1])],
+    "repeat": [Signature((TEXT, INT), TEXT, _repeat)],
+    "lpad": [Signature((TEXT, INT, *more), TEXT, _make_pad(True)) for more in ((), (TEXT,))],
+    "rpad": [Signature((TEXT, INT, *more), TEXT, _make_pad(False)) for more in ((), (TEXT,))],
+    "starts_with": [Signature((TEXT, TEXT), Type.BOOLEAN, str.startswith)],
+    "ascii": [Signature((TEXT,), INT, lambda text: ord(text[0]) if text else 0)],
+    "chr": [Signature((INT,), TEXT, _chr)],
+    "date_part": [Signature((TEXT, each), INT, times.date_part) for each in TEMPORAL_TYPES],
+    "date_trunc": [Signature((TEXT, each), Type.TIMESTAMP, times.date_trunc) for each in TEMPORAL_TYPES],
+    "later": [Signature((each, INT, TEXT), Type.TIMESTAMP, times.add_interval) for each in TEMPORAL_TYPES],
+    "strftime": [Signature((TEXT, each), TEXT, times.strftime) for each in TEMPORAL_TYPES],
+    "hex": [Signature((BLOB,), TEXT, lambda value: value.hex().upper())],
 }
 FUNCTIONS |= {
-    name: [Signature((R,), R, _calculated(getattr(math, name)))]
+    name: [Signature((REAL,), REAL, _checked_math(getattr(math, name)))]
     for name in ("sqrt", "exp", "log10", "sin", "cos", "tan", "asin", "acos", "atan", "radians", "degrees")
 }
 FUNCTIONS["strpos"] = FUNCTIONS["instr"]
@@ -206,17 +216,22 @@ FUNCTIONS["pow"] = FUNCTIONS["power"]
 FUNCTIONS["substring"] = FUNCTIONS["substr"]
 FUNCTIONS["char_length"] = [FUNCTIONS["length"][0]]
 
-CONCAT = {T: _concat, B: lambda left, right: left + right}
+CONCAT = {TEXT: _concat, BLOB: lambda left, right: left + right}
 
-_WIDER = {Z: (Z, Type.EXACT_REAL, N, R), Type.EXACT_REAL: (Type.EXACT_REAL, R), N: (N, R), R: (R,)}
+_IMPLICIT_CASTS = {
+    INT: (INT, Type.EXACT_REAL, NUM, REAL),
+    Type.EXACT_REAL: (Type.EXACT_REAL, REAL),
+    NUM: (NUM, REAL),
+    REAL: (REAL,),
+}
 
 
-def find(signatures: Sequence[Signature], types: Sequence[Type]) -> Signature | None:
+def resolve_overload(signatures: Sequence[Signature], types: Sequence[Type]) -> Signature | None:
     """Return the first signature that takes such arguments; NULL fits all, and numbers become wider."""
     for signature in signatures:
-        if len(signature.takes) == len(types) and all(
-            given is Type.NULL or wanted in _WIDER.get(given, (given,))
-            for given, wanted in zip(types, signature.takes, strict=True)
+        if len(signature.argument_types) == len(types) and all(
+            actual is Type.NULL or expected in _IMPLICIT_CASTS.get(actual, (actual,))
+            for actual, expected in zip(types, signature.argument_types, strict=True)
         ):
             return signature
     return None

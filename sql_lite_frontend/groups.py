@@ -8,93 +8,101 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
-from node.flow import Flow
+from node.flow import Coro
 from sql_lite_frontend import plan
-from sql_lite_frontend.aggregates import AGGREGATES, Count, Distinct, Joined
-from sql_lite_frontend.expressions import OnRows, Rows, tuples, values
+from sql_lite_frontend.aggregates import AGGREGATES, Count, DistinctAggregate, StringAgg
+from sql_lite_frontend.expressions import BatchFunction, Rows, compile_non_null_values, compile_projection
 from sql_lite_frontend.limits import BATCH_ROWS
-from sql_lite_frontend.operators import Execution, Held, Maker, Operator
+from sql_lite_frontend.operators import ExecutionContext, MemoryTracker, Operator, OperatorFactory
 
-Start = Callable[[], list[Any]]
+StateFactory = Callable[[], list[Any]]
 
 
-class Group:
+class HashAggregate:
     """All rows are read first; then there is a row for each group, in the order in which the groups first came."""
 
     def __init__(
-        self, execution: Execution, source: Operator, keys: OnRows | None, arguments: Sequence[OnRows], start: Start
+        self,
+        execution: ExecutionContext,
+        source: Operator,
+        keys: BatchFunction | None,
+        arguments: Sequence[BatchFunction],
+        new_states: StateFactory,
     ) -> None:
-        self._given = execution.given
+        self._params = execution.params
         self._source = source
         self._keys = keys
         self._arguments = arguments
-        self._start = start
+        self._new_states = new_states
         self._rows: Rows | None = None
-        self.over = False
+        self.exhausted = False
 
-    def next(self) -> Flow[Rows | None]:
+    def next(self) -> Coro[Rows | None]:
         """The next groups."""
         if self._rows is None:
-            self._rows = yield from self._gathered()
-        some, self._rows = self._rows[:BATCH_ROWS], self._rows[BATCH_ROWS:]
-        self.over = not self._rows
-        return some or None
+            self._rows = yield from self._aggregate()
+        batch, self._rows = self._rows[:BATCH_ROWS], self._rows[BATCH_ROWS:]
+        self.exhausted = not self._rows
+        return batch or None
 
-    def _gathered(self) -> Flow[Rows]:
+    def _aggregate(self) -> Coro[Rows]:
         groups: dict[tuple[Any, ...], list[Any]] = {}
-        held = Held("GROUP BY")
+        memory = MemoryTracker("GROUP BY")
         if self._keys is None:
-            groups[()] = self._start()
+            groups[()] = self._new_states()
         while (rows := (yield from self._source.next())) is not None:
-            for key, some in self._parted(rows).items():
+            for key, batch in self._partition(rows).items():
                 states = groups.get(key)
                 if states is None:
-                    states = groups[key] = self._start()
-                    held.add([key + (None,) * (8 * len(states))])
-                self._take(states, some, held)
+                    states = groups[key] = self._new_states()
+                    memory.add([key + (None,) * (8 * len(states))])
+                self._accumulate(states, batch, memory)
         return [(*key, *(each.result() for each in states)) for key, states in groups.items()]
 
-    def _parted(self, rows: Rows) -> dict[tuple[Any, ...], Rows]:
+    def _partition(self, rows: Rows) -> dict[tuple[Any, ...], Rows]:
         if self._keys is None:
             return {(): rows}
         parts: dict[tuple[Any, ...], Rows] = {}
-        for key, row in zip(self._keys(rows, self._given), rows, strict=True):
-            some = parts.get(key)
-            if some is None:
+        for key, row in zip(self._keys(rows, self._params), rows, strict=True):
+            batch = parts.get(key)
+            if batch is None:
                 parts[key] = [row]
             else:
-                some.append(row)
+                batch.append(row)
         return parts
 
-    def _take(self, states: list[Any], rows: Rows, held: Held) -> None:
+    def _accumulate(self, states: list[Any], rows: Rows, memory: MemoryTracker) -> None:
         for state, argument in zip(states, self._arguments, strict=True):
-            before = len(state.seen) if type(state) is Distinct else 0
-            some = argument(rows, self._given)
-            state.take(some)
-            if type(state) is Joined:
-                held.add(list(zip(some, strict=True)))
-            if type(state) is Distinct and len(state.seen) > before:
-                held.add([(each,) for each in list(state.seen)[before:]])
+            before = len(state.seen) if type(state) is DistinctAggregate else 0
+            batch = argument(rows, self._params)
+            state.update(batch)
+            if type(state) is StringAgg:
+                memory.add(list(zip(batch, strict=True)))
+            if type(state) is DistinctAggregate and len(state.seen) > before:
+                memory.add([(each,) for each in list(state.seen)[before:]])
 
 
 def _all_rows(rows: Rows, _: Sequence[Any]) -> Rows:
     return rows
 
 
-def group_maker(node: plan.Group, source: Maker) -> Maker:
+def build_aggregation(node: plan.GroupBy, source: OperatorFactory) -> OperatorFactory:
     """A group."""
     fields = node.source.fields
-    keys = tuples(node.keys, fields) if node.keys else None
-    arguments = [_all_rows if each.argument is None else values(each.argument, fields) for each in node.aggregates]
-    makers = [_state(each) for each in node.aggregates]
+    keys = compile_projection(node.keys, fields) if node.keys else None
+    arguments = [
+        _all_rows if each.argument is None else compile_non_null_values(each.argument, fields)
+        for each in node.aggregates
+    ]
+    factories = [_accumulator_factory(each) for each in node.aggregates]
 
-    def start() -> list[Any]:
-        return [make() for make in makers]
+    def new_states() -> list[Any]:
+        return [make() for make in factories]
 
-    return lambda execution: Group(execution, source(execution), keys, arguments, start)
+    return lambda execution: HashAggregate(execution, source(execution), keys, arguments, new_states)
 
 
-def _state(aggregate: plan.Aggregate) -> Callable[[], Count | Distinct]:
+def _accumulator_factory(aggregate: plan.Aggregate) -> Callable[[], Count | DistinctAggregate]:
     make = AGGREGATES[aggregate.name]
     inner = make if aggregate.separator is None else partial(make, aggregate.separator)
-    return (lambda: Distinct(inner())) if aggregate.distinct else inner
+    return (lambda: DistinctAggregate(inner())) if aggregate.distinct else inner

@@ -28,131 +28,144 @@ Does not own entries (sql_lite_frontend/entries.py). Read next: sql_lite_fronten
 from dataclasses import dataclass, replace
 
 from node.codec import decode_plain, encode_plain
-from node.flow import Flow
+from node.flow import Coro
 from sql_lite_frontend import tree
-from sql_lite_frontend.ddl import Chance, Progress, drop, forget, put_table, remove_dropped, with_index
-from sql_lite_frontend.entries import Entries, stored_key_said, taken
-from sql_lite_frontend.errors import NO_TABLE, SqlError
-from sql_lite_frontend.keys import filling_key, index_prefix, past
-from sql_lite_frontend.plan import fields_of
-from sql_lite_frontend.scans import scanned
-from sql_lite_frontend.schema import Index, Schema, Schemas, Table
-from txn.database import Database
+from sql_lite_frontend.ddl import (
+    ProgressCallback,
+    Rng,
+    add_index,
+    mark_dropped,
+    purge_dropped,
+    put_table,
+    unregister_index,
+)
+from sql_lite_frontend.entries import IndexEncoder, format_stored_key, tuple_getter
+from sql_lite_frontend.errors import UNKNOWN_TABLE_HINT, SqlError
+from sql_lite_frontend.keys import backfill_key, index_prefix, prefix_end
+from sql_lite_frontend.plan import table_fields
+from sql_lite_frontend.scans import compile_decoder
+from sql_lite_frontend.schema import Index, Schema, SchemaCache, Table
+from txn.database import KvDatabase
 from txn.errors import Aborted, OutcomeUnknown, Unavailable
-from txn.transaction import Transaction
+from txn.transaction import KvTransaction
 
-FILLED_AT_ONCE = 2_000  # rows, if one message brings as many
+BACKFILL_BATCH_ROWS = 2_000  # rows, if one message brings as many
 
 
 @dataclass(frozen=True, slots=True)
-class Filling:
+class Backfill:
     """An index that is to be filled."""
 
     name: str
-    table: int
-    number: int
+    table_id: int
+    index_id: int
 
 
 @dataclass(frozen=True, slots=True)
-class Portion:
+class BackfillBatch:
     """The entries of some rows, how many rows have theirs then, and where to go on; None: that was all."""
 
     entries: dict[bytes, bytes | None]
-    done: int
-    more: bytes | None
+    rows_done: int
+    resume_key: bytes | None
 
 
 def create_index(
-    statement: tree.CreateIndex, schema: Schema, transaction: Transaction, chance: Chance, alone: bool
-) -> Flow[Filling | None]:
+    statement: tree.CreateIndex, schema: Schema, transaction: KvTransaction, rng: Rng, autocommit: bool
+) -> Coro[Backfill | None]:
     """What is left to be filled. `alone`: the transaction is the statement's own. Raises 42P01, 42P07, 25001 …"""
     name = statement.table.name
     table = yield from schema.table(transaction, name)
     if table is None:
-        raise SqlError("42P01", f"no table {name}", statement.table.at, NO_TABLE)
+        raise SqlError("42P01", f"no table {name}", statement.table.location, UNKNOWN_TABLE_HINT)
     found = yield from schema.index(transaction, statement.index.name)
-    if found is not None and found[0] is table and _goes_on(table, found[1], statement.index):
+    if found is not None and found[0] is table and _can_resume(table, found[1], statement.index):
         index, more = found[1], True
     elif found is not None and statement.if_not_exists:
         return None
     else:
-        made = yield from with_index(table, statement.index, transaction)
+        made = yield from add_index(table, statement.index, transaction)
         index = made.indexes[-1]
-        if alone and transaction.age != transaction.S:  # not the first try: `fill` finds out how many rows stand still
-            portion = Portion({}, 0, made.prefix)
+        # not the first try: `fill` finds out how many rows stand still
+        if autocommit and transaction.priority != transaction.start_ts:
+            batch = BackfillBatch({}, 0, made.prefix)
         else:
-            portion = yield from _portion(made, index, transaction, FILLED_AT_ONCE, alone)
-        more = portion.more is not None
-        if alone or not more:
-            _put(portion, made, index, transaction, chance)
-    if more and not alone:
-        said = f"table {name} has more than {FILLED_AT_ONCE} rows: its index is built in several transactions"
-        raise SqlError("25001", said, statement.index.at, "CREATE INDEX outside of BEGIN")
-    return Filling(index.name, table.id, index.number) if more else None
+            batch = yield from _read_batch(made, index, transaction, BACKFILL_BATCH_ROWS, autocommit)
+        more = batch.resume_key is not None
+        if autocommit or not more:
+            _write_batch(batch, made, index, transaction, rng)
+    if more and not autocommit:
+        message = f"table {name} has more than {BACKFILL_BATCH_ROWS} rows: its index is built in several transactions"
+        raise SqlError("25001", message, statement.index.location, "CREATE INDEX outside of BEGIN")
+    return Backfill(index.name, table.id, index.id) if more else None
 
 
-def _goes_on(table: Table, index: Index, wanted: tree.IndexMade) -> bool:
+def _can_resume(table: Table, index: Index, definition: tree.IndexDef) -> bool:
     """Is it this index that somebody began to build?"""
-    names = [table.columns[place].name for place in index.columns]
-    return index.building and index.unique is wanted.unique and names == [each.name for each in wanted.columns]
+    names = [table.columns[position].name for position in index.columns]
+    return index.building and index.unique is definition.unique and names == [each.name for each in definition.columns]
 
 
-def drop_index(statement: tree.DropIndex, schema: Schema, transaction: Transaction, chance: Chance) -> Flow[None]:
+def drop_index(statement: tree.DropIndex, schema: Schema, transaction: KvTransaction, rng: Rng) -> Coro[None]:
     """Raises 42704."""
     found = yield from schema.index(transaction, statement.name)
     if found is None:
         if statement.if_exists:
             return
-        raise SqlError("42704", f"no index {statement.name}", statement.at, "DROP INDEX IF EXISTS")
-    _drop(*found, transaction, chance)
+        raise SqlError("42704", f"no index {statement.name}", statement.location, "DROP INDEX IF EXISTS")
+    _drop_index(*found, transaction, rng)
 
 
-def _drop(table: Table, index: Index, transaction: Transaction, chance: Chance) -> None:
-    forget(table, index, transaction)
-    drop(index_prefix(table.id, index.number), transaction)
-    put_table(replace(table, indexes=tuple(each for each in table.indexes if each is not index)), transaction, chance)
+def _drop_index(table: Table, index: Index, transaction: KvTransaction, rng: Rng) -> None:
+    unregister_index(table, index, transaction)
+    mark_dropped(index_prefix(table.id, index.id), transaction)
+    put_table(replace(table, indexes=tuple(each for each in table.indexes if each is not index)), transaction, rng)
 
 
-def fill(filling: Filling, database: Database, schemas: Schemas, chance: Chance, progress: Progress) -> Flow[None]:
+def run_backfill(
+    backfill: Backfill, database: KvDatabase, schemas: SchemaCache, rng: Rng, progress: ProgressCallback
+) -> Coro[None]:
     """Fill an index to its end; `progress` is told how many rows have their entries, and the last time of how many.
 
     Raises 23505 or 54000 because of a row, and then the index is gone; 42704 where somebody else dropped it; 55000
     where it is not ready yet.
     """
     try:
-        yield from _fill(filling, database, schemas, chance, progress)
+        yield from _backfill_batches(backfill, database, schemas, rng, progress)
     except (Aborted, OutcomeUnknown, Unavailable) as error:
-        said = f"index {filling.name} is built in part, kept by writes and read by nobody, since: {error}"
+        message = f"index {backfill.name} is built in part, kept by writes and read by nobody, since: {error}"
         hint = "the same CREATE INDEX goes on with it, DROP INDEX removes it"
-        raise SqlError("55000", said, hint=hint) from error
+        raise SqlError("55000", message, hint=hint) from error
 
 
-def _fill(filling: Filling, database: Database, schemas: Schemas, chance: Chance, progress: Progress) -> Flow[None]:
+def _backfill_batches(
+    backfill: Backfill, database: KvDatabase, schemas: SchemaCache, rng: Rng, progress: ProgressCallback
+) -> Coro[None]:
 
-    def found(transaction: Transaction) -> Flow[tuple[Table, Index] | None]:
-        schema = yield from schemas.now(transaction)
-        pair = yield from schema.index(transaction, filling.name)
-        if pair is None or (pair[0].id, pair[1].number) != (filling.table, filling.number):
-            raise SqlError("42704", f"index {filling.name} was dropped while it was built")
+    def found(transaction: KvTransaction) -> Coro[tuple[Table, Index] | None]:
+        schema = yield from schemas.current(transaction)
+        pair = yield from schema.index(transaction, backfill.name)
+        if pair is None or (pair[0].id, pair[1].id) != (backfill.table_id, backfill.index_id):
+            raise SqlError("42704", f"index {backfill.name} was dropped while it was built")
         return pair if pair[1].building else None
 
-    def remove(transaction: Transaction) -> Flow[None]:
+    def remove(transaction: KvTransaction) -> Coro[None]:
         pair = yield from found(transaction)
         if pair is not None:
-            _drop(*pair, transaction, chance)
+            _drop_index(*pair, transaction, rng)
 
-    more, size = True, FILLED_AT_ONCE
+    more, size = True, BACKFILL_BATCH_ROWS
 
-    def step(transaction: Transaction) -> Flow[tuple[int, bool]]:
+    def step(transaction: KvTransaction) -> Coro[tuple[int, bool]]:
         """A portion, and a smaller one whenever somebody wrote into it meanwhile."""
         nonlocal size
         pair = yield from found(transaction)
         if pair is None:
             return 0, False
-        portion = yield from _portion(*pair, transaction, size)
+        batch = yield from _read_batch(*pair, transaction, size)
         size = max(1, size // 2)
-        _put(portion, *pair, transaction, chance)
-        return portion.done, portion.more is not None
+        _write_batch(batch, *pair, transaction, rng)
+        return batch.rows_done, batch.resume_key is not None
 
     while more:
         try:
@@ -160,53 +173,55 @@ def _fill(filling: Filling, database: Database, schemas: Schemas, chance: Chance
         except SqlError as error:
             if error.state in ("23505", "54000"):  # some row has no entry, and would keep the index building for ever
                 yield from database.run(remove)
-                yield from remove_dropped(database, progress)
+                yield from purge_dropped(database, progress)
             raise
-        size = min(FILLED_AT_ONCE, size * 4)
+        size = min(BACKFILL_BATCH_ROWS, size * 4)
         progress(done, None if more else done)
 
 
-def _portion(table: Table, index: Index, transaction: Transaction, limit: int, alone: bool = True) -> Flow[Portion]:
+def _read_batch(
+    table: Table, index: Index, transaction: KvTransaction, limit: int, autocommit: bool = True
+) -> Coro[BackfillBatch]:
     """The entries of the next rows: of one page, or not `alone` of so many pages as it takes. Raises 23505 or 54000."""
-    entries, of = Entries(table, index), taken(index.entry)
-    rows_of = scanned(table.layout, fields_of(table), None)
-    stored = yield from transaction.get(filling_key(table.id, index.number))
+    entries, entry_values = IndexEncoder(table, index), tuple_getter(index.entry_columns)
+    decode_rows = compile_decoder(table.layout, table_fields(table), None)
+    stored = yield from transaction.get(backfill_key(table.id, index.id))
     more: bytes | None
     done, more = (0, table.prefix) if stored is None else decode_plain(stored)
     made: dict[bytes, bytes | None] = {}
     while more is not None and limit:
-        page = yield from transaction.page(more, past(table.prefix), limit)
-        for row in rows_of(page.rows, ()):
-            values = of(row)
+        page = yield from transaction.scan_page(more, prefix_end(table.prefix), limit)
+        for row in decode_rows(page.rows, ()):
+            values = entry_values(row)
             key = entries.key(values)
             if key in made:
-                raise _twice(table, index, entries.value(values))
+                raise _duplicate_key_error(table, index, entries.value(values))
             made[key] = entries.value(values)
-        done, limit, more = done + len(page.rows), limit - len(page.rows), page.more
-        if alone:
+        done, limit, more = done + len(page.rows), limit - len(page.rows), page.resume_key
+        if autocommit:
             break
     if index.unique:
-        there = yield from transaction.get_many(made)
-        for own, other in zip(made.values(), there, strict=True):
+        existing = yield from transaction.get_many(made)
+        for own, other in zip(made.values(), existing, strict=True):
             if other is not None and other != own:  # an entry of this row is the same, down to its bytes
-                raise _twice(table, index, other)
-    return Portion(made, done, more)
+                raise _duplicate_key_error(table, index, other)
+    return BackfillBatch(made, done, more)
 
 
-def _put(portion: Portion, table: Table, index: Index, transaction: Transaction, chance: Chance) -> None:
-    transaction.write(portion.entries)
-    place = filling_key(table.id, index.number)
-    if portion.more is not None:
-        transaction.put(place, encode_plain((portion.done, portion.more)))
+def _write_batch(batch: BackfillBatch, table: Table, index: Index, transaction: KvTransaction, rng: Rng) -> None:
+    transaction.write_many(batch.entries)
+    progress_key = backfill_key(table.id, index.id)
+    if batch.resume_key is not None:
+        transaction.put(progress_key, encode_plain((batch.rows_done, batch.resume_key)))
         if index.building:
             return  # which is known already
     else:
-        transaction.delete(place)
-    ready = replace(index, building=portion.more is not None)
+        transaction.delete(progress_key)
+    ready = replace(index, building=batch.resume_key is not None)
     put_table(
-        replace(table, indexes=tuple(ready if each is index else each for each in table.indexes)), transaction, chance
+        replace(table, indexes=tuple(ready if each is index else each for each in table.indexes)), transaction, rng
     )
 
 
-def _twice(table: Table, index: Index, entry: bytes) -> SqlError:
-    return SqlError("23505", f"rows of table {table.name} have the same {stored_key_said(table, index, entry)}")
+def _duplicate_key_error(table: Table, index: Index, entry: bytes) -> SqlError:
+    return SqlError("23505", f"rows of table {table.name} have the same {format_stored_key(table, index, entry)}")

@@ -9,105 +9,107 @@ from collections import Counter
 from dataclasses import replace
 from typing import Any
 
-from node.flow import Flow
+from node.flow import Coro
 from sql_lite_frontend import plan
 from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.expressions import OnRows, Rows, single, tuples
-from sql_lite_frontend.operators import Execution, Held, Maker, Operator
+from sql_lite_frontend.expressions import BatchFunction, Rows, compile_projection, compile_scalar
+from sql_lite_frontend.operators import ExecutionContext, MemoryTracker, Operator, OperatorFactory
 
 
-class Store:
+class MaterializedRows:
     """The rows of a source that have been read, by their keys; in a key they stand in the source's order.
 
     `over`: there are no more. `failed`: they cannot be kept.
     """
 
-    def __init__(self, execution: Execution, source: Operator, keys: OnRows) -> None:
-        self._given = execution.given
+    def __init__(self, execution: ExecutionContext, source: Operator, keys: BatchFunction) -> None:
+        self._params = execution.params
         self._source = source
         self._keys = keys
-        self._held = Held("a subquery's table")
-        self.found: dict[tuple[Any, ...], Rows] = {}
-        self.over = self.failed = False
+        self._memory = MemoryTracker("a subquery's table")
+        self.rows_by_key: dict[tuple[Any, ...], Rows] = {}
+        self.exhausted = self.failed = False
 
-    def read(self) -> Flow[None]:
+    def read_batch(self) -> Coro[None]:
         """Read some more."""
         try:
             rows = yield from self._source.next()
             if rows is None:
-                self.over = True
+                self.exhausted = True
                 return
-            self._held.add(rows)
-            for row, key in zip(rows, self._keys(rows, self._given), strict=True):
-                self.found.setdefault(key, []).append(row)
+            self._memory.add(rows)
+            for row, key in zip(rows, self._keys(rows, self._params), strict=True):
+                self.rows_by_key.setdefault(key, []).append(row)
         except SqlError:
             self.failed = True
-            self.found = {}
+            self.rows_by_key = {}
 
 
-class Kept:
+class MaterializeOperator:
     """The kept rows with one key, or, where they cannot be kept, those that `plain` reads."""
 
-    def __init__(self, execution: Execution, store: Store, key: tuple[Any, ...], plain: Maker) -> None:
+    def __init__(
+        self, execution: ExecutionContext, cache: MaterializedRows, key: tuple[Any, ...], fallback: OperatorFactory
+    ) -> None:
         self._execution = execution
-        self._store = store
+        self._cache = cache
         self._key = key
-        self._plain = plain
-        self._reading: Operator | None = None
+        self._fallback = fallback
+        self._fallback_operator: Operator | None = None
         self._rows: Rows = []
-        self._count = 0  # of the rows that were given
-        self._given = Counter[tuple[Any, ...]]()
-        self.over = None in key
+        self._emitted_count = 0  # of the rows that were given
+        self._emitted = Counter[tuple[Any, ...]]()
+        self.exhausted = None in key
 
-    def next(self) -> Flow[Rows | None]:
+    def next(self) -> Coro[Rows | None]:
         """The next rows."""
-        store = self._store
-        while not (self.over or store.failed):
-            self._rows = store.found.get(self._key, [])
-            some = self._rows[self._count :]
+        cache = self._cache
+        while not (self.exhausted or cache.failed):
+            self._rows = cache.rows_by_key.get(self._key, [])
+            some = self._rows[self._emitted_count :]
             if some:
-                self._count += len(some)
+                self._emitted_count += len(some)
                 return some
-            if store.over:
-                self.over = True
+            if cache.exhausted:
+                self.exhausted = True
             else:
-                yield from store.read()
-        return None if self.over else (yield from self._read())
+                yield from cache.read_batch()
+        return None if self.exhausted else (yield from self._read_fallback())
 
-    def _read(self) -> Flow[Rows | None]:
+    def _read_fallback(self) -> Coro[Rows | None]:
         """Read the table, but for the rows that were given already. Those of them that were not meant do not come."""
-        if self._reading is None:
-            self._reading = self._plain(self._execution)
-            self._given.update(self._rows[: self._count])
-        rows = yield from self._reading.next()
+        if self._fallback_operator is None:
+            self._fallback_operator = self._fallback(self._execution)
+            self._emitted.update(self._rows[: self._emitted_count])
+        rows = yield from self._fallback_operator.next()
         if rows is None:
-            self.over = True
+            self.exhausted = True
             return None
-        if not self._given:
+        if not self._emitted:
             return rows
         fresh: Rows = []
         for row in rows:
-            if self._given[row]:
-                self._given[row] -= 1
+            if self._emitted[row]:
+                self._emitted[row] -= 1
             else:
                 fresh.append(row)
         return fresh
 
 
-def kept_maker(node: plan.Kept, source: Maker, plain: Maker) -> Maker:
+def build_materialize(node: plan.Materialize, source: OperatorFactory, fallback: OperatorFactory) -> OperatorFactory:
     """The rows of a scan, kept as long as the statement's execution."""
-    keys = tuples(node.keys, node.source.fields)
-    values = [single(each) for each in node.values]
+    keys = compile_projection(node.keys, node.source.fields)
+    values = [compile_scalar(each) for each in node.values]
 
-    def make(execution: Execution) -> Operator:
-        store = execution.kept.get(id(node))
-        if store is None:
-            store = execution.kept[id(node)] = Store(execution, source(execution), keys)
-        return Kept(execution, store, tuple(value(execution.given) for value in values), plain)
+    def make(execution: ExecutionContext) -> Operator:
+        cache = execution.materialized.get(id(node))
+        if cache is None:
+            cache = execution.materialized[id(node)] = MaterializedRows(execution, source(execution), keys)
+        return MaterializeOperator(execution, cache, tuple(value(execution.params) for value in values), fallback)
 
     return make
 
 
-def unkept(node: plan.Kept) -> plan.Scan:
+def fallback_scan(node: plan.Materialize) -> plan.Scan:
     """The scan that reads the same rows by itself."""
     return replace(node.source, condition=node.condition)

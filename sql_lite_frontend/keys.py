@@ -22,23 +22,23 @@ from datetime import date, datetime
 from decimal import Decimal
 from typing import Any
 
-from sql_lite_frontend.values import days_of, micros_of
+from sql_lite_frontend.values import date_to_days, timestamp_to_micros
 
 NULL = b"\x01"
 FALSE, TRUE = b"\x02", b"\x03"
 INTEGER_ZERO = 0x20  # an integer of n bytes begins with 0x20 + n, or 0x20 - n below zero
-FIRSTS = [bytes((each,)) for each in range(0x38)]
+TAG_BYTES = [bytes((each,)) for each in range(0x38)]
 REAL = b"\x38"
 NUMERIC_NEGATIVE, NUMERIC_ZERO, NUMERIC_POSITIVE = b"\x40", b"\x41", b"\x42"
 EXPONENT_ZERO = 0x8000
 TEXT, BLOB = b"\x48", b"\x49"
 ESCAPED_ZERO, ESCAPED_ONE, END = b"\x01\x02", b"\x01\x03", b"\x01\x01"
-LAST = b"\xff"  # above the first byte of every value
+MAX_BYTE = b"\xff"  # above the first byte of every value
 
-CATALOG = 0
-ROWS = 1  # the index of a table's rows
+CATALOG_TABLE_ID = 0
+PRIMARY_INDEX_ID = 1  # the index of a table's rows
 
-_real = struct.Struct(">Q")
+_uint64 = struct.Struct(">Q")
 _double = struct.Struct(">d")
 
 
@@ -46,14 +46,14 @@ def encode_integer(value: int) -> bytes:
     """A length, and the number."""
     size = (value.bit_length() + 7) >> 3
     if value >= 0:
-        return FIRSTS[INTEGER_ZERO + size] + value.to_bytes(size, "big")
-    return FIRSTS[INTEGER_ZERO - size] + (value + (1 << (8 * size)) - 1).to_bytes(size, "big")
+        return TAG_BYTES[INTEGER_ZERO + size] + value.to_bytes(size, "big")
+    return TAG_BYTES[INTEGER_ZERO - size] + (value + (1 << (8 * size)) - 1).to_bytes(size, "big")
 
 
 def encode_real(value: float) -> bytes:
     """IEEE bits, sign turned, and all bits below zero. -0.0 is 0.0."""
-    (bits,) = _real.unpack(_double.pack(value + 0.0))
-    return REAL + _real.pack(bits ^ (0xFFFFFFFFFFFFFFFF if bits >> 63 else 1 << 63))
+    (bits,) = _uint64.unpack(_double.pack(value + 0.0))
+    return REAL + _uint64.pack(bits ^ (0xFFFFFFFFFFFFFFFF if bits >> 63 else 1 << 63))
 
 
 def encode_numeric(value: Decimal) -> bytes:
@@ -61,8 +61,8 @@ def encode_numeric(value: Decimal) -> bytes:
     if not value:
         return NUMERIC_ZERO
     digits = "".join(map(str, value.as_tuple().digits)).rstrip("0")
-    place = (EXPONENT_ZERO + value.adjusted()).to_bytes(2, "big")
-    body = place + bytes(ord(each) - ord("0") + 2 for each in digits) + b"\x01"
+    exponent = (EXPONENT_ZERO + value.adjusted()).to_bytes(2, "big")
+    body = exponent + bytes(ord(each) - ord("0") + 2 for each in digits) + b"\x01"
     if value > 0:
         return NUMERIC_POSITIVE + body
     return NUMERIC_NEGATIVE + bytes(0xFF - each for each in body)
@@ -81,8 +81,8 @@ ENCODERS: dict[type, Callable[[Any], bytes]] = {
     Decimal: encode_numeric,
     str: lambda value: TEXT + encode_bytes(value.encode()),
     bytes: lambda value: BLOB + encode_bytes(value),
-    date: lambda value: encode_integer(days_of(value)),
-    datetime: lambda value: encode_integer(micros_of(value)),
+    date: lambda value: encode_integer(date_to_days(value)),
+    datetime: lambda value: encode_integer(timestamp_to_micros(value)),
 }
 
 
@@ -96,19 +96,19 @@ def encode_tuple(values: Iterable[Any]) -> bytes:
     return b"".join([ENCODERS[type(value)](value) for value in values])
 
 
-def index_prefix(table: int, index: int) -> bytes:
+def index_prefix(table_id: int, index_id: int) -> bytes:
     """What all keys of an index begin with."""
-    return encode_integer(table) + encode_integer(index)
+    return encode_integer(table_id) + encode_integer(index_id)
 
 
-def past(prefix: bytes) -> bytes:
+def prefix_end(prefix: bytes) -> bytes:
     """Above every key that begins with these whole values, and below all others above them."""
-    return prefix + LAST
+    return prefix + MAX_BYTE
 
 
-VERSION_KEY = index_prefix(CATALOG, 0)
-NEXT_ID_KEY = index_prefix(CATALOG, 1)
-TABLES_PREFIX = index_prefix(CATALOG, 2)
+VERSION_KEY = index_prefix(CATALOG_TABLE_ID, 0)
+NEXT_ID_KEY = index_prefix(CATALOG_TABLE_ID, 1)
+TABLES_PREFIX = index_prefix(CATALOG_TABLE_ID, 2)
 
 
 def table_key(name: str) -> bytes:
@@ -116,12 +116,12 @@ def table_key(name: str) -> bytes:
     return TABLES_PREFIX + encode_value(name)
 
 
-DROPPED_PREFIX = index_prefix(CATALOG, 3)
+DROPPED_PREFIX = index_prefix(CATALOG_TABLE_ID, 3)
 
 
-def table_prefix(table: int) -> bytes:
+def table_prefix(table_id: int) -> bytes:
     """What all keys of a table begin with, those of its indexes too."""
-    return encode_integer(table)
+    return encode_integer(table_id)
 
 
 def dropped_key(prefix: bytes) -> bytes:
@@ -129,7 +129,7 @@ def dropped_key(prefix: bytes) -> bytes:
     return DROPPED_PREFIX + encode_value(prefix)
 
 
-INDEXES_PREFIX = index_prefix(CATALOG, 4)
+INDEXES_PREFIX = index_prefix(CATALOG_TABLE_ID, 4)
 
 
 def index_key(name: str) -> bytes:
@@ -137,6 +137,6 @@ def index_key(name: str) -> bytes:
     return INDEXES_PREFIX + encode_value(name)
 
 
-def filling_key(table: int, index: int) -> bytes:
+def backfill_key(table_id: int, index_id: int) -> bytes:
     """Where it stands how far an index is built."""
-    return index_prefix(CATALOG, 5) + index_prefix(table, index)
+    return index_prefix(CATALOG_TABLE_ID, 5) + index_prefix(table_id, index_id)

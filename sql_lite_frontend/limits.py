@@ -13,9 +13,10 @@ STATEMENT_BYTES_MAX = 1 << 20
 TOKENS_MAX = 50_000
 DEPTH_MAX = 24  # brackets, CASE, and signs in a row, inside each other
 TYPE_DEPTH_MAX = 3  # brackets behind the name of a type, inside each other
-RETURNS_MAX = 50  # times that the parser goes back, for each word and sign of a text; 8 are known to be needed
-TREE_DEPTH_MAX = 120  # an expression's tree: a + b + c is one deeper than a + b
-TREE_NODES_MAX = 100_000  # expressions of a statement
+# times that the parser goes back, for each word and sign of a text; 8 are known to be needed
+BACKTRACKS_PER_TOKEN_MAX = 50
+EXPRESSION_DEPTH_MAX = 120  # an expression's tree: a + b + c is one deeper than a + b
+EXPRESSION_NODES_MAX = 100_000  # expressions of a statement
 COLUMNS_MAX = 256  # of a table or a result
 INDEXES_MAX = 32  # of a table
 NAME_BYTES_MAX = 64
@@ -23,23 +24,23 @@ JOINS_MAX = 16
 QUERIES_MAX = 64  # of a statement; one that WITH names counts again wherever it is used
 QUERY_DEPTH_MAX = 16  # queries inside each other
 PARAMETERS_MAX = 10_000
-HELD_BYTES_MAX = 256 << 20  # estimated, of what one sort, group, distinct or hash table holds
-STATEMENTS_CACHED = 512
-PLANS_CACHED = 512
+OPERATOR_MEMORY_MAX = 256 << 20  # estimated, of what one sort, group, distinct or hash table holds
+STATEMENT_CACHE_SIZE = 512
+PLAN_CACHE_SIZE = 512
 BATCH_ROWS = 1_024  # rows that operators hand on at once, where not a whole page
 LOOKUP_KEYS = 256  # keys that one lookup asks for at once
 LOOKUP_SPANS = 64  # spans that one lookup of a join asks for at once
 LOOKUP_ROWS = 1_000  # of a join's left side, for which right rows are looked up where their table could be read as well
-LOOKUPS_KEPT = 50_000  # rows that a join has looked up by whole keys
+LOOKUP_CACHE_SIZE = 50_000  # rows that a join has looked up by whole keys
 SPANS_MAX = 1_000  # parts of a table that one scan reads
 KEYS_MAX = 16_000  # of a subquery that are looked up; for more the table is read, which may be smaller than they are
-SPANS_LOCATED = 64  # of them EXPLAIN looks for the ranges
-RANGES_NAMED = 8  # by EXPLAIN, for each scan
+EXPLAIN_SPANS_MAX = 64  # of them EXPLAIN looks for the ranges
+EXPLAIN_RANGES_MAX = 8  # by EXPLAIN, for each scan
 ROW_OVERHEAD_BYTES = 120  # of a row in memory, beside text and bytes
 
-OPENING = ("(", "[", "{")
-CLOSING = (")", "]", "}")
-SIGNS = ("-", "+", "~", "NOT")
+OPEN_BRACKETS = ("(", "[", "{")
+CLOSE_BRACKETS = (")", "]", "}")
+UNARY_OPERATORS = ("-", "+", "~", "NOT")
 
 
 def check_text(text: str) -> None:
@@ -54,19 +55,19 @@ def check_text(text: str) -> None:
 def check_tokens(tokens: Iterable[tuple[str, bool, int]]) -> None:
     """Tokens are (upper text, is it a type's or similar name, offset). Raises 54000 or 54001."""
     depth: list[bool] = []  # of each open bracket: does it stand behind a type's name?
-    types = signs = 0
-    behind_type = False
+    types = unary_count = 0
+    after_type = False
     for count, (text, is_type, offset) in enumerate(tokens, 1):
         if count > TOKENS_MAX:
             raise SqlError("54000", f"a statement has at most {TOKENS_MAX} words and signs", offset, "use parameters")
-        signs = signs + 1 if text in SIGNS else 0
-        if text in OPENING or text == "CASE":
-            depth.append(behind_type)
-            types += behind_type
-        elif (text in CLOSING or text == "END") and depth:
+        unary_count = unary_count + 1 if text in UNARY_OPERATORS else 0
+        if text in OPEN_BRACKETS or text == "CASE":
+            depth.append(after_type)
+            types += after_type
+        elif (text in CLOSE_BRACKETS or text == "END") and depth:
             types -= depth.pop()
-        if len(depth) + signs > DEPTH_MAX:
+        if len(depth) + unary_count > DEPTH_MAX:
             raise SqlError("54001", f"nested more than {DEPTH_MAX} deep", offset)
         if types > TYPE_DEPTH_MAX:
             raise SqlError("54001", f"names of types nested more than {TYPE_DEPTH_MAX} deep", offset)
-        behind_type = is_type
+        after_type = is_type

@@ -12,67 +12,69 @@ from operator import is_not
 from typing import Any
 
 from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.expressions import Givens
-from sql_lite_frontend.parameters import Given, Named
-from sql_lite_frontend.types import Kind, Type
-from sql_lite_frontend.values import INTEGER_MAX, INTEGER_MIN, TYPES, check_parameter
+from sql_lite_frontend.expressions import ParamRows
+from sql_lite_frontend.parameters import Parameters, ParameterSpec
+from sql_lite_frontend.types import Type, TypeInfo
+from sql_lite_frontend.values import INTEGER_MAX, INTEGER_MIN, SQL_TYPES, check_parameter
 from txn.config import TRANSACTION_KEYS_MAX
 
-PYTHON = {kind: each for each, kind in TYPES.items()}
+PYTHON_TYPES = {kind: each for each, kind in SQL_TYPES.items()}
 
 
 @dataclass(frozen=True, slots=True)
-class Portion:
+class ParameterBatch:
     """Rows of parameters, one after another, that one plan stands for."""
 
-    kinds: tuple[Kind, ...]
-    givens: Givens
+    param_types: tuple[TypeInfo, ...]
+    param_rows: ParamRows
 
 
-def portions(named: Named, rows: Iterable[Given]) -> list[Portion]:
+def batch_parameters(param_spec: ParameterSpec, rows: Iterable[Parameters]) -> list[ParameterBatch]:
     """All rows in as few portions as keep their order. Raises SqlError for a value that is none of SQL's."""
-    givens = [tuple(named.arrange(row)) for row in islice(rows, TRANSACTION_KEYS_MAX + 1)]
-    if len(givens) > TRANSACTION_KEYS_MAX:
+    param_rows = [tuple(param_spec.to_positional(row)) for row in islice(rows, TRANSACTION_KEYS_MAX + 1)]
+    if len(param_rows) > TRANSACTION_KEYS_MAX:
         raise SqlError("54000", f"at most {TRANSACTION_KEYS_MAX} rows of parameters at once", hint="give them in parts")
-    columns = list(zip(*givens, strict=True))
-    kinds = [set(map(type, column)) for column in columns]
-    checked = list(map(_checked, columns, kinds))
+    columns = list(zip(*param_rows, strict=True))
+    python_types = [set(map(type, column)) for column in columns]
+    checked = list(map(_check_column, columns, python_types))
     if any(map(is_not, checked, columns)):  # mostly all are as they were given
-        givens = list(zip(*checked, strict=True))
-        kinds = [set(map(type, column)) for column in checked]
-    mixed = [place for place, found in enumerate(kinds) if len(found - {type(None)}) > 1]
+        param_rows = list(zip(*checked, strict=True))
+        python_types = [set(map(type, column)) for column in checked]
+    mixed = [position for position, seen_types in enumerate(python_types) if len(seen_types - {type(None)}) > 1]
     if not mixed:
-        return [Portion(tuple(map(_kind, kinds)), givens)] if givens else []
-    return list(_cut(givens, kinds, mixed))
+        return [ParameterBatch(tuple(map(_type_info, python_types)), param_rows)] if param_rows else []
+    return list(_split_by_type(param_rows, python_types, mixed))
 
 
-def _cut(givens: Givens, kinds: Sequence[set[type]], mixed: Sequence[int]) -> Iterator[Portion]:
+def _split_by_type(
+    param_rows: ParamRows, python_types: Sequence[set[type]], mixed: Sequence[int]
+) -> Iterator[ParameterBatch]:
     """Portions with one type in each column of those that have several."""
-    known = [_kind(found) for found in kinds]
-    for types, some in groupby(givens, lambda given: [type(given[place]) for place in mixed]):
-        for place, kind in zip(mixed, types, strict=True):
-            known[place] = _kind({kind})
-        yield Portion(tuple(known), list(some))
+    known = [_type_info(seen_types) for seen_types in python_types]
+    for types, run in groupby(param_rows, lambda params: [type(params[position]) for position in mixed]):
+        for position, kind in zip(mixed, types, strict=True):
+            known[position] = _type_info({kind})
+        yield ParameterBatch(tuple(known), list(run))
 
 
-def _kind(found: set[type]) -> Kind:
+def _type_info(seen_types: set[type]) -> TypeInfo:
     """What is known of a column in which these types were found, one beside None at most."""
-    types = [TYPES[each] for each in found if each is not type(None)]
-    return Kind(types[0] if types else Type.NULL, len(types) < len(found))
+    types = [SQL_TYPES[each] for each in seen_types if each is not type(None)]
+    return TypeInfo(types[0] if types else Type.NULL, len(types) < len(seen_types))
 
 
-def _checked(column: tuple[Any, ...], found: set[type]) -> tuple[Any, ...]:
+def _check_column(column: tuple[Any, ...], seen_types: set[type]) -> tuple[Any, ...]:
     """The values as `check_parameter` gives them, with its errors; the frequent types are looked at all at once."""
-    kinds = found - {type(None), bool}
-    values = column if len(found) == 1 else [each for each in column if each is not None]
-    if kinds == {int}:
-        well = min(values) >= INTEGER_MIN and max(values) <= INTEGER_MAX
-    elif kinds == {float}:
-        well = all(map(isfinite, values))
-    elif kinds == {str}:
-        well = all(map(str.isascii, values))
-    elif kinds == {PYTHON[Type.TIMESTAMP]}:
-        well = not any(each.tzinfo for each in values)
+    python_types = seen_types - {type(None), bool}
+    values = column if len(seen_types) == 1 else [each for each in column if each is not None]
+    if python_types == {int}:
+        valid = min(values) >= INTEGER_MIN and max(values) <= INTEGER_MAX
+    elif python_types == {float}:
+        valid = all(map(isfinite, values))
+    elif python_types == {str}:
+        valid = all(map(str.isascii, values))
+    elif python_types == {PYTHON_TYPES[Type.TIMESTAMP]}:
+        valid = not any(each.tzinfo for each in values)
     else:
-        well = kinds <= {PYTHON[Type.DATE]}
-    return column if well else tuple(map(check_parameter, column))
+        valid = python_types <= {PYTHON_TYPES[Type.DATE]}
+    return column if valid else tuple(map(check_parameter, column))

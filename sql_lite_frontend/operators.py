@@ -13,54 +13,56 @@ from dataclasses import dataclass, field
 from operator import itemgetter
 from typing import Any, Protocol
 
-from node.flow import Flow
+from node.flow import Coro
 from sql_lite_frontend import plan
 from sql_lite_frontend.bound import Expression
 from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.expressions import OnRows, Rows, keeps, single, tuples
-from sql_lite_frontend.limits import BATCH_ROWS, HELD_BYTES_MAX, ROW_OVERHEAD_BYTES
-from txn.transaction import Transaction
+from sql_lite_frontend.expressions import BatchFunction, Rows, compile_filter, compile_projection, compile_scalar
+from sql_lite_frontend.limits import BATCH_ROWS, OPERATOR_MEMORY_MAX, ROW_OVERHEAD_BYTES
+from txn.transaction import KvTransaction
 
 
 @dataclass(slots=True)
-class Execution:
+class ExecutionContext:
     """One execution of a plan: the transaction that it reads in, the parameters, and tables kept for subqueries."""
 
-    transaction: Transaction
-    given: Sequence[Any]
-    kept: dict[int, Any] = field(default_factory=dict)
+    transaction: KvTransaction
+    params: Sequence[Any]
+    materialized: dict[int, Any] = field(default_factory=dict)
 
 
 class Operator(Protocol):
     """A node at work. `over`: nothing more will come, as far as it knows."""
 
-    over: bool
+    exhausted: bool
 
-    def next(self) -> Flow[Rows | None]:
+    def next(self) -> Coro[Rows | None]:
         """The next rows; None at the end."""
         ...
 
 
-Maker = Callable[[Execution], Operator]
+OperatorFactory = Callable[[ExecutionContext], Operator]
 
 
-class Held:
+class MemoryTracker:
     """What an operator holds in memory, estimated: the first row of each batch stands for the others."""
 
-    def __init__(self, what: str) -> None:
-        self._what = what
+    def __init__(self, label: str) -> None:
+        self._label = label
         self._bytes = 0
 
     def add(self, rows: Sequence[tuple[Any, ...]]) -> None:
         """More rows are held. Raises 53200."""
         if rows:
-            self._bytes += len(rows) * row_bytes(rows[0])
-            if self._bytes > HELD_BYTES_MAX:
+            self._bytes += len(rows) * estimate_row_bytes(rows[0])
+            if self._bytes > OPERATOR_MEMORY_MAX:
                 hint = "narrow the statement, or order it by the primary key"
-                raise SqlError("53200", f"{self._what} holds at most {HELD_BYTES_MAX >> 20} MiB of rows", hint=hint)
+                raise SqlError(
+                    "53200", f"{self._label} holds at most {OPERATOR_MEMORY_MAX >> 20} MiB of rows", hint=hint
+                )
 
 
-def row_bytes(row: tuple[Any, ...]) -> int:
+def estimate_row_bytes(row: tuple[Any, ...]) -> int:
     """About so many bytes are a row in memory."""
     return ROW_OVERHEAD_BYTES + sum(len(each) if isinstance(each, str | bytes) else 32 for each in row)
 
@@ -68,182 +70,182 @@ def row_bytes(row: tuple[Any, ...]) -> int:
 # -- one row after another -------------------------------------------------------------------------------------------
 
 
-class Mapped:
+class MapOperator:
     """Each batch through a function: a filter, or a projection."""
 
-    def __init__(self, execution: Execution, source: Operator, function: OnRows) -> None:
-        self._given = execution.given
+    def __init__(self, execution: ExecutionContext, source: Operator, function: BatchFunction) -> None:
+        self._params = execution.params
         self._source = source
         self._function = function
-        self.over = False
+        self.exhausted = False
 
-    def next(self) -> Flow[Rows | None]:
+    def next(self) -> Coro[Rows | None]:
         """The function's rows."""
         rows = yield from self._source.next()
-        self.over = self._source.over
-        return None if rows is None else self._function(rows, self._given)
+        self.exhausted = self._source.exhausted
+        return None if rows is None else self._function(rows, self._params)
 
 
-class Distinct:
+class HashDistinct:
     """Each row once."""
 
     def __init__(self, source: Operator) -> None:
         self._source = source
         self._seen: dict[tuple[Any, ...], None] = {}
-        self._held = Held("DISTINCT")
-        self.over = False
+        self._memory = MemoryTracker("DISTINCT")
+        self.exhausted = False
 
-    def next(self) -> Flow[Rows | None]:
+    def next(self) -> Coro[Rows | None]:
         """The rows not seen before."""
         rows = yield from self._source.next()
-        self.over = self._source.over
+        self.exhausted = self._source.exhausted
         if rows is None:
             return None
         seen = self._seen
         fresh = [row for row in dict.fromkeys(rows) if row not in seen]
         seen.update(dict.fromkeys(fresh))
-        self._held.add(fresh)
+        self._memory.add(fresh)
         return fresh
 
 
-class Both:
+class Append:
     """All rows of the left side, then all of the right."""
 
     def __init__(self, left: Operator, right: Operator) -> None:
-        self._sides = [left, right]
-        self.over = False
+        self._inputs = [left, right]
+        self.exhausted = False
 
-    def next(self) -> Flow[Rows | None]:
+    def next(self) -> Coro[Rows | None]:
         """The next rows."""
-        while self._sides:
-            rows = yield from self._sides[0].next()
-            if rows is None or self._sides[0].over:
-                del self._sides[0]
-                self.over = not self._sides
+        while self._inputs:
+            rows = yield from self._inputs[0].next()
+            if rows is None or self._inputs[0].exhausted:
+                del self._inputs[0]
+                self.exhausted = not self._inputs
             if rows is not None:
                 return rows
         return None
 
 
-class Chosen:
+class HashSetOp:
     """Rows of the left side by how often they are on the right, which is held in memory.
 
     `among`: those that are there, else those that are not. `all`: each there stands for one of the left only.
     """
 
-    def __init__(self, left: Operator, right: Operator, among: bool, all_rows: bool) -> None:
+    def __init__(self, left: Operator, right: Operator, intersect: bool, all_rows: bool) -> None:
         self._left, self._right = left, right
-        self._among, self._all = among, all_rows
+        self._intersect, self._all = intersect, all_rows
         self._counts: Counter[tuple[Any, ...]] | None = None
-        self.over = False
+        self.exhausted = False
 
-    def next(self) -> Flow[Rows | None]:
+    def next(self) -> Coro[Rows | None]:
         """The next rows."""
         if self._counts is None:
-            self._counts = yield from self._counted()
+            self._counts = yield from self._count_right()
         rows = yield from self._left.next()
-        self.over = self._left.over
+        self.exhausted = self._left.exhausted
         if rows is None:
             return None
-        counts, among = self._counts, self._among
+        counts, intersect = self._counts, self._intersect
         if not self._all:
-            return [row for row in rows if (row in counts) is among]
+            return [row for row in rows if (row in counts) is intersect]
         made: Rows = []
         for row in rows:
-            there = counts.get(row, 0) > 0
-            if there:
+            present = counts.get(row, 0) > 0
+            if present:
                 counts[row] -= 1
-            if there is among:
+            if present is intersect:
                 made.append(row)
         return made
 
-    def _counted(self) -> Flow[Counter[tuple[Any, ...]]]:
-        held, counts = Held("INTERSECT or EXCEPT"), Counter[tuple[Any, ...]]()
+    def _count_right(self) -> Coro[Counter[tuple[Any, ...]]]:
+        memory, counts = MemoryTracker("INTERSECT or EXCEPT"), Counter[tuple[Any, ...]]()
         while (rows := (yield from self._right.next())) is not None:
-            held.add([row for row in dict.fromkeys(rows) if row not in counts])
+            memory.add([row for row in dict.fromkeys(rows) if row not in counts])
             counts.update(rows)
         return counts
 
 
-class Limit:
+class LimitOperator:
     """Some rows from the start."""
 
     def __init__(self, source: Operator, limit: int | None, offset: int) -> None:
         self._source = source
-        self._left = limit
+        self._remaining = limit
         self._skip = offset
-        self.over = limit == 0
+        self.exhausted = limit == 0
 
-    def next(self) -> Flow[Rows | None]:
+    def next(self) -> Coro[Rows | None]:
         """The next rows within the limit."""
-        if self.over:
+        if self.exhausted:
             return None
         rows = yield from self._source.next()
         if rows is None:
-            self.over = True
+            self.exhausted = True
             return None
         skipped = min(self._skip, len(rows))
         self._skip -= skipped
-        rows = rows[skipped:] if self._left is None else rows[skipped : skipped + self._left]
-        if self._left is not None:
-            self._left -= len(rows)
-        self.over = self._source.over or self._left == 0
+        rows = rows[skipped:] if self._remaining is None else rows[skipped : skipped + self._remaining]
+        if self._remaining is not None:
+            self._remaining -= len(rows)
+        self.exhausted = self._source.exhausted or self._remaining == 0
         return rows
 
 
 # -- sort ------------------------------------------------------------------------------------------------------------
 
 
-def sorter(keys: Sequence[plan.Key], places: Sequence[int]) -> Callable[[Rows], None]:
+def make_sorter(keys: Sequence[plan.SortKey], positions: Sequence[int]) -> Callable[[Rows], None]:
     """What sorts rows in place: by the last key first, as sorting is stable."""
     steps = []
-    for key, place in reversed(list(zip(keys, places, strict=True))):
-        by: Callable[[Any], Any] = itemgetter(place)
+    for key, position in reversed(list(zip(keys, positions, strict=True))):
+        sort_key: Callable[[Any], Any] = itemgetter(position)
         if key.field.nullable:
-            by = _with_nulls(place, key.nulls_first is not key.descending)
-        steps.append((by, key.descending))
+            sort_key = _nullable_sort_key(position, key.nulls_first is not key.descending)
+        steps.append((sort_key, key.descending))
 
     def sort(rows: Rows) -> None:
-        for by, reverse in steps:
-            rows.sort(key=by, reverse=reverse)
+        for sort_key, reverse in steps:
+            rows.sort(key=sort_key, reverse=reverse)
 
     return sort
 
 
-def _with_nulls(place: int, least: bool) -> Callable[[Any], Any]:
-    null, other = ((0,), 1) if least else ((1,), 0)
-    return lambda row: null if row[place] is None else (other, row[place])
+def _nullable_sort_key(position: int, nulls_smallest: bool) -> Callable[[Any], Any]:
+    null, other = ((0,), 1) if nulls_smallest else ((1,), 0)
+    return lambda row: null if row[position] is None else (other, row[position])
 
 
-class Sort:
+class SortOperator:
     """All rows, in order; of few wanted ones only as many are kept."""
 
-    def __init__(self, source: Operator, sort: Callable[[Rows], None], few: int | None) -> None:
+    def __init__(self, source: Operator, sort: Callable[[Rows], None], limit_hint: int | None) -> None:
         self._source = source
         self._sort = sort
-        self._few = few if few is not None and few <= BATCH_ROWS else None
+        self._limit_hint = limit_hint if limit_hint is not None and limit_hint <= BATCH_ROWS else None
         self._rows: Rows | None = None
-        self._place = 0
-        self.over = False
+        self._position = 0
+        self.exhausted = False
 
-    def next(self) -> Flow[Rows | None]:
+    def next(self) -> Coro[Rows | None]:
         """The next rows in order."""
         if self._rows is None:
-            self._rows = yield from self._gathered()
-        some = self._rows[self._place : self._place + BATCH_ROWS]
-        self._place += len(some)
-        self.over = self._place >= len(self._rows)
+            self._rows = yield from self._read_and_sort()
+        some = self._rows[self._position : self._position + BATCH_ROWS]
+        self._position += len(some)
+        self.exhausted = self._position >= len(self._rows)
         return some or None
 
-    def _gathered(self) -> Flow[Rows]:
-        held, kept = Held("a sort"), Rows()
+    def _read_and_sort(self) -> Coro[Rows]:
+        memory, kept = MemoryTracker("a sort"), Rows()
         while (rows := (yield from self._source.next())) is not None:
             kept += rows
-            if self._few is None:
-                held.add(rows)
-            elif len(kept) > self._few + BATCH_ROWS:
+            if self._limit_hint is None:
+                memory.add(rows)
+            elif len(kept) > self._limit_hint + BATCH_ROWS:
                 self._sort(kept)
-                del kept[self._few :]
+                del kept[self._limit_hint :]
         self._sort(kept)
         return kept
 
@@ -251,51 +253,51 @@ class Sort:
 # -- from plans ------------------------------------------------------------------------------------------------------
 
 
-def whole_number(expression: Expression | None, what: str) -> Callable[[Sequence[Any]], int | None]:
+def compile_row_count(expression: Expression | None, clause: str) -> Callable[[Sequence[Any]], int | None]:
     """A LIMIT or OFFSET as a function of the parameters; None: there is none."""
     if expression is None:
-        return lambda given: None
-    function = single(expression)
+        return lambda params: None
+    function = compile_scalar(expression)
 
-    def number(given: Sequence[Any]) -> int | None:
-        value: int | None = function(given)
+    def number(params: Sequence[Any]) -> int | None:
+        value: int | None = function(params)
         if value is not None and value < 0:
-            raise SqlError("22023", f"{what} is {value}, below zero")
+            raise SqlError("22023", f"{clause} is {value}, below zero")
         return value
 
     return number
 
 
-def mapping(node: plan.Filter | plan.Project) -> OnRows | None:
+def compile_map(node: plan.Filter | plan.Project) -> BatchFunction | None:
     """What a filter or a projection does with each batch; None: nothing."""
     if isinstance(node, plan.Filter):
-        return keeps(node.condition, node.source.fields)
+        return compile_filter(node.condition, node.source.fields)
     if node.expressions == node.source.fields:
         return None
-    return tuples(node.expressions, node.source.fields)
+    return compile_projection(node.expressions, node.source.fields)
 
 
-def combine_maker(node: plan.Combine, left: Maker, right: Maker) -> Maker:
+def build_set_operation(node: plan.SetOperation, left: OperatorFactory, right: OperatorFactory) -> OperatorFactory:
     """A UNION ALL, INTERSECT or EXCEPT."""
-    if node.way == "union":
-        return lambda execution: Both(left(execution), right(execution))
-    among = node.way == "intersect"
+    if node.operator == "union":
+        return lambda execution: Append(left(execution), right(execution))
+    intersect = node.operator == "intersect"
 
-    def make(execution: Execution) -> Operator:
-        chosen = Chosen(left(execution), right(execution), among, node.all)
-        return chosen if node.all else Distinct(chosen)
+    def make(execution: ExecutionContext) -> Operator:
+        chosen = HashSetOp(left(execution), right(execution), intersect, node.all)
+        return chosen if node.all else HashDistinct(chosen)
 
     return make
 
 
-def sort_maker(node: plan.Sort, source: Maker) -> Maker:
+def build_sort(node: plan.Sort, source: OperatorFactory) -> OperatorFactory:
     """A sort."""
-    sort = sorter(node.keys, [node.fields.index(key.field) for key in node.keys])
-    few = whole_number(node.few, "LIMIT")
-    return lambda execution: Sort(source(execution), sort, few(execution.given))
+    sort = make_sorter(node.keys, [node.fields.index(key.field) for key in node.keys])
+    limit_hint = compile_row_count(node.limit_hint, "LIMIT")
+    return lambda execution: SortOperator(source(execution), sort, limit_hint(execution.params))
 
 
-def limit_maker(node: plan.Limit, source: Maker) -> Maker:
+def build_limit(node: plan.Limit, source: OperatorFactory) -> OperatorFactory:
     """A limit."""
-    limit, offset = whole_number(node.limit, "LIMIT"), whole_number(node.offset, "OFFSET")
-    return lambda execution: Limit(source(execution), limit(execution.given), offset(execution.given) or 0)
+    limit, offset = compile_row_count(node.limit, "LIMIT"), compile_row_count(node.offset, "OFFSET")
+    return lambda execution: LimitOperator(source(execution), limit(execution.params), offset(execution.params) or 0)

@@ -10,56 +10,56 @@ from typing import Any
 from sql_lite_frontend.errors import SqlError
 from sql_lite_frontend.tree import Explain, Parameter
 
-Given = Sequence[Any] | Mapping[str, Any]
+Parameters = Sequence[Any] | Mapping[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
-class Named:
+class ParameterSpec:
     """`count` parameters; `places` of those that have names."""
 
     count: int
-    places: Mapping[str, int]
+    positions: Mapping[str, int]
 
-    def arrange(self, given: Given) -> Sequence[Any]:
+    def to_positional(self, params: Parameters) -> Sequence[Any]:
         """The values in their places. Raises 22023."""
-        if self.places:
-            if not isinstance(given, Mapping):
+        if self.positions:
+            if not isinstance(params, Mapping):
                 raise SqlError("22023", "this statement takes parameters by name", hint="give a mapping")
-            missing = [name for name in self.places if name not in given]
+            missing = [name for name in self.positions if name not in params]
             if missing:
                 raise SqlError("22023", f"no value for :{missing[0]}")
-            return [given[name] for name in self.places]
-        if type(given) is not tuple and (isinstance(given, str | bytes | Mapping) or not _is_row(given)):
-            if isinstance(given, Mapping) and not self.count:
+            return [params[name] for name in self.positions]
+        if type(params) is not tuple and (isinstance(params, str | bytes | Mapping) or not _is_sequence(params)):
+            if isinstance(params, Mapping) and not self.count:
                 return ()
             raise SqlError("22023", "parameters are a sequence of values", hint="(5,) is one with one value")
-        if len(given) != self.count:
-            said = f"parameters of the statement: {self.count}, values given: {len(given)}"
-            raise SqlError("22023", said, hint="each ? is a parameter, or each name behind a colon")
-        return given
+        if len(params) != self.count:
+            message = f"parameters of the statement: {self.count}, values given: {len(params)}"
+            raise SqlError("22023", message, hint="each ? is a parameter, or each name behind a colon")
+        return params
 
 
 @dataclass(frozen=True, slots=True)
-class Parsed:
+class CachedStatement:
     """A statement, its text, and the parameters that it names."""
 
     text: str
     statement: Any
-    named: Named
+    param_spec: ParameterSpec
 
-    def arrange(self, given: Given) -> Sequence[Any]:
+    def to_positional(self, params: Parameters) -> Sequence[Any]:
         """The values in their places; maybe none for EXPLAIN, which tells the plan for any. Raises 22023."""
-        if isinstance(self.statement, Explain) and not self.statement.analyze and not given:
+        if isinstance(self.statement, Explain) and not self.statement.analyze and not params:
             return ()
-        return self.named.arrange(given)
+        return self.param_spec.to_positional(params)
 
 
-def _is_row(given: Any) -> bool:
+def _is_sequence(params: Any) -> bool:
     """Is it a sequence or an array? A number of numpy has places, and no length."""
-    return hasattr(given, "__getitem__") and hasattr(given, "__len__")
+    return hasattr(params, "__getitem__") and hasattr(params, "__len__")
 
 
-def named_in(parameters: Sequence[Parameter]) -> Named:
+def parameter_spec(parameters: Sequence[Parameter]) -> ParameterSpec:
     """What a caller has to give for these."""
     names = dict.fromkeys(each.name for each in parameters if isinstance(each.name, str))
-    return Named(len(names) or len(parameters), {name: place for place, name in enumerate(names)})
+    return ParameterSpec(len(names) or len(parameters), {name: position for position, name in enumerate(names)})

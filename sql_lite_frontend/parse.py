@@ -12,11 +12,19 @@ from itertools import pairwise
 from typing import Any
 
 from sql_lite_frontend import tree
-from sql_lite_frontend.definitions import created, dropped
-from sql_lite_frontend.errors import INSTEAD, NEAR, SqlError
-from sql_lite_frontend.limits import RETURNS_MAX, check_text, check_tokens
-from sql_lite_frontend.selects import Queries
-from sql_lite_frontend.terms import Terms, identifier, name_of, only, place, refuse, table_name
+from sql_lite_frontend.definitions import parse_create, parse_drop
+from sql_lite_frontend.errors import SUGGESTION_CUTOFF, UNSUPPORTED_HINTS, SqlError
+from sql_lite_frontend.limits import BACKTRACKS_PER_TOKEN_MAX, check_text, check_tokens
+from sql_lite_frontend.selects import QueryParser
+from sql_lite_frontend.terms import (
+    ExpressionParser,
+    check_args,
+    location_of,
+    node_name,
+    parse_identifier,
+    parse_table_name,
+    unsupported,
+)
 
 try:
     from sqlglot import exp, parser, tokens
@@ -27,23 +35,23 @@ except ImportError as error:
     raise ImportError("SQL needs sqlglot: pip install 'argosy[sql]'") from error
 
 
-def _check(reader: Any) -> Any:
+def _parse_check(sql_parser: Any) -> Any:
     """A CHECK, which keeps its text: the catalog has it by that."""
-    first = reader._curr
-    made = parser.Parser.CONSTRAINT_PARSERS["CHECK"](reader)
+    first = sql_parser._curr
+    made = parser.Parser.CONSTRAINT_PARSERS["CHECK"](sql_parser)
     if made is not None:
-        made.meta.update(start=first.start, text=reader.sql[first.start : reader._prev.end + 1])
+        made.meta.update(start=first.start, text=sql_parser.sql[first.start : sql_parser._prev.end + 1])
     return made
 
 
-def _substring(reader: Any) -> Any:
+def _parse_substring(sql_parser: Any) -> Any:
     """SUBSTRING(x FROM 2 FOR 3) is SUBSTRING(x, 2, 3)."""
-    name = reader._tokens[reader._index - 2]
-    arguments = reader._parse_function_args()
+    name = sql_parser._tokens[sql_parser._index - 2]
+    arguments = sql_parser._parse_function_args()
     for word in (TokenType.FROM, TokenType.FOR):
-        if not reader._match(word):
+        if not sql_parser._match(word):
             break
-        arguments.append(reader._parse_bitwise() or reader.raise_error("something is missing"))
+        arguments.append(sql_parser._parse_bitwise() or sql_parser.raise_error("something is missing"))
     return exp.Anonymous(this="substring", expressions=arguments).update_positions(name)
 
 
@@ -61,10 +69,10 @@ class Argosy(Dialect):
         FUNCTIONS: dict[str, Any] = {}  # noqa: RUF012
         FUNCTION_PARSERS: dict[str, Any] = {  # noqa: RUF012
             **{name: parser.Parser.FUNCTION_PARSERS[name] for name in ("CAST", "EXTRACT")},
-            "SUBSTRING": _substring,
+            "SUBSTRING": _parse_substring,
         }
         NO_PAREN_FUNCTIONS: dict[TokenType, Any] = {}  # noqa: RUF012
-        CONSTRAINT_PARSERS: dict[str, Any] = {**parser.Parser.CONSTRAINT_PARSERS, "CHECK": _check}  # noqa: RUF012
+        CONSTRAINT_PARSERS: dict[str, Any] = {**parser.Parser.CONSTRAINT_PARSERS, "CHECK": _parse_check}  # noqa: RUF012
         TERM: dict[TokenType, Any] = {  # noqa: RUF012
             sign: made for sign, made in parser.Parser.TERM.items() if sign is not TokenType.MOD
         }
@@ -75,7 +83,7 @@ class Argosy(Dialect):
         FUNC_TOKENS: set[TokenType] = {*parser.Parser.FUNC_TOKENS, TokenType.IS}  # noqa: RUF012  (ISNULL(x): no such)
         TABLE_ALIAS_TOKENS: set[TokenType] = parser.Parser.TABLE_ALIAS_TOKENS - {TokenType.LIMIT}
         NESTED_TYPE_TOKENS: set[TokenType] = set()  # noqa: RUF012  (`range < 5` would begin a type)
-        _returns = 0
+        _backtracks = 0
 
         def _parse_equality(self: Any) -> Any:
             """Comparisons from the left, IS, ISNULL and NOTNULL like the rest: `a = b IS NULL` is `(a = b) IS NULL`."""
@@ -157,8 +165,8 @@ class Argosy(Dialect):
 
         def _retreat(self, index: int) -> None:
             """Try again from an earlier word. After some mistakes that had no end: (a, NOT) was read for ever."""
-            self._returns += 1
-            if self._returns > RETURNS_MAX * len(self._tokens):
+            self._backtracks += 1
+            if self._backtracks > BACKTRACKS_PER_TOKEN_MAX * len(self._tokens):
                 near = self._curr or self._tokens[-1]
                 raise SqlError("42601", f"no way to read this near {near.text[:40]!r}", near.start)
             super()._retreat(index)
@@ -167,15 +175,18 @@ class Argosy(Dialect):
 _dialect = Argosy()
 _COMPARISONS = {**parser.Parser.EQUALITY, **parser.Parser.COMPARISON}
 _DISTINCT = {("DISTINCT", "FROM"): exp.NullSafeNEQ, ("NOT", "DISTINCT", "FROM"): exp.NullSafeEQ}
-_BRACKETED = {*parser.Parser.TYPE_TOKENS, *parser.Parser.FUNC_TOKENS} - {TokenType.VAR, TokenType.IDENTIFIER}
+_TYPE_OR_FUNCTION_TOKENS = {*parser.Parser.TYPE_TOKENS, *parser.Parser.FUNC_TOKENS} - {
+    TokenType.VAR,
+    TokenType.IDENTIFIER,
+}
 _END = Token(TokenType.SEMICOLON, "")
-_WHOLE = re.compile(r"""(?:'[^']*'|"[^"]*"|--[^\n]*|/\*.*?\*/|(?!/\*)[^'"])*""", re.DOTALL)
-_OPEN = {TokenType.COMMA, TokenType.GROUP_BY, TokenType.ON, TokenType.USING}
-_CLOSED = {
+_TERMINATED_PREFIX = re.compile(r"""(?:'[^']*'|"[^"]*"|--[^\n]*|/\*.*?\*/|(?!/\*)[^'"])*""", re.DOTALL)
+_NEEDS_OPERAND = {TokenType.COMMA, TokenType.GROUP_BY, TokenType.ON, TokenType.USING}
+_ENDS_OPERAND = {
     *(TokenType.COMMA, TokenType.R_PAREN, TokenType.SEMICOLON, TokenType.JOIN, TokenType.INNER, TokenType.CROSS),
     *(TokenType.FROM, TokenType.WHERE, TokenType.GROUP_BY, TokenType.HAVING, TokenType.ORDER_BY),
 }
-_PLAIN = {
+_TRANSACTION_STATEMENTS = {
     ("BEGIN",): "begin",
     ("BEGIN", "TRANSACTION"): "begin",
     ("START", "TRANSACTION"): "begin",
@@ -185,36 +196,41 @@ _PLAIN = {
     ("ROLLBACK",): "rollback",
     ("ROLLBACK", "TRANSACTION"): "rollback",
 }
-_BEGINNINGS = ("SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP", "WITH", "VALUES", "(")
-_SHOWN = ("TABLES", "NODES", "RANGES")
+_STATEMENT_KEYWORDS = ("SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP", "WITH", "VALUES", "(")
+_SHOW_SUBJECTS = ("TABLES", "NODES", "RANGES")
 
 
-def parse(text: str) -> tree.Written:
+def parse(text: str) -> tree.ParsedStatement:
     """The one statement of a text. Raises SqlError, which knows its place in the text."""
     try:
-        tokens = _tokens(text)
+        tokens = _tokenize(text)
         while tokens and tokens[-1].token_type is TokenType.SEMICOLON:
             tokens.pop()
         for token, following in pairwise([*tokens, _END]):
             if token.token_type is TokenType.SEMICOLON:
                 raise SqlError("42601", "one statement at a time", following.start)
-            if token.token_type in _OPEN and following.token_type in _CLOSED:  # sqlglot takes that for nothing at all
+            # sqlglot takes that for nothing at all
+            if token.token_type in _NEEDS_OPERAND and following.token_type in _ENDS_OPERAND:
                 raise SqlError("42601", f"nothing stands behind {token.text.upper()}", token.start)
-        queries = Queries()
-        return tree.Written(_statement(text, tokens, queries), tuple(queries.terms.parameters))
+        query_parser = QueryParser()
+        return tree.ParsedStatement(
+            _parse_statement(text, tokens, query_parser), tuple(query_parser.expressions.parameters)
+        )
     except SqlError as error:
-        raise error.locate(text) from None
+        raise error.with_text(text) from None
 
 
-def _tokens(text: str) -> list[Token]:
+def _tokenize(text: str) -> list[Token]:
     check_text(text)
     try:
         tokens: list[Token] = _dialect.tokenize(text)
     except TokenError:
-        whole = _WHOLE.match(text)
-        at = whole.end() if whole else 0
-        raise SqlError("42601", "a text or a comment is not closed", at, "'' within a text stands for '") from None
-    check_tokens((token.text.upper(), token.token_type in _BRACKETED, token.start) for token in tokens)
+        whole = _TERMINATED_PREFIX.match(text)
+        location = whole.end() if whole else 0
+        raise SqlError(
+            "42601", "a text or a comment is not closed", location, "'' within a text stands for '"
+        ) from None
+    check_tokens((token.text.upper(), token.token_type in _TYPE_OR_FUNCTION_TOKENS, token.start) for token in tokens)
     for token in tokens:
         named = token.token_type is TokenType.NUMBER and text[token.end + 1 : token.end + 2].isidentifier()
         if named or (token.token_type is TokenType.HEX_STRING and text[token.start] == "0"):
@@ -222,33 +238,33 @@ def _tokens(text: str) -> list[Token]:
     return tokens
 
 
-def _statement(text: str, tokens: list[Token], queries: Queries) -> Any:
+def _parse_statement(text: str, tokens: list[Token], query_parser: QueryParser) -> Any:
     if not tokens:
         raise SqlError("42601", "there is no statement")
     words = tuple(token.text.upper() for token in tokens)
-    if words in _PLAIN:
-        return tree.Plain(_PLAIN[words])
+    if words in _TRANSACTION_STATEMENTS:
+        return tree.TransactionStmt(_TRANSACTION_STATEMENTS[words])
     if words[0] == "EXPLAIN":
         analyze = words[1:2] == ("ANALYZE",)
         rest = tokens[1 + analyze :]
         if rest and rest[0].text.upper() in ("ANALYZE", "VERBOSE", "EXPLAIN", "("):
             raise SqlError("0A000", f"EXPLAIN {rest[0].text.upper()} is not supported", rest[0].start)
-        return tree.Explain(_statement(text, rest, queries), analyze)
+        return tree.Explain(_parse_statement(text, rest, query_parser), analyze)
     if words[0] == "SHOW":
-        return _show(tokens, words)
-    if words[0] not in _BEGINNINGS:
-        near = get_close_matches(words[0], _BEGINNINGS, 1, NEAR)
-        said = " ".join(words) if words[:1] in _PLAIN else words[0]
+        return _parse_show(tokens, words)
+    if words[0] not in _STATEMENT_KEYWORDS:
+        near = get_close_matches(words[0], _STATEMENT_KEYWORDS, 1, SUGGESTION_CUTOFF)
+        said = " ".join(words) if words[:1] in _TRANSACTION_STATEMENTS else words[0]
         raise SqlError(
             "0A000",
             f"{said[:40]} is not supported",
             tokens[0].start,
-            f"{near[0]}?" if near else INSTEAD.get(words[0], ""),
+            f"{near[0]}?" if near else UNSUPPORTED_HINTS.get(words[0], ""),
         )
     try:
         (parsed,) = _dialect.parser().parse(tokens, text)
     except ParseError as error:
-        raise _wrong_syntax(error, text) from None
+        raise _syntax_error(error, text) from None
     except RecursionError:
         raise SqlError("54001", "this statement is nested too deep") from None
     except (
@@ -258,23 +274,23 @@ def _statement(text: str, tokens: list[Token], queries: Queries) -> Any:
         ValueError,
     ) as error:  # of sqlglot, which met what it does not expect
         raise SqlError("42601", "no way to read this") from error
-    return _take(queries, parsed)
+    return _convert_statement(query_parser, parsed)
 
 
-def _show(tokens: list[Token], words: tuple[str, ...]) -> tree.Show:
-    if len(words) == 1 or words[1] not in _SHOWN:
+def _parse_show(tokens: list[Token], words: tuple[str, ...]) -> tree.Show:
+    if len(words) == 1 or words[1] not in _SHOW_SUBJECTS:
         raise SqlError("0A000", "SHOW shows TABLES, NODES or RANGES", tokens[-1].start)
-    what, rest = words[1].lower(), words[2:]
+    subject, rest = words[1].lower(), words[2:]
     if not rest:
-        return tree.Show(what)
-    if what != "ranges" or len(rest) != 3 or rest[:2] != ("FROM", "TABLE"):
+        return tree.Show(subject)
+    if subject != "ranges" or len(rest) != 3 or rest[:2] != ("FROM", "TABLE"):
         raise SqlError("42601", "SHOW RANGES may have FROM TABLE and a name behind it", tokens[2].start)
     name = tokens[4]
     title = name.text if name.token_type is TokenType.IDENTIFIER else name.text.lower()
-    return tree.Show(what, tree.TableName(title, title, name.start))
+    return tree.Show(subject, tree.TableName(title, title, name.start))
 
 
-def _wrong_syntax(error: ParseError, text: str) -> SqlError:
+def _syntax_error(error: ParseError, text: str) -> SqlError:
     found = error.errors[0] if error.errors else {}
     description = str(found.get("description") or error).split(" for <class")[0].split(" but got ")[0].rstrip(".")
     line, column = int(found.get("line") or 1), int(found.get("col") or 1)
@@ -287,34 +303,34 @@ def _wrong_syntax(error: ParseError, text: str) -> SqlError:
     return SqlError("42601", f"{description} near {word[:40]!r}", offset, hint)
 
 
-def _take(queries: Queries, parsed: Any) -> Any:
+def _convert_statement(query_parser: QueryParser, parsed: Any) -> Any:
     if isinstance(parsed, exp.Query | exp.Values):
-        return queries.take(parsed)
-    with queries.naming(parsed):
+        return query_parser.parse(parsed)
+    with query_parser.cte_scope(parsed):
         parsed.set("with_", None)
-        return _other(queries, parsed)
+        return _convert_non_query(query_parser, parsed)
 
 
-def _other(queries: Queries, parsed: Any) -> Any:
+def _convert_non_query(query_parser: QueryParser, parsed: Any) -> Any:
     """A statement that is no query."""
     match parsed:
         case exp.Insert():
-            return _insert(queries, parsed)
+            return _insert(query_parser, parsed)
         case exp.Update():
-            return _update(queries, parsed)
+            return _update(query_parser, parsed)
         case exp.Delete():
-            only(parsed, "DELETE", "this", "where", "returning")
-            where = queries.terms.optional(parsed.args.get("where"))
-            return tree.Delete(table_name(parsed.this), where, _returning(queries, parsed))
+            check_args(parsed, "DELETE", "this", "where", "returning")
+            where = query_parser.expressions.parse_optional(parsed.args.get("where"))
+            return tree.Delete(parse_table_name(parsed.this), where, _returning(query_parser, parsed))
         case exp.Create():
-            return created(queries.terms, parsed)
+            return parse_create(query_parser.expressions, parsed)
         case exp.Drop():
-            return dropped(parsed)
-    raise refuse(parsed, name_of(parsed))
+            return parse_drop(parsed)
+    raise unsupported(parsed, node_name(parsed))
 
 
-def _insert(queries: Queries, parsed: Any) -> tree.Insert:
-    only(parsed, "INSERT", "this", "expression", "default", "conflict", "returning")
+def _insert(query_parser: QueryParser, parsed: Any) -> tree.Insert:
+    check_args(parsed, "INSERT", "this", "expression", "default", "conflict", "returning")
     target = parsed.this
     named = target.expressions if isinstance(target, exp.Schema) else ()
     target = target.this if isinstance(target, exp.Schema) else target
@@ -322,64 +338,66 @@ def _insert(queries: Queries, parsed: Any) -> tree.Insert:
     if alias is not None and alias.args.get("columns"):  # t AS u (a, b) are no names for t's columns
         named = alias.args["columns"]
         alias.set("columns", None)
-    columns: tuple[tree.Column, ...] | None = _names(named)
+    columns: tuple[tree.Column, ...] | None = _column_list(named)
     values, query = parsed.expression, None
     rows: tuple[tuple[Any, ...], ...] = ()
     if parsed.args.get("default"):
         if columns:
-            raise SqlError("42601", "columns in front of DEFAULT VALUES", columns[0].at)
+            raise SqlError("42601", "columns in front of DEFAULT VALUES", columns[0].location)
         columns, rows = None, ((),)
     elif values is None:
-        raise refuse(parsed, "INSERT of nothing")
+        raise unsupported(parsed, "INSERT of nothing")
     elif isinstance(values, exp.Values):
-        only(values, "VALUES", "expressions")
-        rows = queries.rows(values)
+        check_args(values, "VALUES", "expressions")
+        rows = query_parser.parse_rows(values)
     else:
-        query = queries.take(values)
+        query = query_parser.parse(values)
     conflict = parsed.args.get("conflict")
-    made = None if conflict is None else _conflict(queries.terms, conflict)
-    return tree.Insert(table_name(target), columns, rows, query, made, _returning(queries, parsed))
+    made = None if conflict is None else _on_conflict(query_parser.expressions, conflict)
+    return tree.Insert(parse_table_name(target), columns, rows, query, made, _returning(query_parser, parsed))
 
 
-def _names(parsed: Any) -> tuple[tree.Column, ...]:
-    return tuple(tree.Column("", identifier(each), place(each)) for each in parsed)
+def _column_list(parsed: Any) -> tuple[tree.Column, ...]:
+    return tuple(tree.Column("", parse_identifier(each), location_of(each)) for each in parsed)
 
 
-def _conflict(terms: Terms, parsed: Any) -> tree.Conflict:
-    target = _names(parsed.args.get("conflict_keys") or ())
+def _on_conflict(expressions: ExpressionParser, parsed: Any) -> tree.OnConflict:
+    target = _column_list(parsed.args.get("conflict_keys") or ())
     action = parsed.args.get("action")
     if action is None:
-        raise SqlError("42601", "ON CONFLICT without DO", place(parsed))
+        raise SqlError("42601", "ON CONFLICT without DO", location_of(parsed))
     if action.name == "DO NOTHING":
-        only(parsed, "ON CONFLICT DO NOTHING", "action", "conflict_keys")
-        return tree.Conflict(target, None, None, place(parsed))
-    only(parsed, "ON CONFLICT", "action", "conflict_keys", "expressions", "where")
-    changes = _changes(terms, parsed.expressions)
-    return tree.Conflict(target, changes, terms.optional(parsed.args.get("where")), place(parsed))
+        check_args(parsed, "ON CONFLICT DO NOTHING", "action", "conflict_keys")
+        return tree.OnConflict(target, None, None, location_of(parsed))
+    check_args(parsed, "ON CONFLICT", "action", "conflict_keys", "expressions", "where")
+    assignments = _assignments(expressions, parsed.expressions)
+    return tree.OnConflict(
+        target, assignments, expressions.parse_optional(parsed.args.get("where")), location_of(parsed)
+    )
 
 
-def _changes(terms: Terms, parsed: Any) -> tuple[tuple[tree.Column, Any], ...]:
+def _assignments(expressions: ExpressionParser, parsed: Any) -> tuple[tuple[tree.Column, Any], ...]:
     """What SET says."""
-    changes = []
+    assignments = []
     for each in parsed:
         if not isinstance(each, exp.EQ) or not isinstance(each.this, exp.Column):
-            raise SqlError("42601", "SET takes column = value", place(each))
-        changes.append((terms.take(each.this), terms.take(each.expression)))
-    if not changes:
+            raise SqlError("42601", "SET takes column = value", location_of(each))
+        assignments.append((expressions.parse(each.this), expressions.parse(each.expression)))
+    if not assignments:
         raise SqlError("42601", "SET of nothing")
-    return tuple(changes)
+    return tuple(assignments)
 
 
-def _returning(queries: Queries, parsed: Any) -> tuple[tree.Output, ...]:
+def _returning(query_parser: QueryParser, parsed: Any) -> tuple[tree.SelectItem, ...]:
     found = parsed.args.get("returning")
     if found is None:
         return ()
-    only(found, "RETURNING", "expressions")
-    return queries.outputs(found.expressions)
+    check_args(found, "RETURNING", "expressions")
+    return query_parser.parse_select_list(found.expressions)
 
 
-def _update(queries: Queries, parsed: Any) -> tree.Update:
-    only(parsed, "UPDATE", "this", "expressions", "where", "returning")
-    changes = _changes(queries.terms, parsed.expressions)
-    where = queries.terms.optional(parsed.args.get("where"))
-    return tree.Update(table_name(parsed.this), changes, where, _returning(queries, parsed))
+def _update(query_parser: QueryParser, parsed: Any) -> tree.Update:
+    check_args(parsed, "UPDATE", "this", "expressions", "where", "returning")
+    assignments = _assignments(query_parser.expressions, parsed.expressions)
+    where = query_parser.expressions.parse_optional(parsed.args.get("where"))
+    return tree.Update(parse_table_name(parsed.this), assignments, where, _returning(query_parser, parsed))

@@ -17,7 +17,8 @@ from sql_lite_frontend.schema import Index, Table
 from sql_lite_frontend.types import Type
 
 NULL = Constant(None, Type.NULL)  # among the values of a span: rows in which the column is NULL
-ALL_OF = "all of"  # the name of an operation that stands among the values of a span for all that a subquery gives
+# the name of an operation that stands among the values of a span for all that a subquery gives
+SUBQUERY_VALUES = "all of"
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,17 +26,17 @@ class Bound:
     """An end of a span, on the column behind the equal ones."""
 
     value: Expression
-    included: bool
+    inclusive: bool
 
 
-def is_list(value: Expression) -> bool:
+def is_subquery_values(value: Expression) -> bool:
     """Does it stand for any number of values?"""
-    return isinstance(value, Operation) and value.name == ALL_OF
+    return isinstance(value, Operation) and value.name == SUBQUERY_VALUES
 
 
 def is_single(values: Sequence[Expression]) -> bool:
     """Is it one value?"""
-    return len(values) == 1 and not is_list(values[0])
+    return len(values) == 1 and not is_subquery_values(values[0])
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,19 +48,19 @@ class Span:
     high: Bound | None = None
 
     @property
-    def whole(self) -> bool:
+    def is_full(self) -> bool:
         """Is it the whole table?"""
         return not (self.equal or self.low or self.high)
 
     @property
-    def single(self) -> bool:
+    def is_single(self) -> bool:
         """Is it one part at most?"""
         return all(map(is_single, self.equal))
 
     @property
-    def has_list(self) -> bool:
+    def has_subquery(self) -> bool:
         """Does a subquery say how many parts there are? Then what lies between them may be read, too."""
-        return any(is_list(value) for values in self.equal for value in values)
+        return any(is_subquery_values(value) for values in self.equal for value in values)
 
     @property
     def has_null(self) -> bool:
@@ -82,43 +83,43 @@ class Scan:
     span: Span = Span()
     condition: Expression | None = None
     reverse: bool = False
-    few: Expression | None = None
-    said: Expression | None = None
+    limit_hint: Expression | None = None
+    original_condition: Expression | None = None
 
     @property
     def prefix(self) -> bytes:
         """What all keys of the index begin with."""
-        return index_prefix(self.table.id, self.index.number)
+        return index_prefix(self.table.id, self.index.id)
 
     @property
-    def point(self) -> bool:
+    def is_point(self) -> bool:
         """Is it one row at most for each combination of values?"""
-        return self.index.is_whole(len(self.span.equal)) and not self.span.has_null
+        return self.index.is_unique_prefix(len(self.span.equal)) and not self.span.has_null
 
     @property
-    def covered(self) -> bool:
+    def is_covering(self) -> bool:
         """Does the index hold all that is needed?"""
-        held = self.table.held(self.index)
-        return all(each.place in held for each in (*self.fields, *bound.fields(self.condition)))
+        stored = self.table.stored_columns(self.index)
+        return all(each.position in stored for each in (*self.fields, *bound.referenced_fields(self.condition)))
 
 
-def fields_of(table: Table, alias: str = "", nullable: bool = False) -> tuple[Field, ...]:
+def table_fields(table: Table, alias: str = "", nullable: bool = False) -> tuple[Field, ...]:
     """The columns of a whole row; `nullable`: the row itself may be missing."""
     return tuple(
-        Field(each.name, each.type, nullable or not each.not_null, alias, place)
-        for place, each in enumerate(table.columns)
+        Field(each.name, each.type, nullable or not each.not_null, alias, position)
+        for position, each in enumerate(table.columns)
     )
 
 
 @dataclass(frozen=True, slots=True)
-class Listed:
+class Values:
     """Rows that the statement lists."""
 
     fields: tuple[Field, ...]
     rows: tuple[tuple[Expression, ...], ...]
 
 
-class Passing:
+class PassThrough:
     """A node that hands on rows of its source, as they are."""
 
     __slots__ = ()
@@ -131,14 +132,14 @@ class Passing:
 
 
 @dataclass(frozen=True, slots=True)
-class Filter(Passing):
+class Filter(PassThrough):
     """The rows for which a condition is true."""
 
     source: Any
     condition: Expression
 
 
-def filtered(source: Any, condition: Expression | None) -> Any:
+def with_filter(source: Any, condition: Expression | None) -> Any:
     """The rows for which a condition is true; all, if there is none."""
     return source if condition is None else Filter(source, condition)
 
@@ -160,8 +161,8 @@ class Join:
     left_keys: tuple[Expression, ...] = ()
     right_keys: tuple[Expression, ...] = ()
     lookup: bool = False
-    few: Scan | None = None
-    turned: Scan | None = None
+    right_lookup: Scan | None = None
+    left_lookup: Scan | None = None
 
     @property
     def fields(self) -> tuple[Field, ...]:
@@ -180,7 +181,7 @@ class Aggregate:
 
 
 @dataclass(frozen=True, slots=True)
-class Group:
+class GroupBy:
     """One row for each combination of keys: the keys, then the aggregates. Without keys: exactly one row."""
 
     source: Any
@@ -199,7 +200,7 @@ class Project:
 
 
 @dataclass(frozen=True, slots=True)
-class Distinct(Passing):
+class Distinct(PassThrough):
     """Each row once, as it first comes."""
 
     source: Any
@@ -213,20 +214,20 @@ class Apply:
     """
 
     source: Any
-    form: str  # as that of a tree.Subquery
+    kind: str  # as that of a tree.Subquery
     query: Any
     arguments: tuple[Expression, ...]
-    places: tuple[int, ...]
-    answer: Field
+    positions: tuple[int, ...]
+    result_field: Field
 
     @property
     def fields(self) -> tuple[Field, ...]:
         """Its rows' fields."""
-        return (*self.source.fields, self.answer)
+        return (*self.source.fields, self.result_field)
 
 
 @dataclass(frozen=True, slots=True)
-class Kept(Passing):
+class Materialize(PassThrough):
     """Rows of a scan within a subquery, where `keys` equal `values`; the latter need rows around the subquery.
 
     The source needs none, so its rows are read once for all of them, and kept. `condition` is all that the scan's rows
@@ -240,23 +241,23 @@ class Kept(Passing):
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class InitPlan:
     """A subquery that needs no row around it: its answer is a parameter of the statement."""
 
     name: str
-    form: str
+    kind: str
     query: Any
-    place: int
+    position: int
 
 
 @dataclass(frozen=True, slots=True)
-class Combine:
+class SetOperation:
     """`union`: rows of both sides; `intersect`, `except`: those of the left that are on the right, too, or are not.
 
     Without `all` each row is there once; with it as often as the sum, the least or the difference of its counts.
     """
 
-    way: str
+    operator: str
     all: bool
     left: Any
     right: Any
@@ -264,7 +265,7 @@ class Combine:
 
 
 @dataclass(frozen=True, slots=True)
-class Key:
+class SortKey:
     """What rows are sorted by."""
 
     field: Field
@@ -273,16 +274,16 @@ class Key:
 
 
 @dataclass(frozen=True, slots=True)
-class Sort(Passing):
+class Sort(PassThrough):
     """Rows in order. `few`: no more than so many are wanted."""
 
     source: Any
-    keys: tuple[Key, ...]
-    few: Expression | None = None
+    keys: tuple[SortKey, ...]
+    limit_hint: Expression | None = None
 
 
 @dataclass(frozen=True, slots=True)
-class Limit(Passing):
+class Limit(PassThrough):
     """Some rows from the start, after an offset. A limit of None or NULL is none."""
 
     source: Any
@@ -290,16 +291,16 @@ class Limit(Passing):
     offset: Expression | None
 
 
-SOURCES = ("source", "left", "right", "query")  # the attributes that hold other nodes
+CHILD_ATTRIBUTES = ("source", "left", "right", "query")  # the attributes that hold other nodes
 
 
-def sources(node: Any) -> list[Any]:
+def children(node: Any) -> list[Any]:
     """The nodes that a node takes rows from."""
-    return [getattr(node, name) for name in SOURCES if hasattr(node, name)]
+    return [getattr(node, name) for name in CHILD_ATTRIBUTES if hasattr(node, name)]
 
 
 @dataclass(frozen=True, slots=True)
-class Prepared:
+class PreparedPlan:
     """A statement that can be carried out: the plan, and the names of its result's columns, if it has one.
 
     `answers` are subqueries to be answered first; `more` is the number of parameters beside those that are given.
@@ -307,10 +308,10 @@ class Prepared:
 
     root: Any
     columns: tuple[str, ...]
-    answers: tuple[Answer, ...]
-    more: int
+    init_plans: tuple[InitPlan, ...]
+    extra_params: int
 
     @property
-    def writes(self) -> bool:
+    def is_write(self) -> bool:
         """Does it change rows?"""
         return isinstance(self.root, Insert | Update | Delete)

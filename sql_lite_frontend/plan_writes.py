@@ -12,7 +12,7 @@ from sql_lite_frontend.schema import Check, Index, Table
 
 
 @dataclass(frozen=True, slots=True)
-class Guard:
+class CheckConstraints:
     """What no row that is written may make false; conditions are over `fields`, the columns of a whole row."""
 
     fields: tuple[Field, ...]
@@ -20,7 +20,7 @@ class Guard:
 
 
 @dataclass(frozen=True, slots=True)
-class Renewal:
+class OnConflictUpdate:
     """How a row changes that is in the way of one to be inserted, where `condition` holds.
 
     `fields` are the columns of the row that is there, then those of the other. `row`, `old` and `indexes`: as what the
@@ -30,21 +30,21 @@ class Renewal:
     fields: tuple[Field, ...]
     condition: Expression | None
     row: tuple[Expression, ...]
-    old: tuple[int, ...]
-    places: tuple[int, ...]
+    old_positions: tuple[int, ...]
+    set_positions: tuple[int, ...]
     indexes: tuple[Index, ...]
-    guard: Guard | None
+    checks: CheckConstraints | None
 
 
 @dataclass(frozen=True, slots=True)
-class Conflict:
+class OnConflict:
     """What becomes of a row whose key is taken: it is left out, or the row that is there is renewed.
 
     `targets`: the keys that are meant.
     """
 
     targets: tuple[Index, ...]
-    renewal: Renewal | None = None
+    update: OnConflictUpdate | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,8 +65,8 @@ class Insert:
 
     table: Table
     source: Any
-    guard: Guard | None = None
-    conflict: Conflict | None = None
+    checks: CheckConstraints | None = None
+    conflict: OnConflict | None = None
     returning: Returning | None = None
 
     @property
@@ -84,9 +84,9 @@ class Update:
 
     table: Table
     source: Any
-    old: tuple[int, ...]
+    old_positions: tuple[int, ...]
     indexes: tuple[Index, ...]
-    guard: Guard | None = None
+    checks: CheckConstraints | None = None
     returning: Returning | None = None
 
 
@@ -96,7 +96,7 @@ class Delete:
 
     table: Table
     source: Any
-    old: tuple[int, ...]
+    old_positions: tuple[int, ...]
     returning: Returning | None = None
 
     @property

@@ -11,13 +11,13 @@ from dataclasses import replace
 from typing import Any
 
 from sql_lite_frontend import bound, plan
-from sql_lite_frontend.bound import Expression, Field, join_and, parts_of_and
+from sql_lite_frontend.bound import Expression, Field, conjoin, split_conjuncts
 from sql_lite_frontend.entries import entry_layout
 from sql_lite_frontend.keys import encode_tuple
-from sql_lite_frontend.scans import Scanned, scanned
+from sql_lite_frontend.scans import RowDecoder, compile_decoder
 
 
-class Reading:
+class ScanDecoder:
     """The functions of one scan. `first` is for what stands in its span; `then`, if it is there, for fetched rows.
 
     With `then`, `first` gives primary keys.
@@ -25,33 +25,41 @@ class Reading:
 
     def __init__(self, scan: plan.Scan) -> None:
         self.prefix = scan.prefix
-        self._rows = scan.table.prefix
-        self.then: Scanned | None = None
-        places = {place: at for at, place in enumerate(scan.table.held(scan.index))}
-        stored = entry_layout(scan.table, scan.index)
-        if scan.covered:
-            self.first = _of_entries(stored, places, scan.fields, scan.condition)
+        self._row_prefix = scan.table.prefix
+        self.decode_rows: RowDecoder | None = None
+        positions = {position: offset for offset, position in enumerate(scan.table.stored_columns(scan.index))}
+        layout = entry_layout(scan.table, scan.index)
+        if scan.is_covering:
+            self.decode_entries = _compile_entry_decoder(layout, positions, scan.fields, scan.condition)
             return
-        key = [Field("", scan.table.columns[place].type, False, place=place) for place in scan.table.key]
-        parts = parts_of_and(scan.condition)
-        here = (part for part in parts if all(each.place in places for each in bound.fields(part)))
-        self.first = _of_entries(stored, places, key, join_and(*here))
-        whole = dict.fromkeys((*parts_of_and(scan.said), *parts))
-        self.then = scanned(scan.table.layout, scan.fields, join_and(*whole))
+        key = [
+            Field("", scan.table.columns[position].type, False, position=position)
+            for position in scan.table.primary_key
+        ]
+        conjuncts = split_conjuncts(scan.condition)
+        entry_conjuncts = (
+            part for part in conjuncts if all(each.position in positions for each in bound.referenced_fields(part))
+        )
+        self.decode_entries = _compile_entry_decoder(layout, positions, key, conjoin(*entry_conjuncts))
+        all_conjuncts = dict.fromkeys((*split_conjuncts(scan.original_condition), *conjuncts))
+        self.decode_rows = compile_decoder(scan.table.layout, scan.fields, conjoin(*all_conjuncts))
 
     def row_key(self, values: Sequence[Any]) -> bytes:
         """Where the row with this primary key stands."""
-        return self._rows + encode_tuple(values)
+        return self._row_prefix + encode_tuple(values)
 
 
-def _of_entries(stored: Any, places: dict[int, int], fields: Sequence[Field], condition: Expression | None) -> Scanned:
+def _compile_entry_decoder(
+    layout: Any, positions: dict[int, int], fields: Sequence[Field], condition: Expression | None
+) -> RowDecoder:
     """The function of entries, whose columns stand in other places than a row's."""
     moved = {
-        each: replace(each, place=places[each.place]) for each in dict.fromkeys((*fields, *bound.fields(condition)))
+        each: replace(each, position=positions[each.position])
+        for each in dict.fromkeys((*fields, *bound.referenced_fields(condition)))
     }
 
     def move(part: Expression) -> Expression | None:
         return moved.get(part) if isinstance(part, Field) else None
 
-    made = None if condition is None else bound.exchange(condition, move)
-    return scanned(stored, [moved[each] for each in fields], made)
+    made = None if condition is None else bound.substitute(condition, move)
+    return compile_decoder(layout, [moved[each] for each in fields], made)

@@ -5,27 +5,27 @@ Owns `Result`, and what an error of `txn` is called in SQL. Read next: sql_lite_
 
 from typing import TypeVar
 
-from node.flow import Flow
+from node.flow import Coro
 from sql_lite_frontend.errors import SqlError
 from sql_lite_frontend.expressions import Rows
 from sql_lite_frontend.keys import VERSION_KEY
 from sql_lite_frontend.operators import Operator
-from sql_lite_frontend.types import Kind
+from sql_lite_frontend.types import TypeInfo
 from txn.errors import Aborted, BadInput, OutcomeUnknown, Unavailable
 
 T = TypeVar("T")
 
 
-def told(flow: Flow[T], text: str = "") -> Flow[T]:
+def translate_errors(coroutine: Coro[T], text: str = "") -> Coro[T]:
     """The flow; its errors as SQL calls them."""
     try:
-        return (yield from flow)
+        return (yield from coroutine)
     except SqlError as error:
-        raise error.locate(text) from None
+        raise error.with_text(text) from None
     except Aborted as error:
         what = "a table or an index was made or dropped" if error.key == VERSION_KEY else "a row was changed"
-        why = f"{what} by somebody else after it was read" if error.key else str(error)
-        raise SqlError("40001", why, hint="nothing happened: run the transaction again") from error
+        reason = f"{what} by somebody else after it was read" if error.key else str(error)
+        raise SqlError("40001", reason, hint="nothing happened: run the transaction again") from error
     except OutcomeUnknown as error:
         raise SqlError("40003", str(error), hint="look before you try again") from error
     except Unavailable as error:
@@ -45,32 +45,32 @@ class Result:
         self,
         columns: tuple[str, ...],
         count: int = -1,
-        first: Rows | None = None,
+        first_batch: Rows | None = None,
         source: Operator | None = None,
-        kinds: tuple[Kind, ...] = (),
+        column_types: tuple[TypeInfo, ...] = (),
     ) -> None:
-        assert len(kinds) == len(columns), f"{len(columns)} columns, and {len(kinds)} kinds of columns"
+        assert len(column_types) == len(columns), f"{len(columns)} columns, and {len(column_types)} kinds of columns"
         self.columns = columns
-        self.kinds = kinds
+        self.column_types = column_types
         self.count = count
-        self._first = first
+        self._first_batch = first_batch
         self._source = source
 
     @property
-    def over(self) -> bool:
+    def exhausted(self) -> bool:
         """Has every row been handed out?"""
-        return self._first is None and self._source is None
+        return self._first_batch is None and self._source is None
 
-    def next(self) -> Flow[Rows | None]:
+    def next(self) -> Coro[Rows | None]:
         """The next rows, maybe none; None at the end. Raises SqlError."""
         rows = self.next_nowait()
         if rows is None and self._source is not None:
-            rows = yield from told(self._source.next())
-            if rows is None or self._source.over:
+            rows = yield from translate_errors(self._source.next())
+            if rows is None or self._source.exhausted:
                 self._source = None
         return rows
 
     def next_nowait(self) -> Rows | None:
         """The rows that came with the answer; None if the next ones have to be fetched, or there are none."""
-        rows, self._first = self._first, None
+        rows, self._first_batch = self._first_batch, None
         return rows

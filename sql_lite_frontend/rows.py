@@ -16,108 +16,113 @@ from struct import Struct
 from typing import Any
 
 from sql_lite_frontend.types import Type
-from sql_lite_frontend.values import date_of, days_of, micros_of, time_of
+from sql_lite_frontend.values import date_to_days, days_to_date, micros_to_timestamp, timestamp_to_micros
 
-FORMAT = 1
-FIXED = {Type.INTEGER: "q", Type.REAL: "d", Type.TIMESTAMP: "q", Type.DATE: "i", Type.BOOLEAN: "?"}
-SIZES = {"q": 8, "d": 8, "i": 4, "?": 1, "I": 4}
-END = "I"
+ROW_FORMAT = 1
+FIXED_WIDTH_CODES = {Type.INTEGER: "q", Type.REAL: "d", Type.TIMESTAMP: "q", Type.DATE: "i", Type.BOOLEAN: "?"}
+CODE_SIZES = {"q": 8, "d": 8, "i": 4, "?": 1, "I": 4}
+END_OFFSET_CODE = "I"
 
 
-def _decimal(stored: bytes) -> Decimal:
+def _decode_decimal(stored: bytes) -> Decimal:
     return Decimal(stored.decode("ascii"))
 
 
 # What makes a stored part a value; a type that is not here needs nothing.
-MAKE: dict[Type, Callable[[Any], Any]] = {
+VALUE_DECODERS: dict[Type, Callable[[Any], Any]] = {
     Type.TEXT: bytes.decode,
-    Type.NUMERIC: _decimal,
-    Type.DATE: date_of,
-    Type.TIMESTAMP: time_of,
+    Type.NUMERIC: _decode_decimal,
+    Type.DATE: days_to_date,
+    Type.TIMESTAMP: micros_to_timestamp,
 }
-STORE: dict[Type, Callable[[Any], Any]] = {
+VALUE_ENCODERS: dict[Type, Callable[[Any], Any]] = {
     Type.TEXT: str.encode,
     Type.NUMERIC: lambda value: str(value).encode("ascii"),
-    Type.DATE: days_of,
-    Type.TIMESTAMP: micros_of,
+    Type.DATE: date_to_days,
+    Type.TIMESTAMP: timestamp_to_micros,
 }
 
 # What stands in the place of NULL; its bit says that it is none of it.
-EMPTY: dict[Type, Any] = {
+NULL_PLACEHOLDERS: dict[Type, Any] = {
     Type.BOOLEAN: False,
     Type.INTEGER: 0,
     Type.REAL: 0.0,
     Type.NUMERIC: "",
     Type.TEXT: "",
     Type.BLOB: b"",
-    Type.DATE: date_of(0),
-    Type.TIMESTAMP: time_of(0),
+    Type.DATE: days_to_date(0),
+    Type.TIMESTAMP: micros_to_timestamp(0),
 }
 
 
-class Layout:
+class RowLayout:
     """The form of a table's rows. `heads` bytes of head; `plain` is the head of a row without NULL."""
 
     def __init__(self, types: Sequence[Type]) -> None:
         self.types = tuple(types)
-        self.heads = 1 + (len(self.types) + 7) // 8
-        self.plain = bytes((FORMAT,)) + bytes(self.heads - 1)
-        self.codes = [FIXED.get(kind, END) for kind in self.types]
-        self._struct = Struct(f"<{self.heads}s" + "".join(self.codes))
-        self.data_at = self._struct.size
-        self._stores = [(place, STORE[kind]) for place, kind in enumerate(self.types) if kind in STORE]
-        self._varied = [place for place in range(len(self.types)) if self.varies(place)]
+        self.header_size = 1 + (len(self.types) + 7) // 8
+        self.no_nulls_header = bytes((ROW_FORMAT,)) + bytes(self.header_size - 1)
+        self.codes = [FIXED_WIDTH_CODES.get(kind, END_OFFSET_CODE) for kind in self.types]
+        self._struct = Struct(f"<{self.header_size}s" + "".join(self.codes))
+        self.data_offset = self._struct.size
+        self._encoders = [
+            (position, VALUE_ENCODERS[kind]) for position, kind in enumerate(self.types) if kind in VALUE_ENCODERS
+        ]
+        self._variable_positions = [position for position in range(len(self.types)) if self.is_variable_width(position)]
 
-    def varies(self, place: int) -> bool:
+    def is_variable_width(self, position: int) -> bool:
         """Has this column bytes of any length?"""
-        return self.types[place] not in FIXED
+        return self.types[position] not in FIXED_WIDTH_CODES
 
     def encode(self, row: Sequence[Any]) -> bytes:
         """The bytes of a row; its values have their columns' types already."""
-        parts, head = list(row), self.plain
+        parts, header = list(row), self.no_nulls_header
         if None in parts:
             nulls = 0
-            for place, value in enumerate(row):
+            for position, value in enumerate(row):
                 if value is None:
-                    nulls |= 1 << place
-                    parts[place] = EMPTY[self.types[place]]
-            head = bytes((FORMAT,)) + nulls.to_bytes(self.heads - 1, "little")
-        for place, store in self._stores:
-            parts[place] = store(parts[place])
+                    nulls |= 1 << position
+                    parts[position] = NULL_PLACEHOLDERS[self.types[position]]
+            header = bytes((ROW_FORMAT,)) + nulls.to_bytes(self.header_size - 1, "little")
+        for position, encoder in self._encoders:
+            parts[position] = encoder(parts[position])
         data: list[bytes] = []
         end = 0
-        for place in self._varied:
-            stored = parts[place]
+        for position in self._variable_positions:
+            stored = parts[position]
             data.append(stored)
             end += len(stored)
-            parts[place] = end
-        return self._struct.pack(head, *parts) + b"".join(data)
+            parts[position] = end
+        return self._struct.pack(header, *parts) + b"".join(data)
 
-    def picker(self, wanted: Sequence[int]) -> tuple[Struct, dict[int, tuple[int, int]]]:
+    def unpacker(self, wanted: Sequence[int]) -> tuple[Struct, dict[int, tuple[int, int]]]:
         """What unpacks the head and the wanted columns, and for each its part, and that of the column's start.
 
         The start of a column's bytes is the end of the one before it; -1: at the beginning of the data.
         """
         needed = set(wanted)
-        starts = {place: self._before(place) for place in wanted if self.varies(place)}
+        starts = {
+            position: self._previous_variable(position) for position in wanted if self.is_variable_width(position)
+        }
         needed.update(start for start in starts.values() if start >= 0)
         parts: dict[int, int] = {}
-        code = f"<{self.heads}s"
-        for place, each in enumerate(self.codes):
-            if place in needed:
-                parts[place] = len(parts) + 1
+        code = f"<{self.header_size}s"
+        for position, each in enumerate(self.codes):
+            if position in needed:
+                parts[position] = len(parts) + 1
                 code += each
             else:
-                code += f"{SIZES[each]}x"
+                code += f"{CODE_SIZES[each]}x"
         return Struct(code), {
-            place: (parts[place], parts[starts[place]] if starts.get(place, -1) >= 0 else -1) for place in wanted
+            position: (parts[position], parts[starts[position]] if starts.get(position, -1) >= 0 else -1)
+            for position in wanted
         }
 
-    def _before(self, place: int) -> int:
-        return next((each for each in range(place - 1, -1, -1) if self.varies(each)), -1)
+    def _previous_variable(self, position: int) -> int:
+        return next((each for each in range(position - 1, -1, -1) if self.is_variable_width(each)), -1)
 
 
 @lru_cache(512)
-def layout(types: tuple[Type, ...]) -> Layout:
+def row_layout(types: tuple[Type, ...]) -> RowLayout:
     """The layout of these types."""
-    return Layout(types)
+    return RowLayout(types)

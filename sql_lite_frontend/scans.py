@@ -10,78 +10,85 @@ from typing import Any
 
 from sql_lite_frontend import bound
 from sql_lite_frontend.bound import Expression, Field
-from sql_lite_frontend.expressions import GIVEN, ROWS, Code, call, load
-from sql_lite_frontend.rows import FORMAT, MAKE, Layout
+from sql_lite_frontend.expressions import PARAMS_VAR, ROWS_VAR, CodeGenerator, call, load
+from sql_lite_frontend.rows import ROW_FORMAT, VALUE_DECODERS, RowLayout
 
-VALUE, NULLS, HEAD, OUT = "value", "nulls", "head", "out"
-Stored = list[tuple[bytes, bytes]]
-Scanned = Callable[[Stored, Sequence[Any]], list[tuple[Any, ...]]]
+VALUE_VAR, NULLS_VAR, HEADER_VAR, OUT_VAR = "value", "nulls", "head", "out"
+KeyValues = list[tuple[bytes, bytes]]
+RowDecoder = Callable[[KeyValues, Sequence[Any]], list[tuple[Any, ...]]]
 
 
-def nulls_in(head: bytes) -> int:
+def null_bitmap(header: bytes) -> int:
     """The bits of the columns that are NULL."""
-    assert head[0] == FORMAT, f"a row of format {head[0]}, which this version does not know"
-    return int.from_bytes(head[1:], "little")
+    assert header[0] == ROW_FORMAT, f"a row of format {header[0]}, which this version does not know"
+    return int.from_bytes(header[1:], "little")
 
 
-def scanned(layout: Layout, fields: Sequence[Field], condition: Expression | None) -> Scanned:
+def compile_decoder(layout: RowLayout, fields: Sequence[Field], condition: Expression | None) -> RowDecoder:
     """(stored rows, parameters) -> tuples of these fields of a table."""
-    first = list(bound.fields(condition))
+    first = list(bound.referenced_fields(condition))
     wanted = first + [each for each in fields if each not in first]
-    places = sorted({each.place for each in wanted})
-    struct, parts = layout.picker(places)
-    code = Code({each: load(f"c{each.place}") for each in wanted})
+    positions = sorted({each.position for each in wanted})
+    struct, parts = layout.unpacker(positions)
+    codegen = CodeGenerator({each: load(f"c{each.position}") for each in wanted})
 
-    names: dict[int, str] = {0: HEAD}
+    names: dict[int, str] = {0: HEADER_VAR}
     names |= {part: f"p{part}" for pair in parts.values() for part in pair if part > 0}
     unpack = ast.Assign(
         [ast.Tuple([ast.Name(names[part], ast.Store()) for part in sorted(names)], ast.Store())],
-        call(code.keep(struct.unpack_from), load(VALUE)),
+        call(codegen.add_global(struct.unpack_from), load(VALUE_VAR)),
     )
-    plain = ast.Compare(load(HEAD), [ast.Eq()], [ast.Constant(layout.plain)])
-    nulls = _set(NULLS, ast.IfExp(plain, ast.Constant(0), call(code.keep(nulls_in), load(HEAD))))
+    no_nulls = ast.Compare(load(HEADER_VAR), [ast.Eq()], [ast.Constant(layout.no_nulls_header)])
+    nulls = _assign(
+        NULLS_VAR, ast.IfExp(no_nulls, ast.Constant(0), call(codegen.add_global(null_bitmap), load(HEADER_VAR)))
+    )
     body: list[ast.stmt] = [unpack, nulls]
 
     def read(some: Sequence[Field]) -> None:
-        body.extend(_set(f"c{each.place}", _part(code, layout, each, parts[each.place], names)) for each in some)
+        body.extend(
+            _assign(f"c{each.position}", _decode_column(codegen, layout, each, parts[each.position], names))
+            for each in some
+        )
 
     read(first)
     if condition is not None:
-        test = ast.UnaryOp(ast.Not(), code.true(condition))
+        test = ast.UnaryOp(ast.Not(), codegen.is_true(condition))
         body.append(ast.If(test, [ast.Continue()], []))
     read(wanted[len(first) :])
-    made = ast.Tuple([load(f"c{each.place}") for each in fields], ast.Load())
+    made = ast.Tuple([load(f"c{each.position}") for each in fields], ast.Load())
     body.append(ast.Expr(call("append", made)))
-    target = ast.Tuple([ast.Name("key", ast.Store()), ast.Name(VALUE, ast.Store())], ast.Store())
-    return code.function(
-        (ROWS, GIVEN),
+    target = ast.Tuple([ast.Name("key", ast.Store()), ast.Name(VALUE_VAR, ast.Store())], ast.Store())
+    return codegen.compile_function(
+        (ROWS_VAR, PARAMS_VAR),
         [
-            _set(OUT, ast.List([], ast.Load())),
-            _set("append", ast.Attribute(load(OUT), "append", ast.Load())),
-            ast.For(target, load(ROWS), body, []),
-            ast.Return(load(OUT)),
+            _assign(OUT_VAR, ast.List([], ast.Load())),
+            _assign("append", ast.Attribute(load(OUT_VAR), "append", ast.Load())),
+            ast.For(target, load(ROWS_VAR), body, []),
+            ast.Return(load(OUT_VAR)),
         ],
     )
 
 
-def _set(name: str, value: ast.expr) -> ast.Assign:
+def _assign(name: str, value: ast.expr) -> ast.Assign:
     return ast.Assign([ast.Name(name, ast.Store())], value)
 
 
-def _part(code: Code, layout: Layout, field: Field, part: tuple[int, int], names: dict[int, str]) -> ast.expr:
+def _decode_column(
+    codegen: CodeGenerator, layout: RowLayout, field: Field, part: tuple[int, int], names: dict[int, str]
+) -> ast.expr:
     """A column's value from what was unpacked."""
     end, start = part
-    if layout.varies(field.place):
-        data = ast.Constant(layout.data_at)
+    if layout.is_variable_width(field.position):
+        data = ast.Constant(layout.data_offset)
         lower = data if start < 0 else ast.BinOp(data, ast.Add(), load(names[start]))
-        upper = ast.BinOp(ast.Constant(layout.data_at), ast.Add(), load(names[end]))
-        made: ast.expr = ast.Subscript(load(VALUE), ast.Slice(lower, upper), ast.Load())
+        upper = ast.BinOp(ast.Constant(layout.data_offset), ast.Add(), load(names[end]))
+        made: ast.expr = ast.Subscript(load(VALUE_VAR), ast.Slice(lower, upper), ast.Load())
     else:
         made = load(names[end])
-    make = MAKE.get(field.type)
-    if make is not None:
-        made = call(code.keep(make), made)
+    decode = VALUE_DECODERS.get(field.type)
+    if decode is not None:
+        made = call(codegen.add_global(decode), made)
     if not field.nullable:
         return made
-    bit = ast.BinOp(load(NULLS), ast.BitAnd(), ast.Constant(1 << field.place))
+    bit = ast.BinOp(load(NULLS_VAR), ast.BitAnd(), ast.Constant(1 << field.position))
     return ast.IfExp(bit, ast.Constant(None), made)

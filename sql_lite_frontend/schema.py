@@ -13,16 +13,24 @@ from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
 from node.codec import decode_plain, encode_plain
-from node.flow import Flow
-from sql_lite_frontend.keys import ROWS, TABLES_PREFIX, VERSION_KEY, index_key, index_prefix, past, table_key
-from sql_lite_frontend.limits import NAME_BYTES_MAX, PLANS_CACHED
-from sql_lite_frontend.rows import Layout, layout
+from node.flow import Coro
+from sql_lite_frontend.keys import (
+    PRIMARY_INDEX_ID,
+    TABLES_PREFIX,
+    VERSION_KEY,
+    index_key,
+    index_prefix,
+    prefix_end,
+    table_key,
+)
+from sql_lite_frontend.limits import NAME_BYTES_MAX, PLAN_CACHE_SIZE
+from sql_lite_frontend.rows import RowLayout, row_layout
 from sql_lite_frontend.types import Type
-from txn.transaction import Transaction
+from txn.transaction import KvTransaction
 
 T = TypeVar("T")
 DESCRIPTOR_FORMAT = 3
-SCHEMAS_KEPT = 4
+SCHEMA_CACHE_SIZE = 4
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,29 +54,29 @@ class Index:
     entries are the rows (`Table.primary`).
     """
 
-    number: int
+    id: int
     name: str
     columns: tuple[int, ...]
-    rest: tuple[int, ...]
+    suffix_columns: tuple[int, ...]
     unique: bool
     building: bool = False
 
     @property
-    def entry(self) -> tuple[int, ...]:
+    def entry_columns(self) -> tuple[int, ...]:
         """The places of the columns in whose order its entries stand, the whole primary key among them."""
-        return self.columns + self.rest
+        return self.columns + self.suffix_columns
 
     @property
-    def key(self) -> tuple[int, ...]:
+    def key_columns(self) -> tuple[int, ...]:
         """The places of the columns that every entry's key holds, in their order."""
-        return self.columns if self.unique else self.entry
+        return self.columns if self.unique else self.entry_columns
 
     @property
     def is_primary(self) -> bool:
         """Is it the primary key?"""
-        return self.number == ROWS
+        return self.id == PRIMARY_INDEX_ID
 
-    def is_whole(self, count: int) -> bool:
+    def is_unique_prefix(self, count: int) -> bool:
         """Do values for so many leading columns name one row at most?"""
         return self.unique and count == len(self.columns)
 
@@ -91,48 +99,48 @@ class Table:
     id: int
     name: str
     columns: tuple[Column, ...]
-    key: tuple[int, ...]
+    primary_key: tuple[int, ...]
     indexes: tuple[Index, ...] = ()
-    next_index: int = ROWS + 1
+    next_index_id: int = PRIMARY_INDEX_ID + 1
     checks: tuple[Check, ...] = ()
 
     @property
-    def layout(self) -> Layout:
+    def layout(self) -> RowLayout:
         """How its rows are stored."""
-        return layout(tuple(each.type for each in self.columns))
+        return row_layout(tuple(each.type for each in self.columns))
 
     @property
     def prefix(self) -> bytes:
         """What the keys of its rows begin with."""
-        return index_prefix(self.id, ROWS)
+        return index_prefix(self.id, PRIMARY_INDEX_ID)
 
     @property
-    def primary(self) -> Index:
+    def primary_index(self) -> Index:
         """The primary key."""
-        return Index(ROWS, "", self.key, (), unique=True)
+        return Index(PRIMARY_INDEX_ID, "", self.primary_key, (), unique=True)
 
     @property
-    def unique(self) -> tuple[Index, ...]:
+    def unique_indexes(self) -> tuple[Index, ...]:
         """The primary key, and the other indexes that are UNIQUE."""
-        return (self.primary, *(each for each in self.indexes if each.unique))
+        return (self.primary_index, *(each for each in self.indexes if each.unique))
 
     @property
-    def readable(self) -> tuple[Index, ...]:
+    def readable_indexes(self) -> tuple[Index, ...]:
         """The primary key, and the other indexes that may be read."""
-        return (self.primary, *(each for each in self.indexes if not each.building))
+        return (self.primary_index, *(each for each in self.indexes if not each.building))
 
-    def held(self, index: Index) -> tuple[int, ...]:
+    def stored_columns(self, index: Index) -> tuple[int, ...]:
         """The places of the columns that an entry's value holds, in their order."""
-        return tuple(range(len(self.columns))) if index.is_primary else index.entry
+        return tuple(range(len(self.columns))) if index.is_primary else index.entry_columns
 
-    def names(self, places: Sequence[int]) -> str:
+    def column_names(self, positions: Sequence[int]) -> str:
         """The names of the columns in these places, for people."""
-        return ", ".join(self.columns[place].name for place in places)
+        return ", ".join(self.columns[position].name for position in positions)
 
-    def constraint_name(self, places: Sequence[int], kind: str, count: int) -> str:
+    def constraint_name(self, positions: Sequence[int], kind: str, count: int) -> str:
         """The name of a constraint on these columns that was given none; `count`: so many such names are taken."""
         tail = f"_{kind}{count or ''}"
-        names = "_".join((self.name, *(self.columns[place].name for place in places)))
+        names = "_".join((self.name, *(self.columns[position].name for position in positions)))
         return names.encode()[: NAME_BYTES_MAX - len(tail)].decode(errors="ignore") + tail
 
 
@@ -142,17 +150,17 @@ def encode_table(table: Table) -> bytes:
         (each.name, each.type.value, each.not_null, each.default, each.digits, each.scale) for each in table.columns
     )
     indexes = tuple(
-        (each.number, each.name, each.columns, each.rest, each.unique, each.building) for each in table.indexes
+        (each.id, each.name, each.columns, each.suffix_columns, each.unique, each.building) for each in table.indexes
     )
     checks = tuple((each.name, each.text) for each in table.checks)
-    parts = (table.id, table.name, columns, table.key, indexes, table.next_index, checks)
+    parts = (table.id, table.name, columns, table.primary_key, indexes, table.next_index_id, checks)
     return encode_plain((DESCRIPTOR_FORMAT, *parts))
 
 
 def decode_table(stored: bytes) -> Table:
     """The descriptor of these bytes."""
-    form, *parts = decode_plain(stored)
-    assert form == DESCRIPTOR_FORMAT, f"a table's descriptor of format {form}, which this version does not know"
+    version, *parts = decode_plain(stored)
+    assert version == DESCRIPTOR_FORMAT, f"a table's descriptor of format {version}, which this version does not know"
     number, name, columns, key, indexes, next_index, checks = parts
     made = tuple(Column(title, Type(kind), *rest) for title, kind, *rest in columns)
     found = tuple(Index(each, title, tuple(own), tuple(rest), *more) for each, title, own, rest, *more in indexes)
@@ -167,21 +175,21 @@ class Schema:
     tables: dict[str, Table | None] = field(default_factory=dict)
     plans: "OrderedDict[Any, Any]" = field(default_factory=OrderedDict)
 
-    def keep(self, name: Any, made: T) -> T:
+    def cache_plan(self, key: Any, plan: T) -> T:
         """Keep a plan under a name, and forget the oldest."""
-        self.plans[name] = made
-        if len(self.plans) > PLANS_CACHED:
+        self.plans[key] = plan
+        if len(self.plans) > PLAN_CACHE_SIZE:
             self.plans.popitem(last=False)
-        return made
+        return plan
 
-    def table(self, transaction: Transaction, name: str) -> Flow[Table | None]:
+    def table(self, transaction: KvTransaction, name: str) -> Coro[Table | None]:
         """The table of this name."""
         if name not in self.tables:
             stored = yield from transaction.get(table_key(name))
             self.tables[name] = None if stored is None else decode_table(stored)
         return self.tables[name]
 
-    def index(self, transaction: Transaction, name: str) -> Flow[tuple[Table, Index] | None]:
+    def index(self, transaction: KvTransaction, name: str) -> Coro[tuple[Table, Index] | None]:
         """The index of this name, and its table."""
         stored = yield from transaction.get(index_key(name))
         if stored is None:
@@ -191,26 +199,26 @@ class Schema:
         return table, next(each for each in table.indexes if each.name == name)
 
 
-class Schemas:
+class SchemaCache:
     """The last few versions. A flow holds on to the one that it began with. `latest` is what was seen last."""
 
     def __init__(self) -> None:
-        self._kept: OrderedDict[bytes | None, Schema] = OrderedDict()
+        self._versions: OrderedDict[bytes | None, Schema] = OrderedDict()
         self.latest = Schema()
 
-    def now(self, transaction: Transaction, ahead: bytes | None = None) -> Flow[Schema]:
+    def current(self, transaction: KvTransaction, prefetch_key: bytes | None = None) -> Coro[Schema]:
         """The schema that this transaction sees; `ahead` is a key that is likely to be read next."""
-        version = yield from transaction.get(VERSION_KEY, ahead)
-        found = self._kept.get(version)
+        version = yield from transaction.get(VERSION_KEY, prefetch_key)
+        found = self._versions.get(version)
         if found is None:
-            found = self._kept[version] = Schema(version)
-            if len(self._kept) > SCHEMAS_KEPT:
-                self._kept.popitem(last=False)
+            found = self._versions[version] = Schema(version)
+            if len(self._versions) > SCHEMA_CACHE_SIZE:
+                self._versions.popitem(last=False)
         self.latest = found
         return found
 
 
-def all_tables(transaction: Transaction) -> Flow[list[Table]]:
+def all_tables(transaction: KvTransaction) -> Coro[list[Table]]:
     """Every table, by name."""
-    rows = yield from transaction.scan(TABLES_PREFIX, past(TABLES_PREFIX))
+    rows = yield from transaction.scan(TABLES_PREFIX, prefix_end(TABLES_PREFIX))
     return [decode_table(value) for _, value in rows]

@@ -9,41 +9,41 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, TypeVar
 
-from node.flow import Flow, Send
-from ranges.keys import SQL
+from node.flow import Coro, Send
+from ranges.keys import SQL_SPACE
 from ranges.router import Router
 from sql_lite_frontend import tree
-from sql_lite_frontend.analysis import Watch, counted
-from sql_lite_frontend.ddl import Progress, create_table, drop_table, remove_dropped
+from sql_lite_frontend.analysis import Profiler, count_rows
+from sql_lite_frontend.ddl import ProgressCallback, create_table, drop_table, purge_dropped
 from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.execution import Executable, executable, executable_for_many, prepare, tables_of
-from sql_lite_frontend.explain import explained, located
-from sql_lite_frontend.indexes import Filling, create_index, drop_index, fill
+from sql_lite_frontend.execution import Executable, compile_bulk_plan, compile_plan, load_tables, prepare
+from sql_lite_frontend.explain import format_plan, locate_scans
+from sql_lite_frontend.indexes import Backfill, create_index, drop_index, run_backfill
 from sql_lite_frontend.keys import VERSION_KEY
-from sql_lite_frontend.limits import STATEMENTS_CACHED
-from sql_lite_frontend.listings import COLUMNS, shown
-from sql_lite_frontend.many import Portion, portions
-from sql_lite_frontend.operators import Execution
-from sql_lite_frontend.parameters import Given, Named, Parsed, named_in
+from sql_lite_frontend.limits import STATEMENT_CACHE_SIZE
+from sql_lite_frontend.listings import SHOW_COLUMNS, execute_show
+from sql_lite_frontend.many import ParameterBatch, batch_parameters
+from sql_lite_frontend.operators import ExecutionContext
+from sql_lite_frontend.parameters import CachedStatement, Parameters, ParameterSpec, parameter_spec
 from sql_lite_frontend.parse import parse
-from sql_lite_frontend.results import Result, told
-from sql_lite_frontend.schema import Schema, Schemas
-from sql_lite_frontend.sources import Ready
-from sql_lite_frontend.types import Kind, Type
-from sql_lite_frontend.values import TYPES, check_parameter
-from sql_lite_frontend.writes import Writing
-from txn.database import Database
+from sql_lite_frontend.results import Result, translate_errors
+from sql_lite_frontend.schema import Schema, SchemaCache
+from sql_lite_frontend.sources import InMemoryScan
+from sql_lite_frontend.types import Type, TypeInfo
+from sql_lite_frontend.values import SQL_TYPES, check_parameter
+from sql_lite_frontend.writes import WriteExecutor
+from txn.database import KvDatabase
 from txn.errors import Aborted, ArgosyError, Unavailable
-from txn.transaction import Transaction
+from txn.transaction import KvTransaction
 
 T = TypeVar("T")
-TEXT = Kind(Type.TEXT)
-PLANNED = tree.Query | tree.Insert | tree.Update | tree.Delete
-READS = tree.Query | tree.Explain | tree.Show
-Point = tuple[Schema, Executable, bytes]
+TEXT = TypeInfo(Type.TEXT)
+PLANNED_STATEMENTS = tree.Query | tree.Insert | tree.Update | tree.Delete
+READ_ONLY_STATEMENTS = tree.Query | tree.Explain | tree.Show
+PointQuery = tuple[Schema, Executable, bytes]
 
 
-class Engine:
+class SqlEngine:
     """SQL over the space of a database that is kept for it. Shared by any number of sessions.
 
     `now`, in seconds, is what EXPLAIN ANALYZE measures by; without it that of the router, which stands during a step.
@@ -51,24 +51,26 @@ class Engine:
 
     def __init__(self, router: Router, nearest: bool = False, now: Callable[[], float] | None = None) -> None:
         self.now = now or router.now
-        self.database = Database(router, SQL, nearest=nearest)
-        self.schemas = Schemas()
-        self.chance = router.chance
-        self._parsed: OrderedDict[str, Parsed] = OrderedDict()
+        self.database = KvDatabase(router, SQL_SPACE, nearest=nearest)
+        self.schemas = SchemaCache()
+        self.rng = router.rng
+        self._statement_cache: OrderedDict[str, CachedStatement] = OrderedDict()
 
     def session(self) -> "Session":
         """A session, in no transaction."""
         return Session(self)
 
-    def parsed(self, text: str) -> Parsed:
+    def parse(self, text: str) -> CachedStatement:
         """The statement of a text. Raises SqlError."""
-        found = self._parsed.get(text)
-        if found is None:
+        compiled = self._statement_cache.get(text)
+        if compiled is None:
             written = parse(text)
-            found = self._parsed[text] = Parsed(text, written.statement, named_in(written.parameters))
-            if len(self._parsed) > STATEMENTS_CACHED:
-                self._parsed.popitem(last=False)
-        return found
+            compiled = self._statement_cache[text] = CachedStatement(
+                text, written.statement, parameter_spec(written.parameters)
+            )
+            if len(self._statement_cache) > STATEMENT_CACHE_SIZE:
+                self._statement_cache.popitem(last=False)
+        return compiled
 
 
 class Session:
@@ -80,93 +82,98 @@ class Session:
     3. `progress` is told of statements that take several transactions: how much is done, and of how much if known.
     """
 
-    def __init__(self, engine: Engine) -> None:
+    def __init__(self, engine: SqlEngine) -> None:
         self._engine = engine
-        self.transaction: Transaction | None = None
+        self.transaction: KvTransaction | None = None
         self.failed = False
-        self.progress: Progress = _untold
-        self._dropped = False
-        self._filling: Filling | None = None
+        self.progress: ProgressCallback = _ignore_progress
+        self._needs_cleanup = False
+        self._backfill: Backfill | None = None
 
-    def execute(self, text: str, parameters: Given = ()) -> Flow[Result]:
+    def execute(self, text: str, parameters: Parameters = ()) -> Coro[Result]:
         """The statement's result. The text is parsed at once, the rest is the flow. EXPLAIN alone needs no parameters.
 
         Raises SqlError.
         """
-        parsed, given = self._given(text, parameters)
+        parsed, params = self._parse_and_bind(text, parameters)
         statement = parsed.statement
-        if isinstance(statement, tree.Plain):
-            return told(self._plain(statement.word), text)
+        if isinstance(statement, tree.TransactionStmt):
+            return translate_errors(self._execute_transaction_stmt(statement.action), text)
         if isinstance(statement, tree.Query):
-            return self._read(parsed, given)
+            return self._execute_query(parsed, params)
         done = statement.statement if isinstance(statement, tree.Explain) and statement.analyze else statement
-        writes = not isinstance(done, READS)
-        return told(self._carried(lambda transaction: self._within(parsed, given, transaction), writes), text)
+        writes = not isinstance(done, READ_ONLY_STATEMENTS)
+        return translate_errors(
+            self._run_in_transaction(lambda transaction: self._execute_statement(parsed, params, transaction), writes),
+            text,
+        )
 
-    def execute_nowait(self, text: str, parameters: Given, ask: Callable[[Send], Any]) -> Result | None:
+    def execute_nowait(self, text: str, parameters: Parameters, send_nowait: Callable[[Send], Any]) -> Result | None:
         """The result of a query for one row by its key, outside of a transaction, if `ask` knows it at once.
 
         Else None, and nothing has happened. Raises SqlError.
         """
         if self.transaction is not None:
             return None
-        parsed, given = self._given(text, parameters)
-        point = self._point(parsed, given)
+        parsed, params = self._parse_and_bind(text, parameters)
+        point = self._cached_point_query(parsed, params)
         database = self._engine.database
-        wish = None if point is None else database.together(VERSION_KEY, point[2])
-        if point is None or wish is None:
+        instruction = None if point is None else database.pair_read(VERSION_KEY, point[2])
+        if point is None or instruction is None:
             return None
-        return self._row(parsed, given, point, database.values_in(ask(wish)))
+        return self._point_result(parsed, params, point, database.values_from_reply(send_nowait(instruction)))
 
-    def _given(self, text: str, parameters: Given) -> tuple[Parsed, tuple[Any, ...]]:
+    def _parse_and_bind(self, text: str, parameters: Parameters) -> tuple[CachedStatement, tuple[Any, ...]]:
         """The statement of a text, and its parameters."""
-        parsed = self._engine.parsed(text)
+        parsed = self._engine.parse(text)
         try:
-            return parsed, tuple(map(check_parameter, parsed.arrange(parameters)))
+            return parsed, tuple(map(check_parameter, parsed.to_positional(parameters)))
         except SqlError as error:
-            raise error.locate(text) from None
+            raise error.with_text(text) from None
 
-    def execute_many(self, text: str, rows: Iterable[Given]) -> Flow[int]:
+    def execute_many(self, text: str, rows: Iterable[Parameters]) -> Coro[int]:
         """Carry an INSERT, UPDATE or DELETE out for every row of parameters, in one transaction; the number of rows.
 
         An UPDATE or DELETE meets what it did for earlier rows of parameters. All is done or, if it fails, nothing.
         Text and parameters are checked at once, the rest is the flow. Raises SqlError.
         """
-        parsed = self._engine.parsed(text)
+        parsed = self._engine.parse(text)
         if not isinstance(parsed.statement, tree.Insert | tree.Update | tree.Delete):
             raise SqlError("0A000", "only INSERT, UPDATE and DELETE take many rows of parameters")
         try:
             if returning := parsed.statement.returning:
-                said = "RETURNING is not supported for many rows of parameters"
-                raise SqlError("0A000", said, returning[0].expression.at)
-            some = portions(parsed.named, rows)
+                message = "RETURNING is not supported for many rows of parameters"
+                raise SqlError("0A000", message, returning[0].expression.location)
+            batches = batch_parameters(parsed.param_spec, rows)
         except SqlError as error:
-            raise error.locate(text) from None
-        return told(self._carried(lambda transaction: self._many(parsed, some, transaction)), text)
+            raise error.with_text(text) from None
+        return translate_errors(
+            self._run_in_transaction(lambda transaction: self._execute_batches(parsed, batches, transaction)), text
+        )
 
-    def end_reading(self) -> bool:
+    def end_if_read_only(self) -> bool:
         """End the open transaction as COMMIT does, if it has only read: that asks nobody (C0). Whether it did."""
         transaction = self.transaction
-        if transaction is None or self.failed or transaction.has_writes or self._dropped:
+        if transaction is None or self.failed or transaction.has_writes or self._needs_cleanup:
             return False
         transaction.rollback()
         self.transaction = None
         return True
 
-    def roll_back(self) -> None:
+    def rollback(self) -> None:
         """End the open transaction, if there is one: nothing of it happens. Asks nobody."""
         if self.transaction is not None:
             self.transaction.rollback()
         self.transaction, self.failed = None, False
 
-    def enter(self) -> None:
+    def begin(self) -> None:
         """Begin a transaction, which reads the snapshot of its first read. Raises 25001."""
         if self.transaction is not None:
             raise SqlError("25001", "a transaction is open already", hint="COMMIT or ROLLBACK first")
         self.transaction = self._engine.database.begin()
-        self._dropped, self._filling = False, None
+        self._needs_cleanup, self._backfill = False, None
 
-    def _carried(self, body: Callable[[Transaction], Flow[T]], writes: bool = True) -> Flow[T]:
+    def _run_in_transaction(self, body: Callable[[KvTransaction], Coro[T]], writes: bool = True) -> Coro[T]:
         """What a statement does, in the open transaction or one of its own."""
         if self.failed:
             raise SqlError("25P02", "this transaction was aborted", hint="ROLLBACK ends it")
@@ -178,195 +185,224 @@ class Session:
                 raise
         if not writes:
             return (yield from body(self._engine.database.begin()))
-        self._dropped, self._filling = False, None  # one that failed before has left nothing to be done
+        self._needs_cleanup, self._backfill = False, None  # one that failed before has left nothing to be done
         result = yield from self._engine.database.run(body)
-        yield from self._after()
+        yield from self._after_commit()
         return result
 
-    def _plain(self, word: str) -> Flow[Result]:
+    def _execute_transaction_stmt(self, action: str) -> Coro[Result]:
         transaction = self.transaction
-        if word == "begin":
-            self.enter()
+        if action == "begin":
+            self.begin()
             assert self.transaction is not None, "it has just begun"
-            yield from self.transaction.begin()
+            yield from self.transaction.ensure_start_ts()
             return Result(())
         if transaction is None:
-            raise SqlError("25P01", f"{word.upper()} without BEGIN")
-        if word == "rollback":
-            self.roll_back()
+            raise SqlError("25P01", f"{action.upper()} without BEGIN")
+        if action == "rollback":
+            self.rollback()
             return Result(())
         if self.failed:
-            self.roll_back()
+            self.rollback()
             raise SqlError("25P02", "this transaction was aborted, so COMMIT has rolled back", hint="begin again")
         self.transaction = None
         yield from transaction.commit()
-        yield from self._after()
+        yield from self._after_commit()
         return Result(())
 
-    def _after(self) -> Flow[None]:
+    def _after_commit(self) -> Coro[None]:
         """What a commit leaves to be done."""
-        if self._dropped:
-            yield from remove_dropped(self._engine.database, self.progress)
-        if self._filling is not None:
+        if self._needs_cleanup:
+            yield from purge_dropped(self._engine.database, self.progress)
+        if self._backfill is not None:
             engine = self._engine
-            yield from fill(self._filling, engine.database, engine.schemas, engine.chance, self.progress)
+            yield from run_backfill(self._backfill, engine.database, engine.schemas, engine.rng, self.progress)
 
-    def _read(self, parsed: Parsed, given: tuple[Any, ...]) -> Flow[Result]:
+    def _execute_query(self, parsed: CachedStatement, params: tuple[Any, ...]) -> Coro[Result]:
         """A query. One row by its key, outside of a transaction, is one message, which brings the version, too."""
-        point = self._point(parsed, given) if self.transaction is None else None
+        point = self._cached_point_query(parsed, params) if self.transaction is None else None
         if point is not None:
-            values = yield from self._engine.database.get_together(VERSION_KEY, point[2])
-            result = self._row(parsed, given, point, values)
+            values = yield from self._engine.database.get_pair(VERSION_KEY, point[2])
+            result = self._point_result(parsed, params, point, values)
             if result is not None:
                 return result
-        carried = self._carried(lambda transaction: self._within(parsed, given, transaction), writes=False)
-        return (yield from told(carried, parsed.text))
+        carried = self._run_in_transaction(
+            lambda transaction: self._execute_statement(parsed, params, transaction), writes=False
+        )
+        return (yield from translate_errors(carried, parsed.text))
 
-    def _point(self, parsed: Parsed, given: tuple[Any, ...]) -> Point | None:
+    def _cached_point_query(self, parsed: CachedStatement, params: tuple[Any, ...]) -> PointQuery | None:
         """What was seen last of the catalog, its plan for this query, and the key, if it is for one row by its key."""
         schema = self._engine.schemas.latest
-        found: Executable | None = schema.plans.get((parsed.text, tuple(map(type, given))))
-        if found is None or found.one_row is None:
+        compiled: Executable | None = schema.plans.get((parsed.text, tuple(map(type, params))))
+        if compiled is None or compiled.point_plan is None:
             return None
-        key = found.first_key(given)
-        return None if key is None else (schema, found, key)
+        key = compiled.first_key(params)
+        return None if key is None else (schema, compiled, key)
 
-    def _row(self, parsed: Parsed, given: tuple[Any, ...], point: Point, values: Any) -> Result | None:
+    def _point_result(
+        self, parsed: CachedStatement, params: tuple[Any, ...], point: PointQuery, values: Any
+    ) -> Result | None:
         """The result, if the catalog is still what it was."""
-        schema, found, key = point
-        if values is None or values[0] != schema.version or found.one_row is None:
+        schema, compiled, key = point
+        if values is None or values[0] != schema.version or compiled.point_plan is None:
             return None
         try:
-            rows = found.one_row.rows(key, values[1], given)
+            rows = compiled.point_plan.decode_row(key, values[1], params)
         except SqlError as error:
-            raise error.locate(parsed.text) from None
-        return Result(found.prepared.columns, first=rows, kinds=found.kinds)
+            raise error.with_text(parsed.text) from None
+        return Result(compiled.prepared.columns, first_batch=rows, column_types=compiled.column_types)
 
-    def _within(self, parsed: Parsed, given: tuple[Any, ...], transaction: Transaction) -> Flow[Result]:
+    def _execute_statement(
+        self, parsed: CachedStatement, params: tuple[Any, ...], transaction: KvTransaction
+    ) -> Coro[Result]:
         """A statement in a transaction. The row that it most likely reads first comes along with the version."""
-        name = parsed.text, tuple(map(type, given))
+        name = parsed.text, tuple(map(type, params))
         likely: Executable | None = self._engine.schemas.latest.plans.get(name)
-        ahead = None if likely is None else likely.first_key(given)
-        schema = yield from self._engine.schemas.now(transaction, ahead)
-        if not isinstance(parsed.statement, PLANNED):  # the catalog is written key by key, and any may be one too many
-            return (yield from transaction.whole(self._unplanned(parsed, given, schema, transaction)))
-        found: Executable | None = schema.plans.get(name)
-        if found is None:
-            prepared = yield from _prepared(parsed.statement, parsed.named, schema, transaction, _kinds(given))
-            found = schema.keep(name, executable(prepared))
-        if found.one_row is not None and found is likely and ahead is not None:
-            value = yield from transaction.get(ahead)
-            return Result(found.prepared.columns, first=found.one_row.rows(ahead, value, given), kinds=found.kinds)
-        execution = yield from found.start(transaction, given)
-        source = found.make(execution)
-        if found.writing is not None:
-            written = yield from found.writing.carry_out(source, execution)
-            columns = found.prepared.columns
-            return Result(columns, written.count, written.rows if columns else None, kinds=found.kinds)
+        prefetch_key = None if likely is None else likely.first_key(params)
+        schema = yield from self._engine.schemas.current(transaction, prefetch_key)
+        # the catalog is written key by key, and any may be one too many
+        if not isinstance(parsed.statement, PLANNED_STATEMENTS):
+            return (yield from transaction.with_savepoint(self._execute_utility(parsed, params, schema, transaction)))
+        compiled: Executable | None = schema.plans.get(name)
+        if compiled is None:
+            prepared = yield from _prepare_statement(
+                parsed.statement, parsed.param_spec, schema, transaction, _param_types(params)
+            )
+            compiled = schema.cache_plan(name, compile_plan(prepared))
+        if compiled.point_plan is not None and compiled is likely and prefetch_key is not None:
+            value = yield from transaction.get(prefetch_key)
+            return Result(
+                compiled.prepared.columns,
+                first_batch=compiled.point_plan.decode_row(prefetch_key, value, params),
+                column_types=compiled.column_types,
+            )
+        execution = yield from compiled.start(transaction, params)
+        source = compiled.factory(execution)
+        if compiled.writer is not None:
+            written = yield from compiled.writer.execute(source, execution)
+            columns = compiled.prepared.columns
+            return Result(columns, written.count, written.rows if columns else None, column_types=compiled.column_types)
         rows = yield from source.next()
-        left = None if rows is None or source.over else source
-        return Result(found.prepared.columns, first=rows, source=left, kinds=found.kinds)
+        left = None if rows is None or source.exhausted else source
+        return Result(compiled.prepared.columns, first_batch=rows, source=left, column_types=compiled.column_types)
 
-    def _unplanned(
-        self, parsed: Parsed, given: tuple[Any, ...], schema: Schema, transaction: Transaction
-    ) -> Flow[Result]:
+    def _execute_utility(
+        self, parsed: CachedStatement, params: tuple[Any, ...], schema: Schema, transaction: KvTransaction
+    ) -> Coro[Result]:
         """A statement about the catalog, or about a plan."""
         match parsed.statement:
             case tree.CreateTable() as statement:
-                yield from create_table(statement, schema, transaction, self._engine.chance)
+                yield from create_table(statement, schema, transaction, self._engine.rng)
             case tree.DropTable() as statement:
-                yield from drop_table(statement, schema, transaction, self._engine.chance)
-                self._dropped = True
+                yield from drop_table(statement, schema, transaction, self._engine.rng)
+                self._needs_cleanup = True
             case tree.CreateIndex() as statement:
-                alone = self.transaction is None
-                self._filling = yield from create_index(statement, schema, transaction, self._engine.chance, alone)
+                autocommit = self.transaction is None
+                self._backfill = yield from create_index(statement, schema, transaction, self._engine.rng, autocommit)
             case tree.DropIndex() as statement:
-                yield from drop_index(statement, schema, transaction, self._engine.chance)
-                self._dropped = True
+                yield from drop_index(statement, schema, transaction, self._engine.rng)
+                self._needs_cleanup = True
             case tree.Explain(statement, analyze):
-                kinds = _kinds(given or (None,) * parsed.named.count)
-                prepared = yield from _prepared(statement, parsed.named, schema, transaction, kinds)
-                explain = self._analyzed if analyze else self._explained
-                lines = yield from explain(prepared, given, transaction)
-                return Result(("plan",), first=[(line,) for line in lines], kinds=(TEXT,))
+                param_types = _param_types(params or (None,) * parsed.param_spec.count)
+                prepared = yield from _prepare_statement(statement, parsed.param_spec, schema, transaction, param_types)
+                explain = self._explain_analyze if analyze else self._explain
+                lines = yield from explain(prepared, params, transaction)
+                return Result(("plan",), first_batch=[(line,) for line in lines], column_types=(TEXT,))
             case tree.Show() as statement:
-                rows = yield from shown(statement, self._engine.database.router, schema, transaction)
-                columns = COLUMNS[statement.what]
-                return Result(tuple(columns), first=rows, kinds=tuple(columns.values()))
+                rows = yield from execute_show(statement, self._engine.database.router, schema, transaction)
+                columns = SHOW_COLUMNS[statement.subject]
+                return Result(tuple(columns), first_batch=rows, column_types=tuple(columns.values()))
         return Result(())
 
-    def _explained(self, prepared: Any, given: tuple[Any, ...], _: Transaction) -> Flow[list[str]]:
+    def _explain(self, prepared: Any, params: tuple[Any, ...], _: KvTransaction) -> Coro[list[str]]:
         """The plan, with the ranges that its scans go through."""
-        places = yield from located(prepared, self._engine.database, given)
-        return explained(prepared, lambda node: places.get(id(node), ""))
+        range_notes = yield from locate_scans(prepared, self._engine.database, params)
+        return format_plan(prepared, lambda node: range_notes.get(id(node), ""))
 
-    def _analyzed(self, prepared: Any, given: tuple[Any, ...], transaction: Transaction) -> Flow[list[str]]:
+    def _explain_analyze(self, prepared: Any, params: tuple[Any, ...], transaction: KvTransaction) -> Coro[list[str]]:
         """The statement carried out, with what each operator did."""
         engine = self._engine
-        places = yield from located(prepared, engine.database, given)
-        watch, began = Watch(engine.now), engine.now()
-        made = executable(prepared, watch.over)
-        execution = yield from made.start(transaction, given)
-        source = made.make(execution)
-        if made.writing is None:
-            count = yield from counted(source)
+        range_notes = yield from locate_scans(prepared, engine.database, params)
+        profiler, started = Profiler(engine.now), engine.now()
+        made = compile_plan(prepared, profiler.instrument)
+        execution = yield from made.start(transaction, params)
+        source = made.factory(execution)
+        if made.writer is None:
+            count = yield from count_rows(source)
         else:
-            count = (yield from made.writing.carry_out(source, execution)).count
-        took = engine.now() - began
+            count = (yield from made.writer.execute(source, execution)).count
+        elapsed = engine.now() - started
 
         def note(node: Any) -> str:
-            return "; ".join(filter(None, (places.get(id(node)), watch.note(node))))
+            return "; ".join(filter(None, (range_notes.get(id(node)), profiler.annotation(node))))
 
-        what = "gave" if made.writing is None else "wrote"
-        return [*explained(prepared, note), f"{what} {count:,} rows in {took * 1000:.1f} ms, without the commit"]
+        what = "gave" if made.writer is None else "wrote"
+        return [*format_plan(prepared, note), f"{what} {count:,} rows in {elapsed * 1000:.1f} ms, without the commit"]
 
-    def _many(self, parsed: Parsed, some: Sequence[Portion], transaction: Transaction) -> Flow[int]:
+    def _execute_batches(
+        self, parsed: CachedStatement, batches: Sequence[ParameterBatch], transaction: KvTransaction
+    ) -> Coro[int]:
         """A write for all rows of parameters. What an INSERT lists is one list of rows."""
-        schema = yield from self._engine.schemas.now(transaction)
-        plans: list[tuple[Executable, Writing]] = []
-        for portion in some:
-            name = (parsed.text, portion.kinds)
-            found = schema.plans.get(name)
-            if found is None:
-                prepared = yield from _prepared(parsed.statement, parsed.named, schema, transaction, portion.kinds)
-                found = schema.keep(name, executable_for_many(prepared))
-            assert found.writing is not None, "only what writes is carried out for many rows of parameters"
-            plans.append((found, found.writing))
-        if plans and plans[0][0].many is not None:
-            rows = (each.many(portion.givens) for (each, _), portion in zip(plans, some, strict=True) if each.many)
-            return (yield from plans[0][1].carry_out(Ready(rows), Execution(transaction, ()))).count
-        return (yield from transaction.whole(_each(plans, some, transaction)))
+        schema = yield from self._engine.schemas.current(transaction)
+        plans: list[tuple[Executable, WriteExecutor]] = []
+        for batch in batches:
+            name = (parsed.text, batch.param_types)
+            compiled = schema.plans.get(name)
+            if compiled is None:
+                prepared = yield from _prepare_statement(
+                    parsed.statement, parsed.param_spec, schema, transaction, batch.param_types
+                )
+                compiled = schema.cache_plan(name, compile_bulk_plan(prepared))
+            assert compiled.writer is not None, "only what writes is carried out for many rows of parameters"
+            plans.append((compiled, compiled.writer))
+        if plans and plans[0][0].bulk_rows is not None:
+            rows = (
+                each.bulk_rows(batch.param_rows)
+                for (each, _), batch in zip(plans, batches, strict=True)
+                if each.bulk_rows
+            )
+            return (yield from plans[0][1].execute(InMemoryScan(rows), ExecutionContext(transaction, ()))).count
+        return (yield from transaction.with_savepoint(_execute_each(plans, batches, transaction)))
 
 
-def _each(plans: list[tuple[Executable, Writing]], some: Sequence[Portion], transaction: Transaction) -> Flow[int]:
+def _execute_each(
+    plans: list[tuple[Executable, WriteExecutor]], batches: Sequence[ParameterBatch], transaction: KvTransaction
+) -> Coro[int]:
     """Carry a write out for one row of parameters after the other; the number of rows."""
     count = 0
-    for (each, writing), portion in zip(plans, some, strict=True):
-        if each.apart is not None:
-            for part in each.apart(portion.givens):
-                count += (yield from writing.carry_out(Ready(iter((part,))), Execution(transaction, ()))).count
+    for (each, writer), batch in zip(plans, batches, strict=True):
+        if each.bulk_batches is not None:
+            for part in each.bulk_batches(batch.param_rows):
+                count += (
+                    yield from writer.execute(InMemoryScan(iter((part,))), ExecutionContext(transaction, ()))
+                ).count
             continue
-        for given in portion.givens:
-            execution = yield from each.start(transaction, given)
-            count += (yield from writing.carry_out(each.make(execution), execution)).count
+        for params in batch.param_rows:
+            execution = yield from each.start(transaction, params)
+            count += (yield from writer.execute(each.factory(execution), execution)).count
     return count
 
 
-def _untold(_: int, __: int | None) -> None:
+def _ignore_progress(_: int, __: int | None) -> None:
     """Nobody wants to know how far a statement is."""
 
 
-def _kinds(given: tuple[Any, ...]) -> tuple[Kind, ...]:
-    return tuple(Kind(TYPES[type(each)], each is None) for each in given)
+def _param_types(params: tuple[Any, ...]) -> tuple[TypeInfo, ...]:
+    return tuple(TypeInfo(SQL_TYPES[type(each)], each is None) for each in params)
 
 
-def _prepared(
-    statement: Any, named: Named, schema: Schema, transaction: Transaction, kinds: Sequence[Kind]
-) -> Flow[Any]:
-    if not isinstance(statement, PLANNED):
+def _prepare_statement(
+    statement: Any,
+    param_spec: ParameterSpec,
+    schema: Schema,
+    transaction: KvTransaction,
+    param_types: Sequence[TypeInfo],
+) -> Coro[Any]:
+    if not isinstance(statement, PLANNED_STATEMENTS):
         raise SqlError("0A000", "only queries, INSERT, UPDATE and DELETE have a plan")
-    tables = yield from tables_of(statement, schema, transaction)
-    return prepare(statement, tables, kinds, named.places)
+    tables = yield from load_tables(statement, schema, transaction)
+    return prepare(statement, tables, param_types, param_spec.positions)
 
 
 assert issubclass(SqlError, ArgosyError), "whoever catches the database's errors catches SQL's"

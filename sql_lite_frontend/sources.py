@@ -7,281 +7,302 @@ Owns the leaves of a plan at work, and how a span follows from parameters. Does 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
-from node.flow import Flow, Gather
+from node.flow import Coro, Gather
 from ranges.config import KEY_BYTES_MAX
 from sql_lite_frontend import plan
-from sql_lite_frontend.entries import too_long
-from sql_lite_frontend.expressions import Givens, OnRows, Rows, for_each, single, written_rows
-from sql_lite_frontend.keys import ENCODERS, LAST, NULL, encode_value, past
+from sql_lite_frontend.entries import is_key_too_long
+from sql_lite_frontend.expressions import (
+    BatchFunction,
+    ParamRows,
+    Rows,
+    compile_bulk_row,
+    compile_scalar,
+    compile_values,
+)
+from sql_lite_frontend.keys import ENCODERS, MAX_BYTE, NULL, encode_value, prefix_end
 from sql_lite_frontend.limits import BATCH_ROWS, KEYS_MAX, LOOKUP_KEYS, LOOKUP_SPANS, SPANS_MAX
-from sql_lite_frontend.operators import Execution, Maker, Mapped, Operator, whole_number
-from sql_lite_frontend.readings import Reading
-from sql_lite_frontend.scans import Scanned
+from sql_lite_frontend.operators import ExecutionContext, MapOperator, Operator, OperatorFactory, compile_row_count
+from sql_lite_frontend.readings import ScanDecoder
+from sql_lite_frontend.scans import RowDecoder
 
 
-class Span:
+class SpanEvaluator:
     """A plan's span as a function of the parameters: the keys where its parts start and end."""
 
     def __init__(self, scan: plan.Scan) -> None:
         span = scan.span
         self._prefix = scan.prefix
         self._equal = [
-            [single(each) for each in values if each != plan.NULL and not plan.is_list(each)] for values in span.equal
+            [compile_scalar(each) for each in values if each != plan.NULL and not plan.is_subquery_values(each)]
+            for values in span.equal
         ]
-        self._lists = [[single(each) for each in values if plan.is_list(each)] for values in span.equal]
-        self._has_list = span.has_list
+        self._lists = [
+            [compile_scalar(each) for each in values if plan.is_subquery_values(each)] for values in span.equal
+        ]
+        self._has_list = span.has_subquery
         self._nulls = [[NULL] if plan.NULL in values else [] for values in span.equal]
-        self._low = None if span.low is None else (single(span.low.value), span.low.included)
-        self._high = None if span.high is None else (single(span.high.value), span.high.included)
+        self._low = None if span.low is None else (compile_scalar(span.low.value), span.low.inclusive)
+        self._high = None if span.high is None else (compile_scalar(span.high.value), span.high.inclusive)
 
-    def key(self, given: Sequence[Any]) -> bytes | None:
+    def point_key(self, params: Sequence[Any]) -> bytes | None:
         """The only key of a point; None if no row can have it, since nothing equals NULL, and no key is too long."""
         key = self._prefix
         for (function,) in self._equal:
-            value = function(given)
+            value = function(params)
             if value is None:
                 return None
             key += ENCODERS[type(value)](value)
         return None if len(key) + key.count(0) > KEY_BYTES_MAX else key
 
-    def keys(self, given: Sequence[Any]) -> list[bytes]:
+    def prefixes(self, params: Sequence[Any]) -> list[bytes]:
         """The prefixes of the keys in all parts, in their order."""
         made = {self._prefix}
         for functions, lists, nulls in zip(self._equal, self._lists, self._nulls, strict=True):
-            values = [value for function in functions if (value := function(given)) is not None]
-            values += [value for function in lists for value in function(given)]
+            values = [value for function in functions if (value := function(params)) is not None]
+            values += [value for function in lists for value in function(params)]
             made = {key + value for key in made for value in (*map(encode_value, values), *nulls)}
         return sorted(made)
 
-    def ends(self, given: Sequence[Any]) -> list[tuple[bytes, bytes]]:
+    def bounds(self, params: Sequence[Any]) -> list[tuple[bytes, bytes]]:
         """From where to where to read, part by part. A comparison holds for no NULL."""
-        low, high = b"" if self._high is None else past(NULL), LAST
+        low, high = b"" if self._high is None else prefix_end(NULL), MAX_BYTE
         if self._low is not None:
-            value = self._low[0](given)
+            value = self._low[0](params)
             if value is None:
                 return []
-            low = encode_value(value) if self._low[1] else past(encode_value(value))
+            low = encode_value(value) if self._low[1] else prefix_end(encode_value(value))
         if self._high is not None:
-            value = self._high[0](given)
+            value = self._high[0](params)
             if value is None:
                 return []
-            high = past(encode_value(value)) if self._high[1] else encode_value(value)
-        keys = self.keys(given)
+            high = prefix_end(encode_value(value)) if self._high[1] else encode_value(value)
+        keys = self.prefixes(params)
         if self._has_list and len(keys) > SPANS_MAX:  # all of the condition is looked at: so one part from end to end
-            return [(shortened(keys[0] + low, False), shortened(keys[-1] + high, True))]
-        return [(shortened(key + low, False), shortened(key + high, True)) for key in keys]
+            return [(truncate_bound(keys[0] + low, False), truncate_bound(keys[-1] + high, True))]
+        return [(truncate_bound(key + low, False), truncate_bound(key + high, True)) for key in keys]
 
 
-def shortened(key: bytes, upwards: bool) -> bytes:
+def truncate_bound(key: bytes, round_up: bool) -> bytes:
     """A bound that no key is too long for: at or below a bound of any length, or at or above it."""
     if len(key) + key.count(0) <= KEY_BYTES_MAX:
         return key
     cut = key[: KEY_BYTES_MAX // 2].rstrip(b"\xff")
-    return cut[:-1] + bytes((cut[-1] + 1,)) if upwards else cut
+    return cut[:-1] + bytes((cut[-1] + 1,)) if round_up else cut
 
 
-class Scan:
+class SpanScan:
     """Pages of a table or an index. Pages are small first, and grow, where few rows are wanted."""
 
-    def __init__(self, execution: Execution, span: Span, decode: Scanned, reverse: bool, few: int | None) -> None:
+    def __init__(
+        self,
+        execution: ExecutionContext,
+        span: SpanEvaluator,
+        decode: RowDecoder,
+        reverse: bool,
+        limit_hint: int | None,
+    ) -> None:
         self._execution = execution
         self._decode = decode
         self._reverse = reverse
-        self._page = None if few is None else max(1, min(few, BATCH_ROWS))
-        self._parts = span.ends(execution.given)
+        self._page_size = None if limit_hint is None else max(1, min(limit_hint, BATCH_ROWS))
+        self._spans = span.bounds(execution.params)
         if not reverse:
-            self._parts.reverse()
-        self.over = not self._parts
+            self._spans.reverse()
+        self.exhausted = not self._spans
 
-    def next(self) -> Flow[Rows | None]:
+    def next(self) -> Coro[Rows | None]:
         """The rows of the next page for which the condition holds."""
-        if self.over:
+        if self.exhausted:
             return None
-        start, end = self._parts.pop()
-        page = yield from self._execution.transaction.page(start, end, self._page, self._reverse)
-        if page.more is not None:
-            self._parts.append((start, page.more) if self._reverse else (page.more, end))
-        self.over = not self._parts
-        if self._page is not None:
-            self._page *= 4
-        return self._decode(page.rows, self._execution.given)
+        start, end = self._spans.pop()
+        page = yield from self._execution.transaction.scan_page(start, end, self._page_size, self._reverse)
+        if page.resume_key is not None:
+            self._spans.append((start, page.resume_key) if self._reverse else (page.resume_key, end))
+        self.exhausted = not self._spans
+        if self._page_size is not None:
+            self._page_size *= 4
+        return self._decode(page.rows, self._execution.params)
 
 
-class OneRow:
+class PointPlan:
     """A plan for one row at most, by its primary key or by an entry of a unique index: its functions.
 
     It makes an operator, as every `Maker` does. Who has what stands at the key can do without one.
     """
 
-    def __init__(self, span: Span, decode: Scanned, above: tuple[OnRows, ...] = ()) -> None:
+    def __init__(self, span: SpanEvaluator, decode: RowDecoder, transforms: tuple[BatchFunction, ...] = ()) -> None:
         self.span = span
         self._decode = decode
-        self._above = above
+        self._transforms = transforms
 
-    def __call__(self, execution: Execution) -> Operator:
+    def __call__(self, execution: ExecutionContext) -> Operator:
         """The operator."""
-        return Point(execution, self)
+        return PointGet(execution, self)
 
-    def below(self, function: OnRows) -> "OneRow":
+    def with_transform(self, function: BatchFunction) -> "PointPlan":
         """The same with one more function, that of a filter or a projection, for its rows."""
-        return OneRow(self.span, self._decode, (*self._above, function))
+        return PointPlan(self.span, self._decode, (*self._transforms, function))
 
-    def rows(self, key: bytes, value: bytes | None, given: Sequence[Any]) -> Rows:
+    def decode_row(self, key: bytes, value: bytes | None, params: Sequence[Any]) -> Rows:
         """What becomes of the value that stands there."""
         if value is None:
             return []
-        rows: Rows = self._decode([(key, value)], given)
-        for function in self._above:
-            rows = function(rows, given)
+        rows: Rows = self._decode([(key, value)], params)
+        for function in self._transforms:
+            rows = function(rows, params)
         return rows
 
 
-class Point:
+class PointGet:
     """One row by its key."""
 
-    def __init__(self, execution: Execution, one: OneRow) -> None:
+    def __init__(self, execution: ExecutionContext, point_plan: PointPlan) -> None:
         self._execution = execution
-        self._one = one
-        self.over = False
+        self._point_plan = point_plan
+        self.exhausted = False
 
-    def next(self) -> Flow[Rows | None]:
+    def next(self) -> Coro[Rows | None]:
         """The row, if it is there and the condition holds."""
-        if self.over:
+        if self.exhausted:
             return None
-        self.over = True
-        given = self._execution.given
-        key = self._one.span.key(given)
+        self.exhausted = True
+        params = self._execution.params
+        key = self._point_plan.span.point_key(params)
         if key is None:
             return []
-        return self._one.rows(key, (yield from self._execution.transaction.get(key)), given)
+        return self._point_plan.decode_row(key, (yield from self._execution.transaction.get(key)), params)
 
 
-class Points:
+class BatchPointGet:
     """Several rows by their primary keys, or entries of a unique index, many at once."""
 
-    def __init__(self, execution: Execution, keys: Sequence[bytes], decode: Scanned, reverse: bool) -> None:
+    def __init__(self, execution: ExecutionContext, keys: Sequence[bytes], decode: RowDecoder, reverse: bool) -> None:
         self._execution = execution
         self._decode = decode
-        self._keys = [key for key in keys if not too_long(key)]
+        self._keys = [key for key in keys if not is_key_too_long(key)]
         if not reverse:
             self._keys.reverse()
-        self.over = not self._keys
+        self.exhausted = not self._keys
 
-    def next(self) -> Flow[Rows | None]:
+    def next(self) -> Coro[Rows | None]:
         """The next ones that are there, if the condition holds."""
-        if self.over:
+        if self.exhausted:
             return None
         some = self._keys[-LOOKUP_KEYS:][::-1]
         del self._keys[-LOOKUP_KEYS:]
-        self.over = not self._keys
-        return self._decode((yield from pairs(self._execution, some)), self._execution.given)
+        self.exhausted = not self._keys
+        return self._decode((yield from fetch_pairs(self._execution, some)), self._execution.params)
 
 
-class Parts:
+class MultiSpanScan:
     """All rows or entries whose keys begin in one of some ways, in no order, many parts at once."""
 
-    def __init__(self, execution: Execution, keys: Iterable[bytes], decode: Scanned) -> None:
+    def __init__(self, execution: ExecutionContext, keys: Iterable[bytes], decode: RowDecoder) -> None:
         self._execution = execution
         self._decode = decode
-        self._parts = [(key, past(key)) for key in keys]
-        self.over = not self._parts
+        self._spans = [(key, prefix_end(key)) for key in keys]
+        self.exhausted = not self._spans
 
-    def next(self) -> Flow[Rows | None]:
+    def next(self) -> Coro[Rows | None]:
         """The next page of each of the next parts."""
-        if self.over:
+        if self.exhausted:
             return None
-        yield from self._execution.transaction.begin()
-        some, self._parts = self._parts[:LOOKUP_SPANS], self._parts[LOOKUP_SPANS:]
-        pages = yield from Gather(tuple(self._execution.transaction.page(start, end) for start, end in some))
-        self._parts += [(page.more, end) for page, (_, end) in zip(pages, some, strict=True) if page.more is not None]
-        self.over = not self._parts
-        return self._decode([row for page in pages for row in page.rows], self._execution.given)
+        yield from self._execution.transaction.ensure_start_ts()
+        some, self._spans = self._spans[:LOOKUP_SPANS], self._spans[LOOKUP_SPANS:]
+        pages = yield from Gather(tuple(self._execution.transaction.scan_page(start, end) for start, end in some))
+        self._spans += [
+            (page.resume_key, end) for page, (_, end) in zip(pages, some, strict=True) if page.resume_key is not None
+        ]
+        self.exhausted = not self._spans
+        return self._decode([row for page in pages for row in page.rows], self._execution.params)
 
 
-class Fetched:
+class IndexLookup:
     """The rows of an index's entries, many at once, in their order."""
 
-    def __init__(self, execution: Execution, entries: Operator, reading: Reading, decode: Scanned) -> None:
+    def __init__(
+        self, execution: ExecutionContext, entries: Operator, decoder: ScanDecoder, decode: RowDecoder
+    ) -> None:
         self._execution = execution
         self._entries = entries
-        self._reading = reading
+        self._decoder = decoder
         self._decode = decode
         self._keys: list[bytes] = []
-        self.over = False
+        self.exhausted = False
 
-    def next(self) -> Flow[Rows | None]:
+    def next(self) -> Coro[Rows | None]:
         """The next rows for which the condition holds."""
         if not self._keys:
             found = yield from self._entries.next()
             if found is None:
-                self.over = True
+                self.exhausted = True
                 return None
-            self._keys = [self._reading.row_key(each) for each in found]
+            self._keys = [self._decoder.row_key(each) for each in found]
         some, self._keys = self._keys[:LOOKUP_KEYS], self._keys[LOOKUP_KEYS:]
-        self.over = self._entries.over and not self._keys
-        return self._decode((yield from pairs(self._execution, some)), self._execution.given)
+        self.exhausted = self._entries.exhausted and not self._keys
+        return self._decode((yield from fetch_pairs(self._execution, some)), self._execution.params)
 
 
-def pairs(execution: Execution, keys: Sequence[bytes]) -> Flow[list[tuple[bytes, bytes]]]:
+def fetch_pairs(execution: ExecutionContext, keys: Sequence[bytes]) -> Coro[list[tuple[bytes, bytes]]]:
     """Those of these keys that are there, with their values."""
     values = yield from execution.transaction.get_many(keys)
     return [(key, value) for key, value in zip(keys, values, strict=True) if value is not None]
 
 
-class Ready:
+class InMemoryScan:
     """Rows that need nobody to be asked: those that a statement lists, or that are here already."""
 
     def __init__(self, batches: Iterator[Rows]) -> None:
         self._batches = batches
-        self.over = False
+        self.exhausted = False
 
-    def next(self) -> Flow[Rows | None]:
+    def next(self) -> Coro[Rows | None]:
         """The next rows."""
         return next(self._batches, None)
         yield
 
 
-def scan_maker(node: plan.Scan) -> Maker:
+def build_scan(node: plan.Scan) -> OperatorFactory:
     """A scan, or the fetch of rows by their keys."""
-    span, reading = Span(node), Reading(node)
-    found = _found_maker(node, span, reading.first)
-    then = reading.then
-    if then is None:
+    span, decoder = SpanEvaluator(node), ScanDecoder(node)
+    found = _build_span_reader(node, span, decoder.decode_entries)
+    decode_rows = decoder.decode_rows
+    if decode_rows is None:
         return found
-    return lambda execution: Fetched(execution, found(execution), reading, then)
+    return lambda execution: IndexLookup(execution, found(execution), decoder, decode_rows)
 
 
-def _found_maker(node: plan.Scan, span: Span, decode: Scanned) -> Maker:
+def _build_span_reader(node: plan.Scan, span: SpanEvaluator, decode: RowDecoder) -> OperatorFactory:
     """What stands in the span."""
-    if node.point and node.span.single:
-        return OneRow(span, decode)
-    few = whole_number(node.few, "LIMIT")
+    if node.is_point and node.span.is_single:
+        return PointPlan(span, decode)
+    limit_hint = compile_row_count(node.limit_hint, "LIMIT")
 
-    def make(execution: Execution) -> Operator:
-        keys = span.keys(execution.given) if node.point else ()
-        if node.point and len(keys) <= KEYS_MAX:
-            return Points(execution, keys, decode, node.reverse)
-        return Scan(execution, span, decode, node.reverse, few(execution.given))
+    def make(execution: ExecutionContext) -> Operator:
+        keys = span.prefixes(execution.params) if node.is_point else ()
+        if node.is_point and len(keys) <= KEYS_MAX:
+            return BatchPointGet(execution, keys, decode, node.reverse)
+        return SpanScan(execution, span, decode, node.reverse, limit_hint(execution.params))
 
     return make
 
 
-def mapped_maker(source: Maker, function: OnRows | None) -> Maker:
+def build_map(source: OperatorFactory, function: BatchFunction | None) -> OperatorFactory:
     """The source's rows through a function, if there is one."""
     if function is None:
         return source
-    if isinstance(source, OneRow):
-        return source.below(function)
-    return lambda execution: Mapped(execution, source(execution), function)
+    if isinstance(source, PointPlan):
+        return source.with_transform(function)
+    return lambda execution: MapOperator(execution, source(execution), function)
 
 
-def listed_maker(node: plan.Listed) -> Maker:
+def build_values(node: plan.Values) -> OperatorFactory:
     """Rows of the statement, in functions of limited size."""
-    lists = [written_rows(node.rows[start : start + BATCH_ROWS]) for start in range(0, len(node.rows), BATCH_ROWS)]
-    return lambda execution: Ready(rows(execution.given) for rows in lists)
+    lists = [compile_values(node.rows[start : start + BATCH_ROWS]) for start in range(0, len(node.rows), BATCH_ROWS)]
+    return lambda execution: InMemoryScan(rows(execution.params) for rows in lists)
 
 
-def listed_for_many(node: plan.Listed) -> Callable[[Givens], Rows]:
+def compile_bulk_values(node: plan.Values) -> Callable[[ParamRows], Rows]:
     """Rows of parameters -> all rows that the statement lists for them."""
-    functions = [for_each(row) for row in node.rows]
-    return lambda givens: [row for function in functions for row in function(givens)]
+    functions = [compile_bulk_row(row) for row in node.rows]
+    return lambda param_rows: [row for function in functions for row in function(param_rows)]

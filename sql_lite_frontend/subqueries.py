@@ -12,17 +12,17 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from sql_lite_frontend import plan, tree
-from sql_lite_frontend.binder import Binder, Scope, Special, adapt, unify
+from sql_lite_frontend.binder import Binder, BindHook, Scope, coerce_number, unify_types
 from sql_lite_frontend.bound import Constant, Expression, Field, Operation, Parameter
 from sql_lite_frontend.errors import SqlError
 from sql_lite_frontend.schema import Table
-from sql_lite_frontend.types import NUMBERS, Kind, Type
+from sql_lite_frontend.types import NUMBER_TYPES, Type, TypeInfo
 
 Tables = Mapping[str, Table | None]
 
 
 @dataclass(frozen=True, slots=True)
-class Made:
+class QueryPlan:
     """The plan of a statement, and the names of its result's columns."""
 
     root: Any
@@ -30,133 +30,137 @@ class Made:
 
 
 @dataclass(slots=True)
-class Context:
+class PlanContext:
     """What is known where a statement is bound: tables by name, the kinds of parameters, the places of named ones.
 
     `make` plans a query inside of another. `answers` are the subqueries to be answered first, in this order.
     """
 
     tables: Tables
-    kinds: Sequence[Kind]
-    names: Mapping[str, int]
-    make: Callable[["Context", tree.Query, "Outside | None"], Made]
-    answers: list[plan.Answer] = field(default_factory=list)
-    more: int = 0
-    _count: int = 0
+    param_types: Sequence[TypeInfo]
+    param_positions: Mapping[str, int]
+    plan_query: Callable[["PlanContext", tree.Query, "OuterScope | None"], QueryPlan]
+    init_plans: list[plan.InitPlan] = field(default_factory=list)
+    extra_params: int = 0
+    _subquery_count: int = 0
 
-    def parameter(self, field: Field, name: str) -> Parameter:
+    def new_parameter(self, field: Field, name: str) -> Parameter:
         """A parameter beside those that are given, for a field's value."""
-        self.more += 1
-        return Parameter(len(self.kinds) + self.more - 1, field.type, field.nullable, name, field.written)
+        self.extra_params += 1
+        return Parameter(len(self.param_types) + self.extra_params - 1, field.type, field.nullable, name, field.literal)
 
-    def number(self) -> int:
+    def next_subquery_number(self) -> int:
         """The next subquery's number, for people."""
-        self._count += 1
-        return self._count
+        self._subquery_count += 1
+        return self._subquery_count
 
 
-class Outside:
+class OuterScope:
     """The columns around one subquery. `needed`: those of the query right around it, and the parameters they are."""
 
-    def __init__(self, context: Context, scope: Scope) -> None:
+    def __init__(self, context: PlanContext, scope: Scope) -> None:
         self._context = context
         self._scope = scope
-        self.needed: dict[Field, Parameter] = {}
-        self.further: set[int] = set()
+        self.correlated: dict[Field, Parameter] = {}
+        self.inherited: set[int] = set()
 
-    def find(self, column: tree.Column) -> Expression | None:
+    def resolve(self, column: tree.Column) -> Expression | None:
         """What a name means there, as a parameter; None if it means nothing."""
-        found = self._scope.find_or_none(column)
+        found = self._scope.try_resolve(column)
         if isinstance(found, Field):
-            if found not in self.needed:
-                self.needed[found] = self._context.parameter(found, f"outer {found}")
-            return self.needed[found]
+            if found not in self.correlated:
+                self.correlated[found] = self._context.new_parameter(found, f"outer {found}")
+            return self.correlated[found]
         if isinstance(found, Parameter):
-            self.further.add(found.place)
+            self.inherited.add(found.position)
         return found
 
-    def has(self, expression: Expression) -> bool:
+    def is_outer_ref(self, expression: Expression) -> bool:
         """Is it a column from outside?"""
         return isinstance(expression, Parameter) and (
-            expression.place in self.further or expression in self.needed.values()
+            expression.position in self.inherited or expression in self.correlated.values()
         )
 
 
-class Clause:
+class ClauseBinder:
     """Binds the expressions of one clause; `around` puts below it what its subqueries need.
 
     `special` sees each written expression first, then subqueries are seen to. `known` are answers by their terms.
     """
 
-    def __init__(self, context: Context, scope: Scope, special: Special | None = None) -> None:
+    def __init__(self, context: PlanContext, scope: Scope, hook: BindHook | None = None) -> None:
         self._context = context
         self._scope = scope
-        self._special = special
-        self.binder = Binder(scope, context.kinds, context.names, self._first)
+        self._hook = hook
+        self.binder = Binder(scope, context.param_types, context.param_positions, self._intercept)
         self.bind = self.binder.bind
-        self.condition = self.binder.condition
-        self.known: dict[int, Expression] = {}
-        self.pending: list[plan.Apply] = []
+        self.bind_condition = self.binder.bind_condition
+        self.bound_subqueries: dict[int, Expression] = {}
+        self.pending_applies: list[plan.Apply] = []
 
-    def around(self, source: Any) -> Any:
+    def attach_applies(self, source: Any) -> Any:
         """The source, whose rows have the answers beside their fields."""
-        for each in self.pending:
+        for each in self.pending_applies:
             source = replace(each, source=source)
-        self.pending = []
+        self.pending_applies = []
         return source
 
-    def nothing(self, what: str, at: int) -> None:
+    def reject_correlated(self, clause_name: str, location: int) -> None:
         """Raises 0A000 if a subquery needs the row around it where there is none."""
-        if self.pending:
-            raise SqlError("0A000", f"a subquery with columns from outside is not supported in {what}", at)
+        if self.pending_applies:
+            raise SqlError("0A000", f"a subquery with columns from outside is not supported in {clause_name}", location)
 
-    def _first(self, term: Any) -> Expression | None:
-        found = None if self._special is None else self._special(term)
-        if found is None and isinstance(term, tree.Subquery):
-            found = self.known.get(id(term))
+    def _intercept(self, node: Any) -> Expression | None:
+        found = None if self._hook is None else self._hook(node)
+        if found is None and isinstance(node, tree.Subquery):
+            found = self.bound_subqueries.get(id(node))
             if found is None:
-                found = self.known[id(term)] = self._subquery(term)
+                found = self.bound_subqueries[id(node)] = self._bind_subquery(node)
         return found
 
-    def _subquery(self, term: tree.Subquery) -> Expression:
-        outside = Outside(self._context, self._scope)
-        root = self._context.make(self._context, term.query, outside).root
-        if term.form != "exists" and len(root.fields) != 1:
-            raise SqlError("42601", f"a subquery of {len(root.fields)} columns where one is needed", term.at)
-        if term.form == "exists":
-            few = plan.Limit(plan.Project(root, (), ()), Constant(1, Type.INTEGER), None)
-            return _answer(self._held("exists", few, outside, Field("", Type.BOOLEAN, False)))
-        if term.form == "scalar":
-            few = plan.Limit(root, Constant(2, Type.INTEGER), None)
-            return _answer(self._held("scalar", few, outside, replace(root.fields[0], nullable=True)))
-        test, root = _comparable(self.bind(term.test), root, term.at)
-        holder = self._held("in", root, outside, Field("", Type.BOOLEAN, False))
+    def _bind_subquery(self, node: tree.Subquery) -> Expression:
+        outer_scope = OuterScope(self._context, self._scope)
+        root = self._context.plan_query(self._context, node.query, outer_scope).root
+        if node.kind != "exists" and len(root.fields) != 1:
+            raise SqlError("42601", f"a subquery of {len(root.fields)} columns where one is needed", node.location)
+        if node.kind == "exists":
+            limited = plan.Limit(plan.Project(root, (), ()), Constant(1, Type.INTEGER), None)
+            return _subquery_result(
+                self._register_subquery("exists", limited, outer_scope, Field("", Type.BOOLEAN, False))
+            )
+        if node.kind == "scalar":
+            limited = plan.Limit(root, Constant(2, Type.INTEGER), None)
+            return _subquery_result(
+                self._register_subquery("scalar", limited, outer_scope, replace(root.fields[0], nullable=True))
+            )
+        test, root = _coerce_in_operands(self.bind(node.test), root, node.location)
+        holder = self._register_subquery("in", root, outer_scope, Field("", Type.BOOLEAN, False))
         return Operation("among", (test, holder), Type.BOOLEAN, test.nullable or root.fields[0].nullable)
 
-    def _held(self, form: str, root: Any, outside: Outside, value: Field) -> Field | Parameter:
+    def _register_subquery(self, kind: str, root: Any, outer_scope: OuterScope, value: Field) -> Field | Parameter:
         """What holds the answer: a parameter, or a field beside each row."""
-        name = f"subquery {self._context.number()}"
-        if outside.needed or outside.further:
+        name = f"subquery {self._context.next_subquery_number()}"
+        if outer_scope.correlated or outer_scope.inherited:
             holder = replace(value, name=name)
-            places = tuple(each.place for each in outside.needed.values())
-            self.pending.append(plan.Apply(None, form, root, tuple(outside.needed), places, holder))
+            positions = tuple(each.position for each in outer_scope.correlated.values())
+            self.pending_applies.append(plan.Apply(None, kind, root, tuple(outer_scope.correlated), positions, holder))
             return holder
-        parameter = self._context.parameter(value, name)
-        self._context.answers.append(plan.Answer(name, form, root, parameter.place))
+        parameter = self._context.new_parameter(value, name)
+        self._context.init_plans.append(plan.InitPlan(name, kind, root, parameter.position))
         return parameter
 
 
-def _answer(holder: Field | Parameter) -> Operation:
+def _subquery_result(holder: Field | Parameter) -> Operation:
     return Operation("answer", (holder,), holder.type, holder.nullable)
 
 
-def _comparable(test: Expression, root: Any, at: int) -> tuple[Expression, Any]:
+def _coerce_in_operands(test: Expression, root: Any, location: int) -> tuple[Expression, Any]:
     """What is looked for, and the query, with types that compare."""
     (column,) = root.fields
-    if test.type in NUMBERS and column.type in NUMBERS:
-        test, cell = adapt(test, column), adapt(column, test)
+    if test.type in NUMBER_TYPES and column.type in NUMBER_TYPES:
+        test, cell = coerce_number(test, column), coerce_number(column, test)
     else:
-        (test, cell), _ = unify((test, column), at, "IN")
+        (test, cell), _ = unify_types((test, column), location, "IN")
     if cell is not column:
         root = plan.Project(root, (cell,), (Field(column.name, cell.type, cell.nullable),))
     return test, root

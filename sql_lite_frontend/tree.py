@@ -15,7 +15,7 @@ class Constant:
 
     value: Any
     type: Type
-    at: int = -1
+    location: int = -1
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,11 +23,11 @@ class Parameter:
     """`?` by its number from 0, or `:name` by its name."""
 
     name: int | str
-    at: int = -1
+    location: int = -1
 
 
 @dataclass(frozen=True, slots=True)
-class Written:
+class ParsedStatement:
     """A text's one statement, and all parameters that stand in the text, in their order, needed or not."""
 
     statement: Any
@@ -40,7 +40,7 @@ class Column:
 
     table: str
     name: str
-    at: int = -1
+    location: int = -1
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,15 +48,15 @@ class Star:
     """`*` or `table.*`."""
 
     table: str
-    at: int = -1
+    location: int = -1
 
 
 @dataclass(frozen=True, slots=True)
-class Starred:
+class ResolvedColumn:
     """A column that `*` stands for, found already: another one may have the same name."""
 
     field: Any
-    at: int = -1
+    location: int = -1
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +69,7 @@ class Call:
 
     name: str
     arguments: tuple[Any, ...]
-    at: int = -1
+    location: int = -1
     distinct: bool = False
 
 
@@ -79,7 +79,7 @@ class Cast:
 
     argument: Any
     type: Type
-    at: int = -1
+    location: int = -1
     bytea: bool = False
 
 
@@ -87,10 +87,10 @@ class Cast:
 class Subquery:
     """A query in an expression. Forms: `scalar`, its one value; `exists`; `in`, with the `test` that is looked for."""
 
-    form: str
+    kind: str
     query: "Query"
     test: Any | None = None
-    at: int = -1
+    location: int = -1
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,11 +99,11 @@ class TableName:
 
     name: str
     alias: str
-    at: int = -1
+    location: int = -1
 
 
 @dataclass(frozen=True, slots=True)
-class Derived:
+class DerivedTable:
     """A query of FROM, and the name that its columns go by; `columns`: their own names, as far as given.
 
     `closed`: it was named by WITH, and sees no columns from outside.
@@ -112,8 +112,8 @@ class Derived:
     query: "Query"
     alias: str
     columns: tuple[str, ...]
-    closed: bool
-    at: int = -1
+    is_cte: bool
+    location: int = -1
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,13 +121,13 @@ class Join:
     """A join to what stands before it. `using`: names instead of a condition."""
 
     kind: str  # "inner", "left" or "right"
-    table: TableName | Derived
+    table: TableName | DerivedTable
     condition: Any | None
     using: tuple[Column, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
-class Output:
+class SelectItem:
     """A column of the result."""
 
     expression: Any
@@ -135,7 +135,7 @@ class Output:
 
 
 @dataclass(frozen=True, slots=True)
-class Order:
+class OrderByItem:
     """An item of ORDER BY."""
 
     expression: Any
@@ -147,13 +147,13 @@ class Order:
 class Select:
     """A query of one SELECT."""
 
-    outputs: tuple[Output, ...]
-    source: TableName | Derived | None
+    outputs: tuple[SelectItem, ...]
+    source: TableName | DerivedTable | None
     joins: tuple[Join, ...] = ()
     where: Any | None = None
-    group: tuple[Any, ...] = ()
+    group_by: tuple[Any, ...] = ()
     having: Any | None = None
-    order: tuple[Order, ...] = ()
+    order_by: tuple[OrderByItem, ...] = ()
     limit: Any | None = None
     offset: Any | None = None
     distinct: bool = False
@@ -164,36 +164,36 @@ class Values:
     """A query whose rows are listed."""
 
     rows: tuple[tuple[Any, ...], ...]
-    order: tuple[Order, ...] = ()
+    order_by: tuple[OrderByItem, ...] = ()
     limit: Any | None = None
     offset: Any | None = None
-    at: int = -1
+    location: int = -1
 
 
 @dataclass(frozen=True, slots=True)
-class Combined:
+class SetOperation:
     """One query made of several by `union`, `intersect` or `except`, from the left. `all`: equal rows are not one."""
 
-    way: str
+    operator: str
     all: bool
-    parts: tuple[Any, ...]
-    order: tuple[Order, ...] = ()
+    operands: tuple[Any, ...]
+    order_by: tuple[OrderByItem, ...] = ()
     limit: Any | None = None
     offset: Any | None = None
-    at: int = -1
+    location: int = -1
 
 
-Query = Select | Values | Combined
+Query = Select | Values | SetOperation
 
 
 @dataclass(frozen=True, slots=True)
-class Conflict:
+class OnConflict:
     """ON CONFLICT. `target` empty: none was given. `changes` None: DO NOTHING."""
 
     target: tuple[Column, ...]
-    changes: tuple[tuple[Column, Any], ...] | None
+    assignments: tuple[tuple[Column, Any], ...] | None
     where: Any | None
-    at: int = -1
+    location: int = -1
 
 
 @dataclass(frozen=True, slots=True)
@@ -204,8 +204,8 @@ class Insert:
     columns: tuple[Column, ...] | None
     rows: tuple[tuple[Any, ...], ...]
     query: Query | None = None
-    conflict: Conflict | None = None
-    returning: tuple[Output, ...] = ()
+    conflict: OnConflict | None = None
+    returning: tuple[SelectItem, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -213,9 +213,9 @@ class Update:
     """New values in the rows that a condition finds."""
 
     table: TableName
-    changes: tuple[tuple[Column, Any], ...]
+    assignments: tuple[tuple[Column, Any], ...]
     where: Any | None
-    returning: tuple[Output, ...] = ()
+    returning: tuple[SelectItem, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -224,11 +224,11 @@ class Delete:
 
     table: TableName
     where: Any | None
-    returning: tuple[Output, ...] = ()
+    returning: tuple[SelectItem, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
-class ColumnMade:
+class ColumnDef:
     """A column of CREATE TABLE. `digits` and `scale` of a NUMERIC, 0 and 0 if it has none."""
 
     name: str
@@ -237,27 +237,27 @@ class ColumnMade:
     default: Any | None
     digits: int = 0
     scale: int = 0
-    at: int = -1
+    location: int = -1
 
 
 @dataclass(frozen=True, slots=True)
-class IndexMade:
+class IndexDef:
     """A UNIQUE constraint or an index. The name may be empty where it is a constraint."""
 
     name: str
     columns: tuple[Column, ...]
     unique: bool
-    at: int = -1
+    location: int = -1
 
 
 @dataclass(frozen=True, slots=True)
-class CheckMade:
+class CheckDef:
     """A CHECK constraint, whose name may be empty, and its text with the brackets around it."""
 
     name: str
     condition: Any
     text: str
-    at: int = -1
+    location: int = -1
 
 
 @dataclass(frozen=True, slots=True)
@@ -265,11 +265,11 @@ class CreateTable:
     """A new table."""
 
     table: TableName
-    columns: tuple[ColumnMade, ...]
+    columns: tuple[ColumnDef, ...]
     primary_key: tuple[Column, ...]
     if_not_exists: bool
-    indexes: tuple[IndexMade, ...] = ()
-    checks: tuple[CheckMade, ...] = ()
+    indexes: tuple[IndexDef, ...] = ()
+    checks: tuple[CheckDef, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -285,7 +285,7 @@ class CreateIndex:
     """A new index on a table."""
 
     table: TableName
-    index: IndexMade
+    index: IndexDef
     if_not_exists: bool
 
 
@@ -295,7 +295,7 @@ class DropIndex:
 
     name: str
     if_exists: bool
-    at: int = -1
+    location: int = -1
 
 
 @dataclass(frozen=True, slots=True)
@@ -310,12 +310,12 @@ class Explain:
 class Show:
     """What there is: `tables`, `nodes` or `ranges`, maybe those of one table."""
 
-    what: str
+    subject: str
     table: TableName | None = None
 
 
 @dataclass(frozen=True, slots=True)
-class Plain:
+class TransactionStmt:
     """`begin`, `commit` or `rollback`."""
 
-    word: str
+    action: str

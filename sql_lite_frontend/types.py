@@ -31,18 +31,18 @@ class Type(Enum):
         return "REAL" if self is Type.EXACT_REAL else self.value
 
 
-class Kind(NamedTuple):
+class TypeInfo(NamedTuple):
     """What is known of a parameter before it is given: its type, and whether it may be NULL."""
 
     type: Type
     nullable: bool = False
 
 
-NUMBERS = (Type.INTEGER, Type.EXACT_REAL, Type.NUMERIC, Type.REAL)  # in this order: the later one is that of a + b
-TIMES = (Type.DATE, Type.TIMESTAMP)
+NUMBER_TYPES = (Type.INTEGER, Type.EXACT_REAL, Type.NUMERIC, Type.REAL)  # in this order: the later one is that of a + b
+TEMPORAL_TYPES = (Type.DATE, Type.TIMESTAMP)
 
 # Names of sqlglot's types -> ours. Names with a length or a width that would have to be kept are not here.
-NAMES = {
+TYPES_BY_NAME = {
     "BOOLEAN": Type.BOOLEAN,
     "INT": Type.INTEGER,
     "BIGINT": Type.INTEGER,
@@ -59,14 +59,14 @@ NAMES = {
 }
 
 
-def common(left: Type, right: Type) -> Type | None:
+def common_type(left: Type, right: Type) -> Type | None:
     """The type that values of both can have, None if there is none."""
     if left is right or right is Type.NULL:
         return left
     if left is Type.NULL:
         return right
-    if left in NUMBERS and right in NUMBERS:
-        return NUMBERS[max(NUMBERS.index(left), NUMBERS.index(right))]
-    if left in TIMES and right in TIMES:
+    if left in NUMBER_TYPES and right in NUMBER_TYPES:
+        return NUMBER_TYPES[max(NUMBER_TYPES.index(left), NUMBER_TYPES.index(right))]
+    if left in TEMPORAL_TYPES and right in TEMPORAL_TYPES:
         return Type.TIMESTAMP
     return None

@@ -7,65 +7,65 @@ Does not own what is checked (sql_lite_frontend/pending.py). Read next: sql_lite
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
-from node.flow import Flow
+from node.flow import Coro
 from sql_lite_frontend import plan_writes
-from sql_lite_frontend.conflicts import Conflicts
-from sql_lite_frontend.expressions import OnRows, Rows, tuples
-from sql_lite_frontend.operators import Execution, Held, Operator
-from sql_lite_frontend.pending import Pending, Placing
+from sql_lite_frontend.conflicts import ConflictHandler
+from sql_lite_frontend.expressions import BatchFunction, Rows, compile_projection
+from sql_lite_frontend.operators import ExecutionContext, MemoryTracker, Operator
+from sql_lite_frontend.pending import RowWriter, WriteBuffer
 
 
 @dataclass(frozen=True, slots=True)
-class Written:
+class WriteResult:
     """How many rows a statement has written or removed, and what RETURNING gives of them."""
 
     count: int
     rows: Rows
 
 
-class Writing:
+class WriteExecutor:
     """A plan that writes, with what it needs for every row; made once for a plan."""
 
     def __init__(self, root: plan_writes.Insert | plan_writes.Update | plan_writes.Delete) -> None:
-        placing = self._placing = Placing(root, root.table)
+        writer = self._writer = RowWriter(root, root.table)
         self._table = root.table
-        self._conflicts: Conflicts | None = None
-        self._returned: OnRows | None = None
+        self._conflicts: ConflictHandler | None = None
+        self._returning: BatchFunction | None = None
         if root.returning is not None:
-            self._returned = tuples(root.returning.expressions, root.returning.fields)
-        self._take: Callable[[Pending, Rows], Rows]
+            self._returning = compile_projection(root.returning.expressions, root.returning.fields)
+        self._write_rows: Callable[[WriteBuffer, Rows], Rows]
         match root:
             case plan_writes.Insert():
-                self._take = self._insert
+                self._write_rows = self._insert
                 if root.conflict is not None:
-                    self._conflicts = Conflicts(root.table, root.conflict, placing)
+                    self._conflicts = ConflictHandler(root.table, root.conflict, writer)
             case plan_writes.Update():
-                self._take = placing.update
+                self._write_rows = writer.update
             case plan_writes.Delete():
-                self._take = placing.delete
+                self._write_rows = writer.delete
 
-    def carry_out(self, source: Operator, execution: Execution) -> Flow[Written]:
+    def execute(self, source: Operator, execution: ExecutionContext) -> Coro[WriteResult]:
         """All rows of the source."""
-        pending, held = Pending(self._table), Held("RETURNING")
+        buffer, memory = WriteBuffer(self._table), MemoryTracker("RETURNING")
         count, returned = 0, Rows()
         while (rows := (yield from source.next())) is not None:
             if self._conflicts is not None:
-                rows = yield from self._conflicts.insert(pending, rows, execution)
+                rows = yield from self._conflicts.insert(buffer, rows, execution)
             else:
-                rows = self._take(pending, rows)
+                rows = self._write_rows(buffer, rows)
             count += len(rows)
-            if self._returned is not None:
-                made: Rows = self._returned(rows, execution.given)
-                held.add(made)
+            if self._returning is not None:
+                made: Rows = self._returning(rows, execution.params)
+                memory.add(made)
                 returned += made
-        yield from pending.hand_on(execution.transaction)
-        return Written(count, returned)
+        yield from buffer.flush(execution.transaction)
+        return WriteResult(count, returned)
 
-    def apart(self, rows: Rows) -> Iterator[Rows]:
+    def split_batches(self, rows: Rows) -> Iterator[Rows]:
         """The rows of an INSERT with ON CONFLICT in parts: of two with one key the second is in a later part."""
         assert self._conflicts is not None, "without ON CONFLICT such rows are refused"
-        return self._conflicts.apart(rows)
+        return self._conflicts.split_batches(rows)
 
-    def _insert(self, pending: Pending, rows: Rows) -> Rows:
-        self._placing.check(rows)
-        return self._placing.insert(pending, rows)
+    def _insert(self, buffer: WriteBuffer, rows: Rows) -> Rows:
+        self._writer.check(rows)
+        return self._writer.insert(buffer, rows)

@@ -12,45 +12,45 @@ from functools import partial
 from typing import NamedTuple
 
 from node.codec import decode_plain, encode_plain
-from node.flow import Behind, Flow, Sleep
-from ranges.keys import SQL, SYSTEM
+from node.flow import Coro, Sleep, Spawn
+from ranges.keys import SQL_SPACE, SYSTEM_SPACE
 from ranges.router import Router
-from txn.collection import BEGINNING, Collection, Place
+from txn.collection import GC_START, GcProgress, GcWorker
 from txn.config import Retention
-from txn.database import Database
-from txn.dropped import DroppedRows
+from txn.database import KvDatabase
+from txn.dropped import DroppedTableCleaner
 from txn.errors import ArgosyError
 
-SAMPLES = b"samples"  # their key
-SAMPLES_KEPT = 12  # about; the row is written with each, and what it was before is kept as long as all else
-KEEP_SECONDS = 0.25  # how often the place of a collection is written down
+SAMPLES_KEY = b"samples"  # their key
+SAMPLES_PER_RETENTION = 12  # about; the row is written with each, and what it was before is kept as long as all else
+CHECKPOINT_SECONDS = 0.25  # how often the place of a collection is written down
 
 
-class Sample(NamedTuple):
+class GcSample(NamedTuple):
     """The time of day, in seconds, at which a tick had been handed out.
 
     Where a collection up to it has begun, also in which cluster, and its place: these are written down only then.
     """
 
     time: float
-    tick: int
+    timestamp: int
     cluster: bytes | None = None
-    step: int = BEGINNING[0]
-    key: bytes = BEGINNING[1]
+    step: int = GC_START[0]
+    key: bytes = GC_START[1]
 
 
 @dataclass(slots=True)
-class _Look:
+class _GcPass:
     """The samples as they are written down, those that are old enough and those that are not, and when the place of the
     collection is to be written down next."""
 
-    kept: list[Sample]
-    old: list[Sample]
-    young: list[Sample]
-    due: float
+    stored: list[GcSample]
+    expired: list[GcSample]
+    retained: list[GcSample]
+    checkpoint_at: float
 
 
-class Aging:
+class SafePointTracker:
     """Collects for a `Retention`, by a calendar: seconds since some moment that all nodes share, roughly.
 
     1. A sample's time was read after its tick had come: whoever got a smaller one had it by then (F5).
@@ -64,53 +64,58 @@ class Aging:
     def __init__(
         self,
         router: Router,
-        collection: Collection,
+        worker: GcWorker,
         retention: Retention,
-        calendar: Callable[[], float],
+        wall_clock: Callable[[], float],
         cluster: bytes = b"",
     ) -> None:
         self._router = router
-        self._collection = collection
+        self._worker = worker
         self._retention = retention
-        self._calendar = calendar
+        self._wall_clock = wall_clock
         self._cluster = cluster
-        self._rows = Database(router, SYSTEM)
-        self._dropped = DroppedRows(self._rows.within(SQL))
+        self._database = KvDatabase(router, SYSTEM_SPACE)
+        self._dropped_tables = DroppedTableCleaner(self._database.with_keyspace(SQL_SPACE))
 
-    def run(self, here: Callable[[], bool]) -> Flow[None]:
+    def run(self, is_leader: Callable[[], bool]) -> Coro[None]:
         """Collect from now on, while `here()` says that this node is the one to do it."""
-        while here():
+        while is_leader():
             with suppress(ArgosyError):  # nobody answers for the samples now
-                yield from self._look()
-            yield Sleep(self._retention.every_seconds)
+                yield from self._run_pass()
+            yield Sleep(self._retention.gc_interval_seconds)
 
-    def _look(self) -> Flow[None]:
+    def _run_pass(self) -> Coro[None]:
         """Collect up to the newest sample that is old enough; take a further one if the last is not of just now."""
-        kept = yield from self._rows.get(SAMPLES)
-        samples = [] if kept is None else [Sample(*row) for row in decode_plain(kept)]
-        now, seconds = self._calendar(), self._retention.seconds
-        old = [each for each in samples if each.time + seconds <= now]
-        old = [each for each in old if each.cluster == self._cluster] or [Sample(*each[:2]) for each in old[-1:]]
-        young = [each for each in samples if now < each.time + seconds <= now + seconds]  # no others: it was set back
-        look = _Look(samples, old, young, self._router.now() + KEEP_SECONDS)
-        if old and (yield from self._collection.collect(old[0].tick, old[0][3:], partial(self._keep, look))):
-            look.old = []
-            yield Behind(self._dropped.resume())
-        if not young or young[-1].time + seconds / SAMPLES_KEPT <= now:
-            tick = yield from self._router.ticks()
-            young += [] if tick is None else [Sample(self._calendar(), tick)]
-        if look.old + young != look.kept:
-            yield from self._write(look.old + young)
+        stored = yield from self._database.get(SAMPLES_KEY)
+        samples = [] if stored is None else [GcSample(*row) for row in decode_plain(stored)]
+        now, seconds = self._wall_clock(), self._retention.seconds
+        expired = [each for each in samples if each.time + seconds <= now]
+        expired = [each for each in expired if each.cluster == self._cluster] or [
+            GcSample(*each[:2]) for each in expired[-1:]
+        ]
+        # no others: it was set back
+        retained = [each for each in samples if now < each.time + seconds <= now + seconds]
+        gc_pass = _GcPass(samples, expired, retained, self._router.now() + CHECKPOINT_SECONDS)
+        if expired and (
+            yield from self._worker.collect(expired[0].timestamp, expired[0][3:], partial(self._checkpoint, gc_pass))
+        ):
+            gc_pass.expired = []
+            yield Spawn(self._dropped_tables.resume())
+        if not retained or retained[-1].time + seconds / SAMPLES_PER_RETENTION <= now:
+            ts = yield from self._router.get_timestamps()
+            retained += [] if ts is None else [GcSample(self._wall_clock(), ts)]
+        if gc_pass.expired + retained != gc_pass.stored:
+            yield from self._save_samples(gc_pass.expired + retained)
 
-    def _keep(self, look: _Look, place: Place) -> Flow[None]:
+    def _checkpoint(self, gc_pass: _GcPass, progress: GcProgress) -> Coro[None]:
         """The collection has come to this place: write it down, if that was not done just now."""
-        if self._router.now() >= look.due:
-            look.old = [Sample(*look.old[0][:2], self._cluster, *place)]
+        if self._router.now() >= gc_pass.checkpoint_at:
+            gc_pass.expired = [GcSample(*gc_pass.expired[0][:2], self._cluster, *progress)]
             with suppress(ArgosyError):  # the collection goes on: what was written before holds as well
-                yield from self._write(look.old + look.young)
-                look.kept = look.old + look.young
-            look.due = self._router.now() + KEEP_SECONDS
+                yield from self._save_samples(gc_pass.expired + gc_pass.retained)
+                gc_pass.stored = gc_pass.expired + gc_pass.retained
+            gc_pass.checkpoint_at = self._router.now() + CHECKPOINT_SECONDS
 
-    def _write(self, samples: list[Sample]) -> Flow[int]:
+    def _save_samples(self, samples: list[GcSample]) -> Coro[int]:
         rows = [each[: 2 if each.cluster is None else 5] for each in samples]
-        return self._rows.put(SAMPLES, encode_plain(tuple(rows)))
+        return self._database.put(SAMPLES_KEY, encode_plain(tuple(rows)))

@@ -9,46 +9,47 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from node.codec import encode
-from node.config import CONTROL_GROUP, DIAL_SLOW_SECONDS
+from node.config import DIAL_SLOW_SECONDS, PD_GROUP_ID
 from node.errors import Malformed
-from node.flow import HEAVY_BYTES, HERE, Done, Flow, Flows, Send
-from node.frame import unpacked
-from node.heartbeat import BEAT_SECONDS, RECEIVING, FailureDetector
-from node.inbox import read_replies
+from node.flow import LARGE_TRANSFER_BYTES, LOCAL_NODE, Coro, CoroutineRunner, DoneCallback, Send
+from node.frame import decode_payload
+from node.heartbeat import HEARTBEAT_INTERVAL_SECONDS, RECEIVING, FailureDetector
+from node.inbox import decode_replies
 from node.messages import OVERLOADED, Busy, NotLeader
-from node.passing import Row, around
+from node.passing import RequestRow, wrap_for_proxy
 from node.ports import (
     HEARTBEAT,
     REPLIES,
     REQUESTS,
+    Connected,
+    Disconnected,
     Effects,
     Frame,
+    FrameKind,
     Hello,
-    Kind,
-    LinkDown,
-    LinkUp,
-    Receiving,
-    Role,
-    Unsent,
+    PartialFrame,
+    PeerRole,
+    SendBacklog,
 )
-from ranges.directory import Directory
-from ranges.keys import SUBSTEP_BITS
-from ranges.placement.config import TICKS_PER_REQUEST_MAX
-from ranges.placement.messages import Lookup, Ticks, TicksAre
+from ranges.directory import RangeCache
+from ranges.keys import LOGICAL_BITS
+from ranges.placement.config import TIMESTAMPS_PER_REQUEST_MAX
+from ranges.placement.messages import GetRoutes, GetTimestamps, TimestampsResponse
 from ranges.router import Router
 from txn.window import SendWindows
 
-DIAL_AGAIN_SECONDS = 0.2
-DIAL_SECONDS = 5.0  # a dial that has not come to an end by then is made again
-SEED_SECONDS = 1.0  # a seed that is silent for so long is not waited for alone: the next one is dialled, too
-RENEW_SECONDS = 10.0  # between two questions where group 0 is by now, of a client that works
+REDIAL_SECONDS = 0.2
+DIAL_TIMEOUT_SECONDS = 5.0  # a dial that has not come to an end by then is made again
+SEED_TIMEOUT_SECONDS = 1.0  # a seed that is silent for so long is not waited for alone: the next one is dialled, too
+PD_REFRESH_SECONDS = 10.0  # between two questions where group 0 is by now, of a client that works
 WAITING_REQUESTS_MAX = 10_000  # for one node that is being dialled
-SEED = 0  # as the node of a dial: whoever lives at a seed's address
-SHARED_MAX = 1_000  # messages with ticks for several that are not answered; what comes for an older one is dropped
+SEED_NODE = 0  # as the node of a dial: whoever lives at a seed's address
+# messages with ticks for several that are not answered; what comes for an older one is dropped
+TIMESTAMP_BATCHES_MAX = 1_000
 # A node buffers a frame until it is complete, for each of its clients. A frame therefore ends after so many bytes.
 FRAME_BYTES = 256 << 10
 
-Asker = tuple[int, int]  # a flow's copy, and how many ticks it wants
+TimestampWaiter = tuple[int, int]  # a flow's copy, and how many ticks it wants
 
 
 class Client:
@@ -65,320 +66,342 @@ class Client:
     7. Requests pass through a send window (txn/window.py), except those for timestamps and routes, which others need.
     """
 
-    def __init__(self, seeds: Sequence[str], chance: Callable[[], float], cluster: bytes = b"") -> None:
+    def __init__(self, seeds: Sequence[str], rng: Callable[[], float], cluster: bytes = b"") -> None:
         self.cluster = cluster
-        self.flows = Flows(self._send)
-        self.directory = Directory()
-        self.router = Router(self.directory, chance, lambda: self.flows.now)
-        self.router.near = self._near
+        self.coroutines = CoroutineRunner(self._send)
+        self.range_cache = RangeCache()
+        self.router = Router(self.range_cache, rng, lambda: self.coroutines.now)
+        self.router.nearest_node = self._nearest_node
         self._seeds = tuple(seeds)
-        self._seed = 0
-        self._seeding = 0  # dials to seeds that are under way
-        self._link_of: dict[int, int] = {}
-        self._node_of: dict[int, int] = {}
-        self._outgoing: dict[int, list[Row]] = {}
-        self._waiting: dict[int, list[Row]] = {}
-        self._dial_from: dict[int, float] = {}
-        self._lost: set[int] = set()  # nodes to which a link or a dial came to its end, and none has come since
-        self._renew_at = float("inf")
-        self._unsent: list[Row] = []
-        self._fresh: list[tuple[Flow[Any], Done | None]] = []
-        self._ticking: dict[int, list[Asker]] = {}
-        self._shared: dict[int, list[Asker]] = {}
-        self._slow_at: dict[int, float] = {}  # when the dial to a node that is not lost counts as slow
+        self._next_seed = 0
+        self._seed_dials = 0  # dials to seeds that are under way
+        self._connection_by_node: dict[int, int] = {}
+        self._node_by_connection: dict[int, int] = {}
+        self._outgoing: dict[int, list[RequestRow]] = {}
+        self._awaiting_connection: dict[int, list[RequestRow]] = {}
+        self._next_dial_at: dict[int, float] = {}
+        self._disconnected: set[int] = set()  # nodes to which a link or a dial came to its end, and none has come since
+        self._pd_refresh_at = float("inf")
+        self._unsent: list[RequestRow] = []
+        self._starting: list[tuple[Coro[Any], DoneCallback | None]] = []
+        self._timestamp_waiters: dict[int, list[TimestampWaiter]] = {}
+        self._timestamp_batches: dict[int, list[TimestampWaiter]] = {}
+        self._dial_slow_at: dict[int, float] = {}  # when the dial to a node that is not lost counts as slow
         self._detector = FailureDetector()
-        self._windows = SendWindows(self.flows, self._send_row, chance)
-        self.flows.on_silence = self._windows.finish
+        self._windows = SendWindows(self.coroutines, self._send_request, rng)
+        self.coroutines.on_no_reply = self._windows.finish
 
     # -- the caller's side -------------------------------------------------------------------------------------------
 
-    def start(self, flow: Flow[Any], done: Done | None = None) -> None:
+    def start_task(self, coroutine: Coro[Any], done: DoneCallback | None = None) -> None:
         """Run a flow from the next step on; `done(result, error)` is called within a step."""
-        self._fresh.append((flow, done))
+        self._starting.append((coroutine, done))
 
     @property
     def wake_at(self) -> float:
         """When `step` must be called next even if nothing happens, in seconds of the caller's clock."""
-        if self._fresh or self._unsent:
-            return self.flows.now
-        first = self.flows.wake_at
+        if self._starting or self._unsent:
+            return self.coroutines.now
+        first = self.coroutines.wake_at
         if self._detector.wake_at < first:
             first = self._detector.wake_at
         if self._windows.backlogged:
             first = min(first, self._windows.wake_at)
-        if not self._waiting:
+        if not self._awaiting_connection:
             return first
-        return min(first, *self._slow_at.values(), *[self._dial_from.get(node, 0.0) for node in self._waiting])
+        return min(
+            first,
+            *self._dial_slow_at.values(),
+            *[self._next_dial_at.get(node, 0.0) for node in self._awaiting_connection],
+        )
 
     def hello(self) -> Hello:
         """What a client says first on a link."""
-        return Hello(Role.CLIENT, self.cluster, 0, 0, "", self.directory.control_nodes())
+        return Hello(PeerRole.CLIENT, self.cluster, 0, 0, "", self.range_cache.pd_addresses())
 
-    def connected(self) -> bool:
+    def is_connected(self) -> bool:
         """Is there a link to any node?"""
-        return bool(self._node_of)
+        return bool(self._node_by_connection)
 
-    def unreached(self) -> tuple[tuple[int, str], ...]:
+    def unconnected_pd_nodes(self) -> tuple[tuple[int, str], ...]:
         """(node, address) of group 0's members that there is no link to."""
-        return tuple(row for row in self.directory.control_nodes() if row[0] not in self._link_of)
+        return tuple(row for row in self.range_cache.pd_addresses() if row[0] not in self._connection_by_node)
 
-    def _near(self, nodes: Sequence[int]) -> int:
+    def _nearest_node(self, nodes: Sequence[int]) -> int:
         """The node that was reached first, if it is one of these, or else one of them that there is a link to."""
-        first = self._node_of.get(self._link_of.get(HERE, -1), 0)
-        return first if first in nodes else next((node for node in nodes if node in self._link_of), 0)
+        first = self._node_by_connection.get(self._connection_by_node.get(LOCAL_NODE, -1), 0)
+        return first if first in nodes else next((node for node in nodes if node in self._connection_by_node), 0)
 
     # -- the driver's side -------------------------------------------------------------------------------------------
 
     def step(self, now: float, events: Sequence[Any]) -> Effects:
         """Take what happened; return what to do. Never blocks."""
-        effects, flows = Effects(), self.flows
-        flows.now = now
+        effects, coroutines = Effects(), self.coroutines
+        coroutines.now = now
         for event in events:
             kind = type(event)
             if kind is Frame:
                 self._on_frame(event, effects)
-            elif kind is LinkUp:
-                self._on_link_up(event, effects)
-            elif kind is Receiving or kind is Unsent:
+            elif kind is Connected:
+                self._on_connected(event, effects)
+            elif kind is PartialFrame or kind is SendBacklog:
                 self._on_transfer(event)
             else:
-                assert kind is LinkDown, f"a client was told {event!r}, which is none of its events"
-                self._on_link_down(event)
+                assert kind is Disconnected, f"a client was told {event!r}, which is none of its events"
+                self._on_disconnected(event)
         if now >= self._detector.wake_at:
-            effects.sends += [(link, HEARTBEAT, missed) for link, missed in self._detector.beat(now)]
-        if self._slow_at:
+            effects.sends += [(conn_id, HEARTBEAT, missed) for conn_id, missed in self._detector.tick(now)]
+        if self._dial_slow_at:
             self._bypass_slow_dials(now)
         if self._windows.backlogged:
-            self._windows.release()  # before the timeouts, which must not take a queued request for an unanswered one
-        if flows.wake_at <= now:
-            flows.step(now)
+            self._windows.flush()  # before the timeouts, which must not take a queued request for an unanswered one
+        if coroutines.wake_at <= now:
+            coroutines.step(now)
             if self._windows.backlogged:
-                self._windows.release()
-        if self._fresh and now >= self._renew_at:
-            self._renew_at = now + RENEW_SECONDS
-            self._fresh.append((self.router.renew(), None))
-        while self._fresh or self._unsent or self._ticking:
-            fresh, self._fresh = self._fresh, []
-            for flow, done in fresh:
-                flows.start(flow, done)
+                self._windows.flush()
+        if self._starting and now >= self._pd_refresh_at:
+            self._pd_refresh_at = now + PD_REFRESH_SECONDS
+            self._starting.append((self.router.refresh_pd_nodes(), None))
+        while self._starting or self._unsent or self._timestamp_waiters:
+            starting, self._starting = self._starting, []
+            for coroutine, done in starting:
+                coroutines.start(coroutine, done)
             unsent, self._unsent = self._unsent, []
-            for copy, group, *_ in unsent:
-                self._replied(copy, NotLeader(group, 0))
-            if self._ticking:
-                self._ask_ticks()
+            for request_id, group_id, *_ in unsent:
+                self._on_reply(request_id, NotLeader(group_id, 0))
+            if self._timestamp_waiters:
+                self._flush_timestamp_requests()
         if self._outgoing:
-            for link, rows in self._outgoing.items():
+            for conn_id, rows in self._outgoing.items():
                 if len(rows) == 1:
-                    effects.sends.append((link, REQUESTS, tuple(rows)))
+                    effects.sends.append((conn_id, REQUESTS, tuple(rows)))
                 else:
-                    _add_frames(effects, link, rows)
-                self._detector.expect(link, now)
+                    _add_frames(effects, conn_id, rows)
+                self._detector.watch(conn_id, now)
             self._outgoing = {}
-        if self._waiting:
+        if self._awaiting_connection:
             self._dial(now, effects)
         return effects
 
     def _on_frame(self, frame: Frame, effects: Effects) -> None:
-        link, kind, payload = frame.link, frame.kind, frame.payload
-        self._detector.clear(link)
+        conn_id, kind, payload = frame.conn_id, frame.kind, frame.payload
+        self._detector.clear(conn_id)
         if kind != HEARTBEAT:
-            self._on_replies(link, kind, payload, effects)
+            self._on_replies(conn_id, kind, payload, effects)
         elif payload == RECEIVING:
-            self.flows.note_busy(self._node_of.get(link, HERE))
-        self._watch(link)
+            self.coroutines.note_busy(self._node_by_connection.get(conn_id, LOCAL_NODE))
+        self._monitor(conn_id)
 
-    def _watch(self, link: int) -> None:
+    def _monitor(self, conn_id: int) -> None:
         """Keep watching a link while replies are outstanding, because some requests take seconds."""
-        if self._windows.awaits(self._node_of.get(link, -1)):
-            self._detector.expect(link, self.flows.now)
+        if self._windows.has_in_flight(self._node_by_connection.get(conn_id, -1)):
+            self._detector.watch(conn_id, self.coroutines.now)
 
-    def _on_transfer(self, event: Receiving | Unsent) -> None:
+    def _on_transfer(self, event: PartialFrame | SendBacklog) -> None:
         """Count the progress of a large frame as a reason to wait longer for the replies behind it."""
-        if isinstance(event, Receiving):
-            self._detector.clear(event.link)
-            self._watch(event.link)
-        elif self.flows.now - event.moved > BEAT_SECONDS:
+        if isinstance(event, PartialFrame):
+            self._detector.clear(event.conn_id)
+            self._monitor(event.conn_id)
+        elif self.coroutines.now - event.last_sent_at > HEARTBEAT_INTERVAL_SECONDS:
             return
-        self.flows.note_busy(self._node_of.get(event.link, HERE))
+        self.coroutines.note_busy(self._node_by_connection.get(event.conn_id, LOCAL_NODE))
 
-    def _on_replies(self, link: int, kind: int, payload: Any, effects: Effects) -> None:
+    def _on_replies(self, conn_id: int, kind: int, payload: Any, effects: Effects) -> None:
         try:
             if kind == REPLIES:
-                replies = read_replies(payload)
-            elif kind == Kind.RETURNED:
-                replies, payload = [(row[0], OVERLOADED) for row in unpacked(REQUESTS, payload)], ()
+                replies = decode_replies(payload)
+            elif kind == FrameKind.RETURNED:
+                replies, payload = [(row[0], OVERLOADED) for row in decode_payload(REQUESTS, payload)], ()
             else:
                 raise Malformed(f"a client was sent a frame of kind {kind}")
         except Malformed:
-            effects.hangups.append(link)
+            effects.disconnects.append(conn_id)
             return
         size = 0
         for _, body in payload:
             size += len(body)
-        if size >= HEAVY_BYTES:
-            self.flows.weigh(self._node_of.get(link, HERE), size)
-        for copy, reply in replies:
-            self._replied(copy, reply)
+        if size >= LARGE_TRANSFER_BYTES:
+            self.coroutines.record_transfer(self._node_by_connection.get(conn_id, LOCAL_NODE), size)
+        for request_id, reply in replies:
+            self._on_reply(request_id, reply)
 
-    def _replied(self, copy: int, reply: Any) -> None:
-        askers = self._shared.pop(copy, None)
-        if askers is None:
-            if type(reply) is Busy and reply.overloaded and self._windows.requeue(copy):
+    def _on_reply(self, request_id: int, reply: Any) -> None:
+        waiters = self._timestamp_batches.pop(request_id, None)
+        if waiters is None:
+            if type(reply) is Busy and reply.overloaded and self._windows.requeue(request_id):
                 return
-            self._windows.finish(copy)
-            self.flows.replied(copy, reply)
+            self._windows.finish(request_id)
+            self.coroutines.on_reply(request_id, reply)
             return
         place = 0
-        for each, count in askers:
-            mine = TicksAre(reply.first + (place << SUBSTEP_BITS)) if type(reply) is TicksAre else reply
-            self.flows.replied(each, mine)
+        for each, count in waiters:
+            mine = (
+                TimestampsResponse(reply.first + (place << LOGICAL_BITS))
+                if type(reply) is TimestampsResponse
+                else reply
+            )
+            self.coroutines.on_reply(each, mine)
             place += count
 
-    def _on_link_up(self, event: LinkUp, effects: Effects) -> None:
-        hello, link = event.hello, event.link
+    def _on_connected(self, event: Connected, effects: Effects) -> None:
+        hello, conn_id = event.hello, event.conn_id
         self.cluster = self.cluster or hello.cluster
         if hello.cluster != self.cluster:
-            effects.hangups.append(link)
+            effects.disconnects.append(conn_id)
             return
-        self.directory.learn_control(hello.routes)
-        self.directory.learn_addresses(((hello.node, hello.address),))
-        self._renew_at = min(self._renew_at, self.flows.now + RENEW_SECONDS)
-        self._link_of[hello.node] = link
-        self._lost.discard(hello.node)
-        self._slow_at.pop(hello.node, None)
-        self._node_of[link] = hello.node
-        self._seeding = 0
-        self._link_of.setdefault(HERE, link)
-        self._dial_from.pop(hello.node, None)
-        self._dial_from.pop(SEED, None)
-        for node in (hello.node, SEED):
-            rows = self._waiting.pop(node, None)
+        self.range_cache.update_pd_nodes(hello.routes)
+        self.range_cache.update_addresses(((hello.node, hello.address),))
+        self._pd_refresh_at = min(self._pd_refresh_at, self.coroutines.now + PD_REFRESH_SECONDS)
+        self._connection_by_node[hello.node] = conn_id
+        self._disconnected.discard(hello.node)
+        self._dial_slow_at.pop(hello.node, None)
+        self._node_by_connection[conn_id] = hello.node
+        self._seed_dials = 0
+        self._connection_by_node.setdefault(LOCAL_NODE, conn_id)
+        self._next_dial_at.pop(hello.node, None)
+        self._next_dial_at.pop(SEED_NODE, None)
+        for node in (hello.node, SEED_NODE):
+            rows = self._awaiting_connection.pop(node, None)
             if rows:
-                self._outgoing.setdefault(link, []).extend(rows)
+                self._outgoing.setdefault(conn_id, []).extend(rows)
 
-    def _on_link_down(self, event: LinkDown) -> None:
-        node = self._node_of.pop(event.link, event.node)
-        self._lost.add(node)
-        self._slow_at.pop(node, None)
-        self._detector.clear(event.link)
-        if event.link == -1:
-            if node == SEED:
-                self._seeding = max(0, self._seeding - 1)
-                if self._seeding:
+    def _on_disconnected(self, event: Disconnected) -> None:
+        node = self._node_by_connection.pop(event.conn_id, event.node)
+        self._disconnected.add(node)
+        self._dial_slow_at.pop(node, None)
+        self._detector.clear(event.conn_id)
+        if event.conn_id == -1:
+            if node == SEED_NODE:
+                self._seed_dials = max(0, self._seed_dials - 1)
+                if self._seed_dials:
                     return  # another one may still answer what waits
-            self._dial_from[node] = self.flows.now + DIAL_AGAIN_SECONDS
-            self._unsent += self._waiting.pop(node, ())
+            self._next_dial_at[node] = self.coroutines.now + REDIAL_SECONDS
+            self._unsent += self._awaiting_connection.pop(node, ())
             return
-        self._renew_at = self.flows.now  # it may have been replaced
-        self._unsent += self._outgoing.pop(event.link, ())
-        for known in (node, HERE):
-            if self._link_of.get(known) == event.link:
-                del self._link_of[known]
-                self.flows.lost(known)
-        if self._node_of:
-            self._link_of.setdefault(HERE, next(iter(self._node_of)))
+        self._pd_refresh_at = self.coroutines.now  # it may have been replaced
+        self._unsent += self._outgoing.pop(event.conn_id, ())
+        for known in (node, LOCAL_NODE):
+            if self._connection_by_node.get(known) == event.conn_id:
+                del self._connection_by_node[known]
+                self.coroutines.on_disconnect(known)
+        if self._node_by_connection:
+            self._connection_by_node.setdefault(LOCAL_NODE, next(iter(self._node_by_connection)))
 
     # -- sending -----------------------------------------------------------------------------------------------------
 
-    def _send(self, copy: int, wish: Send) -> None:
-        if type(wish.message) is Ticks:
-            self._ticking.setdefault(wish.node, []).append((copy, wish.message.count))
-        elif type(wish.message) is Lookup:
-            self._send_row(wish.node, (copy, wish.group, wish.span, encode(wish.message)))
+    def _send(self, request_id: int, instruction: Send) -> None:
+        if type(instruction.message) is GetTimestamps:
+            self._timestamp_waiters.setdefault(instruction.node, []).append((request_id, instruction.message.count))
+        elif type(instruction.message) is GetRoutes:
+            self._send_request(
+                instruction.node,
+                (request_id, instruction.group_id, instruction.range_version, encode(instruction.message)),
+            )
         else:
-            self._windows.submit(wish.node, (copy, wish.group, wish.span, encode(wish.message)))
+            self._windows.submit(
+                instruction.node,
+                (request_id, instruction.group_id, instruction.range_version, encode(instruction.message)),
+            )
 
-    def _ask_ticks(self) -> None:
-        asking, self._ticking = self._ticking, {}
-        for node, askers in asking.items():
-            some: list[Asker] = []
-            wanted = 0
-            for asker in askers:
-                if wanted + asker[1] > TICKS_PER_REQUEST_MAX:
-                    self._send_ticks(node, some, wanted)
-                    some, wanted = [], 0
-                some.append(asker)
-                wanted += asker[1]
-            self._send_ticks(node, some, wanted)
+    def _flush_timestamp_requests(self) -> None:
+        asking, self._timestamp_waiters = self._timestamp_waiters, {}
+        for node, waiters in asking.items():
+            batch: list[TimestampWaiter] = []
+            total = 0
+            for waiter in waiters:
+                if total + waiter[1] > TIMESTAMPS_PER_REQUEST_MAX:
+                    self._send_timestamp_batch(node, batch, total)
+                    batch, total = [], 0
+                batch.append(waiter)
+                total += waiter[1]
+            self._send_timestamp_batch(node, batch, total)
 
-    def _send_ticks(self, node: int, askers: list[Asker], wanted: int) -> None:
+    def _send_timestamp_batch(self, node: int, waiters: list[TimestampWaiter], total: int) -> None:
         """One message for all of them; the copy of the first one stands for it."""
-        copy = askers[0][0]
-        if len(askers) > 1:
-            self._shared[copy] = askers
-            if len(self._shared) > SHARED_MAX:
-                del self._shared[next(iter(self._shared))]
-        self._send_row(node, (copy, CONTROL_GROUP, 0, encode(Ticks(wanted))))
+        request_id = waiters[0][0]
+        if len(waiters) > 1:
+            self._timestamp_batches[request_id] = waiters
+            if len(self._timestamp_batches) > TIMESTAMP_BATCHES_MAX:
+                del self._timestamp_batches[next(iter(self._timestamp_batches))]
+        self._send_request(node, (request_id, PD_GROUP_ID, 0, encode(GetTimestamps(total))))
 
-    def _send_row(self, node: int, row: Row) -> None:
-        if len(row[3]) >= HEAVY_BYTES:
-            self.flows.weigh(node, len(row[3]))
-        link = self._link_of.get(node)
-        if link is not None:
-            if link in self._detector.suspects and self._proxy(node, row):
+    def _send_request(self, node: int, row: RequestRow) -> None:
+        if len(row[3]) >= LARGE_TRANSFER_BYTES:
+            self.coroutines.record_transfer(node, len(row[3]))
+        conn_id = self._connection_by_node.get(node)
+        if conn_id is not None:
+            if conn_id in self._detector.suspects and self._proxy(node, row):
                 return
-            if node == HERE and self._seeds and self._seed % len(self._seeds) and self.router.has_rested:
-                self._waiting.setdefault(SEED, [])  # nobody who is known answers: another seed may know others
-            rows = self._outgoing.get(link)
+            if (
+                node == LOCAL_NODE
+                and self._seeds
+                and self._next_seed % len(self._seeds)
+                and self.router.is_timestamp_stale
+            ):
+                # nobody who is known answers: another seed may know others
+                self._awaiting_connection.setdefault(SEED_NODE, [])
+            rows = self._outgoing.get(conn_id)
             if rows is None:
-                self._outgoing[link] = [row]
+                self._outgoing[conn_id] = [row]
             else:
                 rows.append(row)
             return
-        waiting = self._waiting.setdefault(node, [])
-        if node in self._lost and self._proxy(node, row):  # 5; it is dialled all the same
+        waiting = self._awaiting_connection.setdefault(node, [])
+        if node in self._disconnected and self._proxy(node, row):  # 5; it is dialled all the same
             return
         if len(waiting) < WAITING_REQUESTS_MAX:
             waiting.append(row)
         else:
             self._unsent.append(row)
 
-    def _proxy(self, node: int, row: Row) -> bool:
+    def _proxy(self, node: int, row: RequestRow) -> bool:
         """Send a request through another node. Returns False if no link is fit for that, and then dials others."""
-        links = [link for link in self._node_of if link not in self._detector.suspects]
-        if not links:
-            for other, _ in self.unreached():
-                self._waiting.setdefault(other, [])
+        conn_ids = [conn_id for conn_id in self._node_by_connection if conn_id not in self._detector.suspects]
+        if not conn_ids:
+            for other, _ in self.unconnected_pd_nodes():
+                self._awaiting_connection.setdefault(other, [])
             return False
-        link, row = (links[0], row) if node == HERE else around(node, row, links)
-        self._outgoing.setdefault(link, []).append(row)
+        conn_id, row = (conn_ids[0], row) if node == LOCAL_NODE else wrap_for_proxy(node, row, conn_ids)
+        self._outgoing.setdefault(conn_id, []).append(row)
         return True
 
     def _bypass_slow_dials(self, now: float) -> None:
-        for node in [node for node, at in self._slow_at.items() if at <= now]:
-            del self._slow_at[node]
-            self._lost.add(node)
-            self._waiting[node] = [row for row in self._waiting.get(node, []) if not self._proxy(node, row)]
+        for node in [node for node, at in self._dial_slow_at.items() if at <= now]:
+            del self._dial_slow_at[node]
+            self._disconnected.add(node)
+            self._awaiting_connection[node] = [
+                row for row in self._awaiting_connection.get(node, []) if not self._proxy(node, row)
+            ]
 
     def _dial(self, now: float, effects: Effects) -> None:
         """Have nodes dialled for which something waits; what cannot be sent anywhere is told so."""
-        for node in list(self._waiting):
-            if now < self._dial_from.get(node, 0.0):
+        for node in list(self._awaiting_connection):
+            if now < self._next_dial_at.get(node, 0.0):
                 continue
-            patience = DIAL_SECONDS
-            if node == SEED and self._seeds:
-                address: str | None = self._seeds[self._seed % len(self._seeds)]
-                self._seed += 1
-                self._seeding += 1
-                if self._seed % len(self._seeds):  # each is dialled once before any is dialled again
-                    patience = SEED_SECONDS
+            timeout = DIAL_TIMEOUT_SECONDS
+            if node == SEED_NODE and self._seeds:
+                address: str | None = self._seeds[self._next_seed % len(self._seeds)]
+                self._next_seed += 1
+                self._seed_dials += 1
+                if self._next_seed % len(self._seeds):  # each is dialled once before any is dialled again
+                    timeout = SEED_TIMEOUT_SECONDS
             else:
-                address = self.directory.address(node)
+                address = self.range_cache.address(node)
             if address is None:
-                self._unsent += self._waiting.pop(node)
+                self._unsent += self._awaiting_connection.pop(node)
                 continue
-            self._dial_from[node] = now + patience
-            if node != SEED and node not in self._lost:
-                self._slow_at[node] = now + DIAL_SLOW_SECONDS
+            self._next_dial_at[node] = now + timeout
+            if node != SEED_NODE and node not in self._disconnected:
+                self._dial_slow_at[node] = now + DIAL_SLOW_SECONDS
             effects.dials.append((node, address))
 
 
-def _add_frames(effects: Effects, link: int, rows: list[Row]) -> None:
+def _add_frames(effects: Effects, conn_id: int, rows: list[RequestRow]) -> None:
     """Add the requests for one link to `effects`, in frames of about FRAME_BYTES."""
     first = size = 0
     for place, row in enumerate(rows):
         if size >= FRAME_BYTES:
-            effects.sends.append((link, REQUESTS, tuple(rows[first:place])))
+            effects.sends.append((conn_id, REQUESTS, tuple(rows[first:place])))
             first, size = place, 0
         size += len(row[3])
-    effects.sends.append((link, REQUESTS, tuple(rows[first:])))
+    effects.sends.append((conn_id, REQUESTS, tuple(rows[first:])))

@@ -7,58 +7,62 @@ Owns `Close`, `RaiseSafe` and `Collect`; class tags 134 to 136. Does not own the
 from collections.abc import Sequence
 
 from node.codec import Message
-from node.machine import Answer, Applied, Proposal, Request, Wait
+from node.machine import Answer, ApplyResult, Proposal, Request, Wait
 from node.messages import Done
-from ranges.asked import Command, Query, Whole
-from ranges.keys import head, is_bound, unhead
-from ranges.machine import RangeMachine
-from txn.config import COLLECT_ROWS
-from txn.replies import Collected
+from ranges.asked import RangeCommand, RangeQuery, RangeWide
+from ranges.keys import decode_key, encode_key, is_valid_bound
+from ranges.machine import RangeStateMachine
+from txn.config import GC_BATCH_ROWS
+from txn.replies import GcResponse
 from txn.valid import require
 
 
-class Collecting(Whole, Command):
+class GcCommand(RangeWide, RangeCommand):
     """What F5's commands have in common."""
 
     __slots__ = ()
-    ends = True  # A full disk accepts these commands, because they are how space is recovered.
+    allowed_when_disk_full = True  # A full disk accepts these commands, because they are how space is recovered.
 
-    def admit(self, machine: RangeMachine, request: Request, now: float) -> Proposal | Answer | Wait:
+    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Nothing to choose."""
         return machine.propose(request)
 
 
-class Close(Collecting, Message, frozen=True, tag=134):
+class RaiseMinStartTs(GcCommand, Message, frozen=True, tag=134):
     """F5's first step: this range takes no more Prewrite or Write with S at or below `until`. -> Done."""
 
-    until: int
+    timestamp: int
 
     def check(self) -> None:
         """Its limits."""
-        require(self.until >= 0, "closed is a timestamp")
+        require(self.timestamp >= 0, "closed is a timestamp")
 
-    def apply(self, machine: RangeMachine, commit: int, tick: int, commits: Sequence[int]) -> Applied:
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
         """It never falls."""
-        machine.raise_closed(self.until)
-        return Applied(Done())
+        machine.raise_min_start_ts(self.timestamp)
+        return ApplyResult(Done())
 
 
-class RaiseSafe(Collecting, Message, frozen=True, tag=135):
+class RaiseSafePoint(GcCommand, Message, frozen=True, tag=135):
     """F5's third step: nothing with S at or below `until` is taken or served here any more. -> Done."""
 
-    until: int
+    timestamp: int
 
     def check(self) -> None:
         """Its limits."""
-        require(self.until >= 0, "the safe point is a timestamp")
+        require(self.timestamp >= 0, "the safe point is a timestamp")
 
-    def apply(self, machine: RangeMachine, commit: int, tick: int, commits: Sequence[int]) -> Applied:
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
         """It never falls."""
-        machine.raise_safe(self.until)
-        return Applied(Done())
+        machine.raise_safe_point(self.timestamp)
+        return ApplyResult(Done())
 
 
-class Collect(Collecting, Message, frozen=True, tag=136):
+class CollectGarbage(GcCommand, Message, frozen=True, tag=136):
     """F5: remove what the safe point lets go, from the key `start` on (b"": from the range's first), in steps.
 
     At most about `limit` rows go, and as many keys are looked at. -> Collected.
@@ -69,29 +73,31 @@ class Collect(Collecting, Message, frozen=True, tag=136):
 
     def check(self) -> None:
         """Its limits."""
-        require(self.start == b"" or is_bound(self.start), "a collection starts at a key")
-        require(0 < self.limit <= COLLECT_ROWS, f"a limit is 1 to {COLLECT_ROWS} rows")
+        require(self.start == b"" or is_valid_bound(self.start), "a collection starts at a key")
+        require(0 < self.limit <= GC_BATCH_ROWS, f"a limit is 1 to {GC_BATCH_ROWS} rows")
 
     @property
     def row_count(self) -> int:  # type: ignore[override]
         """The number of rows that it may change (node/disk_admission.py)."""
         return self.limit
 
-    def apply(self, machine: RangeMachine, commit: int, tick: int, commits: Sequence[int]) -> Applied:
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
         """Key by key."""
-        rows, removed = machine.rows, 0
-        first, last = head(max(self.start, machine.start)), head(machine.end)
+        mvcc, removed = machine.mvcc, 0
+        first, last = encode_key(max(self.start, machine.start)), encode_key(machine.end)
         # The walk ends before the first row goes: nobody walks over rows that change under him.
-        heads, following = rows.worn(first, last, self.limit)
-        for each in heads:
-            gone, done = rows.collect(each, machine.safe, self.limit - removed)
-            removed += gone
+        prefixes, next_prefix = mvcc.gc_candidates(first, last, self.limit)
+        for each in prefixes:
+            deleted, done = mvcc.collect_garbage(each, machine.safe_point, self.limit - removed)
+            removed += deleted
             if not done or removed >= self.limit:
-                return Applied(Collected(unhead(each), removed))
-        return Applied(Collected(None if following is None else unhead(following), removed))
+                return ApplyResult(GcResponse(decode_key(each), removed))
+        return ApplyResult(GcResponse(None if next_prefix is None else decode_key(next_prefix), removed))
 
 
-class FindGarbage(Whole, Query, Message, frozen=True, tag=166):
+class FindGarbage(RangeWide, RangeQuery, Message, frozen=True, tag=166):
     """Query for the next key, from `start` on, that may have rows to collect. The reply is a `Collected`.
 
     A nearly full disk accepts only small `Collect` commands, and this query skips the keys that need none.
@@ -101,10 +107,12 @@ class FindGarbage(Whole, Query, Message, frozen=True, tag=166):
 
     def check(self) -> None:
         """Validate the key."""
-        require(is_bound(self.start), "a search for garbage starts at a key")
+        require(is_valid_bound(self.start), "a search for garbage starts at a key")
 
-    def read(self, machine: RangeMachine, request: Request, now: float) -> Answer:
+    def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer:
         """Look at a bounded number of keys."""
-        heads, following = machine.rows.worn(head(max(self.start, machine.start)), head(machine.end), COLLECT_ROWS)
-        found = heads[0] if heads else following
-        return Answer(Collected(None if found is None else unhead(found), 0))
+        prefixes, next_prefix = machine.mvcc.gc_candidates(
+            encode_key(max(self.start, machine.start)), encode_key(machine.end), GC_BATCH_ROWS
+        )
+        found = prefixes[0] if prefixes else next_prefix
+        return Answer(GcResponse(None if found is None else decode_key(found), 0))

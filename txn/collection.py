@@ -10,126 +10,131 @@ from functools import partial
 from typing import Any
 
 from node.disk_messages import DiskFull
-from node.flow import Flow, Gather, Sleep
+from node.flow import Coro, Gather, Sleep
 from node.messages import Done
-from ranges.keys import FIRST_KEY, LAST_KEY
+from ranges.keys import MAX_KEY, MIN_KEY
 from ranges.router import Router
-from txn.closing import Close, Collect, FindGarbage, RaiseSafe
-from txn.config import COLLECT_ROWS
-from txn.queries import Intents
-from txn.replies import Collected, IntentsAre
-from txn.settling import ASK_SECONDS, Settling
+from txn.closing import CollectGarbage, FindGarbage, RaiseMinStartTs, RaiseSafePoint
+from txn.config import GC_BATCH_ROWS
+from txn.queries import ScanIntents
+from txn.replies import GcResponse, ScanIntentsResponse
+from txn.settling import RESOLVE_TIMEOUT_SECONDS, IntentResolver
 
-INTENTS_AT_ONCE = 64  # intents asked for and settled at the same time
-SETTLE_ROUNDS_MAX = 8  # looks at one place whose intents do not go
-VISIT_TRIES = 16  # of one range that keeps changing
-REST_SECONDS = 0.02  # between two pages of a walk: as long as one may take, so that others have half of the node
+INTENT_BATCH_SIZE = 64  # intents asked for and settled at the same time
+RESOLVE_ROUNDS_MAX = 8  # looks at one place whose intents do not go
+RANGE_ATTEMPTS = 16  # of one range that keeps changing
+PAGE_PAUSE_SECONDS = 0.02  # between two pages of a walk: as long as one may take, so that others have half of the node
 
-Place = tuple[int, bytes]  # a step, and the key up to which it is done
-BEGINNING = 0, FIRST_KEY
-Rest = Callable[[bytes], Flow[None]]  # between two pages of a step, which is done up to this key
+GcProgress = tuple[int, bytes]  # a step, and the key up to which it is done
+GC_START = 0, MIN_KEY
+Throttle = Callable[[bytes], Coro[None]]  # between two pages of a step, which is done up to this key
 
 
-def _untold(_: Place) -> Flow[None]:
+def _ignore_progress(_: GcProgress) -> Coro[None]:
     return
     yield
 
 
-def _rest(told: Callable[[Place], Flow[None]], number: int, done: bytes) -> Flow[None]:
+def _throttle(on_progress: Callable[[GcProgress], Coro[None]], step_index: int, done_key: bytes) -> Coro[None]:
     yield Sleep(0.0)  # what is answered here comes within the step, whose time is that of its beginning
-    yield Sleep(REST_SECONDS)
-    yield from told((number, done))
+    yield Sleep(PAGE_PAUSE_SECONDS)
+    yield from on_progress((step_index, done_key))
 
 
-class Collection:
+class GcWorker:
     """F5. A step begins only when the one before it has been done for every key.
 
     1. What was done stays so, for no range ever takes anything at or below its `closed` again: so whoever is told the
        place that another collection for the same time had come to may go on there.
     """
 
-    def __init__(self, router: Router, settling: Settling) -> None:
+    def __init__(self, router: Router, resolver: IntentResolver) -> None:
         self._router = router
-        self._settling = settling
+        self._resolver = resolver
 
     def collect(
-        self, until: int, begun: Place = BEGINNING, told: Callable[[Place], Flow[None]] = _untold
-    ) -> Flow[bool]:
+        self,
+        safe_point: int,
+        resume_from: GcProgress = GC_START,
+        on_progress: Callable[[GcProgress], Coro[None]] = _ignore_progress,
+    ) -> Coro[bool]:
         """The three steps for everything at or below `until`. False: a step could not be finished everywhere.
 
         It goes on where an earlier one had `begun`; `told` hears between any two pages how far it is.
         """
-        steps = self._close, self._settle, self._raise_safe, self._remove
-        first, key = begun
-        for number in range(first, len(steps)):
-            step = partial(steps[number], until=until, rest=partial(_rest, told, number))
-            while key < LAST_KEY:
-                end = yield from self._visit(key, step)
+        steps = self._raise_min_start_ts, self._resolve_intents, self._raise_safe_point, self._remove_garbage
+        first, key = resume_from
+        for step_index in range(first, len(steps)):
+            step = partial(
+                steps[step_index], safe_point=safe_point, throttle=partial(_throttle, on_progress, step_index)
+            )
+            while key < MAX_KEY:
+                end = yield from self._run_step_on_range(key, step)
                 if end is None:
                     return False
                 key = end
-            key = FIRST_KEY
+            key = MIN_KEY
         return True
 
-    def _visit(self, key: bytes, step: Callable[[bytes], Flow[bool]]) -> Flow[bytes | None]:
+    def _run_step_on_range(self, key: bytes, step: Callable[[bytes], Coro[bool]]) -> Coro[bytes | None]:
         """Do a step for the whole range that holds `key`; its end, or None."""
         router = self._router
-        for _ in range(VISIT_TRIES):
-            found = router.directory.find(key)
-            if found is None:
-                found = yield from router.locate(key, ASK_SECONDS)
-            if found is None or not (yield from step(key)):
+        for _ in range(RANGE_ATTEMPTS):
+            descriptor = router.range_cache.find(key)
+            if descriptor is None:
+                descriptor = yield from router.locate(key, RESOLVE_TIMEOUT_SECONDS)
+            if descriptor is None or not (yield from step(key)):
                 continue
-            still = router.directory.find(key)
-            if still is not None and still.span_version == found.span_version:
-                return found.end  # every message of the step was for this span
+            current = router.range_cache.find(key)
+            if current is not None and current.range_version == descriptor.range_version:
+                return descriptor.end  # every message of the step was for this span
         return None
 
-    def _ask(self, key: bytes, message: Any) -> Flow[Any]:
+    def _call(self, key: bytes, message: Any) -> Coro[Any]:
         """A reply that holds for the whole span that is known now; MOVED where it is another."""
-        call = yield from self._router.call(key, message, ASK_SECONDS, follow=False)
-        return call.reply
+        result = yield from self._router.call(key, message, RESOLVE_TIMEOUT_SECONDS, follow_range_change=False)
+        return result.reply
 
-    def _close(self, key: bytes, until: int, rest: Rest) -> Flow[bool]:
-        reply = yield from self._ask(key, Close(until))
+    def _raise_min_start_ts(self, key: bytes, safe_point: int, throttle: Throttle) -> Coro[bool]:
+        reply = yield from self._call(key, RaiseMinStartTs(safe_point))
         return type(reply) is Done
 
-    def _raise_safe(self, key: bytes, until: int, rest: Rest) -> Flow[bool]:
-        reply = yield from self._ask(key, RaiseSafe(until))
+    def _raise_safe_point(self, key: bytes, safe_point: int, throttle: Throttle) -> Coro[bool]:
+        reply = yield from self._call(key, RaiseSafePoint(safe_point))
         return type(reply) is Done
 
-    def _settle(self, key: bytes, until: int, rest: Rest) -> Flow[bool]:
+    def _resolve_intents(self, key: bytes, safe_point: int, throttle: Throttle) -> Coro[bool]:
         """Every intent with S at or below `until` in this range, from the key on; each is seen to be gone."""
-        place, rounds = key, 0
-        while rounds < SETTLE_ROUNDS_MAX:
-            reply = yield from self._ask(key, Intents(place, INTENTS_AT_ONCE, until))
-            if type(reply) is not IntentsAre:
+        cursor, rounds = key, 0
+        while rounds < RESOLVE_ROUNDS_MAX:
+            reply = yield from self._call(key, ScanIntents(cursor, INTENT_BATCH_SIZE, safe_point))
+            if type(reply) is not ScanIntentsResponse:
                 return False
             if reply.intents:
                 # One of each attempt: with it goes what else there is of a large W.
-                first_of = {each.id: each for each in reversed(reply.intents)}
-                yield from Gather(tuple(self._settling.settle(each) for each in first_of.values()))
-                rounds = rounds + 1 if reply.intents[0].key == place else 0
-                place = reply.intents[0].key
-            elif reply.more is None:
+                first_of = {each.txn_id: each for each in reversed(reply.intents)}
+                yield from Gather(tuple(self._resolver.resolve(each) for each in first_of.values()))
+                rounds = rounds + 1 if reply.intents[0].key == cursor else 0
+                cursor = reply.intents[0].key
+            elif reply.resume_key is None:
                 return True
             else:
-                place, rounds = reply.more, 0
-                yield from rest(place)
+                cursor, rounds = reply.resume_key, 0
+                yield from throttle(cursor)
         return False
 
-    def _remove(self, key: bytes, until: int, rest: Rest) -> Flow[bool]:
+    def _remove_garbage(self, key: bytes, safe_point: int, throttle: Throttle) -> Coro[bool]:
         start: bytes | None = key
-        limit = COLLECT_ROWS
+        limit = GC_BATCH_ROWS
         while start is not None:
-            reply = yield from self._ask(key, Collect(start, limit))
+            reply = yield from self._call(key, CollectGarbage(start, limit))
             if type(reply) is DiskFull and limit > 1:
                 limit //= 2
                 continue
-            if limit < COLLECT_ROWS and type(reply) is Collected and reply.next is not None:
-                reply = yield from self._ask(key, FindGarbage(reply.next))
-            if type(reply) is not Collected:
+            if limit < GC_BATCH_ROWS and type(reply) is GcResponse and reply.resume_key is not None:
+                reply = yield from self._call(key, FindGarbage(reply.resume_key))
+            if type(reply) is not GcResponse:
                 return False
-            yield from rest(start)
-            start = reply.next
+            yield from throttle(start)
+            start = reply.resume_key
         return True

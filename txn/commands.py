@@ -13,43 +13,54 @@ from sys import maxsize
 from typing import Any
 
 from node.codec import Message, encode
-from node.machine import Answer, Applied, Proposal, Request, Wait
-from ranges.asked import Command
-from ranges.config import ID_BYTES
-from ranges.floors import LeaderMemory
-from ranges.keys import head, is_key
-from ranges.machine import RangeMachine, stamp
-from ranges.mvcc import Changes, intent_from
-from ranges.sampler import Keyed
+from node.machine import Answer, ApplyResult, Proposal, Request, Wait
+from ranges.asked import RangeCommand
+from ranges.config import TXN_ID_BYTES
+from ranges.floors import RangeLeaderState
+from ranges.keys import encode_key, is_valid_key
+from ranges.machine import RangeStateMachine, pack_entry_header
+from ranges.mvcc import RefreshResult, decode_intent
+from ranges.sampler import KeyedRequest
 from txn import intents
-from txn.intents import locked
+from txn.intents import locked_result
 from txn.reclaiming import only_deletes
-from txn.replies import Above, Committed, Conflict, IsAborted, Prewritten, Pushed, TooOld
-from txn.valid import are_keys, are_numbers, are_spans, are_writes, is_id, require
+from txn.replies import (
+    Committed,
+    OnePhaseRejected,
+    PrewriteResponse,
+    ReadConflict,
+    StartTsTooOld,
+    TimestampPushed,
+    TxnAborted,
+)
+from txn.valid import are_non_negative, are_valid_keys, are_valid_spans, are_valid_writes, is_valid_txn_id, require
 
 # -- one range -----------------------------------------------------------------------------------------------------
 
 
-class Write(Command, Keyed, Message, frozen=True, tag=129):
+class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=129):
     """C2: all of W is in this range. `reads` and `spans` are V, `writes` are W in key order (None: delete).
 
     -> Committed, IsAborted, Locked, Conflict, Pushed, Above or TooOld.
     """
 
-    id: bytes
-    S: int
-    age: int
-    A: int
+    txn_id: bytes
+    start_ts: int
+    priority: int
+    min_commit_ts: int
     reads: tuple[bytes, ...]
     spans: tuple[tuple[bytes, bytes], ...]
     writes: tuple[tuple[bytes, bytes | None], ...]
 
     def check(self) -> None:
         """Its limits."""
-        require(is_id(self.id) and are_numbers(self.S, self.age, self.A), "a write's id or times are wrong")
-        require(are_keys(self.reads) and are_spans(self.spans), "a write's reads or spans are wrong")
-        whole = bool(self.writes) and are_writes(self.writes)
-        require(whole, "a write needs keys and values within the limits, in the order of the keys")
+        require(
+            is_valid_txn_id(self.txn_id) and are_non_negative(self.start_ts, self.priority, self.min_commit_ts),
+            "a write's id or times are wrong",
+        )
+        require(are_valid_keys(self.reads) and are_valid_spans(self.spans), "a write's reads or spans are wrong")
+        valid = bool(self.writes) and are_valid_writes(self.writes)
+        require(valid, "a write needs keys and values within the limits, in the order of the keys")
 
     @property
     def row_count(self) -> int:  # type: ignore[override]
@@ -65,29 +76,29 @@ class Write(Command, Keyed, Message, frozen=True, tag=129):
         """Is all of W here? V need not be."""
         return start <= self.writes[0][0] and self.writes[-1][0] < end
 
-    def reach(self) -> tuple[bytes, bytes]:
+    def key_bounds(self) -> tuple[bytes, bytes]:
         """From the first key of W to the last."""
         return self.writes[0][0], self.writes[-1][0]
 
-    def admit(self, machine: RangeMachine, request: Request, now: float) -> Proposal | Answer | Wait:
+    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """F4, C6, one C for all of W, Above, the floors of V."""
-        if machine.closed >= self.S:
-            return Answer(TooOld(0))
-        memory, name, chosen = machine.leading, self.id, self.A
+        if machine.min_start_ts >= self.start_ts:
+            return Answer(StartTsTooOld(0))
+        leader_state, txn_id, chosen = machine.active_leader_state, self.txn_id, self.min_commit_ts
         for key, _ in self.writes:
-            row, newest = machine.rows.standing(head(key))
-            if row is not None and row[:ID_BYTES] != name:
+            row, latest_ts = machine.mvcc.intent_and_latest(encode_key(key))
+            if row is not None and row[:TXN_ID_BYTES] != txn_id:
                 # It holds no intent, so that no circle of waiters goes through it, whoever is older.
-                return machine.wait_settled(intent_from(key, row))
-            commit = memory.choose(key, self.A, self.S, newest)
-            if not commit:
-                return Answer(Pushed())
-            chosen = max(chosen, commit)
-        if chosen > self.S and not self._reads_within(machine.start, machine.end):
-            return Answer(Above())
-        self._raise_floors(machine, chosen)
+                return machine.wait_for_intent(decode_intent(key, row))
+            commit_ts = leader_state.choose_commit_ts(key, self.min_commit_ts, self.start_ts, latest_ts)
+            if not commit_ts:
+                return Answer(TimestampPushed())
+            chosen = max(chosen, commit_ts)
+        if chosen > self.start_ts and not self._reads_within(machine.start, machine.end):
+            return Answer(OnePhaseRejected())
+        self._record_reads(machine, chosen)
         for key, _ in self.writes:
-            memory.register(key, chosen)
+            leader_state.register_write(key, chosen)
         return machine.propose(request, chosen)
 
     def _reads_within(self, start: bytes, end: bytes) -> bool:
@@ -95,111 +106,116 @@ class Write(Command, Keyed, Message, frozen=True, tag=129):
             start <= first and last <= end for first, last in self.spans
         )
 
-    def _raise_floors(self, machine: RangeMachine, commit: int) -> None:
+    def _record_reads(self, machine: RangeStateMachine, commit_ts: int) -> None:
         """V in this range is read at C."""
-        memory = machine.leading
+        leader_state = machine.active_leader_state
         for key in self.reads:
             if machine.start <= key < machine.end:
-                memory.raise_key(key, commit)
+                leader_state.record_read(key, commit_ts)
         for first, last in self.spans:
-            memory.raise_span(max(first, machine.start), min(last, machine.end), commit)
+            leader_state.record_span_read(max(first, machine.start), min(last, machine.end), commit_ts)
 
-    def apply(self, machine: RangeMachine, commit: int, tick: int, commits: Sequence[int]) -> Applied:
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
         """C2's checks in their order."""
-        if machine.closed >= self.S:
-            return Applied(TooOld(0))
-        rows, name, first = machine.rows, self.id, self.writes[0][0]
-        own, barred, row, newest = rows.survey(head(first), name, self.S)
-        if own:
-            return Applied(Committed(own))
-        if barred:
-            return Applied(IsAborted())
-        if row is not None and row[:ID_BYTES] != name:
-            return locked(machine, intent_from(first, row))
+        if machine.min_start_ts >= self.start_ts:
+            return ApplyResult(StartTsTooOld(0))
+        mvcc, txn_id, first = machine.mvcc, self.txn_id, self.writes[0][0]
+        own_commit_ts, rolled_back, row, latest_ts = mvcc.check_write(encode_key(first), txn_id, self.start_ts)
+        if own_commit_ts:
+            return ApplyResult(Committed(own_commit_ts))
+        if rolled_back:
+            return ApplyResult(TxnAborted())
+        if row is not None and row[:TXN_ID_BYTES] != txn_id:
+            return locked_result(machine, decode_intent(first, row))
         for key, _ in self.writes[1:]:
-            row, latest = rows.standing(head(key))
-            if row is not None and row[:ID_BYTES] != name:
-                return locked(machine, intent_from(key, row))
-            newest = max(newest, latest)
-        refused = self._check_reads(machine, commit)
+            row, latest = mvcc.intent_and_latest(encode_key(key))
+            if row is not None and row[:TXN_ID_BYTES] != txn_id:
+                return locked_result(machine, decode_intent(key, row))
+            latest_ts = max(latest_ts, latest)
+        refused = self._refresh_reads(machine, commit_ts)
         if refused is not None:
             return refused
-        if newest >= commit:
-            return Applied(Pushed())
+        if latest_ts >= commit_ts:
+            return ApplyResult(TimestampPushed())
         for key, value in self.writes:
-            rows.put_version(head(key), commit, name, value)
-        return Applied(Committed(commit))
+            mvcc.put_version(encode_key(key), commit_ts, txn_id, value)
+        return ApplyResult(Committed(commit_ts))
 
-    def _check_reads(self, machine: RangeMachine, commit: int) -> Applied | None:
+    def _refresh_reads(self, machine: RangeStateMachine, commit_ts: int) -> ApplyResult | None:
         """Locked or Conflict because of V, of which at C = S nothing needs to be looked at (C1)."""
-        if commit == self.S:
+        if commit_ts == self.start_ts:
             return None
-        whole = self._reads_within(machine.start, machine.end)
-        assert whole, "a write above its S was proposed though part of V is elsewhere: the answer is Above"
-        found = changes(machine, self.reads, self.spans, self.S, commit, self.id)
+        valid = self._reads_within(machine.start, machine.end)
+        assert valid, "a write above its S was proposed though part of V is elsewhere: the answer is Above"
+        found = refresh_read_set(machine, self.reads, self.spans, self.start_ts, commit_ts, self.txn_id)
         if found.intent is not None:
-            return locked(machine, found.intent)
-        return None if found.key is None else Applied(Conflict(found.key))
+            return locked_result(machine, found.intent)
+        return None if found.changed_key is None else ApplyResult(ReadConflict(found.changed_key))
 
-    def release(self, memory: LeaderMemory, commit: int, commits: Sequence[int]) -> Sequence[bytes]:
+    def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
         """All of W."""
-        return [key for key, _ in self.writes if memory.release(key, commit)]
+        return [key for key, _ in self.writes if leader_state.release_write(key, commit_ts)]
 
 
-def changes(
-    machine: RangeMachine,
+def refresh_read_set(
+    machine: RangeStateMachine,
     reads: tuple[bytes, ...],
     spans: tuple[tuple[bytes, bytes], ...],
-    after: int,
-    at: int,
-    name: bytes,
-    most: int = maxsize,
-) -> Changes:
+    start_ts: int,
+    read_ts: int,
+    txn_id: bytes,
+    limit: int = maxsize,
+) -> RefreshResult:
     """What happened to this part of V, which is all in this range; of a span it looks at `most` keys."""
-    rows, changed, looks = machine.rows, None, 0
+    mvcc, changed, keys_scanned = machine.mvcc, None, 0
     for key in reads:
-        intent = rows.intent(key)
-        if intent is not None and intent.id != name and intent.commit <= at:
-            return Changes(intent, changed)
-        if changed is None and rows.changed(key, after, at, name):
+        intent = mvcc.get_intent(key)
+        if intent is not None and intent.txn_id != txn_id and intent.commit_ts <= read_ts:
+            return RefreshResult(intent, changed)
+        if changed is None and mvcc.has_changed(key, start_ts, read_ts, txn_id):
             changed = key
     for first, last in spans:
-        found = rows.changes(first, last, after, at, name, most)
-        changed, looks = changed or found.key, looks + found.looks
-        if found.intent is not None or found.more is not None:
-            return Changes(found.intent, changed, found.more, looks)
-    return Changes(None, changed, None, looks)
+        found = mvcc.refresh_span(first, last, start_ts, read_ts, txn_id, limit)
+        changed, keys_scanned = changed or found.changed_key, keys_scanned + found.keys_scanned
+        if found.intent is not None or found.resume_key is not None:
+            return RefreshResult(found.intent, changed, found.resume_key, keys_scanned)
+    return RefreshResult(None, changed, None, keys_scanned)
 
 
 # -- several ranges ------------------------------------------------------------------------------------------------
 
 
-class Prewrite(Command, Keyed, Message, frozen=True, tag=130):
+class Prewrite(RangeCommand, KeyedRequest, Message, frozen=True, tag=130):
     """C3: intents on these keys of W, all or none. Each of `writes` is (key, value or None, is the key in V?).
 
     `keys` are all of W where the primary is among the writes, else (). `inside`: V lies inside W.
     -> Prewritten, or the first of IsAborted, Conflict, Locked, Pushed that any key gives; or TooOld.
     """
 
-    id: bytes
-    S: int
-    age: int
-    A: int
+    txn_id: bytes
+    start_ts: int
+    priority: int
+    min_commit_ts: int
     writes: tuple[tuple[bytes, bytes | None, bool], ...]
     primary: bytes
-    keys: tuple[bytes, ...]
-    inside: bool
+    write_keys: tuple[bytes, ...]
+    reads_in_write_set: bool
 
     def check(self) -> None:
         """Its limits."""
-        require(is_id(self.id) and are_numbers(self.S, self.age, self.A), "a prewrite's id or times are wrong")
-        whole = bool(self.writes) and are_writes(self.writes)
-        require(whole, "a prewrite needs keys and values within the limits, in the order of the keys")
-        require(is_key(self.primary), "a prewrite's primary is wrong")
-        require(are_keys(self.keys, ascending=True), "the keys of the attempt are wrong")
+        require(
+            is_valid_txn_id(self.txn_id) and are_non_negative(self.start_ts, self.priority, self.min_commit_ts),
+            "a prewrite's id or times are wrong",
+        )
+        valid = bool(self.writes) and are_valid_writes(self.writes)
+        require(valid, "a prewrite needs keys and values within the limits, in the order of the keys")
+        require(is_valid_key(self.primary), "a prewrite's primary is wrong")
+        require(are_valid_keys(self.write_keys, ascending=True), "the keys of the attempt are wrong")
         keys = [key for key, _, _ in self.writes]
-        whole = not self.keys or (self.keys[0] == self.primary == keys[0])
-        require(whole and bool(self.keys) == (self.primary in keys), "the primary, and only it, carries all keys")
+        valid = not self.write_keys or (self.write_keys[0] == self.primary == keys[0])
+        require(valid and bool(self.write_keys) == (self.primary in keys), "the primary, and only it, carries all keys")
 
     @property
     def row_count(self) -> int:  # type: ignore[override]
@@ -215,65 +231,71 @@ class Prewrite(Command, Keyed, Message, frozen=True, tag=130):
         """Are its keys here?"""
         return start <= self.writes[0][0] and self.writes[-1][0] < end
 
-    def reach(self) -> tuple[bytes, bytes]:
+    def key_bounds(self) -> tuple[bytes, bytes]:
         """From the first key of W to the last."""
         return self.writes[0][0], self.writes[-1][0]
 
-    def admit(self, machine: RangeMachine, request: Request, now: float) -> Proposal | Answer | Wait:
+    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """F4, C6, a C_k for each key."""
-        return intents.admit(machine, request, now, _row(self), join_prewrites)
+        return intents.admit_prewrite(machine, request, now, _prewrite_fields(self), batch_prewrites)
 
-    def apply(self, machine: RangeMachine, commit: int, tick: int, commits: Sequence[int]) -> Applied:
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
         """Alone in its entry; else `Prewrites` does the same for all of them."""
-        applied = intents.apply(machine, _row(self), commits)
-        return Applied(_told(applied.reply), wait=applied.wait)
+        applied = intents.apply_prewrite(machine, _prewrite_fields(self), key_commit_ts)
+        return ApplyResult(_to_response(applied.reply), wait=applied.wait)
 
-    def release(self, memory: LeaderMemory, commit: int, commits: Sequence[int]) -> Sequence[bytes]:
+    def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
         """Its keys, each at its own C_k."""
-        return intents.release(memory, (_row(self),), commits)
+        return intents.release_prewrites(leader_state, (_prewrite_fields(self),), key_commit_ts)
 
 
-_row: Callable[[Prewrite], intents.Row] = attrgetter(*Prewrite.__struct_fields__)
+_prewrite_fields: Callable[[Prewrite], intents.PrewriteFields] = attrgetter(*Prewrite.__struct_fields__)
 
 
-def _told(reply: Any) -> Any:
+def _to_response(reply: Any) -> Any:
     """What the caller is told: the C_k as a message, a refusal as it is."""
-    return Prewritten(reply) if type(reply) is tuple else reply
+    return PrewriteResponse(reply) if type(reply) is tuple else reply
 
 
-class Prewrites(Message, frozen=True, tag=179):
+class PrewriteBatch(Message, frozen=True, tag=179):
     """The Prewrites of one step, in the log. `commits` are the C_k of all their keys, one behind another.
 
     They share an entry and nothing else: each is applied by itself, in order. Nobody sends this message.
     """
 
-    commits: tuple[int, ...]
+    key_commit_ts: tuple[int, ...]
     prewrites: tuple[Prewrite, ...]
 
     def within(self, start: bytes, end: bytes) -> bool:
         """They were admitted under the entry's span version, so all of their keys are inside."""
         return True
 
-    def apply(self, machine: RangeMachine, commit: int, tick: int, commits: Sequence[int]) -> Applied:
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
         """C3 for each."""
-        return intents.apply_all(machine, [_row(each) for each in self.prewrites], self.commits)
+        return intents.apply_prewrites(machine, [_prewrite_fields(each) for each in self.prewrites], self.key_commit_ts)
 
-    def outcomes(self, applied: Applied, shares: Sequence[Request]) -> Sequence[Applied]:
+    def split_results(self, applied: ApplyResult, batch: Sequence[Request]) -> Sequence[ApplyResult]:
         """The reply of each; all are refused alike where the whole entry was (M1)."""
-        waits = applied.waits
+        waits = applied.batch_waits
         if waits is None:
-            return [applied] * len(shares)
-        return [Applied(_told(one), wait=waits.get(place)) for place, one in enumerate(applied.reply)]
+            return [applied] * len(batch)
+        return [ApplyResult(_to_response(reply), wait=waits.get(index)) for index, reply in enumerate(applied.reply)]
 
-    def release(self, memory: LeaderMemory, commit: int, commits: Sequence[int]) -> Sequence[bytes]:
+    def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
         """All of their keys, each at its own C_k."""
-        return intents.release(memory, [_row(each) for each in self.prewrites], self.commits)
+        return intents.release_prewrites(
+            leader_state, [_prewrite_fields(each) for each in self.prewrites], self.key_commit_ts
+        )
 
 
-def join_prewrites(rows: Sequence[tuple[Proposal, Request]]) -> tuple[bytes, Prewrites]:
+def batch_prewrites(admitted: Sequence[tuple[Proposal, Request]]) -> tuple[bytes, PrewriteBatch]:
     """The entry of admitted Prewrites, and its message."""
-    first = len(stamp(0))  # the C_k stand behind what every stamp has
-    commits = b"".join([proposal.stamp[first:] for proposal, _ in rows])
-    prewrites: list[Prewrite] = [request.message for _, request in rows]  # type: ignore[misc]
-    joint = Prewrites(unpack(f">{len(commits) // 8}Q", commits), tuple(prewrites))
-    return stamp(rows[0][1].span) + encode(joint), joint
+    first = len(pack_entry_header(0))  # the C_k stand behind what every stamp has
+    key_commit_ts = b"".join([proposal.header[first:] for proposal, _ in admitted])
+    prewrites: list[Prewrite] = [request.message for _, request in admitted]  # type: ignore[misc]
+    batch = PrewriteBatch(unpack(f">{len(key_commit_ts) // 8}Q", key_commit_ts), tuple(prewrites))
+    return pack_entry_header(admitted[0][1].range_version) + encode(batch), batch

@@ -6,24 +6,24 @@ ranges/config.py. Read next: txn/commands.py.
 
 from dataclasses import dataclass
 
-from node.config import REQUEST_SECONDS
+from node.config import REQUEST_TIMEOUT_SECONDS
 
 TRANSACTION_KEYS_MAX = 100_000
 TRANSACTION_BYTES_MAX = 64 << 20
-WRITTEN_KEYS_BYTES_MAX = 5 << 20  # of one transaction: the intent on its primary names them all
+WRITE_SET_KEY_BYTES_MAX = 5 << 20  # of one transaction: the intent on its primary names them all
 SPANS_MAX = 4_096  # spans that one message may check
 
-DEADLINE_SECONDS = 10.0  # of an operation, where the user names none
+OPERATION_TIMEOUT_SECONDS = 10.0  # of an operation, where the user names none
 COMMIT_SECONDS_MAX = 90.0  # of a commit that takes many messages
-GRACE_SECONDS = 0.05  # C6: how long an attempt that holds intents waits for an older one
-PATIENCE_SECONDS = 3.0  # X3: how long a settler lets an owner be at work; longer than a failover
-PATIENCE_SECONDS_MAX = 30.0  # what a message may ask for
+WAIT_DIE_GRACE_SECONDS = 0.05  # C6: how long an attempt that holds intents waits for an older one
+TXN_LIVENESS_SECONDS = 3.0  # X3: how long a settler lets an owner be at work; longer than a failover
+TXN_LIVENESS_SECONDS_MAX = 30.0  # what a message may ask for
 
 RETENTION_SECONDS = 3_600.0
-COLLECT_EVERY_SECONDS = 600.0  # at most; a sixth of a retention that is short
-COLLECT_ROWS = 2_000  # rows that one Collect may remove
-SPAN_KEYS_MAX = 16_384  # of V, that one step looks through; a Write is one on each replica
-INTENTS_VISITS_MAX = 4_096  # keys that one Intents looks at
+GC_INTERVAL_SECONDS = 600.0  # at most; a sixth of a retention that is short
+GC_BATCH_ROWS = 2_000  # rows that one Collect may remove
+REFRESH_SPAN_KEYS_MAX = 16_384  # of V, that one step looks through; a Write is one on each replica
+INTENT_SCAN_KEYS_MAX = 4_096  # keys that one Intents looks at
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,28 +34,30 @@ class Retention:
     """
 
     seconds: float = RETENTION_SECONDS
-    every_seconds: float = COLLECT_EVERY_SECONDS
+    gc_interval_seconds: float = GC_INTERVAL_SECONDS
 
     def __post_init__(self) -> None:
-        if not 0 < self.every_seconds < self.seconds:
-            raise ValueError(f"{self.seconds} seconds cannot be kept and collected every {self.every_seconds} seconds")
+        if not 0 < self.gc_interval_seconds < self.seconds:
+            raise ValueError(
+                f"{self.seconds} seconds cannot be kept and collected every {self.gc_interval_seconds} seconds"
+            )
 
     @property
-    def stale_seconds(self) -> float:
+    def max_staleness_seconds(self) -> float:
         """No snapshot is older because it may be: it is still to be read."""
         return self.seconds / 6
 
 
-USUALLY_KEPT = Retention()
+DEFAULT_RETENTION = Retention()
 
 
-def keep(seconds: float) -> Retention:
+def retention_for(seconds: float) -> Retention:
     """A retention of so many seconds, collected as often as becomes it. Raises ValueError, or TypeError."""
     if not isinstance(seconds, (int, float)):
         raise TypeError(f"old versions are kept for a number of seconds, not for {seconds!r}")
-    return Retention(seconds, min(COLLECT_EVERY_SECONDS, seconds / 6))
+    return Retention(seconds, min(GC_INTERVAL_SECONDS, seconds / 6))
 
 
-assert GRACE_SECONDS < PATIENCE_SECONDS, "C6's grace is much shorter than X3's patience"
-assert PATIENCE_SECONDS < DEADLINE_SECONDS, "a waiter outlasts the owner that it waits for"
-assert DEADLINE_SECONDS <= REQUEST_SECONDS, "a node keeps a request as long as its caller waits"
+assert WAIT_DIE_GRACE_SECONDS < TXN_LIVENESS_SECONDS, "C6's grace is much shorter than X3's patience"
+assert TXN_LIVENESS_SECONDS < OPERATION_TIMEOUT_SECONDS, "a waiter outlasts the owner that it waits for"
+assert OPERATION_TIMEOUT_SECONDS <= REQUEST_TIMEOUT_SECONDS, "a node keeps a request as long as its caller waits"

@@ -13,36 +13,36 @@ from typing import Any, TypeVar, cast
 from mypy_extensions import mypyc_attr
 
 from node.disk_messages import DiskFull
-from node.flow import Flow, Gather, Send, Sleep
-from ranges.keys import USER
-from ranges.router import LOOKUP_RANGES, TRY_SECONDS, Call, Router
-from txn.committing import Committing, Names, not_read, out_of_time
-from txn.config import DEADLINE_SECONDS
+from node.flow import Coro, Gather, Send, Sleep
+from ranges.keys import USER_SPACE
+from ranges.router import LOOKUP_PREFETCH_RANGES, RPC_TIMEOUT_SECONDS, Router, SendResult
+from txn.committing import TxnCommitter, TxnIdGenerator, read_error, write_error
+from txn.config import OPERATION_TIMEOUT_SECONDS
 from txn.errors import Aborted, BadInput, Unavailable
 from txn.keyspace import Keyspace, check_value
-from txn.moments import Moments
-from txn.nearest import Nearest
+from txn.moments import SnapshotTimestamps
+from txn.nearest import ReplicaSelector
 from txn.puts import Put
-from txn.queries import Read
-from txn.replies import BelowSafe, Committed, IsAborted, TooOld, Values
-from txn.transaction import Calling, Row, Transaction
+from txn.queries import ReadRequest
+from txn.replies import BelowSafePoint, Committed, ReadResponse, StartTsTooOld, TxnAborted
+from txn.transaction import KvTransaction, Row, SendQuery
 
 BACKOFF_SECONDS_MIN = 0.005
 BACKOFF_SECONDS_MAX = 0.5
-LOAD_BYTES = 256 << 10  # keys and values of one message of a load
-LOAD_ROWS = 2_000  # rows of one message of a load
-LOADS_AT_ONCE = 8
+BULK_BATCH_BYTES = 256 << 10  # keys and values of one message of a load
+BULK_BATCH_ROWS = 2_000  # rows of one message of a load
+BULK_CONCURRENCY = 8
 
 T = TypeVar("T")
 
 
-def backoff(failures: int, chance: Callable[[], float]) -> float:
+def backoff_seconds(failures: int, rng: Callable[[], float]) -> float:
     """Seconds to wait after so many failures: longer each time, by chance."""
-    return min(BACKOFF_SECONDS_MAX, BACKOFF_SECONDS_MIN * 2.0 ** min(failures, 16)) * (0.5 + chance())
+    return min(BACKOFF_SECONDS_MAX, BACKOFF_SECONDS_MIN * 2.0 ** min(failures, 16)) * (0.5 + rng())
 
 
 @mypyc_attr(serializable=True)  # so that it can be copied
-class Database:
+class KvDatabase:
     """Operations on one space of keys.
 
     1. Nothing that may have happened is ever sent again under another id.
@@ -50,262 +50,279 @@ class Database:
     """
 
     def __init__(
-        self, router: Router, space: bytes = USER, seconds: float = DEADLINE_SECONDS, nearest: bool = False
+        self,
+        router: Router,
+        space: bytes = USER_SPACE,
+        timeout: float = OPERATION_TIMEOUT_SECONDS,
+        nearest: bool = False,
     ) -> None:
         self.router = router
-        self.space = Keyspace(space)
-        self.seconds = seconds
-        self._names = Names(router.chance)
-        self._committing = Committing(router, self._names)
+        self.keyspace = Keyspace(space)
+        self.timeout = timeout
+        self._txn_ids = TxnIdGenerator(router.rng)
+        self._committer = TxnCommitter(router, self._txn_ids)
         self._nearest = nearest
-        self._call_near: Calling = Nearest(router, past=False).call
-        self._call_past: Calling = Nearest(router, past=True).call
-        self._call: Calling = self._call_near if nearest else router.call
-        self._moments = Moments(router)
+        self._call_nearest: SendQuery = ReplicaSelector(router, stale_read=False).call
+        self._call_stale: SendQuery = ReplicaSelector(router, stale_read=True).call
+        self._call: SendQuery = self._call_nearest if nearest else router.call
+        self._snapshot_times = SnapshotTimestamps(router)
 
-    def ranges_of(self, start: bytes, end: bytes) -> Flow[list[int]]:
+    def group_ids_for_span(self, start: bytes, end: bytes) -> Coro[list[int]]:
         """The numbers of the ranges that hold [start, end), as group 0 knows them now. Raises Unavailable."""
-        key, last, router = self.space.bound(start), self.space.bound(end), self.router
+        key, last, router = self.keyspace.range_bound(start), self.keyspace.range_bound(end), self.router
         found: list[int] = []
         while key < last:
-            descriptor = yield from router.locate(key, self.seconds)
+            descriptor = yield from router.locate(key, self.timeout)
             if descriptor is None:
                 raise Unavailable("nobody said in time which range holds a key")
-            for _ in range(LOOKUP_RANGES):  # what came with the answer
-                found.append(descriptor.group)
+            for _ in range(LOOKUP_PREFETCH_RANGES):  # what came with the answer
+                found.append(descriptor.group_id)
                 key = descriptor.end
-                descriptor = router.directory.find(key) if key < last else None
+                descriptor = router.range_cache.find(key) if key < last else None
                 if descriptor is None:
                     break
         return found
 
-    def within(self, space: bytes) -> "Database":
+    def with_keyspace(self, space: bytes) -> "KvDatabase":
         """The same, on another space of keys."""
         other = copy(self)
-        other.space = Keyspace(space)
+        other.keyspace = Keyspace(space)
         return other
 
     @property
-    def commits(self) -> bool:
+    def is_committing(self) -> bool:
         """Is the commit of a transaction under way?"""
-        return self._committing.under_way > 0
+        return self._committer.in_flight > 0
 
     # -- one-shots ---------------------------------------------------------------------------------------------------
 
-    def get(self, key: bytes) -> Flow[bytes | None]:
+    def get(self, key: bytes) -> Coro[bytes | None]:
         """The value, or None. Raises Unavailable."""
-        own = self.space.key(key)
+        range_key = self.keyspace.range_key(key)
         router = self.router
-        directory = router.directory
-        message = Read((own,), 0)
-        found = None if self._nearest else directory.find(own)
+        range_cache = router.range_cache
+        message = ReadRequest((range_key,), 0)
+        found = None if self._nearest else range_cache.find(range_key)
         if found is not None:
-            node = directory.leaders.get(found.group)
+            node = range_cache.leaders.get(found.group_id)
             if node is not None:
-                reply = yield Send(node, found.group, found.span_version, message, TRY_SECONDS)
-                if type(reply) is Values:
-                    router.hear(reply.at)
+                reply = yield Send(node, found.group_id, found.range_version, message, RPC_TIMEOUT_SECONDS)
+                if type(reply) is ReadResponse:
+                    router.observe_timestamp(reply.read_ts)
                     return reply.values[0]
-                router.note(found, node, reply)
-        return (yield from self._get(own, message))
+                router.record_failure(found, node, reply)
+        return (yield from self._get_with_retry(range_key, message))
 
-    def _get(self, own: bytes, message: Read) -> Flow[bytes | None]:
+    def _get_with_retry(self, range_key: bytes, message: ReadRequest) -> Coro[bytes | None]:
         """A one-shot get whose first copy was not answered, or was none."""
         router = self.router
-        until = router.now() + self.seconds
+        deadline = router.now() + self.timeout
         while True:
-            call = yield from self._call(own, message, until - router.now())
-            if type(call.reply) is Values:
-                router.hear(call.reply.at)
-                value: bytes | None = call.reply.values[0]
+            result = yield from self._call(range_key, message, deadline - router.now())
+            if type(result.reply) is ReadResponse:
+                router.observe_timestamp(result.reply.read_ts)
+                value: bytes | None = result.reply.values[0]
                 return value
-            if type(call.reply) is not BelowSafe:
-                raise not_read(call)
+            if type(result.reply) is not BelowSafePoint:
+                raise read_error(result)
 
-    def get_together(self, first: bytes, second: bytes) -> Flow[tuple[bytes | None, ...] | None]:
+    def get_pair(self, first: bytes, second: bytes) -> Coro[tuple[bytes | None, ...] | None]:
         """The values of two keys, of one moment, by a single message.
 
         None: they lie in two ranges, or whoever was asked gave none. Then ask again, in a transaction.
         """
-        wish = self.together(first, second)
-        if wish is None:
+        instruction = self.pair_read(first, second)
+        if instruction is None:
             return None
-        reply = yield wish
-        values = self.values_in(reply)
-        found = self.router.directory.find(cast(Read, wish.message).keys[0]) if values is None else None
+        reply = yield instruction
+        values = self.values_from_reply(reply)
+        found = (
+            self.router.range_cache.find(cast(ReadRequest, instruction.message).write_keys[0])
+            if values is None
+            else None
+        )
         if found is not None:
-            self.router.note(found, wish.node, reply)
+            self.router.record_failure(found, instruction.node, reply)
         return values
 
-    def together(self, first: bytes, second: bytes) -> Send | None:
+    def pair_read(self, first: bytes, second: bytes) -> Send | None:
         """The message that asks for the values of two keys, of one moment; None if they lie in two ranges.
 
         The keys are within the limits.
         """
-        one, other = self.space.prefix + first, self.space.prefix + second
-        directory = self.router.directory
-        found = None if self._nearest else directory.find(one)
+        one, other = self.keyspace.prefix + first, self.keyspace.prefix + second
+        range_cache = self.router.range_cache
+        found = None if self._nearest else range_cache.find(one)
         if found is None or not found.start <= other < found.end:
             return None
-        node = directory.leaders.get(found.group)
+        node = range_cache.leaders.get(found.group_id)
         if node is None:
             return None
-        return Send(node, found.group, found.span_version, Read((one, other), 0), TRY_SECONDS)
+        return Send(node, found.group_id, found.range_version, ReadRequest((one, other), 0), RPC_TIMEOUT_SECONDS)
 
-    def values_in(self, reply: Any) -> tuple[bytes | None, ...] | None:
+    def values_from_reply(self, reply: Any) -> tuple[bytes | None, ...] | None:
         """The values that a one-shot read gave, if it did."""
-        if type(reply) is not Values:
+        if type(reply) is not ReadResponse:
             return None
-        self.router.hear(reply.at)
+        self.router.observe_timestamp(reply.read_ts)
         return reply.values
 
-    def put(self, key: bytes, value: bytes) -> Flow[int]:
+    def put(self, key: bytes, value: bytes) -> Coro[int]:
         """Write it; returns the commit timestamp. Raises Aborted, OutcomeUnknown or Unavailable."""
         check_value(value)
-        return self._put(self.space.key(key), value)
+        return self._put(self.keyspace.range_key(key), value)
 
-    def delete(self, key: bytes) -> Flow[int]:
+    def delete(self, key: bytes) -> Coro[int]:
         """Remove it, whether it is there or not; like `put`."""
-        return self._put(self.space.key(key), None)
+        return self._put(self.keyspace.range_key(key), None)
 
-    def _put(self, key: bytes, value: bytes | None) -> Flow[int]:
+    def _put(self, key: bytes, value: bytes | None) -> Coro[int]:
         router = self.router
-        if router.has_rested and (yield from router.ticks(1, self.seconds)) is None:
+        if router.is_timestamp_stale and (yield from router.get_timestamps(1, self.timeout)) is None:
             raise Unavailable("nobody gave a timestamp in time")
-        name, born = self._names.next(), router.told
-        message = Put(name, born, key, value)
-        found = router.directory.find(key)
-        node = None if found is None else router.directory.leaders.get(found.group)
+        txn_id, created_ts = self._txn_ids.next(), router.latest_ts
+        message = Put(txn_id, created_ts, key, value)
+        found = router.range_cache.find(key)
+        node = None if found is None else router.range_cache.leaders.get(found.group_id)
         if found is None or node is None:
-            return (yield from self._put_again(message, Call()))
-        reply = yield Send(node, found.group, found.span_version, message, TRY_SECONDS)
+            return (yield from self._put_with_retry(message, SendResult()))
+        reply = yield Send(node, found.group_id, found.range_version, message, RPC_TIMEOUT_SECONDS)
         if type(reply) is Committed:
-            router.hear(reply.commit)
-            return reply.commit
-        router.note(found, node, reply)
-        return (yield from self._put_again(message, Call(open=int(reply is None), span=found.span_version)))
+            router.observe_timestamp(reply.commit_ts)
+            return reply.commit_ts
+        router.record_failure(found, node, reply)
+        return (
+            yield from self._put_with_retry(
+                message, SendResult(ambiguous=int(reply is None), range_version=found.range_version)
+            )
+        )
 
-    def _put_again(self, message: Put, call: Call) -> Flow[int]:
+    def _put_with_retry(self, message: Put, result: SendResult) -> Coro[int]:
         """C2a after a first copy that was not carried out, as far as is known, or none."""
-        router, refused = self.router, False
-        until = router.now() + self.seconds
+        router, contended = self.router, False
+        deadline = router.now() + self.timeout
         while True:
-            call = yield from router.call(message.key, message, until - router.now(), call=call)
-            match call.reply:
-                case Committed(commit):
-                    router.hear(commit)
-                    return commit
-                case IsAborted():
+            result = yield from router.call(message.key, message, deadline - router.now(), result=result)
+            match result.reply:
+                case Committed(commit_ts):
+                    router.observe_timestamp(commit_ts)
+                    return commit_ts
+                case TxnAborted():
                     raise Aborted("the write was barred: try again")
-                case TooOld(tick):
+                case StartTsTooOld(ts):
                     # F4. A new id may be made only when nothing of this one can happen any more.
                     stands = (
-                        (yield from self._committing.bar(message.key, message.id, message.born)) if call.open else 0
+                        (yield from self._committer.rollback_key(message.key, message.txn_id, message.created_ts))
+                        if result.ambiguous
+                        else 0
                     )
                     if stands:
                         return stands
-                    router.hear(tick)
-                    message, call = Put(self._names.next(), router.told, message.key, message.value), Call()
+                    router.observe_timestamp(ts)
+                    message, result = (
+                        Put(self._txn_ids.next(), router.latest_ts, message.key, message.value),
+                        SendResult(),
+                    )
                 case None | DiskFull():
-                    raise out_of_time(call, refused)
+                    raise write_error(result, contended)
                 case _:
-                    refused = True  # Locked or Pushed: the same again (F1)
+                    contended = True  # Locked or Pushed: the same again (F1)
 
     # -- several keys ------------------------------------------------------------------------------------------------
 
-    def begin(self, age: int = 0) -> Transaction:
+    def begin(self, priority: int = 0) -> KvTransaction:
         """A transaction; `age` is that of the attempt before it, if this one tries again."""
-        call = self._call_near if self._nearest else None
-        return Transaction(self.router, self._committing, self.space, self.seconds, age, call=call)
+        send = self._call_nearest if self._nearest else None
+        return KvTransaction(self.router, self._committer, self.keyspace, self.timeout, priority, send_query=send)
 
-    def snapshot(self, at: object = None, staleness: object = 0.0) -> Flow[Transaction]:
+    def snapshot(self, read_ts: object = None, staleness: object = 0.0) -> Coro[KvTransaction]:
         """What only reads, as of a time, wherever a replica is near (txn/nearest.py).
 
         The time is the end of the tick in `at`, or such that all is seen that was acknowledged more than `staleness`
         seconds ago (ranges/placement/moments.py). Raises BadInput, also for a time to come, or Unavailable.
         """
-        if at is None:
-            time = yield from self._moments.ago(staleness, self.seconds)
+        if read_ts is None:
+            time = yield from self._snapshot_times.for_staleness(staleness, self.timeout)
         elif staleness:
             raise BadInput("a snapshot is taken at a time, or with a staleness, not both")
         else:
-            time = yield from self._moments.passed(at, self.seconds)
-        call = self._call_near if at is None and not staleness else self._call_past
-        return Transaction(self.router, self._committing, self.space, self.seconds, at=time, call=call)
+            time = yield from self._snapshot_times.for_timestamp(read_ts, self.timeout)
+        send = self._call_nearest if read_ts is None and not staleness else self._call_stale
+        return KvTransaction(self.router, self._committer, self.keyspace, self.timeout, read_ts=time, send_query=send)
 
-    def get_many(self, keys: Iterable[bytes]) -> Flow[list[bytes | None]]:
+    def get_many(self, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
         """The values, in the order of the keys, of one moment."""
         return self.begin().get_many(keys)
 
     def scan(
         self, start: bytes = b"", end: bytes | None = None, limit: int | None = None, reverse: bool = False
-    ) -> Flow[list[Row]]:
+    ) -> Coro[list[Row]]:
         """The rows with start <= key < end (None: to the last), of one moment, at most `limit`."""
         return self.begin().scan(start, end, limit, reverse)
 
-    def run(self, body: Callable[[Transaction], Flow[T]], seconds: float | None = None) -> Flow[T]:
+    def run(self, body: Callable[[KvTransaction], Coro[T]], timeout: float | None = None) -> Coro[T]:
         """Run a transaction's body and commit; only what was Aborted is tried again, with the age that it had."""
         router = self.router
-        until = router.now() + (self.seconds if seconds is None else seconds)
-        age = failures = 0
+        deadline = router.now() + (self.timeout if timeout is None else timeout)
+        priority = failures = 0
         while True:
-            transaction = self.begin(age)
+            transaction = self.begin(priority)
             try:
                 result = yield from body(transaction)
                 yield from transaction.commit()
                 return result
             except Aborted:
                 transaction.rollback()
-                if router.now() >= until:
+                if router.now() >= deadline:
                     raise
-            age, failures = transaction.age, failures + 1
-            yield Sleep(backoff(failures, router.chance))
+            priority, failures = transaction.priority, failures + 1
+            yield Sleep(backoff_seconds(failures, router.rng))
 
-    def load(self, rows: Iterable[Row]) -> Flow[int]:
+    def bulk_load(self, rows: Iterable[Row]) -> Coro[int]:
         """Write many rows, each message of them atomic, all together not; fastest when they ascend by key.
 
         Returns their number. On OutcomeUnknown or Unavailable some rows may stand already; loading the same rows again
         is safe. Of a key that comes twice either row may stand.
         """
-        loads = _cut(rows)
-        counts = yield from Gather(tuple([self._load_on(loads) for _ in range(LOADS_AT_ONCE)]))
+        batches = _batch_rows(rows)
+        counts = yield from Gather(tuple([self._bulk_worker(batches) for _ in range(BULK_CONCURRENCY)]))
         return sum(counts)
 
-    def _load_on(self, loads: Generator[dict[bytes, bytes], None, None]) -> Flow[int]:
+    def _bulk_worker(self, batches: Generator[dict[bytes, bytes], None, None]) -> Coro[int]:
         """Take one load after the other, as others do beside this one; the number of rows taken here."""
         stands = 0
         try:
-            for some in loads:
-                yield from self._load(some)
-                stands += len(some)
+            for batch in batches:
+                yield from self._write_batch(batch)
+                stands += len(batch)
         finally:
-            loads.close()  # after a failure the others end with what they have begun
+            batches.close()  # after a failure the others end with what they have begun
         return stands
 
-    def _load(self, rows: dict[bytes, bytes]) -> Flow[None]:
+    def _write_batch(self, rows: dict[bytes, bytes]) -> Coro[None]:
         """Blind transactions, one for each range."""
-        keys = [self.space.key(key) for key in sorted(rows)]
-        groups = yield from self.router.group(keys, bytes, len, LOAD_BYTES)
+        keys = [self.keyspace.range_key(key) for key in sorted(rows)]
+        groups = yield from self.router.batch_by_range(keys, bytes, len, BULK_BATCH_BYTES)
         for group in groups:
             yield from self.run(partial(_put_all, [(key[1:], rows[key[1:]]) for key in group]))
 
 
-def _put_all(rows: Iterable[Row], transaction: Transaction) -> Flow[None]:
+def _put_all(rows: Iterable[Row], transaction: KvTransaction) -> Coro[None]:
     for key, value in rows:
         transaction.put(key, value)
     yield from ()
 
 
-def _cut(rows: Iterable[Row]) -> Generator[dict[bytes, bytes], None, None]:
+def _batch_rows(rows: Iterable[Row]) -> Generator[dict[bytes, bytes], None, None]:
     """Rows in portions of limited size."""
-    some: dict[bytes, bytes] = {}
+    batch: dict[bytes, bytes] = {}
     size = 0
     for key, value in rows:
         check_value(value)
-        if some and (len(some) >= LOAD_ROWS or size + len(key) + len(value) > LOAD_BYTES):
-            yield some
-            some, size = {}, 0
-        some[key] = value
+        if batch and (len(batch) >= BULK_BATCH_ROWS or size + len(key) + len(value) > BULK_BATCH_BYTES):
+            yield batch
+            batch, size = {}, 0
+        batch[key] = value
         size += len(key) + len(value)
-    if some:
-        yield some
+    if batch:
+        yield batch

@@ -9,31 +9,32 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from node.flow import Flow
-from txn.database import Database
+from node.flow import Coro
+from txn.database import KvDatabase
 from txn.errors import ArgosyError
-from txn.transaction import Transaction
+from txn.transaction import KvTransaction
 
-MARKERS: Final = b"\x20\x21\x03"  # The prefix of the markers in the SQL key space (sql_lite_frontend/keys.py).
+# The prefix of the markers in the SQL key space (sql_lite_frontend/keys.py).
+DROP_MARKER_PREFIX: Final = b"\x20\x21\x03"
 PREFIX_END: Final = b"\xff"
 ROWS_PER_TRANSACTION: Final = 500
 
 
-class DroppedRows:
+class DroppedTableCleaner:
     """The removals that sessions have left unfinished."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: KvDatabase) -> None:
         self._database = database
         self._seen: set[bytes] = set()
         self._running = False
 
-    def resume(self) -> Flow[None]:
+    def resume(self) -> Coro[None]:
         """Continue the removals whose markers existed at the previous call. Newer ones are left to their sessions."""
         if self._running:
             return
         self._running = True
         with suppress(ArgosyError):  # The disk is full again, or a range is unavailable. The next call continues.
-            markers = yield from self._database.scan(MARKERS, MARKERS + PREFIX_END)
+            markers = yield from self._database.scan(DROP_MARKER_PREFIX, DROP_MARKER_PREFIX + PREFIX_END)
             seen, self._seen = self._seen, {marker for marker, _ in markers}
             for marker, prefix in markers:
                 start = prefix if marker in seen else None
@@ -42,11 +43,11 @@ class DroppedRows:
         self._running = False
 
 
-def _remove_page(marker: bytes, prefix: bytes, start: bytes, transaction: Transaction) -> Flow[bytes | None]:
+def _remove_page(marker: bytes, prefix: bytes, start: bytes, transaction: KvTransaction) -> Coro[bytes | None]:
     """Delete the next rows, and the marker with the last of them. Returns the key at which to continue."""
-    page = yield from transaction.page(start, prefix + PREFIX_END, ROWS_PER_TRANSACTION)
+    page = yield from transaction.scan_page(start, prefix + PREFIX_END, ROWS_PER_TRANSACTION)
     for key, _ in page.rows:
         transaction.delete(key)
-    if page.more is None:
+    if page.resume_key is None:
         transaction.delete(marker)
-    return page.more
+    return page.resume_key

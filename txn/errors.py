@@ -6,7 +6,7 @@ stop (node/errors.py).
 Read next: txn/database.py.
 """
 
-TOO_OLD = (
+SNAPSHOT_TOO_OLD_MESSAGE = (
     "it reads a moment older than what is still kept, which is an hour unless the nodes were told otherwise "
     "(retention_seconds): begin again, and do less in one transaction or scan, or have more kept"
 )

@@ -7,156 +7,177 @@ rows (ranges/mvcc.py) nor leader memory (ranges/floors.py). Read next: txn/endin
 from collections.abc import Callable, Hashable, Sequence
 from typing import Any
 
-from node.machine import Answer, Applied, Proposal, Request, Wait
-from ranges.config import ID_BYTES, SETTLE_WAIT_SECONDS
-from ranges.floors import LeaderMemory
-from ranges.keys import head
-from ranges.machine import RangeMachine
+from node.machine import Answer, ApplyResult, Proposal, Request, Wait
+from ranges.config import INTENT_WAIT_SECONDS, TXN_ID_BYTES
+from ranges.floors import RangeLeaderState
+from ranges.keys import encode_key
+from ranges.machine import RangeStateMachine
 from ranges.messages import Intent
-from ranges.mvcc import intent_from
-from txn.config import GRACE_SECONDS
-from txn.replies import Conflict, IsAborted, Locked, Pushed, TooOld
+from ranges.mvcc import decode_intent
+from txn.config import WAIT_DIE_GRACE_SECONDS
+from txn.replies import Locked, ReadConflict, StartTsTooOld, TimestampPushed, TxnAborted
 
-Row = tuple[
+PrewriteFields = tuple[
     bytes, int, int, int, tuple[tuple[bytes, bytes | None, bool], ...], bytes, tuple[bytes, ...], bool
 ]  # the fields of a Prewrite
-Joins = Callable[[Sequence[Any]], tuple[bytes, Any]]
-Refusal = IsAborted | Conflict | Locked | Pushed
+BatchBuilder = Callable[[Sequence[Any]], tuple[bytes, Any]]
+PrewriteError = TxnAborted | ReadConflict | Locked | TimestampPushed
 
-_REFUSALS = (IsAborted, Conflict, Locked, Pushed)  # in the order in which they are told
+_ERROR_PRECEDENCE = (TxnAborted, ReadConflict, Locked, TimestampPushed)  # in the order in which they are told
 
 
 # -- waiting -------------------------------------------------------------------------------------------------------
 
 
-def is_older(age: int, name: bytes, intent: Intent) -> bool:
+def is_older(priority: int, txn_id: bytes, intent: Intent) -> bool:
     """C6: is this attempt older than the intent's, so that it may wait for it?"""
-    return (age, name) < (intent.age, intent.id)
+    return (priority, txn_id) < (intent.priority, intent.txn_id)
 
 
-def locked(machine: RangeMachine, intent: Intent, seconds: float = SETTLE_WAIT_SECONDS) -> Applied:
+def locked_result(machine: RangeStateMachine, intent: Intent, timeout: float = INTENT_WAIT_SECONDS) -> ApplyResult:
     """Refuse because of an intent; a leader holds the reply back until it has seen to the settling."""
-    wait = None if machine.memory is None else machine.wait_settled(intent, seconds)
-    return Applied(Locked(intent), wait=wait)
+    wait = None if machine.leader_state is None else machine.wait_for_intent(intent, timeout)
+    return ApplyResult(Locked(intent), wait=wait)
 
 
-def wait_or_give_way(
-    machine: RangeMachine, intent: Intent, age: int, name: bytes, request: Request, now: float
+def wait_or_die(
+    machine: RangeStateMachine, intent: Intent, priority: int, txn_id: bytes, request: Request, now: float
 ) -> Answer | Wait:
     """C6 for an attempt that holds intents: wait for a younger one; for an older one until the grace is over."""
-    if is_older(age, name, intent):
-        return machine.wait_settled(intent)
-    left = request.since + GRACE_SECONDS - now
-    return machine.wait_settled(intent, left) if left > 0 else Answer(Locked(intent))
+    if is_older(priority, txn_id, intent):
+        return machine.wait_for_intent(intent)
+    remaining = request.arrived_at + WAIT_DIE_GRACE_SECONDS - now
+    return machine.wait_for_intent(intent, remaining) if remaining > 0 else Answer(Locked(intent))
 
 
 # -- landing -------------------------------------------------------------------------------------------------------
 
 
-def admit(machine: RangeMachine, request: Request, now: float, prewrite: Row, joins: Joins) -> Proposal | Answer | Wait:
+def admit_prewrite(
+    machine: RangeStateMachine, request: Request, now: float, prewrite: PrewriteFields, build_batch: BatchBuilder
+) -> Proposal | Answer | Wait:
     """F4, C6, a C_k for each key."""
-    name, start, age, least, writes, _, _, _ = prewrite
-    if machine.closed >= start:
-        return Answer(TooOld(0))
-    memory, commits = machine.leading, []
+    txn_id, start_ts, priority, min_commit_ts, writes, _, _, _ = prewrite
+    if machine.min_start_ts >= start_ts:
+        return Answer(StartTsTooOld(0))
+    leader_state, key_commit_ts = machine.active_leader_state, []
     for key, _, _ in writes:
-        row, newest = machine.rows.standing(head(key))
-        if row is not None and row[:ID_BYTES] != name:
-            return wait_or_give_way(machine, intent_from(key, row), age, name, request, now)
-        commit = memory.choose(key, least, start, newest)
-        if not commit:
-            return Answer(Pushed())
-        commits.append(commit)
-    for (key, _, _), commit in zip(writes, commits, strict=True):
-        memory.register(key, commit)
-    return Proposal(machine.propose(request, 0, commits).stamp, joins)
+        row, latest_ts = machine.mvcc.intent_and_latest(encode_key(key))
+        if row is not None and row[:TXN_ID_BYTES] != txn_id:
+            return wait_or_die(machine, decode_intent(key, row), priority, txn_id, request, now)
+        commit_ts = leader_state.choose_commit_ts(key, min_commit_ts, start_ts, latest_ts)
+        if not commit_ts:
+            return Answer(TimestampPushed())
+        key_commit_ts.append(commit_ts)
+    for (key, _, _), commit_ts in zip(writes, key_commit_ts, strict=True):
+        leader_state.register_write(key, commit_ts)
+    return Proposal(machine.propose(request, 0, key_commit_ts).header, build_batch)
 
 
-def apply(machine: RangeMachine, prewrite: Row, commits: Sequence[int]) -> Applied:
+def apply_prewrite(machine: RangeStateMachine, prewrite: PrewriteFields, key_commit_ts: Sequence[int]) -> ApplyResult:
     """C3's checks in their order for each key; then all of its intents, or none. The reply is the C_k, or why not."""
-    name, start, age, _, writes, primary, keys, inside = prewrite
-    if machine.closed >= start:
-        return Applied(TooOld(0))
-    aborted = machine.start <= primary < machine.end and machine.rows.verdict(primary, name) == 0
-    given: list[int] = []
-    refusals: list[Refusal] = []
-    for (key, _, read), chosen in zip(writes, commits, strict=True):
-        had = _check(machine, name, start, key, read, chosen, aborted)
-        if isinstance(had, int):
-            given.append(had)
+    txn_id, start_ts, priority, _, writes, primary, keys, reads_in_write_set = prewrite
+    if machine.min_start_ts >= start_ts:
+        return ApplyResult(StartTsTooOld(0))
+    aborted = machine.start <= primary < machine.end and machine.mvcc.get_txn_record(primary, txn_id) == 0
+    assigned: list[int] = []
+    errors: list[PrewriteError] = []
+    for (key, _, was_read), chosen in zip(writes, key_commit_ts, strict=True):
+        outcome = _check_key(machine, txn_id, start_ts, key, was_read, chosen, aborted)
+        if isinstance(outcome, int):
+            assigned.append(outcome)
         else:
-            refusals.append(had)
-    if refusals:
-        return _refused(machine, age, name, min(refusals, key=_rank))
-    for place, chosen in enumerate(commits):
-        if not given[place]:
-            given[place] = chosen
+            errors.append(outcome)
+    if errors:
+        return _error_result(machine, priority, txn_id, min(errors, key=_error_rank))
+    for place, chosen in enumerate(key_commit_ts):
+        if not assigned[place]:
+            assigned[place] = chosen
             key, value, _ = writes[place]
-            whole = key == primary
-            intent = Intent(key, name, start, age, chosen, primary, keys if whole else (), inside and whole)
-            machine.rows.put_intent(intent, value)
-    return Applied(tuple(given))
+            is_primary = key == primary
+            intent = Intent(
+                key,
+                txn_id,
+                start_ts,
+                priority,
+                chosen,
+                primary,
+                keys if is_primary else (),
+                reads_in_write_set and is_primary,
+            )
+            machine.mvcc.put_intent(intent, value)
+    return ApplyResult(tuple(assigned))
 
 
-def _check(
-    machine: RangeMachine, name: bytes, start: int, key: bytes, read: bool, commit: int, aborted: bool
-) -> int | Refusal:
+def _check_key(
+    machine: RangeStateMachine, txn_id: bytes, start_ts: int, key: bytes, was_read: bool, commit_ts: int, aborted: bool
+) -> int | PrewriteError:
     """What one key says: the C_k that it already has, 0 for a place to put the intent, or why not."""
-    own, barred, row, newest = machine.rows.survey(head(key), name, start)
-    if row is not None and row[:ID_BYTES] == name:
-        return intent_from(key, row).commit
-    if own:
-        return own
-    if barred or aborted:
-        return IsAborted()
+    own_commit_ts, rolled_back, row, latest_ts = machine.mvcc.check_write(encode_key(key), txn_id, start_ts)
+    if row is not None and row[:TXN_ID_BYTES] == txn_id:
+        return decode_intent(key, row).commit_ts
+    if own_commit_ts:
+        return own_commit_ts
+    if rolled_back or aborted:
+        return TxnAborted()
     if row is not None:
-        return Locked(intent_from(key, row))
-    if read and newest > start:
-        return Conflict(key)
-    return Pushed() if newest >= commit else 0
+        return Locked(decode_intent(key, row))
+    if was_read and latest_ts > start_ts:
+        return ReadConflict(key)
+    return TimestampPushed() if latest_ts >= commit_ts else 0
 
 
-def _refused(machine: RangeMachine, age: int, name: bytes, reply: Refusal) -> Applied:
+def _error_result(machine: RangeStateMachine, priority: int, txn_id: bytes, reply: PrewriteError) -> ApplyResult:
     if not isinstance(reply, Locked):
-        return Applied(reply)
-    return locked(machine, reply.intent, SETTLE_WAIT_SECONDS if is_older(age, name, reply.intent) else GRACE_SECONDS)
+        return ApplyResult(reply)
+    return locked_result(
+        machine,
+        reply.intent,
+        INTENT_WAIT_SECONDS if is_older(priority, txn_id, reply.intent) else WAIT_DIE_GRACE_SECONDS,
+    )
 
 
-def _rank(refusal: Refusal) -> int:
-    return _REFUSALS.index(type(refusal))
+def _error_rank(error: PrewriteError) -> int:
+    return _ERROR_PRECEDENCE.index(type(error))
 
 
-def apply_all(machine: RangeMachine, prewrites: Sequence[Row], commits: Sequence[int]) -> Applied:
+def apply_prewrites(
+    machine: RangeStateMachine, prewrites: Sequence[PrewriteFields], key_commit_ts: Sequence[int]
+) -> ApplyResult:
     """Each by itself, in order; `commits` are the C_k of all their keys. The reply holds that of each."""
-    said: list[Any] = []
+    replies: list[Any] = []
     waits: dict[int, Wait] = {}
     first = 0
     for prewrite in prewrites:
         last = first + len(prewrite[4])
-        applied = apply(machine, prewrite, commits[first:last])
+        applied = apply_prewrite(machine, prewrite, key_commit_ts[first:last])
         first = last
         if applied.wait is not None:
-            waits[len(said)] = applied.wait
-        said.append(applied.reply)
-    return Applied(said, waits=waits)
+            waits[len(replies)] = applied.wait
+        replies.append(applied.reply)
+    return ApplyResult(replies, batch_waits=waits)
 
 
-def release(memory: LeaderMemory, prewrites: Sequence[Row], commits: Sequence[int]) -> Sequence[bytes]:
+def release_prewrites(
+    leader_state: RangeLeaderState, prewrites: Sequence[PrewriteFields], key_commit_ts: Sequence[int]
+) -> Sequence[bytes]:
     """Give back all of their keys, each at its own C_k; those that somebody waits for."""
     keys = [key for prewrite in prewrites for key, _, _ in prewrite[4]]
-    return [key for key, chosen in zip(keys, commits, strict=True) if memory.release(key, chosen)]
+    return [key for key, chosen in zip(keys, key_commit_ts, strict=True) if leader_state.release_write(key, chosen)]
 
 
 # -- settling ------------------------------------------------------------------------------------------------------
 
 
-def settle(machine: RangeMachine, keys: Sequence[bytes], ids: bytes, commits: Sequence[int]) -> list[Hashable]:
+def resolve_intents(
+    machine: RangeStateMachine, keys: Sequence[bytes], txn_ids: bytes, key_commit_ts: Sequence[int]
+) -> list[Hashable]:
     """Intents become versions at their `commits`, or (0) go; whom to wake. One that is not there is settled already."""
     wakes: list[Hashable] = []
     place = 0
-    for key, commit in zip(keys, commits, strict=True):
-        name = ids[place : place + ID_BYTES]
-        place += ID_BYTES
-        if machine.rows.settle(key, name, commit):
-            wakes += machine.settled(key, name)
+    for key, commit_ts in zip(keys, key_commit_ts, strict=True):
+        txn_id = txn_ids[place : place + TXN_ID_BYTES]
+        place += TXN_ID_BYTES
+        if machine.mvcc.resolve_intent(key, txn_id, commit_ts):
+            wakes += machine.intent_wake_tokens(key, txn_id)
     return wakes

@@ -16,7 +16,7 @@ class Keyspace:
         self.prefix = prefix
         self.end = bytes((prefix[0] + 1,))
 
-    def key(self, key: bytes) -> bytes:
+    def range_key(self, key: bytes) -> bytes:
         """The range key. Raises BadInput."""
         if type(key) is not bytes:
             raise BadType(f"a key is bytes, not {type(key).__name__}")
@@ -24,11 +24,11 @@ class Keyspace:
             raise BadInput(f"a key has at most {KEY_BYTES_MAX} bytes, zero bytes counted twice; this has {len(key)}")
         return self.prefix + key
 
-    def bound(self, key: bytes | None) -> bytes:
+    def range_bound(self, key: bytes | None) -> bytes:
         """The range key of a span's start or end; None: the end of the space."""
         if key is None:
             return self.end
-        return self.key(key[:-1]) + b"\x00" if key[-1:] == b"\x00" else self.key(key)
+        return self.range_key(key[:-1]) + b"\x00" if key[-1:] == b"\x00" else self.range_key(key)
 
 
 def check_value(value: bytes) -> None:

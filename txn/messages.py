@@ -8,19 +8,19 @@ Read next: txn/coordinator.py.
 from node.codec import Message
 from node.requests import ServiceRequest
 from txn.config import COMMIT_SECONDS_MAX, TRANSACTION_BYTES_MAX
-from txn.valid import are_keys, are_numbers, are_spans, are_writes, is_id, require
+from txn.valid import are_non_negative, are_valid_keys, are_valid_spans, are_valid_writes, is_valid_txn_id, require
 
-PART_BYTES_MAX = 2 << 20  # keys and values of one part; a frame and an entry hold it with room
+CHUNK_BYTES_MAX = 2 << 20  # keys and values of one part; a frame and an entry hold it with room
 SMALL_COMMIT_KEYS = 512
-PARTS_MAX = 1 + 4 * TRANSACTION_BYTES_MAX // PART_BYTES_MAX
+CHUNKS_MAX = 1 + 4 * TRANSACTION_BYTES_MAX // CHUNK_BYTES_MAX
 
 
-def _require_load(reads: object, spans: object, writes: tuple[tuple[bytes, bytes | None], ...]) -> None:
-    require(are_keys(reads) and are_spans(spans), "a commit's reads or spans are wrong")
-    require(are_writes(writes), "a commit's keys and values are beyond the limits, or not in order")
+def _validate_commit_set(reads: object, spans: object, writes: tuple[tuple[bytes, bytes | None], ...]) -> None:
+    require(are_valid_keys(reads) and are_valid_spans(spans), "a commit's reads or spans are wrong")
+    require(are_valid_writes(writes), "a commit's keys and values are beyond the limits, or not in order")
 
 
-class Commit(ServiceRequest, Message, frozen=True, tag=176):
+class CommitRequest(ServiceRequest, Message, frozen=True, tag=176):
     """Service: carry this attempt through C3 to C5, and answer as soon as its fate is certain.
 
     The reads, spans and writes of `parts` earlier messages come before those given here; all writes together are in
@@ -28,53 +28,56 @@ class Commit(ServiceRequest, Message, frozen=True, tag=176):
     -> Committed, IsAborted, Conflict, DiskFull, OutcomeIsUnknown; Refused or Busy, when nothing was begun.
     """
 
-    id: bytes
-    S: int
-    age: int
-    seconds: float
-    parts: int
+    txn_id: bytes
+    start_ts: int
+    priority: int
+    timeout: float
+    chunk_count: int
     reads: tuple[bytes, ...]
     spans: tuple[tuple[bytes, bytes], ...]
     writes: tuple[tuple[bytes, bytes | None], ...]
 
     def check(self) -> None:
         """Its limits."""
-        require(is_id(self.id) and are_numbers(self.S, self.age), "a commit's id or times are wrong")
         require(
-            type(self.seconds) in (int, float) and 0 < self.seconds <= COMMIT_SECONDS_MAX, "a commit has a deadline"
+            is_valid_txn_id(self.txn_id) and are_non_negative(self.start_ts, self.priority),
+            "a commit's id or times are wrong",
         )
-        require(0 <= self.parts <= PARTS_MAX, f"a commit has at most {PARTS_MAX} parts")
-        _require_load(self.reads, self.spans, self.writes)
+        require(
+            type(self.timeout) in (int, float) and 0 < self.timeout <= COMMIT_SECONDS_MAX, "a commit has a deadline"
+        )
+        require(0 <= self.chunk_count <= CHUNKS_MAX, f"a commit has at most {CHUNKS_MAX} parts")
+        _validate_commit_set(self.reads, self.spans, self.writes)
         require(bool(self.writes), "a commit writes something")
 
     @property
     def is_small(self) -> bool:
         """Whether the commit takes only milliseconds, so that repeating it costs less than waiting for it."""
-        return not self.parts and len(self.writes) <= SMALL_COMMIT_KEYS
+        return not self.chunk_count and len(self.writes) <= SMALL_COMMIT_KEYS
 
     @property
-    def reply_if_cut_off(self) -> "OutcomeIsUnknown | None":  # type: ignore[override]
+    def reply_if_cut_off(self) -> "AmbiguousCommit | None":  # type: ignore[override]
         """The reply of a coordinator that a partition has cut off from the majority (node/intake.py)."""
-        return OutcomeIsUnknown() if self.is_small else None
+        return AmbiguousCommit() if self.is_small else None
 
 
-class Part(ServiceRequest, Message, frozen=True, tag=177):
+class CommitChunk(ServiceRequest, Message, frozen=True, tag=177):
     """Service: keep this for the commit of `id`, of which it is the part `number`, counted from 0.
 
     -> Done, or Busy where too much is kept already.
     """
 
-    id: bytes
-    number: int
+    txn_id: bytes
+    index: int
     reads: tuple[bytes, ...]
     spans: tuple[tuple[bytes, bytes], ...]
     writes: tuple[tuple[bytes, bytes | None], ...]
 
     def check(self) -> None:
         """Its limits."""
-        require(is_id(self.id) and 0 <= self.number < PARTS_MAX, "a part's id or number is wrong")
-        _require_load(self.reads, self.spans, self.writes)
+        require(is_valid_txn_id(self.txn_id) and 0 <= self.index < CHUNKS_MAX, "a part's id or number is wrong")
+        _validate_commit_set(self.reads, self.spans, self.writes)
 
 
-class OutcomeIsUnknown(Message, frozen=True, tag=178):
+class AmbiguousCommit(Message, frozen=True, tag=178):
     """The coordinator could not learn the fate in time; whoever asks later may."""

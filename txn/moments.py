@@ -7,14 +7,14 @@ the next one: only the oracle's leader knows (ranges/placement/moments.py). Read
 from math import inf
 from typing import SupportsFloat
 
-from node.flow import Flow
-from ranges.keys import SUBSTEP_LAST, TICK, TIMESTAMP_MAX
-from ranges.placement.moments import AGO_SECONDS_MAX, MomentAgo, MomentIs
+from node.flow import Coro
+from ranges.keys import LOGICAL_MAX, TIMESTAMP_MAX, TIMESTAMP_STEP
+from ranges.placement.moments import STALENESS_SECONDS_MAX, GetStaleTimestamp, StaleTimestampResponse
 from ranges.router import Router
 from txn.errors import BadInput, Unavailable
 
 
-class Moments:
+class SnapshotTimestamps:
     """Times in the past, as the last sub-step before a tick: nobody's S (C1).
 
     1. All that was acknowledged before `_until`, by this caller's clock, is at or below `_at`.
@@ -26,34 +26,34 @@ class Moments:
 
     def __init__(self, router: Router) -> None:
         self._router = router
-        self._at = 0
-        self._until = -inf
-        self._most = inf  # seconds; older ones may not be kept any more
+        self._cached_ts = 0
+        self._covers_until = -inf
+        self._max_staleness = inf  # seconds; older ones may not be kept any more
 
-    def ago(self, staleness: object, patience: float) -> Flow[int]:
+    def for_staleness(self, staleness: object, timeout: float) -> Coro[int]:
         """A time that includes all that was acknowledged more than so many seconds ago."""
-        if not isinstance(staleness, SupportsFloat) or not 0.0 <= float(staleness) <= AGO_SECONDS_MAX:
-            raise BadInput(f"a staleness is 0 to {AGO_SECONDS_MAX:g} seconds, not {staleness!r}")
+        if not isinstance(staleness, SupportsFloat) or not 0.0 <= float(staleness) <= STALENESS_SECONDS_MAX:
+            raise BadInput(f"a staleness is 0 to {STALENESS_SECONDS_MAX:g} seconds, not {staleness!r}")
         router = self._router
-        now, seconds = router.now(), min(float(staleness), self._most)
-        if now - seconds > self._until or not seconds:
-            reply = yield from router.control(MomentAgo(seconds / 2), patience)
-            if type(reply) is not MomentIs:
+        now, seconds = router.now(), min(float(staleness), self._max_staleness)
+        if now - seconds > self._covers_until or not seconds:
+            reply = yield from router.call_pd(GetStaleTimestamp(seconds / 2), timeout)
+            if type(reply) is not StaleTimestampResponse:
                 raise Unavailable("nobody named a timestamp in time")
-            router.hear(reply.at)
-            self._most = reply.most
-            self._at, self._until = reply.at, now - min(seconds, reply.most) / 2
-        return self._at
+            router.observe_timestamp(reply.read_ts)
+            self._max_staleness = reply.max_staleness
+            self._cached_ts, self._covers_until = reply.read_ts, now - min(seconds, reply.max_staleness) / 2
+        return self._cached_ts
 
-    def passed(self, at: object, patience: float) -> Flow[int]:
+    def for_timestamp(self, read_ts: object, timeout: float) -> Coro[int]:
         """The end of the tick in `at`, which must have passed."""
-        if type(at) is not int or not 0 < at <= TIMESTAMP_MAX:
-            raise BadInput(f"a snapshot's time is a timestamp that a transaction or snapshot had, not {at!r}")
-        last = at | SUBSTEP_LAST
-        if last >= self._router.told // TICK * TICK:
-            tick = yield from self._router.ticks(1, patience)
-            if tick is None:
+        if type(read_ts) is not int or not 0 < read_ts <= TIMESTAMP_MAX:
+            raise BadInput(f"a snapshot's time is a timestamp that a transaction or snapshot had, not {read_ts!r}")
+        last = read_ts | LOGICAL_MAX
+        if last >= self._router.latest_ts // TIMESTAMP_STEP * TIMESTAMP_STEP:
+            latest_ts = yield from self._router.get_timestamps(1, timeout)
+            if latest_ts is None:
                 raise Unavailable("nobody gave a timestamp in time")
-            if last >= tick:
-                raise BadInput(f"the time {at} has not come yet: the newest tick is {tick}")
+            if last >= latest_ts:
+                raise BadInput(f"the time {read_ts} has not come yet: the newest tick is {latest_ts}")
         return last

@@ -17,20 +17,20 @@ from collections.abc import Sequence
 from typing import Any, ClassVar
 
 from node.codec import Message
-from node.machine import Answer, Machine, Permit, Request, Wait
+from node.machine import Answer, GrantReadIndex, Request, StateMachine, Wait
 from node.messages import Refused
 from node.requests import FollowerReadRequest
-from ranges.asked import Query
-from ranges.machine import RangeMachine
-from ranges.messages import NotYet
-from txn.queries import Read, Scan
-from txn.replies import BelowSafe
-from txn.valid import are_keys, are_numbers, are_spans, require
+from ranges.asked import RangeQuery
+from ranges.machine import RangeStateMachine
+from ranges.messages import RangeNotReady
+from txn.queries import ReadRequest, ScanRequest
+from txn.replies import BelowSafePoint
+from txn.valid import are_non_negative, are_valid_keys, are_valid_spans, require
 
-KEYS_ASKED_MAX = 16  # a read of more keys asks for the span from its first to its last: few bytes, and one floor
+POINT_KEYS_MAX = 16  # a read of more keys asks for the span from its first to its last: few bytes, and one floor
 
 
-class Nearby(FollowerReadRequest, Query, Message, frozen=True, tag=163):
+class FollowerQuery(FollowerReadRequest, RangeQuery, Message, frozen=True, tag=163):
     """A query whose time is settled as for the leader's (0: the tick that its node takes), to any replica.
 
     `past`: others of the same time will follow, so the range is made quiet.
@@ -38,18 +38,18 @@ class Nearby(FollowerReadRequest, Query, Message, frozen=True, tag=163):
     """
 
     returns_rows: ClassVar[bool] = True
-    query: Read | Scan
-    past: bool
+    query: ReadRequest | ScanRequest
+    stale_read: bool
 
     def check(self) -> None:
         """Its limits, and the query's own."""
         self.query.check()
-        require(self.query.at > 0 or not self.past, "the past is a stated time")
+        require(self.query.read_ts > 0 or not self.stale_read, "the past is a stated time")
 
     @property
-    def wants_tick(self) -> bool:  # type: ignore[override]
+    def needs_timestamp(self) -> bool:  # type: ignore[override]
         """Does its node take the time?"""
-        return self.query.wants_tick
+        return self.query.needs_timestamp
 
     @property
     def is_long(self) -> bool:  # type: ignore[override]
@@ -60,84 +60,90 @@ class Nearby(FollowerReadRequest, Query, Message, frozen=True, tag=163):
         """As the query says."""
         return self.query.within(start, end)
 
-    def read(self, machine: RangeMachine, request: Request, now: float) -> Answer | Wait:
+    def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """At the leader it is the query itself."""
         return self.query.read(machine, request, now)
 
-    def answer(self, machine: Machine, request: Request, granted: "Permission | None") -> Any:
+    def try_answer(self, machine: StateMachine, request: Request, granted: "FollowerReadIndex | None") -> Any:
         """M1 and M3, then R4 at a replica that may; None where it has to ask first."""
-        if not isinstance(machine, RangeMachine):
+        if not isinstance(machine, RangeStateMachine):
             return Refused("only ranges are read nearby")
-        query, span = self.query, request.span
-        if span != machine.span_version or machine.frozen or not query.within(machine.start, machine.end):
-            return machine.refusal(span)
-        at = query.at or request.tick
-        if at < machine.safe:
-            return BelowSafe(machine.safe)
+        query, span = self.query, request.range_version
+        if span != machine.range_version or machine.frozen_merge_id or not query.within(machine.start, machine.end):
+            return machine.routing_error(span)
+        read_ts = query.read_ts or request.ts
+        if read_ts < machine.safe_point:
+            return BelowSafePoint(machine.safe_point)
         if granted is not None:
-            machine.make_quiet(granted.quiet)
-        elif at > machine.quiet_until:
+            machine.raise_closed_ts(granted.closed_ts)
+        elif read_ts > machine.closed_ts:
             return None
-        reply = query.from_rows(machine, request)
-        return NotYet() if reply is None else reply
+        reply = query.read_applied(machine, request)
+        return RangeNotReady() if reply is None else reply
 
-    def ask(self, machine: RangeMachine, requests: Sequence[Request]) -> "Permission":
+    def read_index_request(self, machine: RangeStateMachine, requests: Sequence[Request]) -> "FollowerReadIndex":
         """One question for all of them; where two ask for the same, the larger time counts for both."""
         keys: dict[bytes, int] = {}
         spans: dict[tuple[bytes, bytes], int] = {}
-        quiet = 0
+        closed_ts = 0
         for request in requests:
-            message: Nearby = request.message  # type: ignore[assignment]
-            query, at = message.query, message.query.at or request.tick
-            if message.past:
-                quiet = max(quiet, at)
-            elif isinstance(query, Scan):
-                span = query.part(machine)
-                spans[span] = max(at, spans.get(span, 0))
-            elif len(query.keys) > KEYS_ASKED_MAX:
-                span = (min(query.keys), max(query.keys) + b"\x00")
-                spans[span] = max(at, spans.get(span, 0))
+            message: FollowerQuery = request.message  # type: ignore[assignment]
+            query, read_ts = message.query, message.query.read_ts or request.ts
+            if message.stale_read:
+                closed_ts = max(closed_ts, read_ts)
+            elif isinstance(query, ScanRequest):
+                span = query.clip_to_range(machine)
+                spans[span] = max(read_ts, spans.get(span, 0))
+            elif len(query.write_keys) > POINT_KEYS_MAX:
+                span = (min(query.write_keys), max(query.write_keys) + b"\x00")
+                spans[span] = max(read_ts, spans.get(span, 0))
             else:
-                keys.update((key, max(at, keys.get(key, 0))) for key in query.keys)
-        return Permission(tuple(keys.items()), tuple((*span, at) for span, at in spans.items()), quiet)
+                keys.update((key, max(read_ts, keys.get(key, 0))) for key in query.write_keys)
+        return FollowerReadIndex(
+            tuple(keys.items()), tuple((*span, read_ts) for span, read_ts in spans.items()), closed_ts
+        )
 
 
-class Permission(Query, Message, frozen=True, tag=164):
+class FollowerReadIndex(RangeQuery, Message, frozen=True, tag=164):
     """A replica asks: R1 and R2 for these keys and spans, each at its own time, and for the whole range at `quiet`.
 
     -> Permitted
     """
 
-    keys: tuple[tuple[bytes, int], ...]
+    write_keys: tuple[tuple[bytes, int], ...]
     spans: tuple[tuple[bytes, bytes, int], ...]
-    quiet: int
+    closed_ts: int
 
     def check(self) -> None:
         """Its limits."""
-        require(are_keys([key for key, _ in self.keys]), "a permission's keys are wrong")
-        require(are_spans([(start, end) for start, end, _ in self.spans]), "a permission's spans are wrong")
-        times = [self.quiet, *(at for _, at in self.keys), *(at for _, _, at in self.spans)]
-        require(are_numbers(*times), "a permission's times are timestamps")
+        require(are_valid_keys([key for key, _ in self.write_keys]), "a permission's keys are wrong")
+        require(are_valid_spans([(start, end) for start, end, _ in self.spans]), "a permission's spans are wrong")
+        times = [
+            self.closed_ts,
+            *(read_ts for _, read_ts in self.write_keys),
+            *(read_ts for _, _, read_ts in self.spans),
+        ]
+        require(are_non_negative(*times), "a permission's times are timestamps")
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Is all that it asks for here?"""
-        return all(start <= key < end for key, _ in self.keys) and all(
+        return all(start <= key < end for key, _ in self.write_keys) and all(
             start <= first < last <= end for first, last, _ in self.spans
         )
 
-    def read(self, machine: RangeMachine, request: Request, now: float) -> Answer | Wait | Permit:
+    def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait | GrantReadIndex:
         """R2 before R1: no writer that comes while it waits is one more to wait for."""
-        memory = machine.leading
-        memory.raise_low(self.quiet)
-        for key, at in self.keys:
-            memory.raise_key(key, at)
-        for first, last, at in self.spans:
-            memory.raise_span(first, last, at)
-        for first, last, at in (*self.spans, (machine.start, machine.end, self.quiet)):
-            blocked = memory.blocked_in(first, last, at)
+        leader_state = machine.active_leader_state
+        leader_state.raise_low_water_mark(self.closed_ts)
+        for key, read_ts in self.write_keys:
+            leader_state.record_read(key, read_ts)
+        for first, last, read_ts in self.spans:
+            leader_state.record_span_read(first, last, read_ts)
+        for first, last, read_ts in (*self.spans, (machine.start, machine.end, self.closed_ts)):
+            blocked = leader_state.first_blocked_key(first, last, read_ts)
             if blocked is not None:
-                return machine.wait_applied(blocked)
-        for key, at in self.keys:
-            if memory.blocked(key, at):
-                return machine.wait_applied(key)
-        return Permit()
+                return machine.wait_for_write(blocked)
+        for key, read_ts in self.write_keys:
+            if leader_state.is_blocked(key, read_ts):
+                return machine.wait_for_write(key)
+        return GrantReadIndex()

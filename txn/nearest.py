@@ -7,52 +7,54 @@ Read next: txn/nearby.py.
 
 from typing import Any
 
-from node.flow import Flow, Send
-from node.messages import Busy, NoGroup, NotLeader
-from ranges.descriptor import Descriptor
-from ranges.messages import StaleSpan
-from ranges.router import TRY_SECONDS, Call, Router
-from txn.nearby import Nearby
-from txn.replies import BelowSafe, Rows, Values
+from node.flow import Coro, Send
+from node.messages import Busy, GroupNotFound, NotLeader
+from ranges.descriptor import RangeDescriptor
+from ranges.messages import EpochNotMatch
+from ranges.router import RPC_TIMEOUT_SECONDS, Router, SendResult
+from txn.nearby import FollowerQuery
+from txn.replies import BelowSafePoint, ReadResponse, ScanResponse
 
 AVOID_SECONDS = 2.0  # a range's replicas that did not answer are passed over for so long
 
-VAIN = (type(None), NotLeader, NoGroup, Busy)  # as replies: it would be so again
+UNAVAILABLE_REPLIES = (type(None), NotLeader, GroupNotFound, Busy)  # as replies: it would be so again
 
 
-class Nearest:
+class ReplicaSelector:
     """Queries to the nearest replica.
 
     1. A query is read-only, so a copy that was not answered means nothing: the leader is asked then.
     2. `_avoided` holds groups of the directory, with the time until which only their leader is asked.
     """
 
-    def __init__(self, router: Router, past: bool) -> None:
+    def __init__(self, router: Router, stale_read: bool) -> None:
         self._router = router
-        self._past = past
-        self._avoided: dict[int, float] = {}
+        self._stale_read = stale_read
+        self._avoided_until: dict[int, float] = {}
 
-    def call(self, key: bytes, message: Any, seconds: float, *, follow: bool = True) -> Flow[Call]:
+    def call(self, key: bytes, message: Any, timeout: float, *, follow_range_change: bool = True) -> Coro[SendResult]:
         """Like `Router.call`."""
         router = self._router
-        found = router.directory.find(key)
-        node = 0 if found is None else self._choose(found)
-        if found is not None and node:
-            began, nearby = router.now(), Nearby(message, self._past)
-            reply = yield Send(node, found.group, found.span_version, nearby, min(TRY_SECONDS, seconds))
-            if isinstance(reply, Values | Rows | BelowSafe):
-                return Call(reply, 0, found.span_version)
-            if isinstance(reply, VAIN):
-                self._avoided[found.group] = router.now() + AVOID_SECONDS
-            elif type(reply) is StaleSpan:
-                router.directory.learn(reply.descriptors)
-            seconds -= router.now() - began
-        return (yield from router.call(key, message, seconds, follow=follow))
+        descriptor = router.range_cache.find(key)
+        node = 0 if descriptor is None else self._choose(descriptor)
+        if descriptor is not None and node:
+            started_at, request = router.now(), FollowerQuery(message, self._stale_read)
+            reply = yield Send(
+                node, descriptor.group_id, descriptor.range_version, request, min(RPC_TIMEOUT_SECONDS, timeout)
+            )
+            if isinstance(reply, ReadResponse | ScanResponse | BelowSafePoint):
+                return SendResult(reply, 0, descriptor.range_version)
+            if isinstance(reply, UNAVAILABLE_REPLIES):
+                self._avoided_until[descriptor.group_id] = router.now() + AVOID_SECONDS
+            elif type(reply) is EpochNotMatch:
+                router.range_cache.update(reply.descriptors)
+            timeout -= router.now() - started_at
+        return (yield from router.call(key, message, timeout, follow_range_change=follow_range_change))
 
-    def _choose(self, descriptor: Descriptor) -> int:
+    def _choose(self, descriptor: RangeDescriptor) -> int:
         """The nearest node, if it holds a replica that does not lead: 0 if the leader is to be asked at once."""
-        router, group = self._router, descriptor.group
-        if self._avoided.get(group, 0.0) > router.now():
+        router, group_id = self._router, descriptor.group_id
+        if self._avoided_until.get(group_id, 0.0) > router.now():
             return 0
-        node = router.near([each.node for each in descriptor.replicas])
-        return 0 if node == router.directory.leaders.get(group) else node
+        node = router.nearest_node([each.node for each in descriptor.replicas])
+        return 0 if node == router.range_cache.leaders.get(group_id) else node

@@ -8,81 +8,83 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, cast
 
-from node.flow import Behind, Flow, Sleep
+from node.flow import Coro, Sleep, Spawn
 from node.machine import Request
 from node.messages import Busy, Done, Refused
-from txn.config import TRANSACTION_KEYS_MAX, WRITTEN_KEYS_BYTES_MAX
-from txn.coordinated import Coordinated, coordinated
-from txn.messages import Commit, Part
+from txn.config import TRANSACTION_KEYS_MAX, WRITE_SET_KEY_BYTES_MAX
+from txn.coordinated import CommitState, new_commit_state
+from txn.messages import CommitChunk, CommitRequest
 
-PARTS_BYTES_MAX = 256 << 20  # kept on one node, for commits that are under way or have not come yet
-PARTS_SECONDS = 20.0  # for the next part, or the commit itself, to come
+BUFFER_BYTES_MAX = 256 << 20  # kept on one node, for commits that are under way or have not come yet
+CHUNK_EXPIRY_SECONDS = 20.0  # for the next part, or the commit itself, to come
 
 
 @dataclass(slots=True)
-class _Kept:
+class _BufferedChunks:
     """The parts of one commit by number, their bytes, and when the last one came."""
 
-    rows: dict[int, Part] = field(default_factory=dict)
+    chunks: dict[int, CommitChunk] = field(default_factory=dict)
     size: int = 0
-    fed: float = 0.0
+    updated_at: float = 0.0
 
 
-class Parts:
+class ChunkBuffer:
     """What has come ahead of commits, and has not been carried out."""
 
     def __init__(self, now: Callable[[], float]) -> None:
         self._now = now
-        self._parts: dict[bytes, _Kept] = {}
+        self._buffers: dict[bytes, _BufferedChunks] = {}
         self._size = 0
 
-    def on_part(self, request: Request) -> Flow[Any]:
+    def on_chunk(self, request: Request) -> Coro[Any]:
         """The service behind `Part`."""
-        part = cast(Part, request.message)
+        chunk = cast(CommitChunk, request.message)
         size = len(request.body)
-        kept = self._parts.get(part.id)
-        if kept is not None and part.number in kept.rows:
+        buffer = self._buffers.get(chunk.txn_id)
+        if buffer is not None and chunk.index in buffer.chunks:
             return Done()
-        if self._size + size > PARTS_BYTES_MAX:
+        if self._size + size > BUFFER_BYTES_MAX:
             return Busy()
-        if kept is None:
-            kept = self._parts[part.id] = _Kept(fed=self._now())
-            yield Behind(self._forget_unless_fed(part.id))
-        kept.rows[part.number], kept.fed = part, self._now()
-        kept.size += size
+        if buffer is None:
+            buffer = self._buffers[chunk.txn_id] = _BufferedChunks(updated_at=self._now())
+            yield Spawn(self._expire_when_idle(chunk.txn_id))
+        buffer.chunks[chunk.index], buffer.updated_at = chunk, self._now()
+        buffer.size += size
         self._size += size
         return Done()
 
-    def _forget_unless_fed(self, name: bytes) -> Flow[None]:
+    def _expire_when_idle(self, txn_id: bytes) -> Coro[None]:
         """A large commit may take long to come; what nobody goes on with is not kept.
 
         Between its looks this flow holds nothing: it sleeps on when the commit has long ended.
         """
-        while name in self._parts:
-            left = self._parts[name].fed + PARTS_SECONDS - self._now()
-            if left <= 0:
-                self._size -= self._parts.pop(name).size
+        while txn_id in self._buffers:
+            remaining = self._buffers[txn_id].updated_at + CHUNK_EXPIRY_SECONDS - self._now()
+            if remaining <= 0:
+                self._size -= self._buffers.pop(txn_id).size
             else:
-                yield Sleep(left)
+                yield Sleep(remaining)
 
-    def carry_out(self, order: Commit, commit: Callable[[Coordinated], Flow[Any]]) -> Flow[Any]:
+    def execute(self, request: CommitRequest, commit: Callable[[CommitState], Coro[Any]]) -> Coro[Any]:
         """Put the order and its parts together, and commit that; they count as kept until it is done."""
-        kept = self._parts.pop(order.id, _Kept())
-        reply = yield from self._begin(order, kept.rows, commit)
-        self._size -= kept.size
+        buffer = self._buffers.pop(request.txn_id, _BufferedChunks())
+        reply = yield from self._assemble_and_commit(request, buffer.chunks, commit)
+        self._size -= buffer.size
         return reply
 
-    def _begin(self, order: Commit, rows: dict[int, Part], commit: Callable[[Coordinated], Flow[Any]]) -> Flow[Any]:
-        if any(number not in rows for number in range(order.parts)):
+    def _assemble_and_commit(
+        self, request: CommitRequest, chunks: dict[int, CommitChunk], commit: Callable[[CommitState], Coro[Any]]
+    ) -> Coro[Any]:
+        if any(number not in chunks for number in range(request.chunk_count)):
             return Refused("a part of this commit is not here: nothing was begun; send the parts again")
-        parts = tuple([rows[number] for number in range(order.parts)])
-        attempt = coordinated(order, self._now() + order.seconds, parts)
-        keys = attempt.keys
-        if any(keys[place] >= keys[place + 1] for place in range(len(keys) - 1)):
+        ordered = tuple([chunks[number] for number in range(request.chunk_count)])
+        txn = new_commit_state(request, self._now() + request.timeout, ordered)
+        keys = txn.keys
+        if any(keys[index] >= keys[index + 1] for index in range(len(keys) - 1)):
             return Refused("the writes of a commit are not in key order: nothing was begun")
         if len(keys) > TRANSACTION_KEYS_MAX:
             return Refused(f"a commit writes at most {TRANSACTION_KEYS_MAX} keys: nothing was begun")
-        if sum(map(len, keys)) > WRITTEN_KEYS_BYTES_MAX:
-            return Refused(f"a commit's keys are at most {WRITTEN_KEYS_BYTES_MAX} bytes: nothing was begun")
+        if sum(map(len, keys)) > WRITE_SET_KEY_BYTES_MAX:
+            return Refused(f"a commit's keys are at most {WRITE_SET_KEY_BYTES_MAX} bytes: nothing was begun")
         yield Sleep(0.0)  # a step of its own: to cut them takes as long again
-        return (yield from commit(attempt))
+        return (yield from commit(txn))

@@ -8,30 +8,30 @@ from collections.abc import Iterator, Sequence
 from typing import ClassVar
 
 from node.codec import Message, encode
-from node.machine import Answer, Applied, Proposal, Request, Wait
-from ranges.asked import Command
-from ranges.config import ID_BYTES, VALUE_BYTES_MAX
-from ranges.floors import LeaderMemory
-from ranges.keys import SHORT_BYTES_MAX, SYSTEM, is_key
-from ranges.machine import RangeMachine, stamp
-from ranges.sampler import Keyed
+from node.machine import Answer, ApplyResult, Proposal, Request, Wait
+from ranges.asked import RangeCommand
+from ranges.config import TXN_ID_BYTES, VALUE_BYTES_MAX
+from ranges.floors import RangeLeaderState
+from ranges.keys import SHORT_KEY_BYTES_MAX, SYSTEM_SPACE, is_valid_key
+from ranges.machine import RangeStateMachine, pack_entry_header
+from ranges.sampler import KeyedRequest
 from txn import putting
-from txn.replies import Committed, TooOld
+from txn.replies import Committed, StartTsTooOld
 
 
-class Put(Command, Keyed, Message, frozen=True, tag=128):
+class Put(RangeCommand, KeyedRequest, Message, frozen=True, tag=128):
     """One-shot put, or delete where `value` is None (C2a). S and A are the tick that its node takes for the copy.
 
     `born` is the largest tick that the client knew when it made the id, the same in every copy.
     -> Committed, IsAborted, Locked, Pushed or TooOld.
     """
 
-    id: bytes
-    born: int
+    txn_id: bytes
+    created_ts: int
     key: bytes
     value: bytes | None
-    returns: ClassVar[bool] = True  # who puts one after the other comes again (node/joining.py)
-    wants_tick: ClassVar[bool] = True
+    expects_followup: ClassVar[bool] = True  # who puts one after the other comes again (node/joining.py)
+    needs_timestamp: ClassVar[bool] = True
     row_count: ClassVar[int] = 1
 
     def check(self) -> None:
@@ -39,9 +39,9 @@ class Put(Command, Keyed, Message, frozen=True, tag=128):
         key, value = self.key, self.value
         # In the open, since every put passes here.
         if (
-            len(self.id) != ID_BYTES
-            or self.born < 0
-            or not (0 < len(key) <= SHORT_BYTES_MAX or is_key(key))
+            len(self.txn_id) != TXN_ID_BYTES
+            or self.created_ts < 0
+            or not (0 < len(key) <= SHORT_KEY_BYTES_MAX or is_valid_key(key))
             or (value is not None and len(value) > VALUE_BYTES_MAX)
         ):
             raise ValueError("a put needs an id of 16 bytes, its born, and a key and value within their limits")
@@ -52,77 +52,87 @@ class Put(Command, Keyed, Message, frozen=True, tag=128):
         return self.value is None
 
     @property
-    def ends(self) -> bool:  # type: ignore[override]
+    def allowed_when_disk_full(self) -> bool:  # type: ignore[override]
         """Whether it is never refused: garbage collection records its progress in the system key space."""
-        return self.key.startswith(SYSTEM)
+        return self.key.startswith(SYSTEM_SPACE)
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Is its key here?"""
         return start <= self.key < end
 
-    def reach(self) -> tuple[bytes, bytes]:
+    def key_bounds(self) -> tuple[bytes, bytes]:
         """Its key."""
         return self.key, self.key
 
-    def admit(self, machine: RangeMachine, request: Request, now: float) -> Proposal | Answer | Wait:
+    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """F4 by `born`, C6, C_k."""
-        return putting.admit(machine, request, self.born, self.key, join_puts)
+        return putting.admit_put(machine, request, self.created_ts, self.key, batch_puts)
 
-    def apply(self, machine: RangeMachine, commit: int, tick: int, commits: Sequence[int]) -> Applied:
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
         """Alone in its entry; else `Puts` does the same for all of them."""
-        return putting.apply(machine, self.id, self.born, self.key, self.value, commit, tick)
+        return putting.apply_put(machine, self.txn_id, self.created_ts, self.key, self.value, commit_ts, request_ts)
 
-    def release(self, memory: LeaderMemory, commit: int, commits: Sequence[int]) -> Sequence[bytes]:
+    def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
         """Its key."""
-        return (self.key,) if memory.release(self.key, commit) else ()
+        return (self.key,) if leader_state.release_write(self.key, commit_ts) else ()
 
 
-class Puts(Message, frozen=True, tag=143):
+class PutBatch(Message, frozen=True, tag=143):
     """Several one-shot puts of one step, in the log: a column each of ids, borns, C, keys and values.
 
     They share an entry and nothing else: each is applied by itself, in order. Nobody sends this message.
     """
 
-    ids: bytes
-    borns: tuple[int, ...]
-    commits: tuple[int, ...]
-    keys: tuple[bytes, ...]
+    txn_ids: bytes
+    created_timestamps: tuple[int, ...]
+    key_commit_ts: tuple[int, ...]
+    write_keys: tuple[bytes, ...]
     values: tuple[bytes | None, ...]
-    returns: ClassVar[bool] = True
+    expects_followup: ClassVar[bool] = True
 
     def within(self, start: bytes, end: bytes) -> bool:
         """They were admitted under the entry's span version, so all of their keys are inside."""
         return True
 
-    def apply(self, machine: RangeMachine, commit: int, tick: int, commits: Sequence[int]) -> Applied:
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
         """Each by itself. The reply holds for each the C at which it stands, 0 if it is too old, or why not."""
-        return putting.apply_all(machine, self.ids, self.borns, self.commits, self.keys, self.values)
+        return putting.apply_puts(
+            machine, self.txn_ids, self.created_timestamps, self.key_commit_ts, self.write_keys, self.values
+        )
 
-    def outcomes(self, applied: Applied, shares: Sequence[Request]) -> Iterator[Applied]:
+    def split_results(self, applied: ApplyResult, batch: Sequence[Request]) -> Iterator[ApplyResult]:
         """The reply of each; all are refused alike where the whole entry was (M1)."""
-        said, waits = applied.reply, applied.waits
+        replies, waits = applied.reply, applied.batch_waits
         if waits is None:
-            yield from [applied] * len(shares)
+            yield from [applied] * len(batch)
             return
-        for place, one in enumerate(said):
-            if type(one) is int:
-                yield Applied(Committed(one) if one else TooOld(shares[place].tick))
+        for index, reply in enumerate(replies):
+            if type(reply) is int:
+                yield ApplyResult(Committed(reply) if reply else StartTsTooOld(batch[index].ts))
             else:
-                yield Applied(one, wait=waits.get(place))
+                yield ApplyResult(reply, wait=waits.get(index))
 
-    def release(self, memory: LeaderMemory, commit: int, commits: Sequence[int]) -> Sequence[bytes]:
+    def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
         """All of their keys, each at its own C."""
-        return [key for key, chosen in zip(self.keys, self.commits, strict=True) if memory.release(key, chosen)]
+        return [
+            key
+            for key, chosen in zip(self.write_keys, self.key_commit_ts, strict=True)
+            if leader_state.release_write(key, chosen)
+        ]
 
 
-def join_puts(rows: Sequence[tuple[Proposal, Request]]) -> tuple[bytes, Puts]:
+def batch_puts(admitted: Sequence[tuple[Proposal, Request]]) -> tuple[bytes, PutBatch]:
     """The entry of admitted puts, and its message."""
-    puts: list[Put] = [request.message for _, request in rows]  # type: ignore[misc]
-    joint = Puts(
-        b"".join([put.id for put in puts]),
-        tuple([put.born for put in puts]),
-        tuple([int.from_bytes(proposal.stamp[:8], "big") for proposal, _ in rows]),
+    puts: list[Put] = [request.message for _, request in admitted]  # type: ignore[misc]
+    batch = PutBatch(
+        b"".join([put.txn_id for put in puts]),
+        tuple([put.created_ts for put in puts]),
+        tuple([int.from_bytes(proposal.header[:8], "big") for proposal, _ in admitted]),
         tuple([put.key for put in puts]),
         tuple([put.value for put in puts]),
     )
-    return stamp(rows[0][1].span) + encode(joint), joint
+    return pack_entry_header(admitted[0][1].range_version) + encode(batch), batch

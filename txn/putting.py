@@ -8,103 +8,123 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from node.machine import Answer, Applied, Proposal, Request, Wait
-from ranges.config import ID_BYTES
-from ranges.keys import TIMESTAMP_MAX, head
-from ranges.machine import RangeMachine, stamp
-from ranges.mvcc import intent_from
-from txn.intents import locked
-from txn.replies import Committed, IsAborted, Pushed, TooOld
+from node.machine import Answer, ApplyResult, Proposal, Request, Wait
+from ranges.config import TXN_ID_BYTES
+from ranges.keys import TIMESTAMP_MAX, encode_key
+from ranges.machine import RangeStateMachine, pack_entry_header
+from ranges.mvcc import decode_intent
+from txn.intents import locked_result
+from txn.replies import Committed, StartTsTooOld, TimestampPushed, TxnAborted
 
 
-def admit(
-    machine: RangeMachine, request: Request, born: int, key: bytes, joins: Callable[[Sequence[Any]], tuple[bytes, Any]]
+def admit_put(
+    machine: RangeStateMachine,
+    request: Request,
+    created_ts: int,
+    key: bytes,
+    build_batch: Callable[[Sequence[Any]], tuple[bytes, Any]],
 ) -> Proposal | Answer | Wait:
     """F4 by `born`, C6, C_k; S and A are the request's tick."""
-    tick = request.tick
-    if born <= machine.closed and machine.closed:
-        return Answer(TooOld(tick))
-    row, newest = machine.rows.standing(head(key))
+    request_ts = request.ts
+    if created_ts <= machine.min_start_ts and machine.min_start_ts:
+        return Answer(StartTsTooOld(request_ts))
+    row, latest_ts = machine.mvcc.intent_and_latest(encode_key(key))
     if row is not None:
-        return machine.wait_settled(intent_from(key, row))
-    memory = machine.leading
-    commit = memory.choose(key, tick, tick, newest)
-    if not commit:
-        return Answer(Pushed())
-    memory.register(key, commit)
-    return Proposal(stamp(request.span, commit, tick), joins)
+        return machine.wait_for_intent(decode_intent(key, row))
+    leader_state = machine.active_leader_state
+    commit_ts = leader_state.choose_commit_ts(key, request_ts, request_ts, latest_ts)
+    if not commit_ts:
+        return Answer(TimestampPushed())
+    leader_state.register_write(key, commit_ts)
+    return Proposal(pack_entry_header(request.range_version, commit_ts, request_ts), build_batch)
 
 
-def apply(
-    machine: RangeMachine, name: bytes, born: int, key: bytes, value: bytes | None, commit: int, tick: int
-) -> Applied:
+def apply_put(
+    machine: RangeStateMachine,
+    txn_id: bytes,
+    created_ts: int,
+    key: bytes,
+    value: bytes | None,
+    commit_ts: int,
+    request_ts: int,
+) -> ApplyResult:
     """A put that is alone in its entry."""
-    found = _apply(machine, name, born, key, value, commit, None)
-    return Applied(Committed(found) if found else TooOld(tick)) if isinstance(found, int) else found
+    outcome = _evaluate_put(machine, txn_id, created_ts, key, value, commit_ts, None)
+    return (
+        ApplyResult(Committed(outcome) if outcome else StartTsTooOld(request_ts))
+        if isinstance(outcome, int)
+        else outcome
+    )
 
 
-def apply_all(
-    machine: RangeMachine,
-    ids: bytes,
-    borns: Sequence[int],
-    commits: Sequence[int],
+def apply_puts(
+    machine: RangeStateMachine,
+    txn_ids: bytes,
+    created_timestamps: Sequence[int],
+    key_commit_ts: Sequence[int],
     keys: Sequence[bytes],
     values: Sequence[bytes | None],
-) -> Applied:
+) -> ApplyResult:
     """Each by itself. The reply holds for each the C at which it stands, 0 if it is too old, or why not."""
-    writers = _writers(machine, borns, keys)
-    said: list[Any] = []
+    writers = _prefetch_writers(machine, created_timestamps, keys)
+    replies: list[Any] = []
     waits: dict[int, Wait] = {}
-    for key, value, born, chosen in zip(keys, values, borns, commits, strict=True):
-        place = len(said)
-        name = ids[place * ID_BYTES : (place + 1) * ID_BYTES]
-        found = _apply(machine, name, born, key, value, chosen, writers.get(key))
-        if isinstance(found, int):
-            said.append(found)
+    for key, value, created_ts, chosen in zip(keys, values, created_timestamps, key_commit_ts, strict=True):
+        index = len(replies)
+        txn_id = txn_ids[index * TXN_ID_BYTES : (index + 1) * TXN_ID_BYTES]
+        outcome = _evaluate_put(machine, txn_id, created_ts, key, value, chosen, writers.get(key))
+        if isinstance(outcome, int):
+            replies.append(outcome)
         else:
-            said.append(found.reply)
-            if found.wait is not None:
-                waits[place] = found.wait
-    return Applied(said, waits=waits)
+            replies.append(outcome.reply)
+            if outcome.wait is not None:
+                waits[index] = outcome.wait
+    return ApplyResult(replies, batch_waits=waits)
 
 
-def _writers(machine: RangeMachine, borns: Sequence[int], keys: Sequence[bytes]) -> dict[bytes, dict[bytes, int]]:
+def _prefetch_writers(
+    machine: RangeStateMachine, created_timestamps: Sequence[int], keys: Sequence[bytes]
+) -> dict[bytes, dict[bytes, int]]:
     """One look for all puts of a key: the more clients put it, the more versions has each to look through."""
     if len(set(keys)) == len(keys):
         return {}
-    several = {key for key, count in Counter(keys).items() if count > 1}
-    least = min([born for key, born in zip(keys, borns, strict=True) if key in several], default=0)
-    return {key: machine.rows.writers(head(key), max(least, machine.closed)) for key in several}
+    repeated = {key for key, count in Counter(keys).items() if count > 1}
+    min_ts = min(
+        [created_ts for key, created_ts in zip(keys, created_timestamps, strict=True) if key in repeated], default=0
+    )
+    return {key: machine.mvcc.writers_since(encode_key(key), max(min_ts, machine.min_start_ts)) for key in repeated}
 
 
-def _apply(
-    machine: RangeMachine,
-    name: bytes,
-    born: int,
+def _evaluate_put(
+    machine: RangeStateMachine,
+    txn_id: bytes,
+    created_ts: int,
     key: bytes,
     value: bytes | None,
-    commit: int,
+    commit_ts: int,
     writers: dict[bytes, int] | None,
-) -> int | Applied:
+) -> int | ApplyResult:
     """C2's checks in their order, where V is empty: the C at which the put stands, 0 if it is too old, or why not.
 
     `writers` are the attempts whose versions were looked at already: all from `born` on.
     """
-    if born <= machine.closed and machine.closed:
+    if created_ts <= machine.min_start_ts and machine.min_start_ts:
         return 0
-    rows, escaped = machine.rows, head(key)
-    own, barred, row, newest = rows.survey(escaped, name, born if writers is None else TIMESTAMP_MAX + 1)
+    mvcc, prefix = machine.mvcc, encode_key(key)
+    own_commit_ts, rolled_back, row, latest_ts = mvcc.check_write(
+        prefix, txn_id, created_ts if writers is None else TIMESTAMP_MAX + 1
+    )
     if writers is not None:
-        own = writers.get(name, 0)
-    if own:
-        return own
-    if barred:
-        return Applied(IsAborted())
+        own_commit_ts = writers.get(txn_id, 0)
+    if own_commit_ts:
+        return own_commit_ts
+    if rolled_back:
+        return ApplyResult(TxnAborted())
     if row is not None:
-        return locked(machine, intent_from(key, row))
-    if newest >= commit:
-        return Applied(Pushed())
-    rows.put_version(escaped, commit, name, value)
+        return locked_result(machine, decode_intent(key, row))
+    if latest_ts >= commit_ts:
+        return ApplyResult(TimestampPushed())
+    mvcc.put_version(prefix, commit_ts, txn_id, value)
     if writers is not None:
-        writers[name] = commit
-    return commit
+        writers[txn_id] = commit_ts
+    return commit_ts

@@ -3,10 +3,10 @@
 from collections.abc import Sequence
 from typing import Any, Final
 
-from ranges.keys import SQL
+from ranges.keys import SQL_SPACE
 
 # The SQL catalog is table 0 of the SQL key space. DROP TABLE and DROP INDEX update it along with their deletes.
-SQL_CATALOG: Final = SQL + b"\x20"
+SQL_CATALOG_PREFIX: Final = SQL_SPACE + b"\x20"
 
 
 def only_deletes(writes: Sequence[Sequence[Any]], complete: bool) -> bool:
@@ -16,4 +16,4 @@ def only_deletes(writes: Sequence[Sequence[Any]], complete: bool) -> bool:
     CREATE TABLE.
     """
     stored = [write[0] for write in writes if write[1] is not None]
-    return all(key.startswith(SQL_CATALOG) for key in stored) and not (complete and len(stored) == len(writes))
+    return all(key.startswith(SQL_CATALOG_PREFIX) for key in stored) and not (complete and len(stored) == len(writes))

@@ -14,10 +14,10 @@ from ranges.messages import Intent
 class Committed(Message, frozen=True, tag=144):
     """The attempt is committed, and stands at `commit`."""
 
-    commit: int
+    commit_ts: int
 
 
-class IsAborted(Message, frozen=True, tag=145):
+class TxnAborted(Message, frozen=True, tag=145):
     """A bar or a verdict says that this attempt never happens, whichever copy comes."""
 
 
@@ -27,107 +27,107 @@ class Locked(Message, frozen=True, tag=146):
     intent: Intent
 
 
-class Conflict(Message, frozen=True, tag=147):
+class ReadConflict(Message, frozen=True, tag=147):
     """`key` changed after the attempt read it. Changed nothing, and will be the answer for ever (F1)."""
 
     key: bytes
 
 
-class Pushed(Message, frozen=True, tag=148):
+class TimestampPushed(Message, frozen=True, tag=148):
     """The timestamp is taken, or its sub-steps are used up. Changed nothing: send again with a fresh A (F1)."""
 
 
-class Above(Message, frozen=True, tag=149):
+class OnePhaseRejected(Message, frozen=True, tag=149):
     """C2 cannot do it: part of V is elsewhere and C lies above S. Changed nothing; says nothing of other copies."""
 
 
-class TooOld(Message, frozen=True, tag=150):
+class StartTsTooOld(Message, frozen=True, tag=150):
     """F4: the attempt lies at or below `closed` or the safe point. `tick` is what was taken for a one-shot put."""
 
-    tick: int
+    request_ts: int
 
 
-class Prewritten(Message, frozen=True, tag=151):
+class PrewriteResponse(Message, frozen=True, tag=151):
     """Every key has its intent, or its version by this id: the C_k, in the order of the message's writes."""
 
-    commits: tuple[int, ...]
+    key_commit_ts: tuple[int, ...]
 
 
-class Barred(Message, frozen=True, tag=152):
+class RolledBack(Message, frozen=True, tag=152):
     """The attempt may never write this key."""
 
 
-class BarRefused(Message, frozen=True, tag=153):
+class RollbackRefused(Message, frozen=True, tag=153):
     """The attempt has written this key: its version stands at `commit`, or (0) its intent stands."""
 
-    commit: int
+    commit_ts: int
 
 
-class VerdictIs(Message, frozen=True, tag=154):
+class TxnRecordResponse(Message, frozen=True, tag=154):
     """The attempt's verdict, which is final: its C, or 0 for aborted."""
 
-    commit: int
+    commit_ts: int
 
 
-class NoIntent(Message, frozen=True, tag=155):
+class IntentMissing(Message, frozen=True, tag=155):
     """An explicit commit was not accepted: the primary's intent does not stand (C5)."""
 
 
-class Collected(Message, frozen=True, tag=156):
+class GcResponse(Message, frozen=True, tag=156):
     """So many rows went; go on at `next`, or (None) this range is done."""
 
-    next: bytes | None
+    resume_key: bytes | None
     removed: int
 
 
 # -- of queries ----------------------------------------------------------------------------------------------------
 
 
-class Values(Message, frozen=True, tag=157):
+class ReadResponse(Message, frozen=True, tag=157):
     """What the keys held at `at`, in the order of the read, or the first of them; None where there was nothing."""
 
-    at: int
+    read_ts: int
     values: tuple[bytes | None, ...]
     holds_rows: ClassVar[bool] = True
 
 
-class Rows(Message, frozen=True, tag=158):
+class ScanResponse(Message, frozen=True, tag=158):
     """What a scan found at `at`, in its order. `more`: the covered part is [start, more), reverse [more, end)."""
 
-    at: int
+    read_ts: int
     rows: tuple[tuple[bytes, bytes], ...]
-    more: bytes | None
+    resume_key: bytes | None
     holds_rows: ClassVar[bool] = True
 
 
-class BelowSafe(Message, frozen=True, tag=159):
+class BelowSafePoint(Message, frozen=True, tag=159):
     """The time lies below the safe point, where versions may be gone (F5, R4)."""
 
-    safe: int
+    safe_point: int
 
 
-class FateIs(Message, frozen=True, tag=160):
+class TxnStatusResponse(Message, frozen=True, tag=160):
     """The verdict (C, 0 for aborted, None for none yet), and the primary's intent if it stands."""
 
-    commit: int | None
+    commit_ts: int | None
     intent: Intent | None
 
 
-class AttemptIs(Message, frozen=True, tag=161):
+class QueryIntentResponse(Message, frozen=True, tag=161):
     """The attempt's mark on a key: C_k of its intent, C of its version, or 0 for neither."""
 
-    commit: int
-    intent: bool
+    commit_ts: int
+    is_intent: bool
 
 
-class IntentsAre(Message, frozen=True, tag=162):
+class ScanIntentsResponse(Message, frozen=True, tag=162):
     """Intents in key order; go on at `more`, or (None) the range is done."""
 
     intents: tuple[Intent, ...]
-    more: bytes | None
+    resume_key: bytes | None
 
 
-class HoldsTo(Message, frozen=True, tag=165):
+class RefreshResume(Message, frozen=True, tag=165):
     """V holds up to this key, which is as far as was looked: ask for the rest."""
 
-    more: bytes
+    resume_key: bytes

@@ -13,25 +13,25 @@ _ABSENT: Any = object()
 class Savepoint:
     """The writes of an attempt at some time, and their size, if it is told of each key before that changes."""
 
-    __slots__ = ("_before", "_size")
+    __slots__ = ("_size", "_undo_log")
 
     def __init__(self, size: int) -> None:
         self._size = size
-        self._before: dict[bytes, Any] = {}
+        self._undo_log: dict[bytes, Any] = {}
 
-    def note(self, keys: Iterable[bytes], writes: Mapping[bytes, bytes | None]) -> None:
+    def record(self, keys: Iterable[bytes], writes: Mapping[bytes, bytes | None]) -> None:
         """These keys are about to be written."""
-        before = self._before
+        undo_log = self._undo_log
         for key in keys:
-            if key not in before:
-                before[key] = writes.get(key, _ABSENT)
+            if key not in undo_log:
+                undo_log[key] = writes.get(key, _ABSENT)
 
     def restore(self, writes: Any) -> int:
         """Make the writes what they were. Returns their size."""
-        for key, value in self._before.items():
+        for key, value in self._undo_log.items():
             if value is _ABSENT:
                 writes.pop(key, None)
             else:
                 writes[key] = value
-        self._before.clear()
+        self._undo_log.clear()
         return self._size

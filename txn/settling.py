@@ -19,56 +19,64 @@ from functools import partial
 from typing import Any
 
 from node.disk_messages import DiskFull
-from node.flow import Flow, Gather, Sleep
+from node.flow import Coro, Gather, Sleep
 from node.messages import Done
 from ranges.messages import Intent
-from ranges.pieces import KEY_BYTES, in_pieces, patience_for
-from ranges.router import MOVED, TRY_SECONDS, Router
-from txn.config import GRACE_SECONDS, INTENTS_VISITS_MAX, PATIENCE_SECONDS, PATIENCE_SECONDS_MAX
-from txn.endings import Bar, Settle, Verdict
-from txn.queries import Attempt, Fate, Intents
-from txn.replies import AttemptIs, Barred, BarRefused, FateIs, IntentsAre, TooOld, VerdictIs
+from ranges.pieces import KEY_COST_BYTES, batch_timeout, run_in_batches
+from ranges.router import MOVED, RPC_TIMEOUT_SECONDS, Router
+from txn.config import INTENT_SCAN_KEYS_MAX, TXN_LIVENESS_SECONDS, TXN_LIVENESS_SECONDS_MAX, WAIT_DIE_GRACE_SECONDS
+from txn.endings import PutTxnRecord, ResolveIntents, RollbackKey
+from txn.queries import CheckTxnStatus, QueryIntent, ScanIntents
+from txn.replies import (
+    QueryIntentResponse,
+    RollbackRefused,
+    RolledBack,
+    ScanIntentsResponse,
+    StartTsTooOld,
+    TxnRecordResponse,
+    TxnStatusResponse,
+)
 
-DECIDE_SECONDS = 15.0  # for learning one attempt's fate; who waits longer begins again at the first rule
-ASK_SECONDS = 5.0  # for one message of a settler; longer than an election
-REST_SECONDS = 0.1  # after a try that settled nothing
-LOOK_SECONDS = 0.02  # between two looks whether another flow is done with an attempt
-LOOKS_AT_ONCE = 512  # keys of W asked at the same time
-SOON_KEYS = 30_000  # of W: for each so many the owner is given his time once more
-FEW_KEYS = 16  # of W: the others are left to their owner, and if he died to whoever meets them
+STATUS_TIMEOUT_SECONDS = 15.0  # for learning one attempt's fate; who waits longer begins again at the first rule
+RESOLVE_TIMEOUT_SECONDS = 5.0  # for one message of a settler; longer than an election
+RESOLVE_RETRY_SECONDS = 0.1  # after a try that settled nothing
+RESOLVE_POLL_SECONDS = 0.02  # between two looks whether another flow is done with an attempt
+QUERY_INTENT_CONCURRENCY = 512  # keys of W asked at the same time
+KEYS_PER_LIVENESS_PERIOD = 30_000  # of W: for each so many the owner is given his time once more
+EAGER_RESOLVE_THRESHOLD = 16  # of W: the others are left to their owner, and if he died to whoever meets them
 ORPHANS_MAX = 64  # attempts remembered of which an intent was met after the one that names W had gone
 
 
 @dataclass(frozen=True, slots=True)
-class Decided:
+class FinalizedTxn:
     """An attempt whose fate is certain: C, or 0 for aborted. `keys` are W, or what is known of it."""
 
     keys: tuple[bytes, ...]
-    id: bytes
-    S: int
-    commit: int
+    txn_id: bytes
+    start_ts: int
+    commit_ts: int
 
 
-Row = tuple[bytes, Decided]  # a key that is to be settled, and by which attempt
+ResolveItem = tuple[bytes, FinalizedTxn]  # a key that is to be settled, and by which attempt
 
 
 @dataclass(frozen=True, slots=True)
-class _Seen:
+class _WriteSetStatus:
     """X2: the least key of W that has neither intent nor version (None: all have), and the largest C_k."""
 
-    missing: bytes | None
-    commit: int
+    missing_key: bytes | None
+    commit_ts: int
 
 
-def _key_of(row: Row) -> bytes:
-    return row[0]
+def _item_key(item: ResolveItem) -> bytes:
+    return item[0]
 
 
-def _size_of(row: Row) -> int:
-    return len(row[0]) + KEY_BYTES
+def _item_size(item: ResolveItem) -> int:
+    return len(item[0]) + KEY_COST_BYTES
 
 
-class Settling:
+class IntentResolver:
     """Settles through a router. `patience` is X3's: time, not safety.
 
     1. `_met` are the attempts for which a flow is at work here. Others that have met one of their intents wait for it:
@@ -77,156 +85,172 @@ class Settling:
        only one its owner is just done; who meets another one looks for more of them.
     """
 
-    def __init__(self, router: Router, patience: float = PATIENCE_SECONDS) -> None:
+    def __init__(self, router: Router, liveness_timeout: float = TXN_LIVENESS_SECONDS) -> None:
         self._router = router
-        self._patience = patience
-        self._met: set[bytes] = set()
+        self._liveness_timeout = liveness_timeout
+        self._in_progress: set[bytes] = set()
         self._orphans: deque[bytes] = deque(maxlen=ORPHANS_MAX)
 
-    def settle(self, intent: Intent) -> Flow[None]:
+    def resolve(self, intent: Intent) -> Coro[None]:
         """Turn the intent into a version, or remove it; ends without having done so where nobody answers.
 
         Then the others of a large W, while whoever waits for this one goes on: a scan would meet one after the other.
         """
-        name = intent.id
-        while name in self._met:
-            yield Sleep(LOOK_SECONDS)
-        self._met.add(name)
+        txn_id = intent.txn_id
+        while txn_id in self._in_progress:
+            yield Sleep(RESOLVE_POLL_SECONDS)
+        self._in_progress.add(txn_id)
         try:
-            attempt = yield from self.decide(intent.primary, name, intent.S, self._patience)
-            if attempt is not None and not (yield from self.settle_all([replace(attempt, keys=(intent.key,))])):
-                if len(attempt.keys) > FEW_KEYS:
-                    yield from self.settle_all([attempt])
-                elif name in self._orphans:
-                    yield from self._settle_from(intent.key, attempt)
-                elif not attempt.keys:
-                    self._orphans.append(name)
+            txn = yield from self.finalize_txn(intent.primary, txn_id, intent.start_ts, self._liveness_timeout)
+            if txn is not None and not (yield from self.resolve_all([replace(txn, keys=(intent.key,))])):
+                if len(txn.keys) > EAGER_RESOLVE_THRESHOLD:
+                    yield from self.resolve_all([txn])
+                elif txn_id in self._orphans:
+                    yield from self._resolve_orphans(intent.key, txn)
+                elif not txn.keys:
+                    self._orphans.append(txn_id)
                 return
         finally:
-            self._met.discard(name)
-        yield Sleep(REST_SECONDS)  # who waits for this would begin at once again, and again
+            self._in_progress.discard(txn_id)
+        yield Sleep(RESOLVE_RETRY_SECONDS)  # who waits for this would begin at once again, and again
 
-    def _settle_from(self, key: bytes, attempt: Decided) -> Flow[None]:
+    def _resolve_orphans(self, key: bytes, txn: FinalizedTxn) -> Coro[None]:
         """Settle what else of the attempt stands in this range from the key on, as long as there is some."""
         start: bytes | None = key
         while start is not None:
-            reply = yield from self._ask(start, Intents(start, INTENTS_VISITS_MAX, attempt.S))
-            found = reply.intents if type(reply) is IntentsAre else ()
-            keys = tuple([each.key for each in found if each.id == attempt.id])
-            if not keys or (yield from self.settle_all([replace(attempt, keys=keys)])):
+            reply = yield from self._call(start, ScanIntents(start, INTENT_SCAN_KEYS_MAX, txn.start_ts))
+            found = reply.intents if type(reply) is ScanIntentsResponse else ()
+            keys = tuple([each.key for each in found if each.txn_id == txn.txn_id])
+            if not keys or (yield from self.resolve_all([replace(txn, keys=keys)])):
                 return
-            start = reply.more
+            start = reply.resume_key
 
-    def decide(
+    def finalize_txn(
         self,
         primary: bytes,
-        name: bytes,
-        start: int,
-        patience: float = PATIENCE_SECONDS,
-        seconds: float = DECIDE_SECONDS,
-    ) -> Flow[Decided | None]:
+        txn_id: bytes,
+        start_ts: int,
+        liveness_timeout: float = TXN_LIVENESS_SECONDS,
+        timeout: float = STATUS_TIMEOUT_SECONDS,
+    ) -> Coro[FinalizedTxn | None]:
         """The attempt that began at `start` with its final verdict, written here if need be, and W while the primary's
         intent stands.
 
         None: somebody did not answer in about `seconds`, or the verdict was collected (F5). Nothing but a verdict is
         ever believed.
         """
-        router, first_met = self._router, self._router.now()
-        wait = min(GRACE_SECONDS, patience)  # an owner at work mostly needs no help
-        while (left := first_met + seconds - router.now()) > 0:
-            question = Fate(primary, name, start, wait)
-            fate = yield from self._ask(primary, question, left, TRY_SECONDS + wait)
-            if type(fate) is not FateIs:
+        router, started_at = self._router, self._router.now()
+        wait = min(WAIT_DIE_GRACE_SECONDS, liveness_timeout)  # an owner at work mostly needs no help
+        while (remaining := started_at + timeout - router.now()) > 0:
+            query = CheckTxnStatus(primary, txn_id, start_ts, wait)
+            status = yield from self._call(primary, query, remaining, RPC_TIMEOUT_SECONDS + wait)
+            if type(status) is not TxnStatusResponse:
                 return None
-            attempt = Decided(() if fate.intent is None else fate.intent.keys, name, start, fate.commit or 0)
-            if fate.commit is not None:
-                return attempt
-            until = first_met + patience * (1 + len(attempt.keys) // SOON_KEYS)  # many keys take long
-            patient = min(patience, PATIENCE_SECONDS_MAX, max(0.0, until - router.now()))
-            if patient > 0 and len(attempt.keys) > LOOKS_AT_ONCE:
+            txn = FinalizedTxn(
+                () if status.intent is None else status.intent.write_keys, txn_id, start_ts, status.commit_ts or 0
+            )
+            if status.commit_ts is not None:
+                return txn
+            # many keys take long
+            deadline = started_at + liveness_timeout * (1 + len(txn.keys) // KEYS_PER_LIVENESS_PERIOD)
+            patient = min(liveness_timeout, TXN_LIVENESS_SECONDS_MAX, max(0.0, deadline - router.now()))
+            if patient > 0 and len(txn.keys) > QUERY_INTENT_CONCURRENCY:
                 wait = patient  # its owner writes a verdict sooner than all of them are looked at
                 continue
-            seen = _Seen(primary, 0) if fate.intent is None else (yield from self._look(fate.intent))
+            seen = (
+                _WriteSetStatus(primary, 0)
+                if status.intent is None
+                else (yield from self._query_write_set(status.intent))
+            )
             if seen is None:
                 return None
-            implicit = fate.intent is not None and (fate.intent.inside or seen.commit == start)
-            if seen.missing is None and implicit:  # X2
-                return (yield from self._write(primary, replace(attempt, commit=seen.commit)))
+            implicit = status.intent is not None and (status.intent.reads_in_write_set or seen.commit_ts == start_ts)
+            if seen.missing_key is None and implicit:  # X2
+                return (yield from self._write_txn_record(primary, replace(txn, commit_ts=seen.commit_ts)))
             if patient > 0:
                 wait = patient
                 continue
-            if seen.missing is None:  # X3, explicit: only its owner could have committed it
-                return (yield from self._write(primary, attempt))
-            bar = Bar(seen.missing, name, start, seen.missing == primary)  # X3; X4 where it is the primary
-            barred = yield from self._ask(seen.missing, bar)
-            if type(barred) is Barred:
-                return (yield from self._write(primary, attempt))
-            if type(barred) is not BarRefused:
+            if seen.missing_key is None:  # X3, explicit: only its owner could have committed it
+                return (yield from self._write_txn_record(primary, txn))
+            # X3; X4 where it is the primary
+            rollback = RollbackKey(seen.missing_key, txn_id, start_ts, seen.missing_key == primary)
+            reply = yield from self._call(seen.missing_key, rollback)
+            if type(reply) is RolledBack:
+                return (yield from self._write_txn_record(primary, txn))
+            if type(reply) is not RollbackRefused:
                 return None
             # It has come meanwhile: look again.
         return None
 
-    def settle_all(self, attempts: Sequence[Decided]) -> Flow[list[Decided]]:
+    def resolve_all(self, txns: Sequence[FinalizedTxn]) -> Coro[list[FinalizedTxn]]:
         """Settle the keys of attempts, one message a range for all of them; those of which somebody did not answer.
 
         The primary is the least key, so it goes last, after all others of its attempt are done (X4).
         """
-        others = [(key, each) for each in attempts for key in each.keys[1:]]
-        failed = set((yield from self._settle_rows(others)) if others else ())
-        primaries = [(each.keys[0], each) for each in attempts if each.id not in failed]
-        failed.update((yield from self._settle_rows(primaries)))
-        return [each for each in attempts if each.id in failed]
+        others = [(key, each) for each in txns for key in each.keys[1:]]
+        failed = set((yield from self._resolve_items(others)) if others else ())
+        primaries = [(each.keys[0], each) for each in txns if each.txn_id not in failed]
+        failed.update((yield from self._resolve_items(primaries)))
+        return [each for each in txns if each.txn_id in failed]
 
-    def _settle_rows(self, rows: list[Row]) -> Flow[list[bytes]]:
+    def _resolve_items(self, items: list[ResolveItem]) -> Coro[list[bytes]]:
         """The ids of attempts of which not all of these rows are settled."""
-        rows.sort(key=_key_of)
-        settle = partial(self._settle_some, patience=patience_for(len(rows)))
-        failed = yield from in_pieces(self._router, rows, _key_of, _size_of, settle)
-        return [name for each in failed for name in each]
+        items.sort(key=_item_key)
+        settle = partial(self._resolve_batch, rpc_timeout=batch_timeout(len(items)))
+        failed = yield from run_in_batches(self._router, items, _item_key, _item_size, settle)
+        return [txn_id for each in failed for txn_id in each]
 
-    def _settle_some(self, rows: Sequence[Row], patience: float) -> Flow[list[bytes]]:
+    def _resolve_batch(self, items: Sequence[ResolveItem], rpc_timeout: float) -> Coro[list[bytes]]:
         """One message; after a split, or where the safe point refuses one of them, one for each half, and so on.
 
         `patience` is for all that goes with it, which may come before it in the same range.
         """
-        keys, commits = tuple([key for key, _ in rows]), tuple([each.commit for _, each in rows])
-        starts = [each.S for _, each in rows]
-        message = Settle(keys, b"".join([each.id for _, each in rows]), commits, min(starts))
-        alone, seconds = len(rows) == 1, ASK_SECONDS + patience
-        call = yield from self._router.call(rows[0][0], message, seconds, follow=alone, try_seconds=patience)
-        if type(call.reply) is Done:
+        keys, commits = tuple([key for key, _ in items]), tuple([each.commit_ts for _, each in items])
+        starts = [each.start_ts for _, each in items]
+        message = ResolveIntents(keys, b"".join([each.txn_id for _, each in items]), commits, min(starts))
+        alone, timeout = len(items) == 1, RESOLVE_TIMEOUT_SECONDS + rpc_timeout
+        result = yield from self._router.call(
+            items[0][0], message, timeout, follow_range_change=alone, rpc_timeout=rpc_timeout
+        )
+        if type(result.reply) is Done:
             return []
-        if type(call.reply) is DiskFull and not alone:
-            first = yield from self._settle_some(rows[: len(rows) // 2], patience)
-            return first + (yield from self._settle_some(rows[len(rows) // 2 :], patience))
-        if call.reply is MOVED or (type(call.reply) is TooOld and max(starts) > min(starts)):
-            halves = rows[: len(rows) // 2], rows[len(rows) // 2 :]
-            failed = yield from Gather(tuple(self._settle_some(each, patience) for each in halves))
-            return [name for each in failed for name in each]
-        return [each.id for _, each in rows]
+        if type(result.reply) is DiskFull and not alone:
+            first = yield from self._resolve_batch(items[: len(items) // 2], rpc_timeout)
+            return first + (yield from self._resolve_batch(items[len(items) // 2 :], rpc_timeout))
+        if result.reply is MOVED or (type(result.reply) is StartTsTooOld and max(starts) > min(starts)):
+            halves = items[: len(items) // 2], items[len(items) // 2 :]
+            failed = yield from Gather(tuple(self._resolve_batch(each, rpc_timeout) for each in halves))
+            return [txn_id for each in failed for txn_id in each]
+        return [each.txn_id for _, each in items]
 
-    def _look(self, intent: Intent) -> Flow[_Seen | None]:
+    def _query_write_set(self, intent: Intent) -> Coro[_WriteSetStatus | None]:
         """X2's look at every key of W."""
-        commit, keys = intent.commit, [key for key in intent.keys if key != intent.primary]
-        for place in range(0, len(keys), LOOKS_AT_ONCE):
-            some = keys[place : place + LOOKS_AT_ONCE]
-            replies = yield from Gather(tuple(self._ask(key, Attempt(key, intent.id, intent.S)) for key in some))
-            for key, reply in zip(some, replies, strict=True):
-                if type(reply) is not AttemptIs:
+        commit_ts, keys = intent.commit_ts, [key for key in intent.write_keys if key != intent.primary]
+        for index in range(0, len(keys), QUERY_INTENT_CONCURRENCY):
+            batch = keys[index : index + QUERY_INTENT_CONCURRENCY]
+            replies = yield from Gather(
+                tuple(self._call(key, QueryIntent(key, intent.txn_id, intent.start_ts)) for key in batch)
+            )
+            for key, reply in zip(batch, replies, strict=True):
+                if type(reply) is not QueryIntentResponse:
                     return None
-                if not reply.commit:
-                    return _Seen(key, 0)
-                commit = max(commit, reply.commit)
+                if not reply.commit_ts:
+                    return _WriteSetStatus(key, 0)
+                commit_ts = max(commit_ts, reply.commit_ts)
             yield Sleep(0.0)  # where all is known here, it is answered at once: so many are enough for a step
-        return _Seen(None, commit)
+        return _WriteSetStatus(None, commit_ts)
 
-    def _write(self, primary: bytes, wish: Decided) -> Flow[Decided | None]:
+    def _write_txn_record(self, primary: bytes, txn: FinalizedTxn) -> Coro[FinalizedTxn | None]:
         """Write a verdict through the log, and believe only what then stands."""
-        reply = yield from self._ask(primary, Verdict(primary, wish.id, wish.S, wish.commit, False))
-        return replace(wish, commit=reply.commit) if type(reply) is VerdictIs else None
+        reply = yield from self._call(primary, PutTxnRecord(primary, txn.txn_id, txn.start_ts, txn.commit_ts, False))
+        return replace(txn, commit_ts=reply.commit_ts) if type(reply) is TxnRecordResponse else None
 
-    def _ask(
-        self, key: bytes, message: Any, seconds: float = ASK_SECONDS, try_seconds: float = TRY_SECONDS
-    ) -> Flow[Any]:
-        call = yield from self._router.call(key, message, seconds, try_seconds=try_seconds)
-        return call.reply
+    def _call(
+        self,
+        key: bytes,
+        message: Any,
+        timeout: float = RESOLVE_TIMEOUT_SECONDS,
+        rpc_timeout: float = RPC_TIMEOUT_SECONDS,
+    ) -> Coro[Any]:
+        result = yield from self._router.call(key, message, timeout, rpc_timeout=rpc_timeout)
+        return result.reply

@@ -7,76 +7,78 @@ nor leader memory (ranges/floors.py). Read next: txn/queries.py.
 from dataclasses import dataclass
 
 from node.machine import Answer, Request, Wait
-from ranges.config import READ_BYTES_MAX, SCAN_BYTES_MAX, SCAN_ROWS_MAX, SCAN_VISITS_MAX
-from ranges.keys import VERSION_KIND, head, unhead, version_tail
-from ranges.machine import RangeMachine
+from ranges.config import READ_BYTES_MAX, SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX, SCAN_ROWS_MAX
+from ranges.keys import VERSION_KIND, decode_key, encode_key, version_suffix
+from ranges.machine import RangeStateMachine
 from ranges.messages import Intent
-from ranges.mvcc import VALUE, intent_from
-from txn.replies import Values
+from ranges.mvcc import VERSION_VALUE, decode_intent
+from txn.replies import ReadResponse
 
 
-def read(machine: RangeMachine, request: Request, keys: tuple[bytes, ...], at: int) -> Answer | Wait:
+def evaluate_read(machine: RangeStateMachine, request: Request, keys: tuple[bytes, ...], read_ts: int) -> Answer | Wait:
     """R1 to R4 for each key, on the leader; in which order does not matter, since it is all one step (L4)."""
-    memory = machine.leading
-    request.looks = len(keys)
-    found = values(machine, keys, at)
-    looked_at = keys.index(found.key) + 1 if isinstance(found, Intent) else len(found)
+    leader_state = machine.active_leader_state
+    request.keys_scanned = len(keys)
+    result = read_values(machine, keys, read_ts)
+    looked_at = keys.index(result.key) + 1 if isinstance(result, Intent) else len(result)
     for key in keys[:looked_at]:
-        if memory.pending and memory.blocked(key, at):
-            return machine.wait_applied(key)
-        memory.raise_key(key, at)
-    return machine.wait_settled(found) if isinstance(found, Intent) else Answer(Values(at, found))
+        if leader_state.in_flight and leader_state.is_blocked(key, read_ts):
+            return machine.wait_for_write(key)
+        leader_state.record_read(key, read_ts)
+    return machine.wait_for_intent(result) if isinstance(result, Intent) else Answer(ReadResponse(read_ts, result))
 
 
-def values(machine: RangeMachine, keys: tuple[bytes, ...], at: int) -> tuple[bytes | None, ...] | Intent:
+def read_values(machine: RangeStateMachine, keys: tuple[bytes, ...], read_ts: int) -> tuple[bytes | None, ...] | Intent:
     """R4 for the keys, or the first of them that fill a reply; an intent for which R3 has to be carried out first."""
-    found: list[bytes | None] = []
-    room = READ_BYTES_MAX
+    result: list[bytes | None] = []
+    bytes_left = READ_BYTES_MAX
     for key in keys:
-        row, value = machine.rows.at(head(key), at)
+        row, value = machine.mvcc.get(encode_key(key), read_ts)
         if row is not None:
-            return intent_from(key, row)
-        found.append(value)
+            return decode_intent(key, row)
+        result.append(value)
         if value is not None:
-            room -= len(value)
-            if room <= 0:
+            bytes_left -= len(value)
+            if bytes_left <= 0:
                 break
-    return tuple(found)
+    return tuple(result)
 
 
 @dataclass(slots=True)
-class Walk:
+class ScanResult:
     """A scan on its way: the rows found, the intent that ended it, and where it is to go on."""
 
     rows: list[tuple[bytes, bytes]]
     intent: Intent | None = None
-    more: bytes | None = None
-    visits: int = 0
+    resume_key: bytes | None = None
+    keys_scanned: int = 0
 
 
-def walk(machine: RangeMachine, first: bytes, last: bytes, at: int, limit: int, bytes_max: int, reverse: bool) -> Walk:
+def scan_span(
+    machine: RangeStateMachine, first: bytes, last: bytes, read_ts: int, limit: int, bytes_max: int, reverse: bool
+) -> ScanResult:
     """R3 and R4 for the rows of a span, as far as one reply goes."""
     limit = min(limit or SCAN_ROWS_MAX, SCAN_ROWS_MAX)
-    room = min(bytes_max or SCAN_BYTES_MAX, SCAN_BYTES_MAX)
-    rows, found, before, visits = machine.rows, Walk([]), b"", 0
-    seek = version_tail(at)
-    for visits, (each, tail, row) in enumerate(rows.heads(head(first), head(last), reverse)):
-        if visits and (len(found.rows) >= limit or room <= 0 or visits >= SCAN_VISITS_MAX):
-            found.more = unhead(before) if reverse else unhead(each)
+    bytes_left = min(bytes_max or SCAN_BYTES_MAX, SCAN_BYTES_MAX)
+    mvcc, result, before, keys_scanned = machine.mvcc, ScanResult([]), b"", 0
+    seek = version_suffix(read_ts)
+    for keys_scanned, (each, suffix, row) in enumerate(mvcc.scan_keys(encode_key(first), encode_key(last), reverse)):
+        if keys_scanned and (len(result.rows) >= limit or bytes_left <= 0 or keys_scanned >= SCAN_KEYS_VISITED_MAX):
+            result.resume_key = decode_key(before) if reverse else decode_key(each)
             break
         before = each
-        key = unhead(each)
-        if tail[0] == VERSION_KIND and tail >= seek:
-            intent, value = None, None if row[0] else row[VALUE]  # nothing stands before what is asked for
+        key = decode_key(each)
+        if suffix[0] == VERSION_KIND and suffix >= seek:
+            intent, value = None, None if row[0] else row[VERSION_VALUE]  # nothing stands before what is asked for
         else:
-            intent, value = rows.at(each, at)
+            intent, value = mvcc.get(each, read_ts)
         if intent is not None:
-            found.intent = intent_from(key, intent)
+            result.intent = decode_intent(key, intent)
             # The floor rises up to the intent, so that no younger one takes its place (R2 before R3).
-            found.more = key if reverse else key + b"\x00"
+            result.resume_key = key if reverse else key + b"\x00"
             break
         if value is not None:
-            found.rows.append((key, value))
-            room -= len(key) + len(value)
-    found.visits = visits + 1
-    return found
+            result.rows.append((key, value))
+            bytes_left -= len(key) + len(value)
+    result.keys_scanned = keys_scanned + 1
+    return result

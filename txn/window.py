@@ -11,14 +11,14 @@ from collections.abc import Callable
 from math import inf
 from typing import Final
 
-from node.flow import BUSY_SECONDS_MAX, Flows
+from node.flow import BUSY_SECONDS_MAX, CoroutineRunner
 from node.messages import OVERLOADED
-from node.passing import Row
+from node.passing import RequestRow
 
-REQUESTS_MAX: Final = 1024  # in flight to one node
-BYTES_MAX: Final = 8 << 20  # of those requests; the last one may exceed it
+WINDOW_REQUESTS_MAX: Final = 1024  # in flight to one node
+WINDOW_BYTES_MAX: Final = 8 << 20  # of those requests; the last one may exceed it
 # A request that has waited for this long goes back to its caller, which checks its deadline and its route.
-QUEUE_SECONDS: Final = 3.0
+QUEUE_TIMEOUT_SECONDS: Final = 3.0
 # Once the oldest request has waited for this long, the newest is sent first. In a queue that never drains, first in,
 # first out would serve only requests whose callers are about to give up.
 LIFO_AFTER_SECONDS: Final = 0.5
@@ -29,9 +29,10 @@ BACKOFF_SECONDS_MAX: Final = 0.5  # before the next attempt, while a node accept
 # An overloaded node gets this much more time for what it has accepted, because repeating that would add to its load.
 OVERLOAD_GRACE_SECONDS: Final = 2.0
 
-assert QUEUE_SECONDS < BUSY_SECONDS_MAX, "a request that leaves the queue still has its whole timeout"
+assert QUEUE_TIMEOUT_SECONDS < BUSY_SECONDS_MAX, "a request that leaves the queue still has its whole timeout"
 
-Entry = tuple[Row, float]  # a request, and when it was submitted; entries sort by age, because copy numbers rise
+# a request, and when it was submitted; entries sort by age, because copy numbers rise
+QueuedRequest = tuple[RequestRow, float]
 
 
 class _Window:
@@ -39,23 +40,23 @@ class _Window:
 
     def __init__(self, node: int) -> None:
         self.node = node
-        self.limit = REQUESTS_MAX
+        self.limit = WINDOW_REQUESTS_MAX
         self.count = 0  # requests in flight
         self.size = 0  # their bytes
         self.peak = 0  # `count` when the last request was sent
-        self.queue: deque[Entry] = deque()
+        self.queue: deque[QueuedRequest] = deque()
         self.grow_at = 0.0
         self.grow_seconds = GROW_SECONDS
         self.backoff = GROW_SECONDS
 
     def has_room(self) -> bool:
-        return self.count < self.limit and self.size < BYTES_MAX
+        return self.count < self.limit and self.size < WINDOW_BYTES_MAX
 
     def grow(self, now: float) -> None:
         if now < self.grow_at:
             return
         for _ in range(1 + min(int((now - self.grow_at) / self.grow_seconds), 32)):
-            self.limit = min(REQUESTS_MAX, self.limit + self.limit // 4 + 1)
+            self.limit = min(WINDOW_REQUESTS_MAX, self.limit + self.limit // 4 + 1)
         self.grow_at = now + self.grow_seconds
 
 
@@ -67,12 +68,14 @@ class SendWindows:
     2. The timeout of a request starts when it leaves the queue.
     """
 
-    def __init__(self, flows: Flows, send: Callable[[int, Row], None], chance: Callable[[], float]) -> None:
-        self._flows = flows
+    def __init__(
+        self, coroutines: CoroutineRunner, send: Callable[[int, RequestRow], None], rng: Callable[[], float]
+    ) -> None:
+        self._coroutines = coroutines
         self._send = send
-        self._chance = chance
+        self._rng = rng
         self._windows: dict[int, _Window] = {}
-        self._in_flight: dict[int, tuple[_Window, Row, float]] = {}
+        self._in_flight: dict[int, tuple[_Window, RequestRow, float]] = {}
         self.backlogged: dict[int, _Window] = {}  # the windows whose queue is not empty, by node
 
     @property
@@ -80,86 +83,86 @@ class SendWindows:
         """The time at which `release` is due even if no reply arrives."""
         first = inf
         for window in self.backlogged.values():
-            first = min(first, window.grow_at, window.queue[0][1] + QUEUE_SECONDS)
+            first = min(first, window.grow_at, window.queue[0][1] + QUEUE_TIMEOUT_SECONDS)
         return first
 
-    def awaits(self, node: int) -> bool:
+    def has_in_flight(self, node: int) -> bool:
         """Return whether a request to this node is in flight."""
         window = self._windows.get(node)
         return window is not None and window.count > 0
 
-    def submit(self, node: int, row: Row) -> None:
+    def submit(self, node: int, row: RequestRow) -> None:
         """Send a request, or queue it."""
         window = self._windows.get(node)
         if window is None:
             window = self._windows[node] = _Window(node)
-        if window.count < window.limit and window.size < BYTES_MAX and not window.queue:
+        if window.count < window.limit and window.size < WINDOW_BYTES_MAX and not window.queue:
             # This is `has_room` and `_transmit`, written out because every request passes here.
-            self._in_flight[row[0]] = window, row, self._flows.now
+            self._in_flight[row[0]] = window, row, self._coroutines.now
             window.peak = window.count = window.count + 1
             window.size += len(row[3])
             self._send(node, row)
         else:
-            self._enqueue(window, row, self._flows.now)
+            self._enqueue(window, row, self._coroutines.now)
 
-    def finish(self, copy: int) -> None:
+    def finish(self, request_id: int) -> None:
         """Free the slot of a request that was answered or has timed out."""
-        found = self._in_flight.pop(copy, None)
-        if found is not None:
-            window, row, _ = found
+        entry = self._in_flight.pop(request_id, None)
+        if entry is not None:
+            window, row, _ = entry
             window.count -= 1
             window.size -= len(row[3])
             window.backoff = GROW_SECONDS
 
-    def requeue(self, copy: int) -> bool:
+    def requeue(self, request_id: int) -> bool:
         """Queue a request that its node has rejected, and shrink the window. Returns False if it is not in flight."""
-        found = self._in_flight.pop(copy, None)
-        if found is None:
+        entry = self._in_flight.pop(request_id, None)
+        if entry is None:
             return False
-        window, row, since = found
+        window, row, submitted_at = entry
         window.count -= 1
         window.size -= len(row[3])
         window.limit = max(0, min(window.limit, window.peak) - 1)
         if not window.limit and not window.count:
             window.backoff = min(2 * window.backoff, BACKOFF_SECONDS_MAX)
         window.grow_seconds = max(GROW_SECONDS, min(1.0, len(row[3]) / REJECTED_BYTES_PER_SECOND))
-        window.grow_at = self._flows.now + max(window.backoff, window.grow_seconds) * (0.5 + self._chance())
-        self._flows.note_busy(window.node, OVERLOAD_GRACE_SECONDS)
-        self._enqueue(window, row, since)
+        window.grow_at = self._coroutines.now + max(window.backoff, window.grow_seconds) * (0.5 + self._rng())
+        self._coroutines.note_busy(window.node, OVERLOAD_GRACE_SECONDS)
+        self._enqueue(window, row, submitted_at)
         return True
 
-    def release(self) -> None:
+    def flush(self) -> None:
         """Send the queued requests that fit, and hand those that have waited for too long back to their callers."""
-        flows, now = self._flows, self._flows.now
+        coroutines, now = self._coroutines, self._coroutines.now
         unsent: list[int] = []
         for window in list(self.backlogged.values()):
             queue = window.queue
             window.grow(now)
-            while queue and queue[0][1] + QUEUE_SECONDS <= now:
+            while queue and queue[0][1] + QUEUE_TIMEOUT_SECONDS <= now:
                 unsent.append(queue.popleft()[0][0])
             while queue and window.has_room():
-                row, since = queue.pop() if now - queue[0][1] > LIFO_AFTER_SECONDS else queue.popleft()
-                if flows.is_abandoned(row[0]):
+                row, submitted_at = queue.pop() if now - queue[0][1] > LIFO_AFTER_SECONDS else queue.popleft()
+                if coroutines.is_abandoned(row[0]):
                     unsent.append(row[0])
                 else:
-                    flows.start_timeout(row[0], now)
-                    self._transmit(window, row, since)
+                    coroutines.start_timeout(row[0], now)
+                    self._transmit(window, row, submitted_at)
             if not queue:
                 del self.backlogged[window.node]
-        for copy in unsent:
-            flows.replied(copy, OVERLOADED)
+        for request_id in unsent:
+            coroutines.on_reply(request_id, OVERLOADED)
 
-    def _enqueue(self, window: _Window, row: Row, since: float) -> None:
+    def _enqueue(self, window: _Window, row: RequestRow, submitted_at: float) -> None:
         queue = window.queue
         if queue and row[0] < queue[-1][0][0]:
-            insort(queue, (row, since))
+            insort(queue, (row, submitted_at))
         else:
-            queue.append((row, since))
+            queue.append((row, submitted_at))
         self.backlogged[window.node] = window
-        self._flows.start_timeout(row[0], since + QUEUE_SECONDS)
+        self._coroutines.start_timeout(row[0], submitted_at + QUEUE_TIMEOUT_SECONDS)
 
-    def _transmit(self, window: _Window, row: Row, since: float) -> None:
-        self._in_flight[row[0]] = window, row, since
+    def _transmit(self, window: _Window, row: RequestRow, submitted_at: float) -> None:
+        self._in_flight[row[0]] = window, row, submitted_at
         window.peak = window.count = window.count + 1
         window.size += len(row[3])
         self._send(window.node, row)

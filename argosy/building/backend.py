@@ -15,10 +15,11 @@ import setuptools
 from setuptools import build_meta
 from setuptools.build_meta import *  # noqa: F403 - the other hooks of a build
 
-FLOORS = ("node", "ranges", "txn")
-OPTIONS = ("--no-warn-unused-ignores",)
-AS_ONE = "-flto=auto"  # the C compiler looks at all modules together: a put then takes some 4 % less of the processor
-A_MESSAGE = "Message, frozen=True, tag="  # msgspec makes these classes: a module with one is not compiled, nor are
+COMPILED_PACKAGES = ("node", "ranges", "txn")
+MYPYC_OPTIONS = ("--no-warn-unused-ignores",)
+LTO_FLAG = "-flto=auto"  # the C compiler looks at all modules together: a put then takes some 4 % less of the processor
+# msgspec makes these classes: a module with one is not compiled, nor are
+MESSAGE_CLASS_MARKER = "Message, frozen=True, tag="
 INTERPRETED = {
     "node/clock.py": "others make clocks of their own",
     "node/codec.py": "a fork looks for its frames",
@@ -41,36 +42,38 @@ INTERPRETED = {
 }
 
 
-def _is_asked(settings: dict[str, Any] | None) -> bool:
+def _compile_requested(settings: dict[str, Any] | None) -> bool:
     return (settings or {}).get("compile") == "yes"
 
 
-def modules() -> list[str]:
+def compiled_modules() -> list[str]:
     """What is compiled, as paths from here."""
-    found = [path.as_posix() for floor in FLOORS for path in sorted(Path(floor).rglob("*.py"))]
-    return [path for path in found if path not in INTERPRETED and A_MESSAGE not in Path(path).read_text("utf-8")]
+    paths = [path.as_posix() for package in COMPILED_PACKAGES for path in sorted(Path(package).rglob("*.py"))]
+    return [
+        path for path in paths if path not in INTERPRETED and MESSAGE_CLASS_MARKER not in Path(path).read_text("utf-8")
+    ]
 
 
 def get_requires_for_build_wheel(config_settings: dict[str, Any] | None = None) -> list[str]:
     """To compile takes mypy, and for its types whatever Argosy needs to run."""
-    needs = list(build_meta.get_requires_for_build_wheel(config_settings))
-    if _is_asked(config_settings):
+    requirements = list(build_meta.get_requires_for_build_wheel(config_settings))
+    if _compile_requested(config_settings):
         project = tomllib.loads(Path("pyproject.toml").read_text("utf-8"))["project"]
-        needs += project["dependencies"] + project["optional-dependencies"]["compile"]
-    return needs
+        requirements += project["dependencies"] + project["optional-dependencies"]["compile"]
+    return requirements
 
 
 def build_wheel(
     wheel_directory: str, config_settings: dict[str, Any] | None = None, metadata_directory: str | None = None
 ) -> str:
     """The name of the wheel."""
-    if _is_asked(config_settings):
+    if _compile_requested(config_settings):
         from mypyc.build import mypycify
 
-        compiled = mypycify([*OPTIONS, *modules()], opt_level="2", debug_level="0", multi_file=True)
-        whole = max(compiled, key=lambda each: len(each.sources))  # the others only name its modules
-        whole.extra_compile_args = [*whole.extra_compile_args, AS_ONE]
-        whole.extra_link_args = [*whole.extra_link_args, AS_ONE]
+        compiled = mypycify([*MYPYC_OPTIONS, *compiled_modules()], opt_level="2", debug_level="0", multi_file=True)
+        shared_library = max(compiled, key=lambda each: len(each.sources))  # the others only name its modules
+        shared_library.extra_compile_args = [*shared_library.extra_compile_args, LTO_FLAG]
+        shared_library.extra_link_args = [*shared_library.extra_link_args, LTO_FLAG]
         setuptools.setup = partial(setuptools.setup, ext_modules=compiled)
     name: str = build_meta.build_wheel(wheel_directory, config_settings, metadata_directory)
     return name

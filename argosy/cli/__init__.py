@@ -22,16 +22,16 @@ from argosy.cli.streams import flush, flushed_on_exit
 from node.errors import NodeError
 
 if TYPE_CHECKING:
-    from argosy.cli.orders import Session
+    from argosy.cli.orders import AdminSession
 
-ADDRESS = "127.0.0.1:4480"
+DEFAULT_ADDRESS = "127.0.0.1:4480"
 Command = TypeVar("Command", bound=Callable[..., Any])
-COUNT = click.IntRange(0, 1 << 50)
-NUMBER = click.IntRange(1, 1 << 50)  # of a node or a range: no message holds much larger ones
+COUNT_TYPE = click.IntRange(0, 1 << 50)
+ID_TYPE = click.IntRange(1, 1 << 50)  # of a node or a range: no message holds much larger ones
 SPLIT_BYTES_MIN = 64 << 10  # of less, a cluster would make ranges without end
 
 
-class Group(click.Group):
+class CliGroup(click.Group):
     """Tells expected failures in one line; a bug keeps its traceback."""
 
     def main(self, *arguments: Any, **named: Any) -> Any:
@@ -46,9 +46,9 @@ class Group(click.Group):
         except (NodeError, Unavailable) as error:
             raise click.ClickException(str(error)) from error
         except OSError as error:
-            from node.space import FULL
+            from node.space import DISK_FULL_ERRNOS
 
-            if error.errno not in FULL:
+            if error.errno not in DISK_FULL_ERRNOS:
                 raise
             flush(sys.stdout)
             raise click.ClickException(f"there is no room for what is to be written: {error.strerror}") from error
@@ -56,7 +56,7 @@ class Group(click.Group):
             sys.exit(130)
 
 
-@click.group(cls=Group, context_settings={"help_option_names": ["-h", "--help"]})
+@click.group(cls=CliGroup, context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(package_name="argosy")
 def main() -> None:
     """Argosy, a distributed, transactional, ordered key-value database.
@@ -74,29 +74,29 @@ def main() -> None:
         sys.stdout.reconfigure(errors="backslashreplace")  # what its encoding lacks is no reason to fail
 
 
-class Real(click.FloatRange):
+class StrictFloatRange(click.FloatRange):
     """A number in a range; nan is none, though it lies in every range."""
 
     def convert(self, value: Any, parameter: click.Parameter | None, context: click.Context | None) -> Any:
         """Fails where it is none."""
-        found = super().convert(value, parameter, context)
-        return self.fail("nan is not a number", parameter, context) if isnan(found) else found
+        number = super().convert(value, parameter, context)
+        return self.fail("nan is not a number", parameter, context) if isnan(number) else number
 
 
-def asks(command: Callable[..., None]) -> Callable[..., None]:
+def cluster_options(command: Callable[..., None]) -> Callable[..., None]:
     """The options of every command that speaks to a running cluster; it gets them as a `Session`."""
 
     @wraps(command)
     def asked(address: str, tls_dir: str | None, as_json: bool, **given: Any) -> None:
-        from argosy.cli.orders import Session
+        from argosy.cli.orders import AdminSession
 
-        command(Session(address, tls_dir, as_json), **given)
+        command(AdminSession(address, tls_dir, as_json), **given)
 
     for option in (
         click.option("--json", "as_json", is_flag=True, help="Print JSON instead of a table."),
         click.option("--tls-dir", type=click.Path(exists=True, file_okay=False), help="CA, certificate and key."),
         click.option(
-            "--at", "address", default=ADDRESS, show_default=True, envvar="ARGOSY_ADDRESS", show_envvar=True,
+            "--at", "address", default=DEFAULT_ADDRESS, show_default=True, envvar="ARGOSY_ADDRESS", show_envvar=True,
             help="Any nodes of the cluster: HOST:PORT, separated by commas.",
         ),
     ):  # fmt: skip
@@ -104,7 +104,7 @@ def asks(command: Callable[..., None]) -> Callable[..., None]:
     return asked
 
 
-def departs(command: Command) -> Command:
+def decommission_options(command: Command) -> Command:
     """The options of the orders by which a node goes, for a while or for ever."""
     for option in (
         click.option("--no-wait", is_flag=True, help="Give the order, and do not wait for its end."),
@@ -112,7 +112,7 @@ def departs(command: Command) -> Command:
         click.option(
             "--plan", is_flag=True, help="Show what it would do, and do nothing. Exit code 1 if it cannot be."
         ),
-        click.argument("node", type=NUMBER),
+        click.argument("node", type=ID_TYPE),
     ):
         command = option(command)
     return command
@@ -120,7 +120,7 @@ def departs(command: Command) -> Command:
 
 @main.command()
 @click.option("--data", required=True, type=click.Path(file_okay=False), help="The node's directory; made if absent.")
-@click.option("--listen", default=ADDRESS, show_default=True, help="HOST:PORT to listen on.")
+@click.option("--listen", default=DEFAULT_ADDRESS, show_default=True, help="HOST:PORT to listen on.")
 @click.option("--advertise", help="HOST:PORT that others reach this node by, if it is not --listen.")
 @click.option("--join", help="HOST:PORT of any node of the cluster to join; later, of one to find it by.")
 @click.option("--label", "labels", multiple=True, help="NAME=VALUE, such as host=a; replicas of a range never share.")
@@ -130,7 +130,7 @@ def departs(command: Command) -> Command:
     "--retention-seconds",
     default=3_600.0,
     show_default=True,
-    type=Real(min=1.0),
+    type=StrictFloatRange(min=1.0),
     help="For so long old versions are kept for transactions and scans; the same for all nodes.",
 )
 @click.option("--log-json", is_flag=True, help="Log lines as JSON.")
@@ -147,20 +147,20 @@ def start(**options: Any) -> None:
 
 
 @main.command(short_help="Is all well? Exit code 1 if not.")
-@asks
-def status(session: "Session") -> None:
+@cluster_options
+def status(session: "AdminSession") -> None:
     """Is all well, and how many more nodes may die? Exit code 1 if not."""
     from argosy.cli import orders
 
-    healthy = orders.status(session)
+    healthy = orders.print_status(session)
     sys.exit(0 if healthy else 1)
 
 
 @main.command(short_help="Look for corrupt data. Exit code 1 if there is any.")
 @click.option("--data", type=click.Path(exists=True, file_okay=False), help="Check this stopped node, not a cluster.")
 @click.option("--salvage-to", type=click.Path(), help="With --data: copy all readable rows to this new directory.")
-@asks
-def check(session: "Session", data: str | None, salvage_to: str | None) -> None:
+@cluster_options
+def check(session: "AdminSession", data: str | None, salvage_to: str | None) -> None:
     """Verify all stored data, and name the ranges that are damaged.
 
     In a running cluster, every replica verifies its rows, and the replicas of each range are compared. With --data, the
@@ -177,28 +177,28 @@ def check(session: "Session", data: str | None, salvage_to: str | None) -> None:
     else:
         report = check_cluster(session)
     report.print(session.as_json)
-    sys.exit(0 if report.sound else 1)
+    sys.exit(0 if report.ok else 1)
 
 
 @main.command()
-@asks
-def nodes(session: "Session") -> None:
+@cluster_options
+def nodes(session: "AdminSession") -> None:
     """Every node and how it is. It holds replicas of ranges, and may hold one of group 0, which knows all others."""
     from argosy.cli import orders
 
-    orders.nodes(session)
+    orders.print_nodes(session)
 
 
 @main.command()
-@asks
-def ranges(session: "Session") -> None:
+@cluster_options
+def ranges(session: "AdminSession") -> None:
     """Every range: its span, replicas, leader and size."""
     from argosy.cli import orders
 
-    orders.ranges(session)
+    orders.print_ranges(session)
 
 
-def _not_tiny(_: click.Context, __: click.Parameter, given: int | None) -> int | None:
+def _validate_split_bytes(_: click.Context, __: click.Parameter, given: int | None) -> int | None:
     if given and given < SPLIT_BYTES_MIN:
         raise click.BadParameter(f"these are bytes: at least {SPLIT_BYTES_MIN}, or 0 for never")
     return given
@@ -206,53 +206,53 @@ def _not_tiny(_: click.Context, __: click.Parameter, given: int | None) -> int |
 
 @main.command(short_help="Show the rules of placement, and change some.")
 @click.option("--replicas", type=int, help="Of each range: 1, 3, 5 or 7.")
-@click.option("--split-bytes", type=COUNT, callback=_not_tiny, help="Split larger ranges; 0: never.")
-@click.option("--split-load", type=COUNT, help="Split ranges with more requests a second; 0: never.")
-@click.option("--merge-bytes", type=COUNT, help="Merge cold neighbours that hold less; 0: never.")
-@click.option("--dead-seconds", type=Real(1.0, 1e9), help="A silent node counts as dead after so long.")
-@asks
-def rules(session: "Session", dead_seconds: float | None, **given: int | None) -> None:
+@click.option("--split-bytes", type=COUNT_TYPE, callback=_validate_split_bytes, help="Split larger ranges; 0: never.")
+@click.option("--split-load", type=COUNT_TYPE, help="Split ranges with more requests a second; 0: never.")
+@click.option("--merge-bytes", type=COUNT_TYPE, help="Merge cold neighbours that hold less; 0: never.")
+@click.option("--dead-seconds", type=StrictFloatRange(1.0, 1e9), help="A silent node counts as dead after so long.")
+@cluster_options
+def rules(session: "AdminSession", dead_seconds: float | None, **given: int | None) -> None:
     """Show the rules that the cluster places ranges by; each option changes one of them, for all."""
     from argosy.cli import orders
 
     changes = {name: value for name, value in given.items() if value is not None}
     if dead_seconds is not None:
         changes["dead_milliseconds"] = int(dead_seconds * 1000)
-    orders.rules(session, changes)
+    orders.show_or_set_rules(session, changes)
 
 
 @main.command(short_help="Split the range that holds KEY, at KEY.")
 @click.argument("key")
-@asks
-def split(session: "Session", key: str) -> None:
+@cluster_options
+def split(session: "AdminSession", key: str) -> None:
     """Split the range that holds KEY, at KEY (UTF-8 text, or 0x… for bytes).
 
     Small neighbours merge again after ten idle minutes. The first range is seldom so idle: the cluster writes to it.
     """
     from argosy.cli import orders
 
-    orders.split(session, key)
+    orders.split_range(session, key)
 
 
 @main.command(short_help="Merge the range that begins at KEY into its left neighbour.")
 @click.argument("key")
-@asks
-def merge(session: "Session", key: str) -> None:
+@cluster_options
+def merge(session: "AdminSession", key: str) -> None:
     """Merge the range that begins at KEY (UTF-8 text, or 0x… for bytes) into its left neighbour, or say why not.
 
     All nodes that hold a replica of either must be up.
     """
     from argosy.cli import orders
 
-    orders.merge(session, key)
+    orders.merge_range(session, key)
 
 
 @main.command()
-@click.argument("range_", metavar="RANGE", type=NUMBER)
-@click.argument("node", type=NUMBER)
-@click.option("--from", "source", type=NUMBER, help="The node whose replica is to go.")
-@asks
-def move(session: "Session", range_: int, node: int, source: int | None) -> None:
+@click.argument("range_", metavar="RANGE", type=ID_TYPE)
+@click.argument("node", type=ID_TYPE)
+@click.option("--from", "source", type=ID_TYPE, help="The node whose replica is to go.")
+@cluster_options
+def move(session: "AdminSession", range_: int, node: int, source: int | None) -> None:
     """Move RANGE (its number in `argosy ranges`) to NODE.
 
     If NODE holds a replica already, it becomes the leader; else a replica moves there, --from a node or from the
@@ -260,7 +260,7 @@ def move(session: "Session", range_: int, node: int, source: int | None) -> None
     """
     from argosy.cli import orders
 
-    orders.move(session, range_, node, source)
+    orders.move_range(session, range_, node, source)
 
 
 @main.group(short_help="Begin again after a majority is lost for ever.")
@@ -316,58 +316,60 @@ def apply(data: str, sure: bool, plan_: str) -> None:
 
 
 @main.command(short_help="Let NODE lead nothing, so that it can be stopped for a while.")
-@departs
-@asks
-def drain(session: "Session", **how: Any) -> None:
+@decommission_options
+@cluster_options
+def drain(session: "AdminSession", **how: Any) -> None:
     """Let NODE lead nothing and take no new replica, so that it can be stopped for a while without a hitch.
 
     Its replicas stay. First it is shown what that does, and it is refused if some range would stop with the node.
     It ends by `argosy undrain`, or when the node has been started again. A node that is away for longer than the
     grace of dead nodes (five minutes) is replaced all the same.
     """
-    _depart(session, "drain", **how)
+    _drain_or_decommission(session, "drain", **how)
 
 
 @main.command(short_help="Move all that NODE holds to others, and remove it for ever.")
-@departs
-@asks
-def decommission(session: "Session", **how: Any) -> None:
+@decommission_options
+@cluster_options
+def decommission(session: "AdminSession", **how: Any) -> None:
     """Move all that NODE holds to other nodes, then remove it from the cluster for ever.
 
     First it is shown what moves, how many bytes, and how many nodes may die afterwards; it is refused if some range
     has nowhere to go. A dead NODE goes the same way. When the last replica has gone its process ends by itself.
     Until then `argosy recommission` takes it back; given again, this command shows how far it is.
     """
-    _depart(session, "decommission", **how)
+    _drain_or_decommission(session, "decommission", **how)
 
 
-def _depart(session: "Session", order: str, node: int, plan: bool, yes: bool, no_wait: bool) -> None:
-    from argosy.cli.leaving import Wish, depart
+def _drain_or_decommission(
+    session: "AdminSession", operation: str, node: int, plan: bool, yes: bool, no_wait: bool
+) -> None:
+    from argosy.cli.leaving import DecommissionOptions, drain_or_decommission
 
-    sys.exit(depart(session, Wish(node, order, plan, yes, not no_wait)))
+    sys.exit(drain_or_decommission(session, DecommissionOptions(node, operation, plan, yes, not no_wait)))
 
 
 @main.command(short_help="End the drain of NODE.")
-@click.argument("node", type=NUMBER)
-@asks
-def undrain(session: "Session", node: int) -> None:
+@click.argument("node", type=ID_TYPE)
+@cluster_options
+def undrain(session: "AdminSession", node: int) -> None:
     """End the drain of NODE: it may lead and take replicas again. Its next start does the same."""
-    from argosy.cli.leaving import take_back
+    from argosy.cli.leaving import reactivate_node
 
-    take_back(session, node, "undrain")
+    reactivate_node(session, node, "undrain")
 
 
 @main.command(short_help="Keep NODE, which is being decommissioned.")
-@click.argument("node", type=NUMBER)
-@asks
-def recommission(session: "Session", node: int) -> None:
+@click.argument("node", type=ID_TYPE)
+@cluster_options
+def recommission(session: "AdminSession", node: int) -> None:
     """Keep NODE, which is being decommissioned and still holds replicas; those that have gone do not come back."""
-    from argosy.cli.leaving import take_back
+    from argosy.cli.leaving import reactivate_node
 
-    take_back(session, node, "recommission")
+    reactivate_node(session, node, "recommission")
 
 
-class InOrder(click.Command):
+class OrderedOptionsCommand(click.Command):
     """A command that hears in which order its options were given, those of different names, too: as `order`."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
@@ -378,11 +380,11 @@ class InOrder(click.Command):
         return rest
 
 
-@main.command(cls=InOrder, short_help="Carry out SQL statements.")
+@main.command(cls=OrderedOptionsCommand, short_help="Carry out SQL statements.")
 @click.option("--data", type=click.Path(file_okay=False), help="A stopped node's directory; made if absent.")
 @click.option("--tls-dir", type=click.Path(exists=True, file_okay=False), help="CA, certificate and key.")
 @click.option(
-    "--connect", "address", default=ADDRESS, show_default=True, envvar="ARGOSY_ADDRESS", show_envvar=True,
+    "--connect", "address", default=DEFAULT_ADDRESS, show_default=True, envvar="ARGOSY_ADDRESS", show_envvar=True,
     help="Any nodes of the cluster: HOST:PORT, separated by commas.",
 )  # fmt: skip
 @click.option("-c", "--command", multiple=True, help="Statements, separated by semicolons. Again: more of them.")
@@ -414,10 +416,10 @@ def sql(**options: Any) -> None:
 @click.argument("arguments", nargs=-1, type=click.UNPROCESSED)
 def bench(arguments: tuple[str, ...]) -> None:
     """Measure Argosy on this machine; `argosy bench --help` says what there is."""
-    from node.children import own_environment
+    from node.children import child_environment
 
     # The bench stands on this package, and so is started and not imported.
-    os.execve(sys.executable, [sys.executable, "-m", "bench", *arguments], own_environment())
+    os.execve(sys.executable, [sys.executable, "-m", "bench", *arguments], child_environment())
 
 
 main.add_command(cert)

@@ -11,22 +11,24 @@ from typing import TYPE_CHECKING, Any
 import click
 
 if TYPE_CHECKING:
-    from node.certificates import Certificate
+    from node.certificates import CertificateInfo
 
-DAYS = 3650
-WARN_DAYS = 30  # before the end of a certificate `show` says so, with exit code 1
-NEW_CERTIFICATE = "make a new one with `argosy cert`, into the same folder"
-NEW_AUTHORITY = (
+DEFAULT_VALIDITY_DAYS = 3650
+EXPIRY_WARNING_DAYS = 30  # before the end of a certificate `show` says so, with exit code 1
+RENEW_CERTIFICATE_HINT = "make a new one with `argosy cert`, into the same folder"
+RENEW_CA_HINT = (
     "make a new authority in another folder, add its ca.crt to every ca.crt of nodes and clients, then renew their "
     "certificates with it"
 )
-OLD_AUTHORITY = "take it out of every ca.crt when all certificates are renewed with the newer one"
+REMOVE_OLD_CA_HINT = "take it out of every ca.crt when all certificates are renewed with the newer one"
 
-days = click.option("--days", default=DAYS, show_default=True, type=click.IntRange(1, 36_500), help="Until it ends.")
-authority = click.option(
+days_option = click.option(
+    "--days", default=DEFAULT_VALIDITY_DAYS, show_default=True, type=click.IntRange(1, 36_500), help="Until it ends."
+)
+authority_option = click.option(
     "--authority", required=True, type=click.Path(exists=True, file_okay=False), help="Folder that `cert ca` made."
 )
-folder = click.argument("folder", type=click.Path(file_okay=False))
+directory_argument = click.argument("folder", type=click.Path(file_okay=False))
 
 
 @click.group()
@@ -42,91 +44,93 @@ def cert() -> None:
 
 
 @cert.command(short_help="Make an authority.")
-@folder
-@days
+@directory_argument
+@days_option
 def ca(folder: str, days: int) -> None:
     """Make an authority in FOLDER: ca.crt, which everybody gets, and ca.key, with which anybody can make nodes."""
-    from node.certificates import make_authority
+    from node.certificates import create_ca
 
-    make_authority(folder, days)
+    create_ca(folder, days)
     click.echo(f"made an authority in {folder}: keep ca.key off the nodes")
 
 
 @cert.command(short_help="Make a node's certificate.")
-@folder
-@authority
-@days
+@directory_argument
+@authority_option
+@days_option
 def node(folder: str, authority: str, days: int) -> None:
     """Write node.crt, node.key and ca.crt into FOLDER, for `argosy start --tls-dir FOLDER`.
 
     Where there is a key, its certificate is renewed: a node that runs takes it at once.
     """
-    _make(folder, authority, days, "node")
+    _issue(folder, authority, days, "node")
 
 
 @cert.command(short_help="Make a client's certificate.")
-@folder
-@authority
-@days
+@directory_argument
+@authority_option
+@days_option
 def client(folder: str, authority: str, days: int) -> None:
     """Write client.crt, client.key and ca.crt into FOLDER. Its holder may ask a cluster, and can never be a node.
 
     Where there is a key, its certificate is renewed.
     """
-    _make(folder, authority, days, "client")
+    _issue(folder, authority, days, "client")
 
 
-def _make(folder: str, authority: str, days: int, name: str) -> None:
-    from node.certificates import make_certificate, read_certificates
+def _issue(directory: str, ca_directory: str, days: int, name: str) -> None:
+    from node.certificates import create_certificate, read_certificates
 
-    fresh = make_certificate(authority, folder, name, node=name == "node", days=days)
-    own, above = (read_certificates(*place)[0].ends for place in ((folder, f"{name}.crt"), (authority, "ca.crt")))
-    end = own if own <= above else f"{above}, as its authority does"
-    if fresh:
-        click.echo(f"wrote {name}.crt, {name}.key and ca.crt into {folder}; {name}.crt ends on {end}")
+    created = create_certificate(ca_directory, directory, name, is_node=name == "node", days=days)
+    cert_expiry, ca_expiry = (
+        read_certificates(*place)[0].expires for place in ((directory, f"{name}.crt"), (ca_directory, "ca.crt"))
+    )
+    end = cert_expiry if cert_expiry <= ca_expiry else f"{ca_expiry}, as its authority does"
+    if created:
+        click.echo(f"wrote {name}.crt, {name}.key and ca.crt into {directory}; {name}.crt ends on {end}")
     else:
-        click.echo(f"renewed {name}.crt in {folder}, for the key that is there; it ends on {end}")
+        click.echo(f"renewed {name}.crt in {directory}, for the key that is there; it ends on {end}")
 
 
 @cert.command(short_help="What certificates are, and when they end.")
-@folder
+@directory_argument
 @click.option("--json", "as_json", is_flag=True, help="Print JSON instead of a table.")
 def show(folder: str, as_json: bool) -> None:
     """The certificates in FOLDER: for whom, and when they end. Exit code 1 if one has ended, or ends within 30 days."""
-    from argosy.cli.shown import console, print_json, table
+    from argosy.cli.shown import console, make_table, print_json
     from node.certificates import read_certificates
 
-    found = read_certificates(folder)
-    rows = [_row(each) for each in found]
+    certificates = read_certificates(folder)
+    rows = [_certificate_json(each) for each in certificates]
     if as_json:
         print_json(rows)
     else:
         titles = ("file", "good for", "ends", "days left", "sha-256")
-        console().print(table("", titles, [tuple(row.values()) for row in rows]))
-    late = lateness(found)
-    for text in late:
+        console().print(make_table("", titles, [tuple(row.values()) for row in rows]))
+    warnings = expiry_warnings(certificates)
+    for text in warnings:
         click.echo(text, err=True)
-    sys.exit(1 if late else 0)
+    sys.exit(1 if warnings else 0)
 
 
-def lateness(found: "Iterable[Certificate]") -> list[str]:
+def expiry_warnings(certificates: "Iterable[CertificateInfo]") -> list[str]:
     """A line for each certificate that has ended, or soon will."""
-    found = list(found)
-    lasting = any(each.good_for == "signing" and each.days_left >= WARN_DAYS for each in found)
-    authority = OLD_AUTHORITY if lasting else NEW_AUTHORITY
+    certificates = list(certificates)
+    has_valid_ca = any(each.purpose == "signing" and each.days_left >= EXPIRY_WARNING_DAYS for each in certificates)
+    ca_hint = REMOVE_OLD_CA_HINT if has_valid_ca else RENEW_CA_HINT
     return [
         f"{each.file} {'has ended' if each.days_left < 0 else f'ends in {each.days_left} days'}: "
-        f"{authority if each.good_for == 'signing' else NEW_CERTIFICATE}"
-        for each in found
-        if each.days_left < WARN_DAYS
+        f"{ca_hint if each.purpose == 'signing' else RENEW_CERTIFICATE_HINT}"
+        for each in certificates
+        if each.days_left < EXPIRY_WARNING_DAYS
     ]
 
 
-def _row(each: "Certificate") -> dict[str, Any]:
+def _certificate_json(certificate: "CertificateInfo") -> dict[str, Any]:
     return {
-        "file": each.file,
-        "good_for": each.good_for,
-        "ends": each.ends,
-        "days_left": each.days_left,
-        "sha256": each.fingerprint,
+        "file": certificate.file,
+        "good_for": certificate.purpose,
+        "ends": certificate.expires,
+        "days_left": certificate.days_left,
+        "sha256": certificate.fingerprint,
     }

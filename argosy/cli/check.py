@@ -12,28 +12,28 @@ from rich.progress import Progress
 
 from argosy import remote
 from argosy.cli import shown
-from argosy.cli.orders import Session, all_ranges
-from node.config import CONTROL_GROUP
-from node.directory import Directory, open_stopped
+from argosy.cli.orders import AdminSession, list_ranges
+from node.config import PD_GROUP_ID
+from node.directory import DataDir, open_stopped_data_dir
 from node.environment import convert_format
 from node.errors import DirectoryInUse, DiskError, NodeError
-from node.flow import Flow
-from node.inspection import inspect
-from node.layout import TREES, decode_marks
-from node.mark import decode_mark, read_quarantine, read_tombstone
-from node.ports import Recovered
+from node.flow import Coro
+from node.inspection import inspect_state
+from node.layout import TREES, decode_replica_states
+from node.mark import decode_quarantine, decode_replica_state, decode_tombstone
+from node.ports import RecoveredLog
 from node.recovery import read_logs
-from node.repair import Marks, assess, salvage, writer_lock
-from node.replicas import FIRST, joined
-from node.terminal import group_names, harmless
-from ranges.descriptor import Descriptor
-from ranges.keys import range_key_text
-from ranges.placement.checking import Findings, check_group
+from node.repair import ReplicaStates, assess_damage, salvage, writer_lock
+from node.replicas import INITIAL_ENTRY_ID, reconcile_log
+from node.terminal import escape_control_chars, format_groups
+from ranges.descriptor import RangeDescriptor
+from ranges.keys import format_range_key
+from ranges.placement.checking import GroupCheckResult, check_group
 from ranges.placement.damage import affected_groups, stored_ranges
-from ranges.placement.messages import ClusterStatus, ListNodes
+from ranges.placement.messages import GetClusterStatus, ListNodes
 from ranges.router import Router
 
-COMPARE_SECONDS = 15.0  # for a leader to compare the replicas of one range
+COMPARE_TIMEOUT_SECONDS = 15.0  # for a leader to compare the replicas of one range
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,13 +47,13 @@ class Finding:
     problem: str
 
     def __str__(self) -> str:
-        what = "the data directory" if self.range is None else group_names([self.range])
+        what = "the data directory" if self.range is None else format_groups([self.range])
         span = "" if self.start is None else f" ({self.start} to {self.end})"
-        return harmless(f"{what}{span}{f' on node {self.node}' if self.node else ''}: {self.problem}")
+        return escape_control_chars(f"{what}{span}{f' on node {self.node}' if self.node else ''}: {self.problem}")
 
 
 @dataclass(slots=True)
-class Report:
+class CheckReport:
     """The outcome of a check. `advice` is the next step if there is damage."""
 
     ranges: int = 0
@@ -63,34 +63,34 @@ class Report:
     advice: str = ""
 
     @property
-    def sound(self) -> bool:
+    def ok(self) -> bool:
         """Whether everything was checked, and nothing is damaged."""
         return not (self.damaged or self.unchecked)
 
     def print(self, as_json: bool) -> None:
         """Print the findings and a summary."""
         if as_json:
-            shown.print_json({"sound": self.sound, **asdict(self)})
+            shown.print_json({"sound": self.ok, **asdict(self)})
             return
         for label, findings in (("DAMAGED", self.damaged), ("NOT CHECKED", self.unchecked)):
             for each in findings:
                 click.echo(f"{label}: {each}")
-        if self.sound:
-            rows, ranges = shown.count_text(self.rows, "stored row"), shown.count_text(self.ranges, "range")
+        if self.ok:
+            rows, ranges = shown.format_count(self.rows, "stored row"), shown.format_count(self.ranges, "range")
             click.echo(f"no damage: checked {rows} in {ranges} and the cluster catalog")
         if self.advice:
             click.echo(self.advice)
 
 
-def _finding(group: int, bounds: Any, node: int | None, problem: str) -> Finding:
+def _range_finding(group_id: int, bounds: Any, node: int | None, problem: str) -> Finding:
     """`bounds` is anything with the `start` and `end` of a range, or None."""
     if bounds is None:
-        return Finding(group, None, None, node, problem)
-    return Finding(group, range_key_text(bounds.start), range_key_text(bounds.end), node, problem)
+        return Finding(group_id, None, None, node, problem)
+    return Finding(group_id, format_range_key(bounds.start), format_range_key(bounds.end), node, problem)
 
 
 @contextmanager
-def _progress(label: str) -> Iterator[Callable[[int, int], None]]:
+def _progress_bar(label: str) -> Iterator[Callable[[int, int], None]]:
     """Show a progress bar on standard error, if that is a terminal."""
     console = Console(stderr=True)
     with Progress(console=console, transient=True, disable=not console.is_terminal) as bar:
@@ -101,29 +101,32 @@ def _progress(label: str) -> Iterator[Callable[[int, int], None]]:
 # -- a running cluster -------------------------------------------------------------------------------------------------
 
 
-def check_cluster(session: Session) -> Report:
+def check_cluster(session: AdminSession) -> CheckReport:
     """Verify every replica of every range, and compare the replicas of each."""
-    with remote.runner(session.address, session.tls_dir) as (connection, calls), _progress("checking ranges") as show:
+    with (
+        remote.open_connection(session.address, session.tls_dir) as (connection, driver),
+        _progress_bar("checking ranges") as progress,
+    ):
         router = connection.core.router
 
         def ask(message: Any) -> Any:
-            return calls.run(connection.control(message, remote.CONTROL_SECONDS))
+            return driver.run(connection.admin_request(message, remote.ADMIN_TIMEOUT_SECONDS))
 
-        status = ask(ClusterStatus())
-        router.directory.learn_addresses((each.node, each.address) for each in ask(ListNodes()).nodes)
-        groups: dict[int, Descriptor | None] = {CONTROL_GROUP: None}
-        groups.update((each.descriptor.group, each.descriptor) for each in all_ranges(ask))
-        report = Report(len(groups) - 1)
-        for done, (group, descriptor) in enumerate(groups.items()):
-            show(done, len(groups))
-            nodes = router.directory.control if descriptor is None else [each.node for each in descriptor.replicas]
-            quarantined = [node for node in nodes if (group, node) in status.quarantined]
-            silent = [node for node in nodes if node in status.silent and node not in quarantined]
-            asked = [node for node in nodes if node not in quarantined and node not in silent]
-            found = calls.run(check_group(group, asked, _leader_of(router, descriptor)))
-            found.corrupt.update(dict.fromkeys(quarantined, "its replica is corrupt and has been quarantined"))
-            found.unchecked.update(dict.fromkeys(silent, "the node is not running, or cannot be reached"))
-            _add(report, group, descriptor, found)
+        status = ask(GetClusterStatus())
+        router.range_cache.update_addresses((each.node, each.address) for each in ask(ListNodes()).nodes)
+        groups: dict[int, RangeDescriptor | None] = {PD_GROUP_ID: None}
+        groups.update((each.descriptor.group_id, each.descriptor) for each in list_ranges(ask))
+        report = CheckReport(len(groups) - 1)
+        for done, (group_id, descriptor) in enumerate(groups.items()):
+            progress(done, len(groups))
+            nodes = router.range_cache.pd_nodes if descriptor is None else [each.node for each in descriptor.replicas]
+            quarantined = [node for node in nodes if (group_id, node) in status.quarantined]
+            silent = [node for node in nodes if node in status.suspect_nodes and node not in quarantined]
+            reachable = [node for node in nodes if node not in quarantined and node not in silent]
+            findings = driver.run(check_group(group_id, reachable, _leader_sender(router, descriptor)))
+            findings.corrupt.update(dict.fromkeys(quarantined, "its replica is corrupt and has been quarantined"))
+            findings.unchecked.update(dict.fromkeys(silent, "the node is not running, or cannot be reached"))
+            _add_findings(report, group_id, descriptor, findings)
     if report.damaged:
         report.advice = (
             "A damaged replica is replaced automatically while a majority of its range is sound; `argosy status` shows "
@@ -136,35 +139,37 @@ def check_cluster(session: Session) -> Report:
     return report
 
 
-def _leader_of(router: Router, descriptor: Descriptor | None) -> Callable[[Any], Flow[Any]]:
+def _leader_sender(router: Router, descriptor: RangeDescriptor | None) -> Callable[[Any], Coro[Any]]:
     if descriptor is None:
-        return lambda message: router.control(message, COMPARE_SECONDS)
-    return lambda message: router.call_group(descriptor, message, COMPARE_SECONDS)
+        return lambda message: router.call_pd(message, COMPARE_TIMEOUT_SECONDS)
+    return lambda message: router.call_group(descriptor, message, COMPARE_TIMEOUT_SECONDS)
 
 
-def _add(report: Report, group: int, descriptor: Descriptor | None, found: Findings) -> None:
+def _add_findings(
+    report: CheckReport, group_id: int, descriptor: RangeDescriptor | None, findings: GroupCheckResult
+) -> None:
     problems = {
-        **dict.fromkeys(found.inconsistent, "the replicas differ, and no majority agrees"),
-        **dict.fromkeys(found.diverged, "its rows differ from those of the majority"),
-        **found.corrupt,
+        **dict.fromkeys(findings.inconsistent, "the replicas differ, and no majority agrees"),
+        **dict.fromkeys(findings.diverged, "its rows differ from those of the majority"),
+        **findings.corrupt,
     }
-    report.rows += found.rows
-    report.damaged += [_finding(group, descriptor, *each) for each in sorted(problems.items())]
-    report.unchecked += [_finding(group, descriptor, *each) for each in sorted(found.unchecked.items())]
+    report.rows += findings.rows
+    report.damaged += [_range_finding(group_id, descriptor, *each) for each in sorted(problems.items())]
+    report.unchecked += [_range_finding(group_id, descriptor, *each) for each in sorted(findings.unchecked.items())]
 
 
 # -- a stopped node ----------------------------------------------------------------------------------------------------
 
 
-def check_directory(data: Path, salvage_to: Path | None = None) -> Report:
+def check_directory(data: Path, salvage_to: Path | None = None) -> CheckReport:
     """Check the state store and the Raft log store of a stopped node, and optionally copy what is readable."""
     if salvage_to is not None and salvage_to.exists():
         raise click.ClickException(f"{salvage_to} already exists; --salvage-to needs a new path")
     try:
-        directory = open_stopped(data)
+        directory = open_stopped_data_dir(data)
     except DirectoryInUse as error:
         raise click.ClickException(f"{error}. Stop the node, or check its cluster with --at instead") from error
-    report = Report()
+    report = CheckReport()
     try:
         _check_stores(directory, report, salvage_to)
     except NodeError as error:
@@ -174,17 +179,20 @@ def check_directory(data: Path, salvage_to: Path | None = None) -> Report:
     return report
 
 
-def _check_stores(directory: Directory, report: Report, salvage_to: Path | None) -> None:
+def _check_stores(directory: DataDir, report: CheckReport, salvage_to: Path | None) -> None:
     path = directory.state_path
-    with writer_lock(path), _progress("checking rows") as show:
+    with writer_lock(path), _progress_bar("checking rows") as progress:
         convert_format(path, TREES)
-        found = inspect(path, show)
-    marks, damage = decode_marks(found.records.items(), path), assess(path, found, affected_groups)
-    ranges = stored_ranges(marks)
-    report.ranges, report.rows = len(ranges.keys() - {CONTROL_GROUP}), found.rows
-    problem = found.problem or "its rows differ from those of the majority"
-    for group in sorted({*damage.replaceable, *damage.irreplaceable}):
-        report.damaged.append(_finding(group, ranges[group], None, problem))
+        inspection = inspect_state(path, progress)
+    replica_states, damage = (
+        decode_replica_states(inspection.records.items(), path),
+        assess_damage(path, inspection, affected_groups),
+    )
+    ranges = stored_ranges(replica_states)
+    report.ranges, report.rows = len(ranges.keys() - {PD_GROUP_ID}), inspection.rows
+    problem = inspection.problem or "its rows differ from those of the majority"
+    for group_id in sorted({*damage.replaceable, *damage.irreplaceable}):
+        report.damaged.append(_range_finding(group_id, ranges[group_id], None, problem))
     if damage.irreplaceable:
         report.advice = (
             "This node holds the only copy. Restore a backup, or add --salvage-to NEW_DIRECTORY to copy what is still "
@@ -192,15 +200,17 @@ def _check_stores(directory: Directory, report: Report, salvage_to: Path | None)
         )
     elif damage.replaceable:
         report.advice = "Start the node: it quarantines these replicas, and the cluster replaces them."
-    elif found.problem:
-        report.damaged.append(Finding(None, None, None, None, f"{found.problem}; no range has lost data"))
+    elif inspection.problem:
+        report.damaged.append(Finding(None, None, None, None, f"{inspection.problem}; no range has lost data"))
         report.advice = "The node rebuilds the file by itself when it finds this. --salvage-to writes a sound copy now."
-    for group, (_, mark) in sorted(marks.items()):
-        if read_quarantine(mark):
-            report.damaged.append(_finding(group, None, None, "its replica is quarantined, and waits to be replaced"))
-    _check_logs(directory, marks)
+    for group_id, (_, replica_state) in sorted(replica_states.items()):
+        if decode_quarantine(replica_state):
+            report.damaged.append(
+                _range_finding(group_id, None, None, "its replica is quarantined, and waits to be replaced")
+            )
+    _check_logs(directory, replica_states)
     if salvage_to is not None:
-        salvage(path, found, damage, salvage_to)
+        salvage(path, inspection, damage, salvage_to)
         report.advice = (
             f"Copied the readable rows to {salvage_to}. Use it instead of {directory.path}, never beside it."
         )
@@ -208,12 +218,12 @@ def _check_stores(directory: Directory, report: Report, salvage_to: Path | None)
             report.advice += " In the damaged ranges, keys may be missing or have an older value."
 
 
-def _check_logs(directory: Directory, marks: Marks) -> None:
+def _check_logs(directory: DataDir, replica_states: ReplicaStates) -> None:
     """Raise `DiskError` unless the Raft logs are intact and continue where the state store ends."""
-    if not directory.journal_path.exists():
-        raise DiskError(f"{directory.journal_path} is missing")
+    if not directory.log_path.exists():
+        raise DiskError(f"{directory.log_path} is missing")
     logs = read_logs(directory)
-    for group, (applied, mark) in marks.items():
-        log = logs.get(group, Recovered())
-        if not read_tombstone(mark) and not (applied == 0 and log.base == FIRST):
-            joined(group, applied, decode_mark(mark)[3], log)
+    for group_id, (applied, replica_state) in replica_states.items():
+        log = logs.get(group_id, RecoveredLog())
+        if not decode_tombstone(replica_state) and not (applied == 0 and log.base == INITIAL_ENTRY_ID):
+            reconcile_log(group_id, applied, decode_replica_state(replica_state)[3], log)

@@ -8,45 +8,49 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from argosy import remote
-from argosy.cli.cert import lateness
-from argosy.cli.shown import named_text
-from node.certificates import Certificate, read_certificates, read_shown
+from argosy.cli.cert import expiry_warnings
+from argosy.cli.shown import format_ids
+from node.certificates import CertificateInfo, parse_peer_certificate, read_certificates
 
-MEET_SECONDS = 2.0  # for all nodes together
+PROBE_TIMEOUT_SECONDS = 2.0  # for all nodes together
 
 
 @dataclass(frozen=True, slots=True)
-class Seen:
+class CertificateReport:
     """The asker's certificates, and each node's: None where no link came about, as with one that has ended."""
 
-    own: list[Certificate]
-    nodes: dict[int, Certificate | None]
+    client: list[CertificateInfo]
+    nodes: dict[int, CertificateInfo | None]
 
-    def lines(self) -> list[str]:
+    def warnings(self) -> list[str]:
         """For people: nothing while all of them last."""
-        by_days: dict[int, tuple[Certificate, list[int]]] = {}
+        by_days: dict[int, tuple[CertificateInfo, list[int]]] = {}
         for node, each in self.nodes.items():
             if each is not None:
                 by_days.setdefault(each.days_left, (each, []))[1].append(node)
-        theirs = [replace(each, file=f"{each.file} of {named_text('node', nodes)}") for each, nodes in by_days.values()]
-        lines = lateness([*self.own, *theirs])
+        node_certificates = [
+            replace(each, file=f"{each.file} of {format_ids('node', nodes)}") for each, nodes in by_days.values()
+        ]
+        lines = expiry_warnings([*self.client, *node_certificates])
         if unseen := [node for node, each in self.nodes.items() if each is None]:
-            lines.append(f"no certificate seen of {named_text('node', unseen)}: `argosy status --at ADDRESS` tells why")
+            lines.append(f"no certificate seen of {format_ids('node', unseen)}: `argosy status --at ADDRESS` tells why")
         return lines
 
-    def rows(self) -> list[dict[str, Any]]:
+    def to_json(self) -> list[dict[str, Any]]:
         """For programs: all of them; the asker's own have no node."""
         return [
-            {"node": node, "file": each.file, "ends": each.ends, "days_left": each.days_left}
+            {"node": node, "file": each.file, "ends": each.expires, "days_left": each.days_left}
             if each is not None
             else {"node": node, "file": "node.crt", "ends": None, "days_left": None}
-            for node, each in (*((None, each) for each in self.own), *self.nodes.items())
+            for node, each in (*((None, each) for each in self.client), *self.nodes.items())
         ]
 
 
-def see(tls_dir: str, addresses: dict[int, str]) -> Seen:
+def fetch_certificates(tls_dir: str, addresses: dict[int, str]) -> CertificateReport:
     """Read a client's folder, and dial these nodes with it."""
-    own = [each for name in ("ca.crt", "client.crt") for each in read_certificates(tls_dir, name)]
-    met = remote.meet(addresses, tls_dir, "client", MEET_SECONDS)
-    shown = {hello.node: read_shown(certificate) for hello, certificate in met if certificate is not None}
-    return Seen(own, {node: shown.get(node) for node in addresses})
+    client = [each for name in ("ca.crt", "client.crt") for each in read_certificates(tls_dir, name)]
+    peers = remote.probe_nodes(addresses, tls_dir, "client", PROBE_TIMEOUT_SECONDS)
+    presented = {
+        hello.node: parse_peer_certificate(certificate) for hello, certificate in peers if certificate is not None
+    }
+    return CertificateReport(client, {node: presented.get(node) for node in addresses})

@@ -5,30 +5,30 @@ The keys are a public interface. They are spelled out here so that renaming a me
 
 from typing import Any
 
-from ranges.keys import range_key_text
-from ranges.placement.leaving import PlanIs
-from ranges.placement.messages import NodeStatus, RangeStatus, Rules, StatusIs
+from ranges.keys import format_range_key
+from ranges.placement.leaving import NodePlanResponse
+from ranges.placement.messages import ClusterSettings, ClusterStatusResponse, NodeStatus, RangeStatus
 
 
-def status_json(status: StatusIs) -> dict[str, Any]:
+def status_json(status: ClusterStatusResponse) -> dict[str, Any]:
     """Return the output of `argosy status`, apart from the certificates."""
     return {
         "healthy": status.healthy,
-        "failures": status.failures,
+        "failures": status.fault_tolerance,
         "nodes": status.nodes,
         "ranges": status.ranges,
-        "silent": status.silent,
+        "silent": status.suspect_nodes,
         "draining": status.draining,
-        "leaving": [{"node": node, "replicas": remaining} for node, remaining in status.leaving],
-        "full": status.full,
-        "short": status.short,
-        "stopped": status.stopped,
+        "leaving": [{"node": node, "replicas": remaining} for node, remaining in status.decommissioning],
+        "full": status.write_stall_reasons,
+        "short": status.under_replicated,
+        "stopped": status.unavailable,
         "leaderless": status.leaderless,
-        "moving": status.moving,
+        "moving": status.active_operators,
         "splitting": [{"range": group_id, "by_load": by_load} for group_id, by_load in status.splitting],
         "merging": [{"range": right, "into": left} for left, right in status.merging],
-        "kept_seconds": status.kept_seconds,
-        "rules": settings_json(status.rules),
+        "kept_seconds": status.retention_seconds,
+        "rules": settings_json(status.settings),
         "quarantined": [{"range": group_id, "node": node} for group_id, node in status.quarantined],
         "replaced": [{"range": group_id, "node": node} for group_id, node in status.replaced],
         "inconsistent": status.inconsistent,
@@ -36,7 +36,7 @@ def status_json(status: StatusIs) -> dict[str, Any]:
     }
 
 
-def settings_json(settings: Rules) -> dict[str, Any]:
+def settings_json(settings: ClusterSettings) -> dict[str, Any]:
     """Return the output of `argosy rules`."""
     return {
         "replicas": settings.replicas,
@@ -53,13 +53,13 @@ def node_json(status: NodeStatus) -> dict[str, Any]:
         "node": status.node,
         "address": status.address,
         "labels": dict(status.labels),
-        "life": status.life,
+        "life": status.incarnation,
         "state": status.state,
         "silent_milliseconds": status.silent_milliseconds,
         "dead": status.dead,
         "replicas": status.replicas,
         "leaders": status.leaders,
-        "short": status.short,
+        "short": status.write_stall_reason,
     }
 
 
@@ -67,38 +67,40 @@ def range_json(status: RangeStatus) -> dict[str, Any]:
     """Return one element of the output of `argosy ranges`."""
     descriptor = status.descriptor
     return {
-        "range": descriptor.group,
-        "start": range_key_text(descriptor.start),
-        "end": range_key_text(descriptor.end),
+        "range": descriptor.group_id,
+        "start": format_range_key(descriptor.start),
+        "end": format_range_key(descriptor.end),
         "start_hex": descriptor.start.hex(),
         "end_hex": descriptor.end.hex(),
-        "span_version": descriptor.span_version,
+        "span_version": descriptor.range_version,
         "configuration_version": descriptor.configuration_version,
-        "replicas": [{"node": each.node, "replica": each.replica, "voter": each.voter} for each in descriptor.replicas],
+        "replicas": [
+            {"node": each.node, "replica": each.replica_id, "voter": each.is_voter} for each in descriptor.replicas
+        ],
         "leader": status.leader,
         "size": status.size,
         "load": status.load,
     }
 
 
-def plan_json(plan: PlanIs) -> dict[str, Any]:
+def plan_json(plan: NodePlanResponse) -> dict[str, Any]:
     """Return the plan that `argosy drain` and `argosy decommission` print."""
-    unit = "leaders" if plan.order == "drain" else "replicas"
+    unit = "leaders" if plan.operation == "drain" else "replicas"
     return {
         "node": plan.node,
-        "order": plan.order,
+        "order": plan.operation,
         "state": plan.state,
         "dead": plan.dead,
         "silent_milliseconds": plan.silent_milliseconds,
-        "replicas": plan.replicas,
-        "leaders": plan.leaders,
+        "replicas": plan.replica_counts,
+        "leaders": plan.leader_counts,
         "bytes": plan.bytes,
-        "unheard": plan.unheard,
+        "unheard": plan.unreported_ranges,
         "targets": [{"node": node, unit: count, "bytes": size} for node, count, size in plan.targets],
-        "failures": plan.failures,
-        "failures_after": plan.failures_after,
-        "stuck_ranges": plan.stuck_ranges,
-        "stuck": [{"group": group_id, "why": reason} for group_id, reason in plan.stuck],
-        "why": plan.why,
-        "possible": not plan.why,
+        "failures": plan.fault_tolerance,
+        "failures_after": plan.fault_tolerance_after,
+        "stuck_ranges": plan.blocked_count,
+        "stuck": [{"group": group_id, "why": reason} for group_id, reason in plan.blocked],
+        "why": plan.reason,
+        "possible": not plan.reason,
     }

@@ -14,146 +14,162 @@ from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 from argosy import remote
 from argosy.cli import shown
 from argosy.cli.json_output import plan_json
-from argosy.cli.orders import Session
-from argosy.cli.shown import count_text
-from node.flow import Flow, Sleep
+from argosy.cli.orders import AdminSession
+from argosy.cli.shown import format_count
+from node.flow import Coro, Sleep
 from node.messages import Refused
-from ranges.placement.config import TARGET_SILENT_SECONDS
-from ranges.placement.leaving import GOALS, AskLeft, LeftIs, OrderNode, PlanIs, PlanNode
+from ranges.placement.config import SUSPECT_SECONDS
+from ranges.placement.leaving import (
+    TARGET_STATES,
+    AdminNodeOperation,
+    DrainProgressResponse,
+    GetDrainProgress,
+    GetNodePlan,
+    NodePlanResponse,
+)
 
-SHOWN = 3  # exit code: the plan is possible and was shown, and nothing was done
+EXIT_NOT_CONFIRMED = 3  # exit code: the plan is possible and was shown, and nothing was done
 POLL_SECONDS = 0.5
-TELL_SECONDS = 5.0  # between two lines of progress where there is no terminal
-ANSWER_SECONDS = 10.0
-SILENCES_MAX = 6
+PROGRESS_INTERVAL_SECONDS = 5.0  # between two lines of progress where there is no terminal
+REQUEST_TIMEOUT_SECONDS = 10.0
+TIMEOUTS_MAX = 6
 
 
 @dataclass(frozen=True, slots=True)
-class Wish:
+class DecommissionOptions:
     """What is to become of a node: `order` it, or only show the plan; without asking; and wait for its end, or not."""
 
     node: int
-    order: str
-    only_plan: bool
-    yes: bool
-    waits: bool
+    operation: str
+    plan_only: bool
+    assume_yes: bool
+    wait: bool
 
 
-def depart(session: Session, wish: Wish) -> int:
+def drain_or_decommission(session: AdminSession, options: DecommissionOptions) -> int:
     """Show, ask, order and wait; the exit code."""
-    found: PlanIs = session.ask(PlanNode(wish.node, wish.order))
-    if wish.only_plan or found.why or not session.as_json:
-        _show(session, found)
-    if found.why:
-        raise click.ClickException(found.why)
-    if wish.only_plan:
+    plan: NodePlanResponse = session.request(GetNodePlan(options.node, options.operation))
+    if options.plan_only or plan.reason or not session.as_json:
+        _print_plan(session, plan)
+    if plan.reason:
+        raise click.ClickException(plan.reason)
+    if options.plan_only:
         return 0
-    if found.state != GOALS[wish.order] and not wish.yes and not _agreed():
+    if plan.state != TARGET_STATES[options.operation] and not options.assume_yes and not _confirm():
         if session.as_json:
-            _show(session, found)
+            _print_plan(session, plan)
         click.echo("nothing was done: --yes goes on without asking", err=True)
-        return SHOWN
-    session.ask(OrderNode(wish.node, wish.order))
-    if not wish.waits:
-        session.done(f"node {wish.node} is {GOALS[wish.order]}: `argosy nodes` shows what is left there")
+        return EXIT_NOT_CONFIRMED
+    session.request(AdminNodeOperation(options.node, options.operation))
+    if not options.wait:
+        session.print_done(
+            f"node {options.node} is {TARGET_STATES[options.operation]}: `argosy nodes` shows what is left there"
+        )
         return 0
     try:
-        _wait(session, wish)
+        _wait_with_progress(session, options)
     except KeyboardInterrupt:
-        back = "undrain" if wish.order == "drain" else "recommission"
-        click.echo(f"\nit goes on in the cluster: `argosy {back} {wish.node}` takes it back", err=True)
+        back = "undrain" if options.operation == "drain" else "recommission"
+        click.echo(f"\nit goes on in the cluster: `argosy {back} {options.node}` takes it back", err=True)
         raise
-    session.done(
-        f"node {wish.node} leads nothing: it may be stopped"
-        if wish.order == "drain"
-        else f"node {wish.node} is removed: its process ends by itself, and its directory may be deleted"
+    session.print_done(
+        f"node {options.node} leads nothing: it may be stopped"
+        if options.operation == "drain"
+        else f"node {options.node} is removed: its process ends by itself, and its directory may be deleted"
     )
     return 0
 
 
-def take_back(session: Session, node: int, order: str) -> None:
+def reactivate_node(session: AdminSession, node: int, operation: str) -> None:
     """End a drain, or a decommission that has not come to its end."""
-    session.ask(OrderNode(node, order))
-    session.done(f"node {node} is up")
+    session.request(AdminNodeOperation(node, operation))
+    session.print_done(f"node {node} is up")
 
 
-def _agreed() -> bool:
+def _confirm() -> bool:
     return sys.stdin.isatty() and sys.stdout.isatty() and click.confirm("go on?")
 
 
 # -- the plan --------------------------------------------------------------------------------------------------------
 
 
-def _show(session: Session, found: PlanIs) -> None:
+def _print_plan(session: AdminSession, plan: NodePlanResponse) -> None:
     if session.as_json:
-        shown.print_json(plan_json(found))
+        shown.print_json(plan_json(plan))
         return
-    for line in plan_lines(found):
+    for line in format_plan(plan):
         click.echo(line)
 
 
-def plan_lines(found: PlanIs) -> list[str]:
+def format_plan(plan: NodePlanResponse) -> list[str]:
     """A plan for people."""
-    node, drains = found.node, found.order == "drain"
-    silent = found.dead or found.silent_milliseconds > TARGET_SILENT_SECONDS * 1000
-    heard = f", and was last heard {shown.duration_text(found.silent_milliseconds)} ago" if silent else ""
-    lines = [f"{found.order} node {node}, which is {'dead' if found.dead else found.state}{heard}:"]
-    if found.why:
+    node, is_drain = plan.node, plan.operation == "drain"
+    silent = plan.dead or plan.silent_milliseconds > SUSPECT_SECONDS * 1000
+    heard = f", and was last heard {shown.format_duration(plan.silent_milliseconds)} ago" if silent else ""
+    lines = [f"{plan.operation} node {node}, which is {'dead' if plan.dead else plan.state}{heard}:"]
+    if plan.reason:
         return [
             *lines,
-            f"  {count_text(found.leaders, 'leader')} and {count_text(found.replicas, 'replica')} there",
-            *_stuck(found),
+            f"  {format_count(plan.leader_counts, 'leader')} and {format_count(plan.replica_counts, 'replica')} there",
+            *_format_blockers(plan),
         ]
-    if drains:
-        lines.append(f"  {count_text(found.leaders, 'range')} led from there will be led from other nodes")
-        lines.append(f"  {count_text(found.replicas, 'replica')} there will stay")
+    if is_drain:
+        lines.append(f"  {format_count(plan.leader_counts, 'range')} led from there will be led from other nodes")
+        lines.append(f"  {format_count(plan.replica_counts, 'replica')} there will stay")
     else:
-        lines.append(f"  {count_text(found.replicas, 'replica')} to move, {shown.size_text(found.bytes)} to copy")
-        lines.append(f"  {count_text(found.leaders, 'range')} led from there will be led from other nodes")
-    if found.unheard:
         lines.append(
-            f"  {count_text(found.unheard, 'range')} not counted fully, as nothing is known yet: ask again soon"
+            f"  {format_count(plan.replica_counts, 'replica')} to move, {shown.format_size(plan.bytes)} to copy"
         )
-    for target, count, size in found.targets:
+        lines.append(f"  {format_count(plan.leader_counts, 'range')} led from there will be led from other nodes")
+    if plan.unreported_ranges:
+        lines.append(
+            f"  {format_count(plan.unreported_ranges, 'range')} not counted fully, as nothing is known yet: ask again soon"
+        )
+    for target, count, size in plan.targets:
         what = (
-            count_text(count, "range") + " led"
-            if drains
-            else f"{count_text(count, 'replica')}, {shown.size_text(size)}"
+            format_count(count, "range") + " led"
+            if is_drain
+            else f"{format_count(count, 'replica')}, {shown.format_size(size)}"
         )
         lines.append(f"  to node {target}: about {what}")
-    if silent and not drains:
+    if silent and not is_drain:
         lines.append("  its replicas are made anew from the others'")
-    after = "while it is stopped" if drains else "afterwards"
-    lines.append(f"  more nodes that may die before some range stops: {found.failures}, {after} {found.failures_after}")
-    if not drains:
+    after = "while it is stopped" if is_drain else "afterwards"
+    lines.append(
+        f"  more nodes that may die before some range stops: {plan.fault_tolerance}, {after} {plan.fault_tolerance_after}"
+    )
+    if not is_drain:
         lines.append(
             f"  until the last replica has gone, `argosy recommission {node}` takes it back; then it is for ever"
         )
     return lines
 
 
-def _stuck(found: PlanIs) -> list[str]:
+def _format_blockers(plan: NodePlanResponse) -> list[str]:
     """What hinders, by reason."""
-    by_why: dict[str, list[str]] = {}
-    for group, why in found.stuck:
-        by_why.setdefault(why, []).append(str(group))
-    lines = [f"  group{'' if len(groups) == 1 else 's'} {', '.join(groups)}: {why}" for why, groups in by_why.items()]
-    more = found.stuck_ranges - len(found.stuck)
+    by_reason: dict[str, list[str]] = {}
+    for group, reason in plan.blocked:
+        by_reason.setdefault(reason, []).append(str(group))
+    lines = [
+        f"  group{'' if len(groups) == 1 else 's'} {', '.join(groups)}: {reason}"
+        for reason, groups in by_reason.items()
+    ]
+    more = plan.blocked_count - len(plan.blocked)
     return [*lines, f"  and {more} more"] if more else lines
 
 
 # -- how far it is ---------------------------------------------------------------------------------------------------
 
 
-def _wait(session: Session, wish: Wish) -> None:
+def _wait_with_progress(session: AdminSession, options: DecommissionOptions) -> None:
     console = shown.console()
     columns = (TextColumn("{task.description}"), BarColumn(), TextColumn("{task.fields[left]}"), TimeRemainingColumn())
     quiet = session.as_json or not console.is_terminal
     with (
-        remote.runner(session.address, session.tls_dir) as (connection, calls),
+        remote.open_connection(session.address, session.tls_dir) as (connection, driver),
         Progress(*columns, console=console, transient=True, disable=quiet) as bar,
     ):
-        task = bar.add_task(f"node {wish.node}", total=None, left="")
+        task = bar.add_task(f"node {options.node}", total=None, left="")
         most = 0
         told, told_at = "", float("-inf")
 
@@ -162,35 +178,41 @@ def _wait(session: Session, wish: Wish) -> None:
             most = max(most, count)
             bar.update(task, total=most or 1, completed=most - count, left=text)
             now = connection.clock.now()
-            if quiet and not session.as_json and text != told and now >= told_at + TELL_SECONDS:
+            if quiet and not session.as_json and text != told and now >= told_at + PROGRESS_INTERVAL_SECONDS:
                 told, told_at = text, now
                 click.echo(text)
 
-        calls.run(_follow(connection, wish, tell))
+        driver.run(_poll_until_done(connection, options, tell))
 
 
-def _follow(connection: remote.Connection, wish: Wish, tell: Callable[[int, str], None]) -> Flow[None]:
+def _poll_until_done(
+    connection: remote.ClusterConnection, options: DecommissionOptions, progress: Callable[[int, str], None]
+) -> Coro[None]:
     """Ask until it is over. Raises ClickException if it is over in another way, `Unavailable` after a long silence."""
-    silences = 0
+    timeouts = 0
     while True:
-        reply = yield from connection.core.router.control(AskLeft(wish.node), ANSWER_SECONDS)
-        silences = silences + 1 if reply is None else 0
-        if silences > SILENCES_MAX:
-            raise connection.no_answer()
-        if isinstance(reply, LeftIs) and is_over(wish, reply, tell):
+        reply = yield from connection.core.router.call_pd(GetDrainProgress(options.node), REQUEST_TIMEOUT_SECONDS)
+        timeouts = timeouts + 1 if reply is None else 0
+        if timeouts > TIMEOUTS_MAX:
+            raise connection.no_response_error()
+        if isinstance(reply, DrainProgressResponse) and is_done(options, reply, progress):
             return
         if isinstance(reply, Refused):
-            raise click.ClickException(reply.why)
+            raise click.ClickException(reply.reason)
         yield Sleep(POLL_SECONDS)
 
 
-def is_over(wish: Wish, left: LeftIs, tell: Callable[[int, str], None]) -> bool:
+def is_done(
+    options: DecommissionOptions, remaining: DrainProgressResponse, progress: Callable[[int, str], None]
+) -> bool:
     """Whether nothing is left to wait for. Raises ClickException if somebody has ordered something else."""
-    if left.state not in (GOALS[wish.order], "removed"):
-        raise click.ClickException(f"node {wish.node} was given another order meanwhile: it is {left.state}")
-    if wish.order == "drain":
-        count = left.leaders + left.leaderless
-        tell(count, f"{count_text(left.leaders, 'range')} led from node {wish.node}")
+    if remaining.state not in (TARGET_STATES[options.operation], "removed"):
+        raise click.ClickException(f"node {options.node} was given another order meanwhile: it is {remaining.state}")
+    if options.operation == "drain":
+        count = remaining.leaders + remaining.leaderless
+        progress(count, f"{format_count(remaining.leaders, 'range')} led from node {options.node}")
         return count == 0
-    tell(left.replicas, f"{count_text(left.replicas, 'replica')} left, {shown.size_text(left.bytes)}")
-    return left.state == "removed"
+    progress(
+        remaining.replicas, f"{format_count(remaining.replicas, 'replica')} left, {shown.format_size(remaining.bytes)}"
+    )
+    return remaining.state == "removed"

@@ -9,7 +9,7 @@ from typing import Any
 
 import structlog
 
-from node.terminal import harmless
+from node.terminal import escape_control_chars
 
 
 class _StderrLogger:
@@ -23,7 +23,7 @@ class _StderrLogger:
     info = warning = error = _write
 
 
-class _Forwarder(logging.Handler):
+class _ForwardingHandler(logging.Handler):
     """A handler that passes the records of the standard `logging` module to the node's log."""
 
     def __init__(self, log: Any) -> None:
@@ -34,7 +34,9 @@ class _Forwarder(logging.Handler):
         """Write one record as one line."""
         write = self._log.error if record.levelno >= logging.ERROR else self._log.warning
         error = record.exc_info and record.exc_info[1]
-        write(harmless(record.getMessage()), **({"why": harmless(repr(error))} if error else {}))
+        write(
+            escape_control_chars(record.getMessage()), **({"why": escape_control_chars(repr(error))} if error else {})
+        )
 
 
 @contextmanager
@@ -47,7 +49,7 @@ def node_log(as_json: bool) -> Iterator[Any]:
         processors=[structlog.processors.add_log_level, structlog.processors.TimeStamper(fmt="iso"), renderer],
         wrapper_class=structlog.make_filtering_bound_logger("info"),
     ).bind()
-    logger, forwarder = logging.getLogger("argosy"), _Forwarder(log)
+    logger, forwarder = logging.getLogger("argosy"), _ForwardingHandler(log)
     logger.addHandler(forwarder)
     try:
         yield log

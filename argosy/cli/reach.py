@@ -10,10 +10,10 @@ from collections.abc import Container
 from dataclasses import dataclass, field
 from typing import Any
 
-from node.terminal import harmless
+from node.terminal import escape_control_chars
 
-LOOKS_UNREACHED = 3  # in which a dial has failed, before it is told
-ENDINGS = {  # of links whose other side has ended, or has made a new one
+UNREACHABLE_AFTER_POLLS = 3  # in which a dial has failed, before it is told
+NORMAL_CLOSE_REASONS = {  # of links whose other side has ended, or has made a new one
     "the other side closed it",
     "a newer link took its place",
     os.strerror(errno.ECONNRESET),
@@ -22,16 +22,16 @@ ENDINGS = {  # of links whose other side has ended, or has made a new one
 
 
 @dataclass(slots=True)
-class Missed:
+class UnreachablePeer:
     """A node that was dialled in vain since it was last reached."""
 
-    why: str = ""
-    failed: bool = False  # since the last look
-    looks: int = 0
-    told: set[str] = field(default_factory=set)
+    reason: str = ""
+    failed_since_poll: bool = False  # since the last look
+    failed_polls: int = 0
+    logged_reasons: set[str] = field(default_factory=set)
 
 
-class Reach:
+class PeerMonitor:
     """`note` takes the notes of links, `look` is called every second. `log` has `info` and `warning`.
 
     1. Each reason is told once until the node is reached again. Clients are told of their links themselves.
@@ -39,31 +39,31 @@ class Reach:
 
     def __init__(self, log: Any) -> None:
         self._log = log
-        self._missed: dict[int, Missed] = {}
-        self._broken: dict[int, str] = {}  # why the last link to a node broke that this side gave up
+        self._unreachable: dict[int, UnreachablePeer] = {}
+        self._close_reasons: dict[int, str] = {}  # why the last link to a node broke that this side gave up
 
-    def note(self, event: str, why: str, node: int = 0, up: bool = False, **_: Any) -> None:
+    def on_transport_event(self, event: str, why: str, node: int = 0, up: bool = False, **_: Any) -> None:
         """Something happened to a link, or to the port."""
-        why = harmless(why)
+        why = escape_control_chars(why)
         if event != "link closed":
             self._log.warning(event, why=why)
         elif node > 0 and not up:
-            missed = self._missed.setdefault(node, Missed())
-            missed.why, missed.failed = why, True
-        elif node > 0 and why not in ENDINGS and why != self._broken.get(node):
-            self._broken[node] = why
+            peer = self._unreachable.setdefault(node, UnreachablePeer())
+            peer.reason, peer.failed_since_poll = why, True
+        elif node > 0 and why not in NORMAL_CLOSE_REASONS and why != self._close_reasons.get(node):
+            self._close_reasons[node] = why
             self._log.warning(f"the link to node {node} breaks", why=why)
 
-    def look(self, linked: Container[int]) -> None:
+    def poll(self, connected: Container[int]) -> None:
         """Tell what has lasted, and what is over; `linked` are the nodes to which a link stands."""
-        for node, missed in list(self._missed.items()):
-            if node in linked:
-                del self._missed[node]
-                if missed.told:
+        for node, peer in list(self._unreachable.items()):
+            if node in connected:
+                del self._unreachable[node]
+                if peer.logged_reasons:
                     self._log.info(f"node {node} is reached again")
                 continue
-            missed.looks += missed.failed
-            missed.failed = False
-            if missed.looks >= LOOKS_UNREACHED and missed.why not in missed.told:
-                missed.told.add(missed.why)
-                self._log.warning(f"node {node} cannot be reached", why=missed.why)
+            peer.failed_polls += peer.failed_since_poll
+            peer.failed_since_poll = False
+            if peer.failed_polls >= UNREACHABLE_AFTER_POLLS and peer.reason not in peer.logged_reasons:
+                peer.logged_reasons.add(peer.reason)
+                self._log.warning(f"node {node} cannot be reached", why=peer.reason)

@@ -13,11 +13,11 @@ from typing import Any
 import click
 
 from node.errors import Malformed, NodeError
-from ranges.keys import range_key_text
+from ranges.keys import format_range_key
 
-SHOWN_MAX = 50  # ranges told one by one; a plan's file has all of them
+PRINTED_RANGES_MAX = 50  # ranges told one by one; a plan's file has all of them
 
-PROMISES = """\
+DATA_LOSS_WARNING = """\
 This gives up writes that were acknowledged. For every range that begins again:
  - what was written after the entry named here, and is on lost nodes only, is gone; nobody can tell how much;
  - transactions over several ranges may be there in part, and reads that saw what is gone cannot be explained:
@@ -31,152 +31,162 @@ def write_collected(data: str, output: str) -> None:
     """Write what a stopped node holds into a file."""
     from node.codec import encode
 
-    held = _look(data)
-    says = [f"node {held.node}: {len(held.replicas)} replicas, {'with' if held.catalog else 'without'} group 0"]
-    _write(output, "recover collect", encode(held), says, {"node": held.node, "cluster": held.cluster.hex()})
-    click.echo(f"{says[0]}; written to {output}")
+    info = _collect_node_info(data)
+    lines = [f"node {info.node}: {len(info.replicas)} replicas, {'with' if info.catalog else 'without'} group 0"]
+    _write_file(output, "recover collect", encode(info), lines, {"node": info.node, "cluster": info.cluster.hex()})
+    click.echo(f"{lines[0]}; written to {output}")
 
 
 def write_plan(data: tuple[str, ...], collected: tuple[str, ...], lost: str, output: str) -> None:
     """Make a plan of directories and collected files, show it, and write it."""
     from node.codec import encode
-    from node.directory import CLUSTER_BYTES
-    from ranges.placement.held import NodeHeld
+    from node.directory import CLUSTER_ID_BYTES
+    from ranges.placement.held import RecoveryNodeInfo
     from ranges.placement.recovery import make_plan
 
-    nodes = [_look(each) for each in data]
-    nodes += [_read(each, "recover collect", NodeHeld) for each in collected]
-    made = make_plan(nodes, _nodes(lost), os.urandom(CLUSTER_BYTES))
-    says = _says(made)
-    names = [each.node for each in made.changes]
-    _write(output, "recover plan", encode(made), says, {"lost": made.lost, "nodes": names})
-    for line in _shortened(says):
+    nodes = [_collect_node_info(each) for each in data]
+    nodes += [_read_file(each, "recover collect", RecoveryNodeInfo) for each in collected]
+    plan = make_plan(nodes, _parse_node_ids(lost), os.urandom(CLUSTER_ID_BYTES))
+    lines = _format_plan(plan)
+    names = [each.node for each in plan.changes]
+    _write_file(output, "recover plan", encode(plan), lines, {"lost": plan.lost, "nodes": names})
+    for line in _truncate(lines):
         click.echo(line)
     click.echo(
-        f"\n{PROMISES}\n\nNothing is changed yet. On each of the nodes {_list(names)}, with all of them stopped:"
+        f"\n{DATA_LOSS_WARNING}\n\nNothing is changed yet. On each of the nodes {_join_ids(names)}, with all of them stopped:"
     )
     click.echo(f"  argosy recover apply --data DIR {output}")
 
 
-def apply_plan(data: str, file: str, sure: bool) -> None:
+def apply_plan(data: str, file: str, confirmed: bool) -> None:
     """Carry a plan out in one directory."""
-    from node.directory import open_stopped
-    from node.recovery import change
-    from ranges.placement.recovery import Plan
+    from node.directory import open_stopped_data_dir
+    from node.recovery import apply_data_dir_change
+    from ranges.placement.recovery import RecoveryPlan
 
-    made = _read(file, "recover plan", Plan)
-    directory = open_stopped(data)
+    plan = _read_file(file, "recover plan", RecoveryPlan)
+    directory = open_stopped_data_dir(data)
     identity = directory.identity
     directory.close()
-    order = next((each for each in made.changes if identity is not None and each.node == identity.node), None)
-    if order is None or identity is None:
+    node_change = next((each for each in plan.changes if identity is not None and each.node == identity.node), None)
+    if node_change is None or identity is None:
         raise NodeError(f"{data} is of a node that this plan says nothing of: make a plan of all surviving nodes")
-    for line in _shortened(_says(made)):
+    for line in _truncate(_format_plan(plan)):
         click.echo(line)
-    click.echo(f"\n{PROMISES}\n")
-    if not sure:
-        first = str(made.lost[0])
-        typed = click.prompt(f"To give up what nodes {_list(made.lost)} held, type the number of the first of them")
+    click.echo(f"\n{DATA_LOSS_WARNING}\n")
+    if not confirmed:
+        first = str(plan.lost[0])
+        typed = click.prompt(f"To give up what nodes {_join_ids(plan.lost)} held, type the number of the first of them")
         if typed.strip() != first:
             raise NodeError("nothing was changed")
-    if change(data, order, lambda logs: _before(order, logs)):
-        rest = [each.node for each in made.changes if each.node != order.node]
-        click.echo(f"node {order.node} is of cluster {made.successor.hex()[:8]} now: start it as always")
+    if apply_data_dir_change(data, node_change, lambda logs: _build_audit_record(node_change, logs)):
+        rest = [each.node for each in plan.changes if each.node != node_change.node]
+        click.echo(f"node {node_change.node} is of cluster {plan.new_cluster_id.hex()[:8]} now: start it as always")
         if rest:
-            click.echo(f"the same plan must be applied on nodes {_list(rest)}, before they start")
+            click.echo(f"the same plan must be applied on nodes {_join_ids(rest)}, before they start")
     else:
         click.echo(f"this was done before in {data}")
 
 
-def _look(data: str) -> Any:
+def _collect_node_info(data: str) -> Any:
     import argosy.assembly  # noqa: F401  (registers what logs hold)
-    from node.recovery import examined
+    from node.recovery import open_stopped_node
     from ranges.placement.damage import affected_groups
-    from ranges.placement.held import hold
+    from ranges.placement.held import collect_node_info
 
-    with examined(data, affected_groups) as stopped:
-        return hold(stopped)
+    with open_stopped_node(data, affected_groups) as stopped:
+        return collect_node_info(stopped)
 
 
-def _nodes(lost: str) -> list[int]:
+def _parse_node_ids(lost: str) -> list[int]:
     try:
         return [int(each) for each in lost.split(",") if each.strip()]
     except ValueError as error:
         raise click.BadParameter(f"{lost!r} is not a list of node numbers", param_hint="--lost") from error
 
 
-def _says(made: Any) -> list[str]:
-    kept = sum(each.outcome == "kept" for each in made.choices)
-    says = [f"lost for ever: nodes {_list(made.lost)}", f"ranges that have their majority and stay as they are: {kept}"]
-    for each in made.choices:
+def _format_plan(plan: Any) -> list[str]:
+    kept = sum(each.outcome == "kept" for each in plan.decisions)
+    lines = [
+        f"lost for ever: nodes {_join_ids(plan.lost)}",
+        f"ranges that have their majority and stay as they are: {kept}",
+    ]
+    for each in plan.decisions:
         if each.outcome == "kept":
             continue
-        what = f"range {each.group} [{range_key_text(each.start)}, {range_key_text(each.end)})"
-        if each.group == 0:
+        what = f"range {each.group_id} [{format_range_key(each.start)}, {format_range_key(each.end)})"
+        if each.group_id == 0:
             what = "group 0 (nodes and ranges)"
         if each.outcome == "dropped":
-            says.append(f"{what}: dropped, newer ranges own its keys")
+            lines.append(f"{what}: dropped, newer ranges own its keys")
             continue
         beside = "".join(f"; node {node} is at {index} of term {term}" for node, index, term in each.others)
-        says.append(
+        lines.append(
             f"{what}: begins again from node {each.node}, which ends at {each.index} of term {each.term}{beside}"
         )
-        says.append("    nothing of it is lost" if each.whole else "    ACKNOWLEDGED WRITES AFTER THAT MAY BE LOST")
+        lines.append(
+            "    nothing of it is lost" if each.has_quorum else "    ACKNOWLEDGED WRITES AFTER THAT MAY BE LOST"
+        )
         if each.outdated:
-            says.append("    IT IS OLD: group 0 knows newer ranges over these keys, and nothing of them survives")
-    return says
+            lines.append("    IT IS OLD: group 0 knows newer ranges over these keys, and nothing of them survives")
+    return lines
 
 
-def _shortened(says: list[str]) -> list[str]:
-    most = 3 * SHOWN_MAX
-    return says if len(says) <= most else [*says[:most], f"… and {len(says) - most} lines more, in the plan's file"]
+def _truncate(lines: list[str]) -> list[str]:
+    most = 3 * PRINTED_RANGES_MAX
+    return lines if len(lines) <= most else [*lines[:most], f"… and {len(lines) - most} lines more, in the plan's file"]
 
 
-def _before(order: Any, logs: Any) -> bytes:
+def _build_audit_record(node_change: Any, logs: Any) -> bytes:
     """What stood in the logs that are changed, with the entries that go."""
     groups = {}
-    for each in order.amendments:
-        log = logs.get(each.group)
+    for each in node_change.rewrites:
+        log = logs.get(each.group_id)
         if log is None:
             continue
-        gone = log.entries[max(0, each.first - 1 - log.base[0]) :]
-        groups[each.group] = {
-            "hard": log.hard,
+        removed = log.entries[max(0, each.first_index - 1 - log.base[0]) :]
+        groups[each.group_id] = {
+            "hard": log.hard_state,
             "base": log.base,
             "last": each.last,
-            "removed": [[entry.term, entry.kind, entry.body.hex()] for entry in gone],
+            "removed": [[entry.term, entry.kind, entry.body.hex()] for entry in removed],
         }
-    kept = {"node": order.node, "life": order.life, "cluster": order.cluster.hex(), "groups": groups}
-    return json.dumps(kept, indent=1).encode()
+    record = {
+        "node": node_change.node,
+        "life": node_change.incarnation,
+        "cluster": node_change.cluster.hex(),
+        "groups": groups,
+    }
+    return json.dumps(record, indent=1).encode()
 
 
-def _write(output: str, kind: str, sealed: bytes, says: list[str], facts: dict[str, Any]) -> None:
-    from node.directory import write_whole
+def _write_file(output: str, kind: str, payload: bytes, lines: list[str], fields: dict[str, Any]) -> None:
+    from node.directory import write_atomic
 
-    content = {"argosy": kind, **facts, "says": says, "sealed": sealed.hex()}
-    place = Path(output)
+    content = {"argosy": kind, **fields, "says": lines, "sealed": payload.hex()}
+    path = Path(output)
     try:
-        if place.exists():
+        if path.exists():
             raise NodeError(f"{output} exists already: name another file")
-        write_whole(place.parent, place.name, json.dumps(content, indent=1, ensure_ascii=False).encode())
+        write_atomic(path.parent, path.name, json.dumps(content, indent=1, ensure_ascii=False).encode())
     except OSError as error:
         raise NodeError(f"{output} cannot be written: {error}") from error
 
 
-def _read(file: str, kind: str, form: type) -> Any:
+def _read_file(file: str, kind: str, expected_type: type) -> Any:
     from node.codec import decode
 
     try:
         content = json.loads(Path(file).read_bytes())
         if content["argosy"] != kind:
             raise NodeError(f"{file} is what `argosy {content['argosy']}` wrote, not `argosy {kind}`")
-        found = decode(bytes.fromhex(content["sealed"]))
+        message = decode(bytes.fromhex(content["sealed"]))
     except (OSError, ValueError, KeyError, TypeError, Malformed) as error:
         raise NodeError(f"{file} cannot be read: {error}") from error
-    if type(found) is not form:
+    if type(message) is not expected_type:
         raise NodeError(f"{file} holds something else")
-    return found
+    return message
 
 
-def _list(nodes: Any) -> str:
+def _join_ids(nodes: Any) -> str:
     return ", ".join(map(str, nodes))

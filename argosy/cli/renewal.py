@@ -8,48 +8,48 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from argosy.cli.cert import lateness
+from argosy.cli.cert import expiry_warnings
 from node.certificates import read_certificates
-from node.clock import wall_date
+from node.clock import days_from_now
 from node.errors import NodeError
-from node.tls import Tls, stamp
+from node.tls import TlsContexts, file_signature
 
-FILES = ("ca.crt", "node.crt", "node.key")
+TLS_FILES = ("ca.crt", "node.crt", "node.key")
 
 
-class Renewal:
+class CertificateMonitor:
     """Looked through often. `log` has `info` and `warning`."""
 
-    def __init__(self, folder: str, log: Any) -> None:
-        self._folder = Path(folder)
+    def __init__(self, directory: str, log: Any) -> None:
+        self._directory = Path(directory)
         self._log = log
-        self._seen = self._stamp()
-        self._warned = wall_date(0).date()
-        self._warn()
+        self._signature = self._read_signature()
+        self._warned_on = days_from_now(0).date()
+        self._warn_if_expiring()
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Tell once whether changed files serve for the links that are made from now on; warn once a day."""
-        if (today := wall_date(0).date()) != self._warned:
-            self._warned = today
-            self._warn()
-        found = self._stamp()
-        if found == self._seen:
+        if (today := days_from_now(0).date()) != self._warned_on:
+            self._warned_on = today
+            self._warn_if_expiring()
+        signature = self._read_signature()
+        if signature == self._signature:
             return
-        self._seen = found
+        self._signature = signature
         try:
-            Tls(self._folder, serves=True)
+            TlsContexts(self._directory, is_node=True)
         except NodeError as error:  # maybe only some of them are written yet: the others change the stamp
             self._log.warning(f"the new certificates are not taken: {error}")
             return
-        self._log.info(f"took new certificates from {self._folder}")
-        self._warn()
+        self._log.info(f"took new certificates from {self._directory}")
+        self._warn_if_expiring()
 
-    def _stamp(self) -> tuple[tuple[int, int], ...]:
-        return stamp(self._folder / name for name in FILES)
+    def _read_signature(self) -> tuple[tuple[int, int], ...]:
+        return file_signature(self._directory / name for name in TLS_FILES)
 
-    def _warn(self) -> None:
+    def _warn_if_expiring(self) -> None:
         """Without a valid certificate the node runs on with the links that stand, but makes no new one."""
         for name in ("ca.crt", "node.crt"):
             with suppress(NodeError):  # what is missing, or senseless, is told when it is needed
-                for text in lateness(read_certificates(self._folder, name)):
+                for text in expiry_warnings(read_certificates(self._directory, name)):
                     self._log.warning(text)

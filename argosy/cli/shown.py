@@ -12,22 +12,22 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from node.terminal import harmless
+from node.terminal import escape_control_chars
 
-WIDTH_WITHOUT_TERMINAL = 140  # characters, so that a pipe gets whole rows
+PIPE_WIDTH = 140  # characters, so that a pipe gets whole rows
 
 
 def console() -> Console:
     """Where tables go: the terminal at its width, or a pipe without colours."""
-    return Console(width=None if sys.stdout.isatty() else WIDTH_WITHOUT_TERMINAL, highlight=False)
+    return Console(width=None if sys.stdout.isatty() else PIPE_WIDTH, highlight=False)
 
 
-def key_bytes(text: str) -> bytes:
+def parse_key(text: str) -> bytes:
     """What a person typed as a key: UTF-8, or bytes after 0x. Raises ValueError."""
     return bytes.fromhex(text[2:]) if text.startswith("0x") else text.encode("utf-8")
 
 
-def size_text(size: int) -> str:
+def format_size(size: int) -> str:
     """Bytes with a unit that fits."""
     value = float(size)
     for unit in ("B", "KiB", "MiB", "GiB"):
@@ -37,17 +37,17 @@ def size_text(size: int) -> str:
     return f"{value:.1f} TiB"
 
 
-def count_text(count: int, thing: str) -> str:
+def format_count(count: int, noun: str) -> str:
     """So many of a thing."""
-    return f"{count} {thing}{'' if count == 1 else 's'}"
+    return f"{count} {noun}{'' if count == 1 else 's'}"
 
 
-def named_text(thing: str, numbers: Sequence[int]) -> str:
+def format_ids(noun: str, ids: Sequence[int]) -> str:
     """Some of a thing, by their numbers."""
-    return f"{thing}{'' if len(numbers) == 1 else 's'} {', '.join(map(str, numbers))}"
+    return f"{noun}{'' if len(ids) == 1 else 's'} {', '.join(map(str, ids))}"
 
 
-def duration_text(milliseconds: int) -> str:
+def format_duration(milliseconds: int) -> str:
     """A length of time, roughly."""
     if milliseconds < 10_000:
         return f"{milliseconds / 1000:.1f} s"
@@ -55,16 +55,16 @@ def duration_text(milliseconds: int) -> str:
     return f"{seconds} s" if seconds < 180 else f"{seconds // 60} min"
 
 
-def table(title: str, columns: Sequence[str], rows: Iterable[Sequence[object]]) -> Table:
+def make_table(title: str, columns: Sequence[str], rows: Iterable[Sequence[object]]) -> Table:
     """A table; numbers stand to the right. No cell is read as markup, and none is cut off where it is narrow."""
-    made = Table(title=title, title_justify="left")
+    result = Table(title=title, title_justify="left")
     body = [list(row) for row in rows]
-    for place, column in enumerate(columns):
-        numbers = bool(body) and all(isinstance(row[place], int) for row in body)
-        made.add_column(column, justify="right" if numbers else "left", overflow="fold")
+    for index, column in enumerate(columns):
+        numeric = bool(body) and all(isinstance(row[index], int) for row in body)
+        result.add_column(column, justify="right" if numeric else "left", overflow="fold")
     for row in body:
-        made.add_row(*(Text(harmless(str(cell))) for cell in row))
-    return made
+        result.add_row(*(Text(escape_control_chars(str(cell))) for cell in row))
+    return result
 
 
 def print_json(value: Any) -> None:

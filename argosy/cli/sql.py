@@ -19,73 +19,73 @@ if TYPE_CHECKING:
     from sql_lite_frontend.shell.shell import Shell
 
 Source = tuple[Iterable[str], str]  # lines, and what to call them in errors
-INTERRUPTED = 130  # as a shell says it of SIGINT
+EXIT_INTERRUPTED = 130  # as a shell says it of SIGINT
 
 
 def run(address: str, data: str | None, tls_dir: str | None, **options: Any) -> None:
     """Carry out commands, files, what a person types, or standard input. Raises SystemExit if something failed."""
     if data is not None and not {"address", "tls_dir"}.isdisjoint(options["order"]):
         raise click.UsageError("--data asks a directory, --connect and --tls-dir a cluster: give one or the other")
-    sources = list(_sources(**options))
-    where = data if data is not None else address
+    sources = list(_script_sources(**options))
+    target = data if data is not None else address
     with argosy.open(data) if data is not None else argosy.connect(address, tls_dir=tls_dir) as database:
-        shell = _shell(database, options["mode"])
-        if not sources and shell.screen.person:
-            _typed(shell, where)
+        shell = _make_shell(database, options["mode"])
+        if not sources and shell.screen.interactive:
+            _run_interactive(shell, target)
             return
-        well = _carried_out(shell, sources or [(_as_written(sys.stdin), "")], options["keep_going"])
-        shell.leave()
-    if not well:
-        sys.exit(INTERRUPTED if shell.cancelling.asked else 1)
+        ok = _run_scripts(shell, sources or [(_reconfigure_utf8(sys.stdin), "")], options["keep_going"])
+        shell.close()
+    if not ok:
+        sys.exit(EXIT_INTERRUPTED if shell.canceller.interrupts else 1)
 
 
-def _typed(shell: "Shell", where: str) -> None:
+def _run_interactive(shell: "Shell", target: str) -> None:
     try:
         from sql_lite_frontend.shell.loop import run as read
     except ImportError as error:
         raise click.ClickException(str(error)) from error
-    read(shell, f"{where}: \\? for help, \\q to leave")
+    read(shell, f"{target}: \\? for help, \\q to leave")
 
 
-def _sources(order: Sequence[str], command: Sequence[str], file: Sequence[Any], **_: Any) -> Iterator[Source]:
+def _script_sources(order: Sequence[str], command: Sequence[str], file: Sequence[Any], **_: Any) -> Iterator[Source]:
     """What -c and -f name, in the order in which they were given."""
     commands, files = iter(command), iter(file)
     for name in order:
         if name == "command":
             yield StringIO(next(commands)), ""
         elif name == "file":
-            found = next(files)
-            yield _as_written(found), found.name
+            stream = next(files)
+            yield _reconfigure_utf8(stream), stream.name
 
 
-def _as_written(script: Any) -> Any:
+def _reconfigure_utf8(script: Any) -> Any:
     """A script that is not read yet, as UTF-8 whatever the locale, without the mark that editors put before it."""
     if isinstance(script, TextIOWrapper):
         script.reconfigure(encoding="utf-8-sig", errors="strict", newline="\n")  # a text may have other line breaks
     return script
 
 
-def _carried_out(shell: "Shell", sources: Iterable[Source], keep_going: bool) -> bool:
+def _run_scripts(shell: "Shell", sources: Iterable[Source], keep_going: bool) -> bool:
     from sql_lite_frontend.shell import script
 
-    well = True
+    ok = True
     for lines, name in sources:
         try:
-            well = script.carry_out(shell, lines, name, keep_going) and well
+            ok = script.run_script(shell, lines, name, keep_going) and ok
         except UnicodeDecodeError as error:
             raise click.ClickException(f"{name or 'standard input'} is not UTF-8: {error}") from error
-        if shell.over or shell.cancelling.asked or not (well or keep_going):
+        if shell.quit_requested or shell.canceller.interrupts or not (ok or keep_going):
             break
-    return well
+    return ok
 
 
-def _shell(database: Database, mode: str | None) -> "Shell":
+def _make_shell(database: Database, mode: str | None) -> "Shell":
     try:
-        from sql_lite_frontend.session import Engine
+        from sql_lite_frontend.session import SqlEngine
         from sql_lite_frontend.shell.screen import Screen
         from sql_lite_frontend.shell.shell import Shell
     except ImportError as error:
         raise click.ClickException(str(error)) from error
     if isinstance(sys.stdout, TextIOWrapper) and not sys.stdout.isatty():
         sys.stdout.reconfigure(encoding="utf-8", errors="strict")  # rows go on as they are, whatever the encoding
-    return Shell(Engine(database.router, now=Clock().now), database.runner, Screen(), mode or "")
+    return Shell(SqlEngine(database.router, now=Clock().now), database.runner, Screen(), mode or "")

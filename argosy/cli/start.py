@@ -15,26 +15,26 @@ import click
 import trio
 
 from argosy.cli.log import node_log
-from argosy.cli.reach import Reach
-from argosy.cli.watch import LOOK_SECONDS, Watch
-from argosy.local import LocalNode, Place
-from node.address import is_literal, is_loopback, parse, several
-from node.config import Settings
-from node.drivers.collector import Collector
-from node.drivers.interrupts import hold
+from argosy.cli.reach import PeerMonitor
+from argosy.cli.watch import MONITOR_INTERVAL_SECONDS, HealthMonitor
+from argosy.local import LocalNode, NodeOptions
+from node.address import is_ip_literal, is_loopback, parse_address, parse_address_list
+from node.config import NodeSettings
+from node.drivers.collector import GcTuner
+from node.drivers.interrupts import defer_signals
 from node.drivers.trio import TrioDriver
 from node.errors import AddressError, NodeError
-from node.relief import retire
-from node.terminal import harmless
-from txn.config import keep
+from node.relief import drain_leaders_for_shutdown
+from node.terminal import escape_control_chars
+from txn.config import retention_for
 
 if TYPE_CHECKING:
-    from argosy.cli.renewal import Renewal
+    from argosy.cli.renewal import CertificateMonitor
 
-FIND_SECONDS = 2.0  # between two looks for other nodes
+DISCOVERY_INTERVAL_SECONDS = 2.0  # between two looks for other nodes
 REPAIRS_MAX = 5  # The node ends if it finds corruption more often than this within the window.
 REPAIR_WINDOW_SECONDS = 3600.0
-ANYBODY = 0  # as the node of a dial
+ANY_NODE = 0  # as the node of a dial
 
 
 def run(
@@ -49,59 +49,65 @@ def run(
     log_json: bool,
 ) -> None:
     """Start, serve, stop. Raises `NodeError` with one line that says why it cannot."""
-    host, _ = parse(listen)
-    if tls_dir is None and not insecure and is_literal(host) and not is_loopback(host):
+    host, _ = parse_address(listen)
+    if tls_dir is None and not insecure and is_ip_literal(host) and not is_loopback(host):
         raise AddressError(f"other machines can reach {listen}: give --tls-dir, or say --insecure")
-    others = [] if join is None else several(join)
-    named = tuple(map(_label, labels))
-    place = Place(data, listen, advertise, join, named, tls_dir, insecure, keep(retention_seconds), join_seconds=inf)
+    seeds = [] if join is None else parse_address_list(join)
+    named = tuple(map(_parse_label, labels))
+    options = NodeOptions(
+        data, listen, advertise, join, named, tls_dir, insecure, retention_for(retention_seconds), join_seconds=inf
+    )
     with node_log(log_json) as log:
-        _run_node(place, others, log)
+        _run_node(options, seeds, log)
 
 
-def _run_node(place: Place, others: list[str], log: Any) -> None:
-    renewal = None
-    if place.tls_dir is not None:
-        from argosy.cli.renewal import Renewal
+def _run_node(options: NodeOptions, seeds: list[str], log: Any) -> None:
+    cert_monitor = None
+    if options.tls_dir is not None:
+        from argosy.cli.renewal import CertificateMonitor
 
-        renewal = Renewal(str(place.tls_dir), log)
-    _take_descriptors()
-    reach = Reach(log)
-    node = _open_node(place, reach, log)
+        cert_monitor = CertificateMonitor(str(options.tls_dir), log)
+    _raise_file_limit()
+    peer_monitor = PeerMonitor(log)
+    node = _open_node(options, peer_monitor, log)
     restarts: list[float] = []
     while node is not None:
         try:
-            _serve_and_close(node, others, log, reach, renewal)
+            _serve_and_close(node, seeds, log, peer_monitor, cert_monitor)
             return
         except Exception:
             if not node.corrupt:
                 raise
-        now = node.engine.clock.now()
+        now = node.event_loop.clock.now()
         restarts = [each for each in restarts if now - each < REPAIR_WINDOW_SECONDS]
         if len(restarts) >= REPAIRS_MAX:
-            raise NodeError(f"{node.engine.stopped}. This keeps happening, so check this machine's disk and memory")
+            raise NodeError(
+                f"{node.event_loop.stop_reason}. This keeps happening, so check this machine's disk and memory"
+            )
         restarts.append(now)
-        log.error("found corrupt data; restarting to inspect the data directory", reason=node.engine.stopped)
-        node = _open_node(place, reach, log, inspect_first=True)
+        log.error("found corrupt data; restarting to inspect the data directory", reason=node.event_loop.stop_reason)
+        node = _open_node(options, peer_monitor, log, inspect_first=True)
 
 
-def _serve_and_close(node: LocalNode, others: list[str], log: Any, reach: Reach, renewal: "Renewal | None") -> None:
-    collector = Collector(node.engine.clock)
+def _serve_and_close(
+    node: LocalNode, seeds: list[str], log: Any, peer_monitor: PeerMonitor, cert_monitor: "CertificateMonitor | None"
+) -> None:
+    gc_tuner = GcTuner(node.event_loop.clock)
     try:
-        collector.settle()
+        gc_tuner.install()
         log.info("serving", node=node.identity.node, address=node.address, cluster=node.identity.cluster.hex()[:8])
-        if others and not node.fresh:
+        if seeds and not node.is_new:
             log.info(
                 f"this directory is a node of cluster {node.identity.cluster.hex()[:8]} already: --join only helps "
                 "it to find the others, if all have moved"
             )
-        trio.run(_serve, node, log, others, reach, renewal)
-        if node.host.left:
-            log.info(node.engine.stopped)
-        elif node.engine.stopped is not None:
-            raise NodeError(node.engine.stopped)
+        trio.run(_serve, node, log, seeds, peer_monitor, cert_monitor)
+        if node.store.removed_from_cluster:
+            log.info(node.event_loop.stop_reason)
+        elif node.event_loop.stop_reason is not None:
+            raise NodeError(node.event_loop.stop_reason)
     finally:
-        collector.release()
+        gc_tuner.uninstall()
         node.close()
     log.info("stopped")
 
@@ -110,7 +116,9 @@ class _Terminated(BaseException):
     """SIGTERM arrived before the node was serving."""
 
 
-def _open_node(place: Place, reach: Reach, log: Any, inspect_first: bool = False) -> LocalNode | None:
+def _open_node(
+    options: NodeOptions, peer_monitor: PeerMonitor, log: Any, inspect_first: bool = False
+) -> LocalNode | None:
     """Open the node, which may wait for its cluster indefinitely. Returns None if SIGTERM arrives first."""
 
     def terminate(*_: object) -> None:
@@ -118,8 +126,8 @@ def _open_node(place: Place, reach: Reach, log: Any, inspect_first: bool = False
 
     previous = signal.signal(signal.SIGTERM, terminate)
     try:
-        hold()
-        return LocalNode(place, Settings(), reach.note, inspect_first)
+        defer_signals()
+        return LocalNode(options, NodeSettings(), peer_monitor.on_transport_event, inspect_first)
     except _Terminated:
         log.info("stopped", signal="SIGTERM")
         return None
@@ -130,24 +138,26 @@ def _open_node(place: Place, reach: Reach, log: Any, inspect_first: bool = False
         signal.signal(signal.SIGTERM, previous)
 
 
-def _take_descriptors() -> None:
+def _raise_file_limit() -> None:
     """Each link needs one, and many systems let a process have 1,024 unless it asks for more."""
-    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     with suppress(OSError, ValueError):
-        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+        resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
 
 
-def _label(text: str) -> tuple[str, str]:
+def _parse_label(text: str) -> tuple[str, str]:
     name, found, value = text.partition("=")
     if not found or not name or not value or not text.isprintable():
         raise click.BadParameter(f"{text!r} is not NAME=VALUE, in printable text", param_hint="--label")
     return name, value
 
 
-async def _serve(node: LocalNode, log: Any, others: list[str], reach: Reach, renewal: "Renewal | None") -> None:
+async def _serve(
+    node: LocalNode, log: Any, seeds: list[str], peer_monitor: PeerMonitor, cert_monitor: "CertificateMonitor | None"
+) -> None:
     """Turn the node until it stops; after a signal, until others lead what it led; after a second one, no longer."""
-    driver = TrioDriver(node.engine, alone=True)
-    retires = False
+    driver = TrioDriver(node.event_loop, exclusive=True)
+    stopping = False
     with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:  # raises what it has not given out
         async with trio.open_nursery() as nursery:
 
@@ -161,38 +171,45 @@ async def _serve(node: LocalNode, log: Any, others: list[str], reach: Reach, ren
                 nursery.cancel_scope.cancel()
 
             nursery.start_soon(turn)
-            nursery.start_soon(_find, node, log, others)
-            nursery.start_soon(_look, node, log, reach, renewal)
+            nursery.start_soon(_discover_peers, node, log, seeds)
+            nursery.start_soon(_run_monitors, node, log, peer_monitor, cert_monitor)
             async for number in signals:
                 log.info("stopping", signal=signal.Signals(number).name)
-                if retires:
+                if stopping:
                     nursery.cancel_scope.cancel()
-                retires = True
-                node.host.start(retire(node.host, node.host.outbox), retired)
-                node.engine.links.wake()
+                stopping = True
+                node.store.start_task(drain_leaders_for_shutdown(node.store, node.store.outbox), retired)
+                node.event_loop.transport.wake()
 
 
-async def _look(node: LocalNode, log: Any, reach: Reach, renewal: "Renewal | None") -> None:
+async def _run_monitors(
+    node: LocalNode, log: Any, peer_monitor: PeerMonitor, cert_monitor: "CertificateMonitor | None"
+) -> None:
     """Log what an operator must know of the node, and when it is over."""
-    watch = Watch(log, node.host.short, node.host.liveness.stranded, lambda: node.engine.links.stranger)
+    health_monitor = HealthMonitor(
+        log,
+        node.store.write_stall_reason,
+        node.store.liveness.unavailable_groups,
+        lambda: node.event_loop.transport.foreign_hello,
+    )
     while True:
-        await trio.sleep(LOOK_SECONDS)
-        watch.look()
-        reach.look(node.host.outbox.link_of)
-        if renewal is not None:
-            renewal.look()
+        await trio.sleep(MONITOR_INTERVAL_SECONDS)
+        health_monitor.poll()
+        peer_monitor.poll(node.store.outbox.connection_by_node)
+        if cert_monitor is not None:
+            cert_monitor.poll()
 
 
-async def _find(node: LocalNode, log: Any, others: list[str]) -> None:
+async def _discover_peers(node: LocalNode, log: Any, seeds: list[str]) -> None:
     """Dial those whom --join names until there is a link: all nodes may have other addresses than this one knows."""
-    links, tried, told = node.engine.links, "", ""
-    for address in cycle(others):
-        await trio.sleep(FIND_SECONDS)
-        if node.host.outbox.link_of:
+    links, tried, last_error = node.event_loop.transport, "", ""
+    for address in cycle(seeds):
+        await trio.sleep(DISCOVERY_INTERVAL_SECONDS)
+        if node.store.outbox.connection_by_node:
             return
-        if tried and links.trouble != told:
-            told = links.trouble
-            log.warning(f"--join {tried} leads to no node of this cluster yet", why=harmless(told))
+        if tried and links.last_error != last_error:
+            last_error = links.last_error
+            log.warning(f"--join {tried} leads to no node of this cluster yet", why=escape_control_chars(last_error))
         tried = address
-        links.dial(ANYBODY, address, node.engine.clock.now())
+        links.dial(ANY_NODE, address, node.event_loop.clock.now())
         links.wake()

@@ -8,60 +8,67 @@ Does not own what is found (node/space.py, node/liveness.py). Read next: argosy/
 from collections.abc import Callable
 from typing import Any
 
-from argosy.cli.shown import count_text
-from node.handshake import call_text
-from node.liveness import Stranded
+from argosy.cli.shown import format_count
+from node.handshake import foreign_node_message
+from node.liveness import UnavailableGroups
 from node.ports import Hello
 
-LOOK_SECONDS = 1.0
-LOOKS_LOST = 3  # in a row without a majority, before it is told: a new leader, or a link made anew, takes less
-GROUPS_NAMED_MAX = 5
+MONITOR_INTERVAL_SECONDS = 1.0
+# in a row without a majority, before it is told: a new leader, or a link made anew, takes less
+QUORUM_LOST_AFTER_POLLS = 3
+GROUPS_LISTED_MAX = 5
 
 
-class Watch:
+class HealthMonitor:
     """Looked through every LOOK_SECONDS. `log` has `error` and `info`."""
 
     def __init__(
-        self, log: Any, short: Callable[[], str], stranded: Callable[[], Stranded], stranger: Callable[[], Hello | None]
+        self,
+        log: Any,
+        write_stall_reason: Callable[[], str],
+        unavailable_groups: Callable[[], UnavailableGroups],
+        foreign_peer: Callable[[], Hello | None],
     ) -> None:
         self._log = log
-        self._short = short
-        self._stranded = stranded
-        self._stranger = stranger
-        self._called = False
-        self._full = False
-        self._lost = 0  # looks in a row
-        self._missed: tuple[int, ...] = ()  # the nodes that were last told of
+        self._write_stall_reason = write_stall_reason
+        self._unavailable_groups = unavailable_groups
+        self._foreign_peer = foreign_peer
+        self._foreign_peer_logged = False
+        self._disk_full = False
+        self._polls_without_quorum = 0  # looks in a row
+        self._unreachable_nodes: tuple[int, ...] = ()  # the nodes that were last told of
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Tell what has changed."""
-        short = self._short()
-        if short and not self._full:
-            self._log.error(short)
-        elif self._full and not short:
+        write_stall_reason = self._write_stall_reason()
+        if write_stall_reason and not self._disk_full:
+            self._log.error(write_stall_reason)
+        elif self._disk_full and not write_stall_reason:
             self._log.info("this node takes writes again")
-        self._full = bool(short)
-        found = self._stranded()
-        self._lost = self._lost + 1 if found.groups else 0
-        if self._lost >= LOOKS_LOST and found.nodes != self._missed:
-            self._missed = found.nodes
-            self._log.error(_lost(found))
-        elif self._missed and not self._lost:
-            self._missed = ()
+        self._disk_full = bool(write_stall_reason)
+        unavailable = self._unavailable_groups()
+        self._polls_without_quorum = self._polls_without_quorum + 1 if unavailable.groups else 0
+        if self._polls_without_quorum >= QUORUM_LOST_AFTER_POLLS and unavailable.nodes != self._unreachable_nodes:
+            self._unreachable_nodes = unavailable.nodes
+            self._log.error(_quorum_lost_message(unavailable))
+        elif self._unreachable_nodes and not self._polls_without_quorum:
+            self._unreachable_nodes = ()
             self._log.info("every group of this node has a majority again")
-        stranger = self._stranger()
-        if stranger is not None and not self._called:
-            self._called = True
-            self._log.error(f"{call_text(stranger)}, where another cluster runs: clients may take one for the other")
+        foreign_peer = self._foreign_peer()
+        if foreign_peer is not None and not self._foreign_peer_logged:
+            self._foreign_peer_logged = True
+            self._log.error(
+                f"{foreign_node_message(foreign_peer)}, where another cluster runs: clients may take one for the other"
+            )
 
 
-def _lost(found: Stranded) -> str:
-    groups = ", ".join(str(each) if each else "group 0" for each in found.groups[:GROUPS_NAMED_MAX])
+def _quorum_lost_message(unavailable: UnavailableGroups) -> str:
+    groups = ", ".join(str(each) if each else "group 0" for each in unavailable.groups[:GROUPS_LISTED_MAX])
     more, stand = (
-        (", …" if len(found.groups) > GROUPS_NAMED_MAX else ""),
-        "stands" if len(found.groups) == 1 else "stand",
+        (", …" if len(unavailable.groups) > GROUPS_LISTED_MAX else ""),
+        "stands" if len(unavailable.groups) == 1 else "stand",
     )
     return (
-        f"{count_text(len(found.groups), 'group')} of this node ({groups}{more}) cannot reach a majority and {stand} "
-        f"still; out of reach: node{'s' if found.nodes[1:] else ''} {', '.join(map(str, found.nodes))}"
+        f"{format_count(len(unavailable.groups), 'group')} of this node ({groups}{more}) cannot reach a majority and {stand} "
+        f"still; out of reach: node{'s' if unavailable.nodes[1:] else ''} {', '.join(map(str, unavailable.nodes))}"
     )

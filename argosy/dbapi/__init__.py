@@ -68,7 +68,7 @@ from argosy.dbapi.errors import (
     ProgrammingError,
     Unavailable,
     Warning,
-    not_connected,
+    translate_connect_error,
 )
 from argosy.dbapi.values import (
     BINARY,
@@ -84,10 +84,10 @@ from argosy.dbapi.values import (
     Timestamp,
     TimestampFromTicks,
 )
-from argosy.opening import Reads, is_address, is_nearest
+from argosy.opening import ReadMode, is_address, is_nearest
 from node.clock import Clock
 from node.errors import NodeError
-from sql_lite_frontend.session import Engine
+from sql_lite_frontend.session import SqlEngine
 from txn.errors import ArgosyError
 
 __all__ = [
@@ -128,7 +128,7 @@ apilevel = "2.0"
 threadsafety = 1
 paramstyle = "qmark"  # `:name` with a mapping, too
 
-CLUSTER = "argosy://"
+URL_PREFIX = "argosy://"
 
 
 def connect(
@@ -136,7 +136,7 @@ def connect(
     *,
     autocommit: bool = False,
     tls_dir: str | PathLike[str] | None = None,
-    reads: Reads = "leader",
+    reads: ReadMode = "leader",
 ) -> Connection:
     """A connection, which is closed by `close`.
 
@@ -151,17 +151,17 @@ def connect(
             database = dsn
         else:
             try:
-                database = stack.enter_context(_opening(dsn, tls_dir))
+                database = stack.enter_context(_open_database(dsn, tls_dir))
             except (ArgosyError, NodeError, OSError) as error:
-                raise not_connected(error) from error
-        engine = Engine(database.router, nearest, Clock().now)
-        leave = stack.pop_all().close
-    return Connection(engine, database.runner, leave, autocommit)
+                raise translate_connect_error(error) from error
+        engine = SqlEngine(database.router, nearest, Clock().now)
+        on_close = stack.pop_all().close
+    return Connection(engine, database.runner, on_close, autocommit)
 
 
-def _opening(dsn: str | PathLike[str], tls_dir: str | PathLike[str] | None) -> AbstractContextManager[Database]:
+def _open_database(dsn: str | PathLike[str], tls_dir: str | PathLike[str] | None) -> AbstractContextManager[Database]:
     if isinstance(dsn, str) and is_address(dsn):
-        return argosy.connect(dsn.removeprefix(CLUSTER), tls_dir=tls_dir)
+        return argosy.connect(dsn.removeprefix(URL_PREFIX), tls_dir=tls_dir)
     if tls_dir is not None:
         raise InterfaceError("tls_dir is for a cluster, and this is a directory", "08001")
     return argosy.open(dsn)

@@ -14,15 +14,15 @@ from types import TracebackType
 from typing import Any, TypeVar
 
 from argosy.blocking import Runner
-from argosy.dbapi.errors import InterfaceError, InternalError, ProgrammingError, translated
+from argosy.dbapi.errors import InterfaceError, InternalError, ProgrammingError, translate_error
 from node.errors import NodeError
-from node.flow import Flow
+from node.flow import Coro
 from sql_lite_frontend import tree
 from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.parameters import Given
+from sql_lite_frontend.parameters import Parameters
 from sql_lite_frontend.results import Result
-from sql_lite_frontend.session import Engine
-from txn.transaction import Transaction
+from sql_lite_frontend.session import SqlEngine
+from txn.transaction import KvTransaction
 
 T = TypeVar("T")
 Row = tuple[Any, ...]
@@ -39,13 +39,13 @@ class Connection:
     3. A connection that nobody refers to any more, or that is open when the program ends, is closed.
     """
 
-    def __init__(self, engine: Engine, runner: Runner, leave: Callable[[], object], autocommit: bool) -> None:
+    def __init__(self, engine: SqlEngine, runner: Runner, leave: Callable[[], object], autocommit: bool) -> None:
         self._engine = engine
         self.session = engine.session()
         self._runner = runner
-        self._leave = weakref.finalize(self, leave)
+        self._finalizer = weakref.finalize(self, leave)
         self._autocommit = autocommit
-        self._thread = threading.get_ident()
+        self._thread_id = threading.get_ident()
         self._closed = False
 
     @property
@@ -70,24 +70,24 @@ class Connection:
         self.require_open()
         return Cursor(self)
 
-    def execute(self, operation: str, parameters: Given = ()) -> "Cursor":
+    def execute(self, operation: str, parameters: Parameters = ()) -> "Cursor":
         """A new cursor that has carried the statement out, as with sqlite3."""
         return Cursor(self).execute(operation, parameters)
 
-    def executemany(self, operation: str, rows: Iterable[Given]) -> "Cursor":
+    def executemany(self, operation: str, rows: Iterable[Parameters]) -> "Cursor":
         """A new cursor that has carried the statement out for all rows of parameters, as with sqlite3."""
         return Cursor(self).executemany(operation, rows)
 
     def commit(self) -> None:
         """End the transaction, if one is open: all of it happens. Raises Aborted, OutcomeUnknown, Unavailable …"""
         self.require_open()
-        if self.session.transaction is not None and not self.session.end_reading():
+        if self.session.transaction is not None and not self.session.end_if_read_only():
             self._run(self.session.execute("COMMIT"))
 
     def rollback(self) -> None:
         """End the transaction, if one is open: nothing of it happens. Asks nobody, so nothing goes wrong with it."""
         self.require_open()
-        self.session.roll_back()
+        self.session.rollback()
 
     def close(self) -> None:
         """Roll back what is open, and leave the database; a node that `connect` started ends. Twice is harmless."""
@@ -95,7 +95,7 @@ class Connection:
             return
         self.rollback()
         self._closed = True
-        self._leave()
+        self._finalizer()
 
     def __enter__(self) -> "Connection":
         self.require_open()
@@ -117,52 +117,53 @@ class Connection:
             raise InterfaceError("this cursor is closed", "24000")
         if self._closed:
             raise InterfaceError("this connection is closed", "08003")
-        if threading.get_ident() != self._thread:
-            said = "a connection is for the thread that made it (threadsafety 1)"
-            raise ProgrammingError(said, "55006", hint="connect in each thread, to one argosy.open(...) if embedded")
+        if threading.get_ident() != self._thread_id:
+            message = "a connection is for the thread that made it (threadsafety 1)"
+            raise ProgrammingError(message, "55006", hint="connect in each thread, to one argosy.open(...) if embedded")
 
-    def carry_out(self, make: Callable[[str, Any], Flow[T]], operation: str, given: Any) -> T:
+    def carry_out(self, make: Callable[[str, Any], Coro[T]], operation: str, given: Any) -> T:
         """What a statement gives, in a transaction that it begins if that is wanted. `make` is one of the session's."""
         try:
-            flow = make(operation, given)
+            coroutine = make(operation, given)
             if not self._autocommit and self.session.transaction is None:
                 self._begin(operation)
         except SqlError as error:
-            raise translated(error) from error
-        return self._run(flow)
+            raise translate_error(error) from error
+        return self._run(coroutine)
 
-    def known(self, operation: str, given: Given) -> Result | None:
+    def known(self, operation: str, given: Parameters) -> Result | None:
         """What a statement gives, if that can be told at once and begins no transaction."""
         if not self._autocommit:
             return None
         try:
-            return self.session.execute_nowait(operation, given, self._runner.ask)
+            return self.session.execute_nowait(operation, given, self._runner.try_read)
         except SqlError as error:
-            raise translated(error) from error
+            raise translate_error(error) from error
 
     def fetch(self, result: Result) -> list[Row]:
         """The next rows of a result; none at its end."""
-        while not result.over:
+        while not result.exhausted:
             if rows := self._run(result.next()):
                 return rows
         return []
 
     def _begin(self, operation: str) -> None:
         """Begin a transaction, if the statement does not itself say where one begins or ends."""
-        if not isinstance(self._engine.parsed(operation).statement, tree.Plain):
-            self.session.enter()
+        if not isinstance(self._engine.parse(operation).statement, tree.TransactionStmt):
+            self.session.begin()
 
-    def _run(self, flow: Flow[T]) -> T:
+    def _run(self, coroutine: Coro[T]) -> T:
         try:
-            return self._runner.run(flow)
+            return self._runner.run(coroutine)
         except (SqlError, NodeError) as error:
-            raise translated(error) from error
+            raise translate_error(error) from error
         except BaseException as error:  # an interrupt, or a handler of signals: who knows how far the flow went
-            if not isinstance(error, RuntimeError) or getgeneratorstate(flow) != GEN_CREATED:  # no call within a call
-                self._forget_transaction()
+            # no call within a call
+            if not isinstance(error, RuntimeError) or getgeneratorstate(coroutine) != GEN_CREATED:
+                self._reset_session()
             raise
 
-    def _forget_transaction(self) -> None:
+    def _reset_session(self) -> None:
         """Nothing that was begun in the session is used any more: a flow has ended half way there."""
         if self.session.transaction is not None:
             self.session.transaction.rollback()
@@ -183,7 +184,7 @@ class Cursor:
     _closed = False
     _result: Result | None = None
     _rows = NO_ROWS
-    _within: Transaction | None = None
+    _transaction: KvTransaction | None = None
 
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
@@ -196,54 +197,54 @@ class Cursor:
             return None
         return tuple(
             (name, kind.type.value, None, None, None, None, kind.nullable)
-            for name, kind in zip(result.columns, result.kinds, strict=True)
+            for name, kind in zip(result.columns, result.column_types, strict=True)
         )
 
-    def execute(self, operation: str, parameters: Given = ()) -> "Cursor":
+    def execute(self, operation: str, parameters: Parameters = ()) -> "Cursor":
         """Carry a statement out; returns the cursor. Parameters are a sequence for `?`, a mapping for `:name`."""
-        connection = self._afresh(operation)
+        connection = self._start_statement(operation)
         result = connection.known(operation, parameters)
         if result is None:
             result = connection.carry_out(connection.session.execute, operation, parameters)
         self._result = result
-        self._within = connection.session.transaction
+        self._transaction = connection.session.transaction
         self.rowcount = result.count
         return self
 
-    def executemany(self, operation: str, rows: Iterable[Given]) -> "Cursor":
+    def executemany(self, operation: str, rows: Iterable[Parameters]) -> "Cursor":
         """Carry an INSERT, UPDATE or DELETE out for all rows of parameters: all of it happens, or nothing.
 
         `rowcount` is how many rows were written by all of them.
         """
-        connection = self._afresh(operation)
+        connection = self._start_statement(operation)
         self.rowcount = connection.carry_out(connection.session.execute_many, operation, rows)
         return self
 
     def fetchone(self) -> Row | None:
         """The next row; None at the end."""
-        self._require_rows()
+        self._require_result_set()
         for row in self._rows:
             return row
-        return next(self._pull(), None)
+        return next(self._fetch_batch(), None)
 
     def fetchmany(self, size: int | None = None) -> list[Row]:
         """The next `size` rows (`arraysize`, if it is not given), fewer at the end."""
-        self._require_rows()
+        self._require_result_set()
         wanted = self.arraysize if size is None else size
         if wanted < 0:
             raise ProgrammingError(f"{wanted} rows are wanted", "22023", hint="fetchall gives all that are left")
-        found = list(islice(self._rows, wanted))
-        while len(found) < wanted and (more := list(islice(self._pull(), wanted - len(found)))):
-            found += more
-        return found
+        rows = list(islice(self._rows, wanted))
+        while len(rows) < wanted and (more := list(islice(self._fetch_batch(), wanted - len(rows)))):
+            rows += more
+        return rows
 
     def fetchall(self) -> list[Row]:
         """All rows that are left."""
-        self._require_rows()
-        found = list(self._rows)
-        while more := list(self._pull()):
-            found += more
-        return found
+        self._require_result_set()
+        rows = list(self._rows)
+        while more := list(self._fetch_batch()):
+            rows += more
+        return rows
 
     def __iter__(self) -> "Cursor":
         return self
@@ -256,7 +257,7 @@ class Cursor:
 
     def close(self) -> None:
         """Nothing more is wanted of this cursor. Twice is harmless."""
-        self._forget()
+        self._reset()
         self._closed = True
 
     def __enter__(self) -> "Cursor":
@@ -273,21 +274,21 @@ class Cursor:
     def setoutputsize(self, _: int, __: int | None = None) -> None:
         """Does nothing: values come whole."""
 
-    def _afresh(self, operation: str) -> Connection:
+    def _start_statement(self, operation: str) -> Connection:
         """The connection, for a statement; what the one before gave is forgotten."""
         self.connection.require_open(self._closed)
         if self._result is not None or self.rowcount >= 0:
-            self._forget()
+            self._reset()
         if not isinstance(operation, str):
             raise ProgrammingError(f"a statement is text, not {type(operation).__name__}", "42601")
         return self.connection
 
-    def _forget(self) -> None:
-        self._result = self._within = None
+    def _reset(self) -> None:
+        self._result = self._transaction = None
         self._rows = NO_ROWS
         self.rowcount = -1
 
-    def _pull(self) -> Iterator[Row]:
+    def _fetch_batch(self) -> Iterator[Row]:
         """The next batch."""
         result = self._result
         assert result is not None, "rows are required before they are pulled"
@@ -296,18 +297,18 @@ class Cursor:
             try:
                 rows = self.connection.fetch(result)
             except BaseException:
-                self._forget()
+                self._reset()
                 raise
         self._rows = iter(rows)
         return self._rows
 
-    def _require_rows(self) -> None:
+    def _require_result_set(self) -> None:
         """Raises if there are none to be read, or none any more."""
         self.connection.require_open(self._closed)
         result = self._result
         if result is None or not result.columns:
             raise ProgrammingError("no rows: the last statement of this cursor gave none", "24000")
-        ended = self._within is not None and self._within.over and result.count < 0  # RETURNING counts
-        if ended and (length_hint(self._rows) or not result.over):
-            said = "the transaction that these rows belong to has ended"
-            raise InternalError(said, "24000", hint="read all rows before COMMIT or ROLLBACK, or execute again")
+        ended = self._transaction is not None and self._transaction.finished and result.count < 0  # RETURNING counts
+        if ended and (length_hint(self._rows) or not result.exhausted):
+            message = "the transaction that these rows belong to has ended"
+            raise InternalError(message, "24000", hint="read all rows before COMMIT or ROLLBACK, or execute again")

@@ -76,12 +76,12 @@ class NotSupportedError(DatabaseError):
     """SQL that is not supported here. Class 0A."""
 
 
-STATES: dict[str, type[Error]] = {
+ERRORS_BY_SQLSTATE: dict[str, type[Error]] = {
     "22023": ProgrammingError,
     "40001": Aborted,
     "40003": OutcomeUnknown,
 }
-CLASSES: dict[str, type[Error]] = {
+ERRORS_BY_SQLSTATE_CLASS: dict[str, type[Error]] = {
     "08": Unavailable,
     "0A": NotSupportedError,
     "21": ProgrammingError,
@@ -96,15 +96,15 @@ CLASSES: dict[str, type[Error]] = {
 }
 
 
-def translated(error: SqlError | NodeError) -> Error:
+def translate_error(error: SqlError | NodeError) -> Error:
     """The error of a statement as one of ours."""
     if isinstance(error, SqlError):
-        kind = STATES.get(error.state) or CLASSES[error.state[:2]]
+        kind = ERRORS_BY_SQLSTATE.get(error.state) or ERRORS_BY_SQLSTATE_CLASS[error.state[:2]]
         return kind(str(error), error.state, error.position, error.hint)
     return OperationalError(str(error), "58000", hint="what was under way may have happened: connect again, and look")
 
 
-def not_connected(error: ArgosyError | NodeError | OSError) -> OperationalError:
+def translate_connect_error(error: ArgosyError | NodeError | OSError) -> OperationalError:
     """What kept a connection from being made."""
     if isinstance(error, NobodyAnswered):
         return Unavailable(str(error), "08001")

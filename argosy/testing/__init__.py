@@ -61,9 +61,9 @@ from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from argosy.opening import Opening
+from argosy.opening import DatabaseContext
 from argosy.testing.linear import Violation
-from argosy.testing.plain import SimulatedCluster, open_plain
+from argosy.testing.plain import SimulatedCluster, open_sync_cluster
 
 if TYPE_CHECKING:
     from argosy.testing.virtual import AsyncSimulatedCluster
@@ -73,7 +73,7 @@ __all__ = ["AsyncSimulatedCluster", "SimulatedCluster", "Violation", "cluster", 
 T = TypeVar("T")
 
 
-def cluster(nodes: int = 3, seed: int = 0) -> "Opening[SimulatedCluster, AsyncSimulatedCluster]":
+def cluster(nodes: int = 3, seed: int = 0) -> "DatabaseContext[SimulatedCluster, AsyncSimulatedCluster]":
     """A simulated cluster, all of it in this process: enter it with `with` or, under trio, with `async with`.
 
     The same seed and the same program give the same history. Its time passes only while calls wait for it: within
@@ -83,12 +83,12 @@ def cluster(nodes: int = 3, seed: int = 0) -> "Opening[SimulatedCluster, AsyncSi
     """
 
     def asynchronous() -> "AbstractAsyncContextManager[AsyncSimulatedCluster]":
-        from argosy.testing.formed import Formed
-        from argosy.testing.virtual import open_trio
+        from argosy.testing.formed import ReadyCluster
+        from argosy.testing.virtual import open_async_cluster
 
-        return open_trio(Formed(nodes, seed))
+        return open_async_cluster(ReadyCluster(nodes, seed))
 
-    return Opening(lambda: open_plain(nodes, seed), asynchronous)
+    return DatabaseContext(lambda: open_sync_cluster(nodes, seed), asynchronous)
 
 
 def run(main: "Callable[[AsyncSimulatedCluster], Awaitable[T]]", *, nodes: int = 3, seed: int = 0) -> T:
@@ -97,9 +97,9 @@ def run(main: "Callable[[AsyncSimulatedCluster], Awaitable[T]]", *, nodes: int =
     `trio.sleep`, `trio.move_on_after` and which task comes first belong to the history that the seed replays. What
     waits for the real world (threads, sockets) does not: simulated time goes on meanwhile.
     """
-    from argosy.testing.virtual import run_virtual
+    from argosy.testing.virtual import run_with_virtual_clock
 
-    return run_virtual(main, nodes, seed)
+    return run_with_virtual_clock(main, nodes, seed)
 
 
 if not TYPE_CHECKING:  # a checker would take any name for one that is there

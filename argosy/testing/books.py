@@ -9,86 +9,88 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from argosy.testing.growing import Add, Elements, Members
+from argosy.testing.growing import SetAdd, SetChecker, SetRead
 from argosy.testing.history import Operation, Outcome
 from argosy.testing.linear import Violation
 
-LOG = b"the log"
-Row = tuple[int, ...]
+TRANSFER_SET = b"the log"
+LedgerRow = tuple[int, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Tables(Operation):
+class LedgerRead(Operation):
     """All rows at one moment: (account, balance, transfers sent); (number, source, target, amount), of the log with
     the seat behind. A number below 0 is that of the same transfer above 0."""
 
-    accounts: Sequence[Row]
-    log: Sequence[Row]
-    archive: Sequence[Row]
+    accounts: Sequence[LedgerRow]
+    log: Sequence[LedgerRow]
+    archive: Sequence[LedgerRow]
 
-    def told(self) -> str:
+    def describe(self) -> str:
         """How many rows."""
         return f"read {len(self.accounts)} accounts, {len(self.log)} rows of the log, {len(self.archive)} archived"
 
 
 @dataclass(frozen=True, slots=True)
-class Finding(Operation):
+class LedgerError(Operation):
     """Something that is wrong by itself."""
 
-    wrong: str
+    message: str
 
-    def told(self) -> str:
+    def describe(self) -> str:
         """What it is."""
-        return self.wrong
+        return self.message
 
 
-class Books:
+class LedgerChecker:
     """Feed it with transfers (`Add` to `LOG`), looks and findings. The last look begins after all transfers ended.
 
     1. Of every account the balance at first is `balance`, and nothing of it was sent.
     """
 
-    def __init__(self, accounts: int, balance: int) -> None:
+    def __init__(self, accounts: int, initial_balance: int) -> None:
         self._accounts = accounts
-        self._balance = balance
-        self._transfers = Members()
-        self._wrong: list[tuple[str, Operation]] = []
-        self._looks = 0
+        self._initial_balance = initial_balance
+        self._transfers = SetChecker()
+        self._errors: list[tuple[str, Operation]] = []
+        self._read_count = 0
 
-    def note(self, operation: Add | Tables | Finding) -> None:
+    def record(self, operation: SetAdd | LedgerRead | LedgerError) -> None:
         """One operation has ended. A look that failed has seen nothing."""
-        if isinstance(operation, Add):
-            self._transfers.note(operation)
-        elif isinstance(operation, Finding):
-            self._wrong.append((operation.wrong, operation))
+        if isinstance(operation, SetAdd):
+            self._transfers.record(operation)
+        elif isinstance(operation, LedgerError):
+            self._errors.append((operation.message, operation))
         elif operation.outcome is Outcome.OK:
-            self._look(operation)
+            self._record_read(operation)
 
     def check(self) -> None:
         """Raise `Violation` if a look was wrong, or a transfer was lost or came from nowhere."""
-        for wrong, operation in self._wrong:
-            raise Violation(f"{wrong}:\n  {operation}")
-        if not self._looks:
+        for error, operation in self._errors:
+            raise Violation(f"{error}:\n  {operation}")
+        if not self._read_count:
             raise Violation("nobody saw all tables even once")
         self._transfers.check()
 
-    def _look(self, look: Tables) -> None:
-        self._looks += 1
-        wrong = self._trouble(look)
-        if wrong:
-            self._wrong.append((wrong, look))
-        told = look.begin, look.end, look.outcome, look.client
-        self._transfers.note(Elements(*told, LOG, frozenset(abs(row[0]) for row in (*look.log, *look.archive))))
+    def _record_read(self, read: LedgerRead) -> None:
+        self._read_count += 1
+        error = self._find_error(read)
+        if error:
+            self._errors.append((error, read))
+        op_fields = read.begin, read.end, read.outcome, read.client
+        self._transfers.record(
+            SetRead(*op_fields, TRANSFER_SET, frozenset(abs(row[0]) for row in (*read.log, *read.archive)))
+        )
 
-    def _trouble(self, look: Tables) -> str:
+    def _find_error(self, read: LedgerRead) -> str:
         """What is wrong with a look; nothing if it is right."""
-        if sorted(row[0] for row in look.accounts) != list(range(self._accounts)):
-            return f"there are {len(look.accounts)} accounts, not {self._accounts}"
-        transfers = [*look.log, *look.archive]
-        twice = _twice(abs(row[0]) for row in transfers)
-        if twice:
-            return f"transfers {twice} stand twice"
-        seats = _twice(row[4] for row in look.log if row[4] is not None)
+        if sorted(row[0] for row in read.accounts) != list(range(self._accounts)):
+            return f"there are {len(read.accounts)} accounts, not {self._accounts}"
+        transfers = [*read.log, *read.archive]
+        duplicates = _duplicates(abs(row[0]) for row in transfers)
+        if duplicates:
+            return f"transfers {duplicates} stand twice"
+        seats = _duplicates(row[4] for row in read.log if row[4] is not None)
         if seats:
             return f"UNIQUE is broken: seats {seats} are taken twice"
         sent = Counter(row[1] for row in transfers)
@@ -96,13 +98,15 @@ class Books:
         for _, source, target, amount, *_ in transfers:
             moved[source] -= amount
             moved[target] += amount
-        for account, balance, count in look.accounts:
-            if balance != self._balance + moved[account] or balance < 0:
-                return f"account {account} holds {balance}, its transfers leave {self._balance + moved[account]}"
+        for account, balance, count in read.accounts:
+            if balance != self._initial_balance + moved[account] or balance < 0:
+                return (
+                    f"account {account} holds {balance}, its transfers leave {self._initial_balance + moved[account]}"
+                )
             if count != sent[account]:
                 return f"account {account} has counted {count} transfers, {sent[account]} are written down"
         return ""
 
 
-def _twice(values: Iterable[int]) -> list[int]:
+def _duplicates(values: Iterable[int]) -> list[int]:
     return sorted(value for value, count in Counter(values).items() if count > 1)

@@ -17,70 +17,70 @@ from inspect import isfunction, isgeneratorfunction
 from typing import Any
 
 PACKAGES = ("node", "ranges", "txn", "sql_lite_frontend", "argosy")
-USUAL_HOURS = 5.0  # simulated ones; ten minutes of two cores make more
+DEFAULT_PROBE_HOURS = 5.0  # simulated ones; ten minutes of two cores make more
 
-Look = Callable[[Sequence[Any], Any], int]
+HitCounter = Callable[[Sequence[Any], Any], int]
 """`look(arguments, result)`: how many of what is counted a call stands for."""
 
 
-def each_call(arguments: Sequence[Any], result: Any) -> int:
+def count_every_call(args: Sequence[Any], result: Any) -> int:
     """Every call counts."""
     return 1
 
 
-class IsCompiled(Exception):
+class CompiledCodeError(Exception):
     """What is to be counted is compiled."""
 
 
 @dataclass(frozen=True, slots=True)
-class Point:
+class CoverageProbe:
     """Something that a run may reach. A soak of so many simulated `hours` that never reaches it shows a gap."""
 
     name: str
-    place: str
-    look: Look = each_call
-    hours: float = USUAL_HOURS
+    target: str
+    count_hits: HitCounter = count_every_call
+    hours: float = DEFAULT_PROBE_HOURS
 
 
 @contextmanager
-def counting(points: Sequence[Point]) -> Iterator[Counter[str]]:
+def measure_coverage(probes: Sequence[CoverageProbe]) -> Iterator[Counter[str]]:
     """Count what is reached until the block ends. A flow is looked at when it has ended."""
     counts: Counter[str] = Counter()
-    by_place: dict[str, list[Point]] = {}
-    for point in points:
-        by_place.setdefault(point.place, []).append(point)
+    by_target: dict[str, list[CoverageProbe]] = {}
+    for probe in probes:
+        by_target.setdefault(probe.target, []).append(probe)
     undo: list[Callable[[], None]] = []
     import_module("argosy.testing.workloads.sql")  # is imported when it is wanted, and must not find counters then
     try:
-        for place, here in by_place.items():
-            _put_around(place, here, counts, undo)
+        for target, target_probes in by_target.items():
+            _instrument(target, target_probes, counts, undo)
         yield counts
     finally:
         for each in reversed(undo):
             each()
 
 
-def _put_around(place: str, points: list[Point], counts: Counter[str], undo: list[Callable[[], None]]) -> None:
-    module, _, name = place.partition(":")
+def _instrument(target: str, probes: list[CoverageProbe], counts: Counter[str], undo: list[Callable[[], None]]) -> None:
+    module, _, name = target.partition(":")
     owner: Any = import_module(module)
     *classes, last = name.split(".")
     for each in classes:
         owner = getattr(owner, each)
     original = vars(owner)[last]
     if not isfunction(original):
-        raise IsCompiled(f"{module} is compiled: what a run reaches can be counted under plain Python only")
-    counted = _counted(original, points, counts)
+        raise CompiledCodeError(f"{module} is compiled: what a run reaches can be counted under plain Python only")
+    wrapper = _wrap_with_counter(original, probes, counts)
     if classes:
-        setattr(owner, last, counted)
+        setattr(owner, last, wrapper)
         undo.append(lambda: setattr(owner, last, original))
-    for table in _tables():
-        for key, value in list(table.items()):
+    for namespace in _namespaces():
+        for key, value in list(namespace.items()):
             if value is original:
-                table[key] = counted
-                undo.append(lambda table=table, key=key: table.__setitem__(key, original))  # type: ignore[misc]
+                namespace[key] = wrapper
+                undo.append(lambda namespace=namespace, key=key: namespace.__setitem__(key, original))  # type: ignore[misc]
 
 
-def _tables() -> Iterator[dict[Any, Any]]:
+def _namespaces() -> Iterator[dict[Any, Any]]:
     """Where functions are found by name: the globals of our modules, and the tables among them."""
     for name, module in list(sys.modules.items()):
         if name.partition(".")[0] in PACKAGES and module is not None:
@@ -88,27 +88,27 @@ def _tables() -> Iterator[dict[Any, Any]]:
             yield from [each for key, each in vars(module).items() if isinstance(each, dict) and key != "__builtins__"]
 
 
-def _counted(original: Any, points: list[Point], counts: Counter[str]) -> Any:
-    def note(arguments: Sequence[Any], result: Any) -> None:
-        for point in points:
-            found = point.look(arguments, result)
-            if found:
-                counts[point.name] += found
+def _wrap_with_counter(original: Any, probes: list[CoverageProbe], counts: Counter[str]) -> Any:
+    def note(args: Sequence[Any], result: Any) -> None:
+        for probe in probes:
+            hits = probe.count_hits(args, result)
+            if hits:
+                counts[probe.name] += hits
 
     if isgeneratorfunction(original):
 
         @wraps(original)
-        def flow(*arguments: Any, **named: Any) -> Any:
-            result = yield from original(*arguments, **named)
-            note(arguments, result)
+        def flow(*args: Any, **kwargs: Any) -> Any:
+            result = yield from original(*args, **kwargs)
+            note(args, result)
             return result
 
         return flow
 
     @wraps(original)
-    def call(*arguments: Any, **named: Any) -> Any:
-        result = original(*arguments, **named)
-        note(arguments, result)
+    def call(*args: Any, **kwargs: Any) -> Any:
+        result = original(*args, **kwargs)
+        note(args, result)
         return result
 
     return call

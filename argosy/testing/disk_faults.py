@@ -4,68 +4,68 @@ Owns what each of these faults does, and for how long. Does not own when they co
 (disk.py). Read next: argosy/testing/disk.py.
 """
 
-from argosy.testing.disk import ROOM_BYTES
-from argosy.testing.strike import Strike
-from node.config import SPACE_BYTES_MIN
+from argosy.testing.disk import DISK_CAPACITY_BYTES
+from argosy.testing.strike import FaultContext
+from node.config import FREE_BYTES_MIN
 
 SLOW_SECONDS = (0.5, 4.0)
 SLOW_FACTOR = (5.0, 60.0)
 STALL_SECONDS = (1.0, 8.0)
 FULL_SECONDS = (0.5, 6.0)
-ROTTEN_SECONDS = (0.0, 4.0)  # from a bit that changed to the read that finds it
+CORRUPTION_DETECTION_SECONDS = (0.0, 4.0)  # from a bit that changed to the read that finds it
 
 
-def slow_disk(strike: Strike) -> str:
+def slow_disk(context: FaultContext) -> str:
     """All that a node writes takes longer."""
-    node = strike.chance.choice(strike.cluster.living())
-    node.disk_factor = factor = strike.chance.uniform(*SLOW_FACTOR)
+    node = context.rng.choice(context.cluster.live_nodes())
+    node.disk_latency_factor = factor = context.rng.uniform(*SLOW_FACTOR)
 
     def stop() -> None:
-        node.disk_factor = 1.0
+        node.disk_latency_factor = 1.0
 
-    return f"{node}, {factor:.0f} times as slow for {strike.after(SLOW_SECONDS, stop):.2f} s"
+    return f"{node}, {factor:.0f} times as slow for {context.after(SLOW_SECONDS, stop):.2f} s"
 
 
-def stall_disk(strike: Strike) -> str:
+def stall_disk(context: FaultContext) -> str:
     """The next sync of a journal takes seconds."""
-    node = strike.chance.choice(strike.cluster.living())
-    node.stall_seconds = strike.chance.uniform(*STALL_SECONDS)
+    node = context.rng.choice(context.cluster.live_nodes())
+    node.stall_seconds = context.rng.uniform(*STALL_SECONDS)
     return f"the next sync of {node} takes {node.stall_seconds:.2f} s"
 
 
-def full_disk(strike: Strike) -> str:
+def full_disk(context: FaultContext) -> str:
     """Nothing is left for writes, or so little that the node takes no more commands."""
-    node = strike.chance.choice(strike.cluster.living())
-    node.disk.room = strike.chance.choice((0, SPACE_BYTES_MIN - 1))
+    node = context.rng.choice(context.cluster.live_nodes())
+    node.disk.free_bytes = context.rng.choice((0, FREE_BYTES_MIN - 1))
 
     def stop() -> None:
-        node.disk.room = ROOM_BYTES
+        node.disk.free_bytes = DISK_CAPACITY_BYTES
 
-    return f"{node} has {node.disk.room:,} bytes left for {strike.after(FULL_SECONDS, stop):.2f} s"
+    return f"{node} has {node.disk.free_bytes:,} bytes left for {context.after(FULL_SECONDS, stop):.2f} s"
 
 
-def broken_disk(strike: Strike) -> str:
+def fail_disk_write(context: FaultContext) -> str:
     """The next write of a journal fails, or the next commit of a state: the node stops, and comes back."""
-    node = strike.chance.choice(strike.cluster.living())
-    node.disk.broken = strike.chance.choice(("write", "sync", "commit"))
-    return f"{node} fails at its next {node.disk.broken}"
+    node = context.rng.choice(context.cluster.live_nodes())
+    node.disk.failing_operation = context.rng.choice(("write", "sync", "commit"))
+    return f"{node} fails at its next {node.disk.failing_operation}"
 
 
-def rotten_disk(strike: Strike) -> str:
+def corrupt_disk(context: FaultContext) -> str:
     """A bit of what is stored changes. The node stops when it finds that.
 
     With a corrupt row it starts again and quarantines the replica. With a corrupt log, or with real files, it is lost.
 
     Until then it may become a voter of any group: so not while one of them still counts a node that is dead.
     """
-    node = strike.victim(left_min=2)
-    if node is None or strike.cluster.counts_the_dead():
+    node = context.pick_expendable_node(min_survivors=2)
+    if node is None or context.cluster.has_dead_member():
         return ""
-    hit = node.rot(strike.chance.randrange)
-    node.doomed = bool(hit)
+    location = node.corrupt_disk(context.rng.randrange)
+    node.has_latent_corruption = bool(location)
     if not node.up:  # its files are real
         node.restart()
-    if not hit:
+    if not location:
         return ""
 
     def find() -> None:
@@ -73,14 +73,14 @@ def rotten_disk(strike: Strike) -> str:
             node.crash()
             node.restart()
 
-    strike.after(ROTTEN_SECONDS, find)
-    return f"{node} has a changed bit in {hit}"
+    context.after(CORRUPTION_DETECTION_SECONDS, find)
+    return f"{node} has a changed bit in {location}"
 
 
 FAULTS = {
     "slow disk": (3, slow_disk),
     "stall disk": (3, stall_disk),
     "full disk": (2, full_disk),
-    "broken disk": (3, broken_disk),
-    "rotten disk": (1, rotten_disk),
+    "broken disk": (3, fail_disk_write),
+    "rotten disk": (1, corrupt_disk),
 }

@@ -7,60 +7,60 @@ Read next: sql_lite_frontend/indexes.py.
 from collections.abc import Iterable
 from itertools import islice
 
-from node.flow import Flow
+from node.flow import Coro
 from sql_lite_frontend.bound import Field
-from sql_lite_frontend.entries import Entries, taken
-from sql_lite_frontend.keys import CATALOG, DROPPED_PREFIX, index_prefix, past, table_prefix
-from sql_lite_frontend.scans import scanned
+from sql_lite_frontend.entries import IndexEncoder, tuple_getter
+from sql_lite_frontend.keys import CATALOG_TABLE_ID, DROPPED_PREFIX, index_prefix, prefix_end, table_prefix
+from sql_lite_frontend.scans import compile_decoder
 from sql_lite_frontend.schema import Index, Table, all_tables
-from txn.transaction import Transaction
+from txn.transaction import KvTransaction
 
-SHOWN = 3
+DISPLAYED_KEYS_MAX = 3
 
-Stored = dict[bytes, bytes]
+KeyValues = dict[bytes, bytes]
 
 
-def trouble(transaction: Transaction) -> Flow[str]:
+def find_keyspace_error(transaction: KvTransaction) -> Coro[str]:
     """What is wrong with the key space as a transaction sees it; nothing if all is right."""
     tables = yield from all_tables(transaction)
     stored = dict((yield from transaction.scan()))
-    known = [*_under(stored, table_prefix(CATALOG))]
-    known += [key for mark in _under(stored, DROPPED_PREFIX).values() for key in _under(stored, mark)]
+    known = [*_with_prefix(stored, table_prefix(CATALOG_TABLE_ID))]
+    known += [key for mark in _with_prefix(stored, DROPPED_PREFIX).values() for key in _with_prefix(stored, mark)]
     for table in tables:
-        rows = _under(stored, table.prefix)
+        rows = _with_prefix(stored, table.prefix)
         known += rows
         for index in table.indexes:
-            entries = _under(stored, index_prefix(table.id, index.number))
-            wrong = _compared(table, index, rows, entries)
-            if wrong:
-                return f"index {index.name}, which is {'being built' if index.building else 'ready'}, {wrong}"
+            entries = _with_prefix(stored, index_prefix(table.id, index.id))
+            error = _compare_index(table, index, rows, entries)
+            if error:
+                return f"index {index.name}, which is {'being built' if index.building else 'ready'}, {error}"
             known += entries
-    left = stored.keys() - set(known)
-    return f"nobody knows of {len(left)} keys: {_shown(left)}" if left else ""
+    orphans = stored.keys() - set(known)
+    return f"nobody knows of {len(orphans)} keys: {_format_keys(orphans)}" if orphans else ""
 
 
-def entries_of(table: Table, index: Index, rows: Stored) -> set[tuple[bytes, bytes]]:
+def expected_index_entries(table: Table, index: Index, rows: KeyValues) -> set[tuple[bytes, bytes]]:
     """The entries that these rows have in an index; while a unique one is being built several may share a key."""
-    fields = [Field(each.name, each.type, True, place=at) for at, each in enumerate(table.columns)]
-    made, of = Entries(table, index), taken(index.entry)
-    values = map(of, scanned(table.layout, fields, None)(list(rows.items()), ()))
+    fields = [Field(each.name, each.type, True, position=at) for at, each in enumerate(table.columns)]
+    made, of = IndexEncoder(table, index), tuple_getter(index.entry_columns)
+    values = map(of, compile_decoder(table.layout, fields, None)(list(rows.items()), ()))
     return {(made.key(each), made.value(each)) for each in values}
 
 
-def _compared(table: Table, index: Index, rows: Stored, entries: Stored) -> str:
-    wanted = entries_of(table, index, rows)
-    foreign = {key for key, _ in entries.items() - wanted}
-    if foreign:
-        return f"holds {len(foreign)} entries without their rows: {_shown(foreign)}"
-    missing = {key for key, _ in wanted - entries.items()}
+def _compare_index(table: Table, index: Index, rows: KeyValues, entries: KeyValues) -> str:
+    expected = expected_index_entries(table, index, rows)
+    dangling = {key for key, _ in entries.items() - expected}
+    if dangling:
+        return f"holds {len(dangling)} entries without their rows: {_format_keys(dangling)}"
+    missing = {key for key, _ in expected - entries.items()}
     if missing and not index.building:
-        return f"lacks {len(missing)} entries of {len(rows)} rows: {_shown(missing)}"
+        return f"lacks {len(missing)} entries of {len(rows)} rows: {_format_keys(missing)}"
     return ""
 
 
-def _under(stored: Stored, prefix: bytes) -> Stored:
-    return {key: value for key, value in stored.items() if prefix <= key < past(prefix)}
+def _with_prefix(stored: KeyValues, prefix: bytes) -> KeyValues:
+    return {key: value for key, value in stored.items() if prefix <= key < prefix_end(prefix)}
 
 
-def _shown(keys: Iterable[bytes]) -> str:
-    return ", ".join(key.hex(" ") for key in islice(sorted(keys), SHOWN))
+def _format_keys(keys: Iterable[bytes]) -> str:
+    return ", ".join(key.hex(" ") for key in islice(sorted(keys), DISPLAYED_KEYS_MAX))

@@ -10,24 +10,32 @@ from dataclasses import dataclass
 from random import Random
 
 from argosy.testing import disk_faults, network_faults, node_faults
-from argosy.testing.strike import Strike
+from argosy.testing.strike import FaultContext
 
-PAUSE_BETWEEN_SECONDS = (0.2, 2.5)
-EMPHASIS = 5  # how much likelier the faults of a climate's kind are
-OBSESSION = 12  # and how much likelier a single fault, in climates that have one
+FAULT_INTERVAL_SECONDS = (0.2, 2.5)
+CATEGORY_WEIGHT_FACTOR = 5  # how much likelier the faults of a climate's kind are
+SINGLE_FAULT_WEIGHT_FACTOR = 12  # and how much likelier a single fault, in climates that have one
 
-ORDERS = {"split": 4, "merge": 4, "move leader": 4, "move replica": 4, "collect": 2, "drain": 2, "decommission": 2}
+ADMIN_OPERATION_WEIGHTS = {
+    "split": 4,
+    "merge": 4,
+    "move leader": 4,
+    "move replica": 4,
+    "collect": 2,
+    "drain": 2,
+    "decommission": 2,
+}
 """Of an operator."""
-KINDS = {"nodes": node_faults.FAULTS, "network": network_faults.FAULTS, "disks": disk_faults.FAULTS}
+FAULT_CATEGORIES = {"nodes": node_faults.FAULTS, "network": network_faults.FAULTS, "disks": disk_faults.FAULTS}
 
-ACTS: Mapping[str, Callable[[Strike], str]] = {
-    name: act for faults in KINDS.values() for name, (_, act) in faults.items()
+FAULT_INJECTORS: Mapping[str, Callable[[FaultContext], str]] = {
+    name: injector for faults in FAULT_CATEGORIES.values() for name, (_, injector) in faults.items()
 }
 """What carries a fault out, and says what it did to whom; nothing if there was nobody to do it to."""
 
-WEIGHTS: Mapping[str, Mapping[str, int]] = {
-    **{kind: {name: weight for name, (weight, _) in faults.items()} for kind, faults in KINDS.items()},
-    "placement": ORDERS,
+FAULT_WEIGHTS: Mapping[str, Mapping[str, int]] = {
+    **{kind: {name: weight for name, (weight, _) in faults.items()} for kind, faults in FAULT_CATEGORIES.items()},
+    "placement": ADMIN_OPERATION_WEIGHTS,
 }
 """Kind -> fault -> how likely it is. What an operator orders is drawn like all that goes wrong."""
 
@@ -36,36 +44,36 @@ WEIGHTS: Mapping[str, Mapping[str, int]] = {
 class Fault:
     """One entry of a schedule: `at` seconds after the nemesis begins; all its luck is drawn from `seed`."""
 
-    place: int
+    index: int
     at: float
     name: str
     seed: int
 
     def __str__(self) -> str:
-        return f"fault {self.place} at {self.at:.2f}: {self.name}"
+        return f"fault {self.index} at {self.at:.2f}: {self.name}"
 
 
-def climate(seed: int) -> tuple[str, dict[str, int]]:
+def fault_profile(seed: int) -> tuple[str, dict[str, int]]:
     """What a seed's run emphasises: nothing, one kind of faults, or one fault; and the weights that follow."""
-    chance = Random(f"climate of {seed}")
-    weights = {name: weight for faults in WEIGHTS.values() for name, weight in faults.items()}
-    kind = chance.choice(("even", "fault", *WEIGHTS))
+    rng = Random(f"climate of {seed}")
+    weights = {name: weight for faults in FAULT_WEIGHTS.values() for name, weight in faults.items()}
+    kind = rng.choice(("even", "fault", *FAULT_WEIGHTS))
     if kind == "fault":
-        kind = chance.choice(sorted(weights))
-        weights[kind] *= OBSESSION
-    for name in WEIGHTS.get(kind, ()):
-        weights[name] *= EMPHASIS
+        kind = rng.choice(sorted(weights))
+        weights[kind] *= SINGLE_FAULT_WEIGHT_FACTOR
+    for name in FAULT_WEIGHTS.get(kind, ()):
+        weights[name] *= CATEGORY_WEIGHT_FACTOR
     return kind, weights
 
 
-def schedule(seed: int, seconds: float, weights: Mapping[str, int] | None = None) -> tuple[Fault, ...]:
+def generate_schedule(seed: int, seconds: float, weights: Mapping[str, int] | None = None) -> tuple[Fault, ...]:
     """All faults of a seed's run, in order of time; `weights` stand in for those of its climate."""
-    weights = weights or climate(seed)[1]
-    chance = Random(f"faults of {seed}")
+    weights = weights or fault_profile(seed)[1]
+    rng = Random(f"faults of {seed}")
     names, shares = list(weights), list(weights.values())
     faults: list[Fault] = []
-    at = chance.uniform(*PAUSE_BETWEEN_SECONDS)
+    at = rng.uniform(*FAULT_INTERVAL_SECONDS)
     while at < seconds:
-        faults.append(Fault(len(faults), at, chance.choices(names, shares)[0], chance.getrandbits(32)))
-        at += chance.uniform(*PAUSE_BETWEEN_SECONDS)
+        faults.append(Fault(len(faults), at, rng.choices(names, shares)[0], rng.getrandbits(32)))
+        at += rng.uniform(*FAULT_INTERVAL_SECONDS)
     return tuple(faults)

@@ -17,68 +17,74 @@ from random import Random
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
-from argosy.testing.disk import Delay
-from argosy.testing.real_journal import RealJournal
-from argosy.testing.real_state import Counts, RealState
+from argosy.testing.disk import DiskLatency
+from argosy.testing.real_journal import RealLogStore
+from argosy.testing.real_state import RealFileStats, RealStateStore
 from node.environment import STATE_MAP_DIVISOR, map_size, open_environment
 
 if TYPE_CHECKING:
-    from argosy.testing.cluster import NodeStation
+    from argosy.testing.cluster import SimNode
 
-LEFT_OUT = ("full disk", "broken disk")  # faults that a simulated disk alone has
-MEMORY = Path("/dev/shm")  # where there is one, a sync takes no time; real power is not cut here
+UNSUPPORTED_FAULTS = ("full disk", "broken disk")  # faults that a simulated disk alone has
+TMPFS_PATH = Path("/dev/shm")  # where there is one, a sync takes no time; real power is not cut here
 
 
-class Files:
+class RealFiles:
     """The folders of all nodes of one world; `close` removes them."""
 
     def __init__(self, seed: int) -> None:
-        self._folder = TemporaryDirectory(prefix="argosy-", dir=MEMORY if MEMORY.is_dir() else None)
-        self._chance = Random(f"writers of {seed}")
-        self._cuts: dict[int, dict[int, int]] = {}
-        self._open: dict[int, list[RealState | RealJournal]] = {}
-        self.counts = Counts()
+        self._directory = TemporaryDirectory(prefix="argosy-", dir=TMPFS_PATH if TMPFS_PATH.is_dir() else None)
+        self._rng = Random(f"writers of {seed}")
+        self._compaction_limits: dict[int, dict[int, int]] = {}
+        self._open_stores: dict[int, list[RealStateStore | RealLogStore]] = {}
+        self.counts = RealFileStats()
 
-    def open(self, node: "NodeStation", sync: Delay, flush: Delay) -> tuple[RealJournal, RealState]:
+    def open(
+        self, node: "SimNode", sync_latency: DiskLatency, flush_latency: DiskLatency
+    ) -> tuple[RealLogStore, RealStateStore]:
         """A node's journal and state as they lie there. Raises `DiskError` if they are torn."""
-        folder = self._path(node)
-        folder.mkdir(exist_ok=True)
-        watched = node.node, node.cluster.safety, node.disk, node.later
-        parts = self._open[node.node] = []
-        state = RealState(*watched, flush, folder / "state", self._chance, self.counts)
-        parts.append(state)
-        cuts = self._cuts.setdefault(node.node, {})
-        journal = RealJournal(*watched, sync, folder / "journal", cuts, self._chance, self.counts)
-        parts.append(journal)
-        return journal, state
+        directory = self._node_path(node)
+        directory.mkdir(exist_ok=True)
+        common_args = node.node, node.cluster.safety, node.disk, node.schedule
+        stores = self._open_stores[node.node] = []
+        state = RealStateStore(*common_args, flush_latency, directory / "state", self._rng, self.counts)
+        stores.append(state)
+        compaction_limits = self._compaction_limits.setdefault(node.node, {})
+        log_store = RealLogStore(
+            *common_args, sync_latency, directory / "journal", compaction_limits, self._rng, self.counts
+        )
+        stores.append(log_store)
+        return log_store, state
 
-    def leave(self, node: "NodeStation") -> None:
+    def close_node(self, node: "SimNode") -> None:
         """A node does not run; what it has open is closed, if it has not closed it by itself."""
-        for part in self._open.pop(node.node, ()):
-            part.leave()
+        for store in self._open_stores.pop(node.node, ()):
+            store.shut_down()
 
-    def rot(self, node: "NodeStation", pick: Callable[[int], int]) -> str:
+    def flip_random_bit(self, node: "SimNode", pick: Callable[[int], int]) -> str:
         """Flip a bit in a stored record or row of a node that does not run; what was hit, empty if there is nothing.
 
         A journal's front is spared: a bit that changes in its last record looks like a torn write (node/front.py).
         """
-        places = {name: self._path(node) / name for name in ("journal", "state")}
-        found = {name: sorted(_stored(path, None if name == "journal" else b"rows")) for name, path in places.items()}
+        paths = {name: self._node_path(node) / name for name in ("journal", "state")}
+        found = {
+            name: sorted(_read_lmdb_items(path, None if name == "journal" else b"rows")) for name, path in paths.items()
+        }
         names = [name for name, stored in found.items() if stored]
         if not names:
             return ""
         name = names[pick(len(names))]
-        path, stored = places[name], found[name]
+        path, stored = paths[name], found[name]
         key, value = stored[pick(len(stored))]
         changed = bytearray(value)
         changed[pick(len(value))] ^= 1 << pick(8)
         file = path / "data.mdb"
-        held = file.read_bytes()
+        contents = file.read_bytes()
         with file.open("r+b") as opened:
-            place = held.find(value)
-            while place >= 0:  # older copies of it count for nothing, wherever they are
-                os.pwrite(opened.fileno(), changed, place)
-                place = held.find(value, place + len(value))
+            offset = contents.find(value)
+            while offset >= 0:  # older copies of it count for nothing, wherever they are
+                os.pwrite(opened.fileno(), changed, offset)
+                offset = contents.find(value, offset + len(value))
         return f"the {name}, at {key.hex()}"
 
     def totals(self) -> dict[str, int]:
@@ -87,17 +93,17 @@ class Files:
 
     def close(self) -> None:
         """End all writers, and remove everything."""
-        for parts in self._open.values():
-            for part in parts:
-                part.leave()
-        self._open.clear()
-        self._folder.cleanup()
+        for stores in self._open_stores.values():
+            for store in stores:
+                store.shut_down()
+        self._open_stores.clear()
+        self._directory.cleanup()
 
-    def _path(self, node: "NodeStation") -> Path:
-        return Path(self._folder.name) / node.name
+    def _node_path(self, node: "SimNode") -> Path:
+        return Path(self._directory.name) / node.name
 
 
-def _stored(path: Path, name: bytes | None) -> Iterator[tuple[bytes, bytes]]:
+def _read_lmdb_items(path: Path, name: bytes | None) -> Iterator[tuple[bytes, bytes]]:
     """What an environment holds under each key; a journal's id apart."""
     with open_environment(path, map_size(path, STATE_MAP_DIVISOR), max_dbs=3, readonly=True, lock=False) as environment:
         database = environment.open_db(name, create=False) if name else None

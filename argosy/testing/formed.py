@@ -10,26 +10,26 @@ from typing import Any, TypeVar
 
 from argosy.testing.linear import Violation
 from argosy.testing.simulation import Simulation
-from node.flow import Flow, Send, Sleep
+from node.flow import Coro, Send, Sleep
 from node.messages import Done, Refused
-from ranges.keys import USER
-from ranges.placement.config import REST_SECONDS
-from ranges.placement.messages import ClusterStatus, SplitRange, StatusIs
+from ranges.keys import USER_SPACE
+from ranges.placement.config import COOLDOWN_SECONDS
+from ranges.placement.messages import AdminSplit, ClusterStatusResponse, GetClusterStatus
 from ranges.router import Router
-from txn.database import Database as Core
+from txn.database import KvDatabase as Core
 from txn.errors import Unavailable
 
 NODES_MAX = 20
 CALL_SECONDS_MAX = 600.0  # simulated; every call has a deadline far below
-ORDER_SECONDS = 10.0
-SPLIT_SECONDS = 30.0
-ASK_AGAIN_SECONDS = 0.1
-SETTLE_SECONDS = 3.0  # after the block, with everything mended, before replicas are compared
+ADMIN_TIMEOUT_SECONDS = 10.0
+SPLIT_TIMEOUT_SECONDS = 30.0
+RETRY_SECONDS = 0.1
+CONVERGE_SECONDS = 3.0  # after the block, with everything mended, before replicas are compared
 
 T = TypeVar("T")
 
 
-class Formed:
+class ReadyCluster:
     """A cluster, its world, and one client station, from which all of the program's calls leave.
 
     1. Time passes only within `advance`.
@@ -48,23 +48,23 @@ class Formed:
         (self.client,) = simulation.clients
         self.core = Core(self.client.client.router)
         self._advancing = False
-        self._ended = False
+        self._closed = False
         self._error: BaseException | None = None
-        simulation.form()
-        self.run(_spread(self.core.router, nodes))
+        simulation.bootstrap()
+        self.run(_wait_for_replication(self.core.router, nodes))
 
     def require_open(self) -> None:
         """Raises RuntimeError where nothing can be done any more."""
-        if self._ended:
+        if self._closed:
             raise RuntimeError("the block of this simulated cluster has ended")
         if self._error is not None:
             raise RuntimeError(f"this simulated cluster has come to its end: {self._error!r}") from self._error
 
-    def start(self, flow: Flow[Any], done: Callable[[Any, BaseException | None], None]) -> None:
+    def start(self, coroutine: Coro[Any], on_done: Callable[[Any, BaseException | None], None]) -> None:
         """Begin a call of the program's; `done(result, error)` follows when time passes."""
         self.require_open()
-        self.client.client.start(flow, done)
-        self.client.ask()
+        self.client.client.start_task(coroutine, on_done)
+        self.client.request_step()
 
     def advance(self, seconds: float, until: Callable[[], bool] | None = None) -> bool:
         """Let time pass; False if `until` was wanted and did not come true. What goes wrong in the world is raised."""
@@ -80,57 +80,57 @@ class Formed:
         finally:
             self._advancing = False
 
-    def ask(self, _: Send) -> None:
+    def try_read(self, _: Send) -> None:
         """Nothing can be had before time passes."""
 
-    def run(self, flow: Flow[T]) -> T:
+    def run(self, coroutine: Coro[T]) -> T:
         """The flow's result, or its exception: time passes until it is there."""
         result: list[tuple[T, BaseException | None]] = []
-        self.start(flow, lambda value, error: result.append((value, error)))
+        self.start(coroutine, lambda value, error: result.append((value, error)))
         if not self.advance(CALL_SECONDS_MAX, lambda: bool(result)):
-            raise hung()
+            raise call_timeout_error()
         value, error = result[0]
         if error is not None:
             raise error
         return value
 
-    def leave(self) -> None:
+    def finish(self) -> None:
         """The program has come to its end: mend everything, wait a little, and compare. Raises `Violation`."""
         if self._error is not None:
             raise self._error
-        self.cluster.calm()
-        self.advance(SETTLE_SECONDS)
-        self.cluster.compare()
+        self.cluster.heal()
+        self.advance(CONVERGE_SECONDS)
+        self.cluster.compare_replicas()
 
     def close(self) -> None:
         """Nothing can be done from now on."""
-        self._ended = True
+        self._closed = True
 
 
-def hung() -> Violation:
+def call_timeout_error() -> Violation:
     """What to raise where a call has no end."""
     return Violation(f"a call has not come to its end within {CALL_SECONDS_MAX:g} simulated seconds")
 
 
-def split_at(router: Router, key: bytes) -> Flow[None]:
+def split_at(router: Router, key: bytes) -> Coro[None]:
     """Split the range of a user's key at it, once what else changes there is done. Raises `Unavailable`."""
-    end = router.now() + SPLIT_SECONDS
-    why = "group 0 does not answer: is a majority running, and within reach of the client?"
+    end = router.now() + SPLIT_TIMEOUT_SECONDS
+    reason = "group 0 does not answer: is a majority running, and within reach of the client?"
     while router.now() < end:
-        reply = yield from router.control(SplitRange(USER + key), ORDER_SECONDS)
+        reply = yield from router.call_pd(AdminSplit(USER_SPACE + key), ADMIN_TIMEOUT_SECONDS)
         if type(reply) is Done:
             return
-        why = reply.why if isinstance(reply, Refused) else why
-        yield Sleep(ASK_AGAIN_SECONDS)
-    raise Unavailable(f"no split at {key!r} within {SPLIT_SECONDS:g} simulated seconds: {why}")
+        reason = reply.reason if isinstance(reply, Refused) else reason
+        yield Sleep(RETRY_SECONDS)
+    raise Unavailable(f"no split at {key!r} within {SPLIT_TIMEOUT_SECONDS:g} simulated seconds: {reason}")
 
 
-def _spread(router: Router, nodes: int) -> Flow[None]:
+def _wait_for_replication(router: Router, nodes: int) -> Coro[None]:
     """Wait until every range has its replicas on as many nodes as there are, or as it wants, and is left alone."""
     spread = False
     while not spread:
-        found = yield from router.control(ClusterStatus(), ORDER_SECONDS)
-        if type(found) is StatusIs and found.healthy and not found.moving:
-            spread = found.failures >= (min(nodes, found.rules.replicas) - 1) // 2
-        yield Sleep(ASK_AGAIN_SECONDS)
-    yield Sleep(REST_SECONDS + ASK_AGAIN_SECONDS)
+        found = yield from router.call_pd(GetClusterStatus(), ADMIN_TIMEOUT_SECONDS)
+        if type(found) is ClusterStatusResponse and found.healthy and not found.active_operators:
+            spread = found.fault_tolerance >= (min(nodes, found.settings.replicas) - 1) // 2
+        yield Sleep(RETRY_SECONDS)
+    yield Sleep(COOLDOWN_SECONDS + RETRY_SECONDS)

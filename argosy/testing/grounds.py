@@ -20,161 +20,177 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, cast
 
-from argosy.testing.cluster import Cluster, NodeStation
+from argosy.testing.cluster import SimCluster, SimNode
 from argosy.testing.linear import Violation
-from node.inbox import read_raft, read_support
+from node.inbox import decode_raft_messages, decode_support_messages
 from node.machine import Request
 from node.messages import Done, NotLeader
-from node.passing import PassOn
+from node.passing import ProxyRequest
 from node.ports import RAFT, SUPPORT, Frame
-from node.raft.leases import bound
+from node.raft.leases import is_fortifying
 from node.raft.messages import VoteRequest
-from node.replicas import machines
-from node.support import HEARD_PROMISES, Grant
-from ranges.keys import BAR_TAIL, above, head
-from ranges.merging import Absorb, Absorbed, Forgo
-from txn.commands import Prewrite, Write
+from node.replicas import initialized_replicas
+from node.support import ECHO_AGE_FACTOR, SupportGrant
+from ranges.keys import ROLLBACK_SUFFIX, encode_key, next_timestamp
+from ranges.merging import AbortMerge, CommitMerge, MergeCommitted
+from txn.commands import OnePhaseCommit, Prewrite
 from txn.puts import Put
-from txn.queries import Fate, Read, Scan
-from txn.replies import Conflict, FateIs, Pushed, Rows, Values
+from txn.queries import CheckTxnStatus, ReadRequest, ScanRequest
+from txn.replies import ReadConflict, ReadResponse, ScanResponse, TimestampPushed, TxnStatusResponse
 
 
-class Grounds:
+class PreconditionChecker:
     """Listens to a cluster whose clocks keep their bound."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: SimCluster) -> None:
         self._cluster = cluster
-        self._read: dict[int, int] = {}  # group -> the latest time at which it was read
+        self._latest_read_ts: dict[int, int] = {}  # group -> the latest time at which it was read
         self._checks: dict[type, Callable[[Any, Request, Any], str]] = {
-            Read: self._check_read,
-            Scan: self._check_read,
-            Absorb: self._check_absorbed,
-            Forgo: _check_forgone,
-            Fate: _check_fate,
-            Write: _check_write,
+            ReadRequest: self._check_read,
+            ScanRequest: self._check_read,
+            CommitMerge: self._check_commit_merge,
+            AbortMerge: _check_abort_merge,
+            CheckTxnStatus: _check_txn_status,
+            OnePhaseCommit: _check_one_phase_commit,
             Prewrite: _check_pushed,
             Put: _check_pushed,
         }
-        cluster.watchers.append(self.stepped)
-        cluster.world.network.watch_held = check_held
+        cluster.step_observers.append(self.after_step)
+        cluster.world.network.on_frame_blocked = check_blocked_frame
 
-    def watch(self, station: NodeStation, host: Any) -> None:
+    def attach(self, process: SimNode, store: Any) -> None:
         """Listen to a `WatchedHost` from its start on."""
-        reply, checks = host.reply, self._checks | {PassOn: partial(_check_passed, host)}
+        reply, checks = store.reply, self._checks | {ProxyRequest: partial(_check_proxied, store)}
 
-        def answered(request: Request, answer: Any) -> None:
+        def answered(request: Request, response: Any) -> None:
             check = checks.get(type(request.message))
-            if check is not None and (wrong := check(host.replicas.groups.get(request.group), request, answer)):
-                raise Violation(f"{station}, group {request.group}, {wrong}")
-            reply(request, answer)
+            if check is not None and (error := check(store.replicas.by_group.get(request.group_id), request, response)):
+                raise Violation(f"{process}, group {request.group_id}, {error}")
+            reply(request, response)
 
-        host.reply = answered
+        store.reply = answered
 
-    def _check_read(self, group: Any, request: Request, answer: Any) -> str:
-        if type(answer) is not Values and type(answer) is not Rows:
+    def _check_read(self, replica: Any, request: Request, response: Any) -> str:
+        if type(response) is not ReadResponse and type(response) is not ScanResponse:
             return ""
-        self._read[group.number] = max(answer.at, self._read.get(group.number, 0))
-        alone = len(group.configuration.voters) == 1 or len(group.raft.configuration.voters) == 1
-        if request.since == group.host.now >= group.raft.lease_until and not alone:
+        self._latest_read_ts[replica.group_id] = max(response.read_ts, self._latest_read_ts.get(replica.group_id, 0))
+        single_voter = len(replica.configuration.voters) == 1 or len(replica.raft.configuration.voters) == 1
+        if request.arrived_at == replica.store.now >= replica.raft.lease_until and not single_voter:
             return "answers a read without a lease, and has asked nobody"
         return ""
 
-    def _check_absorbed(self, group: Any, request: Request, answer: Any) -> str:
-        read = self._read.get(cast(Absorb, request.message).right.group, 0)
-        if type(answer) is Absorbed and group.machine.memory.low < read:
+    def _check_commit_merge(self, replica: Any, request: Request, response: Any) -> str:
+        read = self._latest_read_ts.get(cast(CommitMerge, request.message).right.group_id, 0)
+        if type(response) is MergeCommitted and replica.machine.leader_state.low_water_mark < read:
             return f"lets in writes below {read}, at which its right side was read"
         return ""
 
-    def stepped(self, station: NodeStation, groups: Sequence[Any]) -> None:
+    def after_step(self, process: SimNode, replicas: Sequence[Any]) -> None:
         """Look at these groups, which may have changed in the node's last step."""
-        for group in groups:
-            raft = group.raft
-            if raft.asleep and raft.commit < raft.log.last_index:
-                raise Violation(f"{station} sleeps in group {group.number} with entries that are not committed")
-            if raft.follow is not None and raft.follow.term < raft.term:
-                _check_term(station, group)
-            if group.restoring:
-                self._check_snapshot(station, group)
-        host: Any = station.port
+        for replica in replicas:
+            raft = replica.raft
+            if raft.quiesced and raft.commit < raft.log.last_index:
+                raise Violation(f"{process} sleeps in group {replica.group_id} with entries that are not committed")
+            if raft.fortified_leader is not None and raft.fortified_leader.term < raft.term:
+                _check_term_increase(process, replica)
+            if replica.restoring:
+                self._check_snapshot(process, replica)
+        store: Any = process.port
         # Without `_behind`, all that the journal calls committed is applied again, unless its replica was quarantined.
-        if host.replicas._unmarked and not host._behind and not station.was_damaged:
-            for number, log in host.replicas._unmarked.items():
+        if store.replicas._logs_without_state and not store._apply_queue and not process.was_repaired:
+            for group_id, log in store.replicas._logs_without_state.items():
                 if log.base != (0, 0) or log.entries:
-                    raise Violation(f"{station} holds a log of group {number}, and does not know of its split")
+                    raise Violation(f"{process} holds a log of group {group_id}, and does not know of its split")
 
-    def _check_snapshot(self, station: NodeStation, group: Any) -> None:
-        first, last = group.machine.span()
-        if (group.number, group.raft.restoring.base.index, first, last) not in self._cluster.safety.dumps:
-            raise Violation(f"{station} restores group {group.number} from the rows of another span")
-        for other, machine in machines(station.host.replicas.groups):
+    def _check_snapshot(self, process: SimNode, replica: Any) -> None:
+        first, last = replica.machine.span()
+        if (
+            replica.group_id,
+            replica.raft.pending_snapshot.base.index,
+            first,
+            last,
+        ) not in self._cluster.safety.snapshot_exports:
+            raise Violation(f"{process} restores group {replica.group_id} from the rows of another span")
+        for other, machine in initialized_replicas(process.store.replicas.by_group):
             start, end = machine.span()
-            if other is not group and first < end and start < last:
-                raise Violation(f"{station} restores group {group.number} over its replica of group {other.number}")
+            if other is not replica and first < end and start < last:
+                raise Violation(
+                    f"{process} restores group {replica.group_id} over its replica of group {other.group_id}"
+                )
 
 
-def _check_passed(host: Any, _: Any, request: Request, answer: Any) -> str:
+def _check_proxied(store: Any, _: Any, request: Request, response: Any) -> str:
     """What finds no link is refused in the step that it came in; a later refusal has come by the link."""
-    node = cast(PassOn, request.message).node
-    if type(answer) is NotLeader and request.since < host.now and node not in host.outbox.link_of:
+    node = cast(ProxyRequest, request.message).node
+    if type(response) is NotLeader and request.arrived_at < store.now and node not in store.outbox.connection_by_node:
         return f"refuses a copy that it has passed on to node {node}"
     return ""
 
 
-def _check_forgone(group: Any, request: Request, answer: Any) -> str:
-    asked = cast(Forgo, request.message)
-    if type(answer) is Done and group.machine.ended < asked.merge:
-        return f"forgoes merge {asked.merge}, and would still carry it out"
+def _check_abort_merge(replica: Any, request: Request, response: Any) -> str:
+    message = cast(AbortMerge, request.message)
+    if type(response) is Done and replica.machine.finished_merge_id < message.merge_id:
+        return f"forgoes merge {message.merge_id}, and would still carry it out"
     return ""
 
 
-def _check_fate(group: Any, request: Request, answer: Any) -> str:
-    asked, undecided = cast(Fate, request.message), type(answer) is FateIs and answer.commit is None
-    if undecided and group.machine.rows.version_by(asked.primary, asked.id, asked.S):
-        return f"knows no fate of the attempt {asked.id.hex()}, whose primary has its version"
+def _check_txn_status(replica: Any, request: Request, response: Any) -> str:
+    message, undecided = (
+        cast(CheckTxnStatus, request.message),
+        type(response) is TxnStatusResponse and response.commit_ts is None,
+    )
+    if undecided and replica.machine.mvcc.find_commit_ts(message.primary, message.txn_id, message.start_ts):
+        return f"knows no fate of the attempt {message.txn_id.hex()}, whose primary has its version"
     return ""
 
 
-def _check_write(group: Any, request: Request, answer: Any) -> str:
-    asked = cast(Write, request.message)
-    if type(answer) is Conflict and group.machine.rows.view.get(head(asked.writes[0][0]), BAR_TAIL + asked.id):
-        return f"goes on with the attempt {asked.id.hex()}, which is barred"
-    return _check_pushed(group, request, answer)
+def _check_one_phase_commit(replica: Any, request: Request, response: Any) -> str:
+    message = cast(OnePhaseCommit, request.message)
+    if type(response) is ReadConflict and replica.machine.mvcc.view.get(
+        encode_key(message.writes[0][0]), ROLLBACK_SUFFIX + message.txn_id
+    ):
+        return f"goes on with the attempt {message.txn_id.hex()}, which is barred"
+    return _check_pushed(replica, request, response)
 
 
-def _check_pushed(group: Any, request: Request, answer: Any) -> str:
+def _check_pushed(replica: Any, request: Request, response: Any) -> str:
     """A leader chooses C_k above all that stands or is pending, and its entries are applied in that order; a version
     that comes of an intent meanwhile is settled behind them. So the same check at application is never to refuse."""
-    if type(answer) is not Pushed:
+    if type(response) is not TimestampPushed:
         return ""
-    asked: Any = request.message
-    memory = group.machine.memory
-    for key in [asked.key] if type(asked) is Put else [key for key, *_ in asked.writes]:
-        newest = group.machine.rows.standing(head(key))[1]
-        if memory is not None and not above(max(memory.floor(key), newest, *memory.pending.get(key, ()))):
+    message: Any = request.message
+    memory = replica.machine.leader_state
+    for key in [message.key] if type(message) is Put else [key for key, *_ in message.writes]:
+        newest = replica.machine.mvcc.intent_and_latest(encode_key(key))[1]
+        if memory is not None and not next_timestamp(
+            max(memory.max_read_ts(key), newest, *memory.in_flight.get(key, ()))
+        ):
             return ""
-    return f"pushes the attempt {asked.id.hex()} back, though there is room above all of its keys"
+    return f"pushes the attempt {message.txn_id.hex()} back, though there is room above all of its keys"
 
 
-def _check_term(station: NodeStation, group: Any) -> None:
+def _check_term_increase(process: SimNode, replica: Any) -> None:
     """If its term rose in this step, then not only by requests that its promise forbids it to hear."""
-    raft, frames = group.raft, [each for each in station.turns.taken if type(each) is Frame]
-    if station.journal.written(group.number).term == raft.term or any(each.kind == SUPPORT for each in frames):
+    raft, frames = replica.raft, [each for each in process.stepper.last_events if type(each) is Frame]
+    if process.log_store.submitted_log(replica.group_id).term == raft.term or any(
+        each.kind == SUPPORT for each in frames
+    ):
         return  # the promise may have begun after the request
     forbidden = [
-        type(message) is VoteRequest and not message.forced and bound(raft, source)
+        type(message) is VoteRequest and not message.forced and is_fortifying(raft, source)
         for frame in frames
         if frame.kind == RAFT
-        for number, source, _, message in read_raft(frame.payload)
-        if number == group.number and message.term == raft.term
+        for group_id, source, _, message in decode_raft_messages(frame.payload)
+        if group_id == replica.group_id and message.term == raft.term
     ]
     if forbidden and all(forbidden):
-        raise Violation(f"{station} is bound in group {group.number}, and takes term {raft.term} from a candidate")
+        raise Violation(f"{process} is bound in group {replica.group_id}, and takes term {raft.term} from a candidate")
 
 
-def check_held(source: Any, frame: Frame, seconds: float) -> None:
+def check_blocked_frame(source: Any, frame: Frame, seconds: float) -> None:
     """A frame is sent on a way by which nothing has got through for so many seconds."""
     if frame.kind != SUPPORT:
         return
-    lately = HEARD_PROMISES * source.host.settings.support_seconds / (1 - source.world.rate_error)
-    if seconds > lately and Grant in map(type, read_support(frame.payload)):
+    max_silence = ECHO_AGE_FACTOR * source.store.settings.support_seconds / (1 - source.world.clock_rate_error)
+    if seconds > max_silence and SupportGrant in map(type, decode_support_messages(frame.payload)):
         raise Violation(f"{source} supports a node that has not heard it for {seconds:.2f} s")

@@ -30,14 +30,14 @@ class Operation:
     client: int
 
     @property
-    def until(self) -> float:
+    def effective_end(self) -> float:
         """When it had certainly taken effect, if ever it does: what begins later comes after it."""
         return self.end if self.outcome is Outcome.OK else INFINITY
 
     def __str__(self) -> str:
-        doubt = "" if self.outcome is Outcome.OK else f", {self.outcome.value}"
-        return f"c{self.client} [{self.begin:.4f}, {self.end:.4f}{doubt}] {self.told()}"
+        outcome_suffix = "" if self.outcome is Outcome.OK else f", {self.outcome.value}"
+        return f"c{self.client} [{self.begin:.4f}, {self.end:.4f}{outcome_suffix}] {self.describe()}"
 
-    def told(self) -> str:
+    def describe(self) -> str:
         """What was read and written."""
         return ""

@@ -11,10 +11,10 @@ from types import EllipsisType
 
 from argosy.testing.history import INFINITY, Operation, Outcome
 
-SHOWN = 6  # calls of a key before and after the one that does not fit
+CONTEXT_OPS = 6  # calls of a key before and after the one that does not fit
 
-Said = bytes | EllipsisType | None  # `...`: nothing
-State = tuple[int, int, int, bytes | None]
+OpValue = bytes | EllipsisType | None  # `...`: nothing
+SearchState = tuple[int, int, int, bytes | None]
 
 
 class Violation(Exception):
@@ -22,7 +22,7 @@ class Violation(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Call(Operation):
+class RegisterOp(Operation):
     """One operation on one key, at one instant: it found the value `saw` and left the value `wrote`.
 
     None is an absent key, and `...` means that it looked at nothing, or changed nothing. So a read only saw, a put or
@@ -30,55 +30,57 @@ class Call(Operation):
     """
 
     key: bytes
-    saw: Said = ...
-    wrote: Said = ...
+    observed: OpValue = ...
+    written: OpValue = ...
 
-    def told(self) -> str:
+    def describe(self) -> str:
         """The key, what was found, what was left."""
-        saw = "" if self.saw is ... else f" read {self.saw!r}"
-        wrote = "" if self.wrote is ... else f" wrote {self.wrote!r}"
+        saw = "" if self.observed is ... else f" read {self.observed!r}"
+        wrote = "" if self.written is ... else f" wrote {self.written!r}"
         return f"{self.key.decode(errors='replace')}{saw}{wrote}"
 
 
-class Linear:
+class LinearizabilityChecker:
     """Feed it with calls; every key is absent at first."""
 
     def __init__(self) -> None:
-        self._calls: dict[bytes, list[Call]] = {}
+        self._ops_by_key: dict[bytes, list[RegisterOp]] = {}
 
-    def note(self, call: Call) -> None:
+    def record(self, op: RegisterOp) -> None:
         """One call has ended. What failed, or may only have read, explains nothing and needs no explanation."""
-        if call.outcome is Outcome.OK or (call.outcome is Outcome.UNKNOWN and call.wrote is not ...):
-            self._calls.setdefault(call.key, []).append(call)
+        if op.outcome is Outcome.OK or (op.outcome is Outcome.UNKNOWN and op.written is not ...):
+            self._ops_by_key.setdefault(op.key, []).append(op)
 
     def check(self) -> None:
         """Raise `Violation` unless for each key some order of its calls, true to real time, explains every value."""
-        for key, calls in sorted(self._calls.items()):
-            known = sorted((each for each in calls if each.until < INFINITY), key=lambda call: (call.begin, call.end))
-            reached = _Search(known, _of_use(calls)).run()
-            if reached < len(known):
-                stuck = known[max(0, reached - SHOWN) : reached + SHOWN + 1]
+        for key, ops in sorted(self._ops_by_key.items()):
+            completed = sorted(
+                (each for each in ops if each.effective_end < INFINITY), key=lambda op: (op.begin, op.end)
+            )
+            reached = _LinearizationSearch(completed, _relevant_unknown_ops(ops)).run()
+            if reached < len(completed):
+                context = completed[max(0, reached - CONTEXT_OPS) : reached + CONTEXT_OPS + 1]
                 raise Violation(
-                    f"{key.decode(errors='replace')} is not linearizable near {known[reached]}:\n  "
-                    + "\n  ".join(map(str, stuck))
+                    f"{key.decode(errors='replace')} is not linearizable near {completed[reached]}:\n  "
+                    + "\n  ".join(map(str, context))
                 )
 
 
-def _of_use(calls: Sequence[Call]) -> list[Call]:
+def _relevant_unknown_ops(ops: Sequence[RegisterOp]) -> list[RegisterOp]:
     """The calls of unknown outcome without which somebody's value might not be explained."""
-    written = [call.wrote for call in calls if call.wrote is not ... and call.wrote is not None]
+    written = [op.written for op in ops if op.written is not ... and op.written is not None]
     assert len(set(written)) == len(written), "a history for this check writes distinct values"
-    doubtful = [call for call in calls if call.outcome is Outcome.UNKNOWN]
-    wanted = {call.saw for call in calls if call.outcome is Outcome.OK} | {None}
+    unknown = [op for op in ops if op.outcome is Outcome.UNKNOWN]
+    wanted = {op.observed for op in ops if op.outcome is Outcome.OK} | {None}
     while True:
-        useful = [call for call in doubtful if call.wrote in wanted]
-        more = wanted | {call.saw for call in useful}
+        useful = [op for op in unknown if op.written in wanted]
+        more = wanted | {op.observed for op in useful}
         if more == wanted:
             return useful
         wanted = more
 
 
-class _Search:
+class _LinearizationSearch:
     """Depth first over states: how many calls are behind us, which of the others have taken effect, and the value now.
 
     1. Known calls stand in order of their begin. A state is (first, taken, spent, value): all before `first` are taken;
@@ -88,98 +90,104 @@ class _Search:
     4. A value that somebody has yet to read is not overwritten, as it never comes back. (Absence does.)
     """
 
-    def __init__(self, known: Sequence[Call], doubtful: Sequence[Call]) -> None:
-        self._known = known
-        self._doubtful = sorted(doubtful, key=lambda call: call.saw is not ...)
-        self._writers: dict[Said, list[int]] = {}  # value -> doubtful calls, first those who look at nothing
+    def __init__(self, completed: Sequence[RegisterOp], unknown: Sequence[RegisterOp]) -> None:
+        self._completed = completed
+        self._unknown = sorted(unknown, key=lambda op: op.observed is not ...)
+        self._writers: dict[OpValue, list[int]] = {}  # value -> doubtful calls, first those who look at nothing
         self._readers: dict[bytes, list[int]] = {}  # value -> known calls
-        for number, call in enumerate(self._doubtful):
-            self._writers.setdefault(call.wrote, []).append(number)
-        for place, call in enumerate(known):
-            if isinstance(call.saw, bytes):
-                self._readers.setdefault(call.saw, []).append(place)
+        for number, op in enumerate(self._unknown):
+            self._writers.setdefault(op.written, []).append(number)
+        for index, op in enumerate(completed):
+            if isinstance(op.observed, bytes):
+                self._readers.setdefault(op.observed, []).append(index)
 
     def run(self) -> int:
         """How many of the known calls, in order of their begin, could be explained at most: all, if linearizable."""
         reached = 0
-        tried: set[State] = set()
-        stack: list[State] = [(0, 0, 0, None)]
+        visited: set[SearchState] = set()
+        stack: list[SearchState] = [(0, 0, 0, None)]
         while stack:
-            first, taken, spent, value = stack.pop()
-            first, taken, places = self._take_reads(first, taken, value)
+            first, linearized, unknown_applied, value = stack.pop()
+            first, linearized, candidates = self._linearize_reads(first, linearized, value)
             reached = max(reached, first)
-            if first == len(self._known):
+            if first == len(self._completed):
                 return reached
-            state = (first, taken, spent, value)
-            if state not in tried:
-                tried.add(state)
-                stack.extend(self._branches(state, places))
+            state = (first, linearized, unknown_applied, value)
+            if state not in visited:
+                visited.add(state)
+                stack.extend(self._successors(state, candidates))
         return reached
 
-    def _take_reads(self, first: int, taken: int, value: bytes | None) -> tuple[int, int, list[int]]:
-        known = self._known
+    def _linearize_reads(self, first: int, linearized: int, value: bytes | None) -> tuple[int, int, list[int]]:
+        completed = self._completed
         while True:
-            places = self._next(first, taken)
-            fit = [place for place in places if known[place].wrote is ... and known[place].saw == value]
+            candidates = self._candidates(first, linearized)
+            fit = [
+                index for index in candidates if completed[index].written is ... and completed[index].observed == value
+            ]
             if not fit:
-                return first, taken, places
-            for place in fit:
-                taken |= 1 << place - first
-            while taken & 1:
-                first, taken = first + 1, taken >> 1
+                return first, linearized, candidates
+            for index in fit:
+                linearized |= 1 << index - first
+            while linearized & 1:
+                first, linearized = first + 1, linearized >> 1
 
-    def _next(self, first: int, taken: int) -> list[int]:
+    def _candidates(self, first: int, linearized: int) -> list[int]:
         """The places of the known calls that may come next: none of the others ended before they began."""
-        known = self._known
-        places: list[int] = []
+        completed = self._completed
+        candidates: list[int] = []
         earliest_end = INFINITY
-        for place in range(first, len(known)):
-            call = known[place]
-            if call.begin > earliest_end:
+        for index in range(first, len(completed)):
+            op = completed[index]
+            if op.begin > earliest_end:
                 break
-            if not taken >> place - first & 1:
-                places.append(place)
-                earliest_end = min(earliest_end, call.end)
-        return places
+            if not linearized >> index - first & 1:
+                candidates.append(index)
+                earliest_end = min(earliest_end, op.end)
+        return candidates
 
-    def _branches(self, state: State, places: list[int]) -> Iterator[State]:
-        first, taken, spent, value = state
-        waiting = self._waiting(first, taken, value)
-        if len(waiting) > 1:
+    def _successors(self, state: SearchState, candidates: list[int]) -> Iterator[SearchState]:
+        first, linearized, unknown_applied, value = state
+        pending_readers = self._pending_readers(first, linearized, value)
+        if len(pending_readers) > 1:
             return
-        latest = min(self._known[place].end for place in places)
-        if not waiting:
-            yield from self._doubtful_branches(state, places, latest)
-        for place in reversed(places):
-            call = self._known[place]
-            if call.wrote is not ... and (call.saw is ... or call.saw == value) and waiting in ([], [place]):
-                after, bits = first, taken | 1 << place - first
+        latest = min(self._completed[index].end for index in candidates)
+        if not pending_readers:
+            yield from self._unknown_op_successors(state, candidates, latest)
+        for index in reversed(candidates):
+            op = self._completed[index]
+            if (
+                op.written is not ...
+                and (op.observed is ... or op.observed == value)
+                and pending_readers in ([], [index])
+            ):
+                after, bits = first, linearized | 1 << index - first
                 while bits & 1:
                     after, bits = after + 1, bits >> 1
-                yield after, bits, spent, call.wrote
+                yield after, bits, unknown_applied, op.written
 
-    def _doubtful_branches(self, state: State, places: list[int], latest: float) -> Iterator[State]:
+    def _unknown_op_successors(self, state: SearchState, candidates: list[int], latest: float) -> Iterator[SearchState]:
         """Whoever writes a value that may be needed next, or that somebody needs who does."""
-        first, taken, spent, value = state
-        wanted = [self._known[place].saw for place in places]
+        first, linearized, unknown_applied, value = state
+        wanted = [self._completed[index].observed for index in candidates]
         for need in wanted:  # grows as it goes
             for number in self._writers.get(need, ()):
-                call = self._doubtful[number]
-                if spent >> number & 1 or call.begin > latest:
+                op = self._unknown[number]
+                if unknown_applied >> number & 1 or op.begin > latest:
                     continue
-                if call.saw is ... or call.saw == value:
-                    yield first, taken, spent | 1 << number, need  # type: ignore[misc]
-                    if call.saw is ...:
+                if op.observed is ... or op.observed == value:
+                    yield first, linearized, unknown_applied | 1 << number, need  # type: ignore[misc]
+                    if op.observed is ...:
                         break  # others who do the same are as good later on
-                elif call.saw not in wanted:
-                    wanted.append(call.saw)
+                elif op.observed not in wanted:
+                    wanted.append(op.observed)
 
-    def _waiting(self, first: int, taken: int, value: bytes | None) -> list[int]:
+    def _pending_readers(self, first: int, linearized: int, value: bytes | None) -> list[int]:
         """Who has yet to find this value, which will not come again; two of them, if there are more."""
         found: list[int] = []
-        for place in reversed(self._readers.get(value, ()) if value is not None else ()):
-            if place >= first and not taken >> place - first & 1:
-                found.append(place)
+        for index in reversed(self._readers.get(value, ()) if value is not None else ()):
+            if index >= first and not linearized >> index - first & 1:
+                found.append(index)
                 if len(found) == 2:
                     break
         return found

@@ -9,38 +9,38 @@ from collections.abc import Callable
 from random import Random
 from typing import Any
 
-from argosy.testing.cluster import Cluster, NodeStation
-from node.flow import Flow, Sleep
+from argosy.testing.cluster import SimCluster, SimNode
+from node.flow import Coro, Sleep
 from node.messages import Done, Refused
-from ranges.placement.config import COLD_SECONDS, TOKEN_BYTES
-from ranges.placement.leaving import AskLeft, LeftIs, OrderNode
-from ranges.placement.messages import Join, Joined, Rules, SetRules
+from ranges.placement.config import JOIN_TOKEN_BYTES, MERGE_IDLE_SECONDS
+from ranges.placement.leaving import AdminNodeOperation, DrainProgressResponse, GetDrainProgress
+from ranges.placement.messages import ClusterSettings, JoinCluster, JoinResponse, SetSettings
 from ranges.router import Router
 
-ASK_SECONDS = 5.0
-AGAIN_SECONDS = 0.2
-PATIENCE_SECONDS = 1.0  # until what was impossible is ordered again
-BACK_SHARE = 0.4  # of the orders, where somebody was sent
-BACK = {"drain": "undrain", "decommission": "recommission"}
-DEAD_MILLISECONDS = (4_000, 15_000, 300_000)  # of silence, until a run's policy takes a node for dead
-EAGER_SHARE = 0.2  # of the runs, in which the policy splits and merges the little that a workload makes
+ADMIN_TIMEOUT_SECONDS = 5.0
+RETRY_SECONDS = 0.2
+DECOMMISSION_RETRY_SECONDS = 1.0  # until what was impossible is ordered again
+UNDO_PROBABILITY = 0.4  # of the orders, where somebody was sent
+UNDO_OPERATIONS = {"drain": "undrain", "decommission": "recommission"}
+DEAD_TIMEOUT_MILLISECONDS = (4_000, 15_000, 300_000)  # of silence, until a run's policy takes a node for dead
+EAGER_PROBABILITY = 0.2  # of the runs, in which the policy splits and merges the little that a workload makes
 EAGER_SPLIT_BYTES = (6 << 10, 24 << 10)
 EAGER_SPLIT_LOAD = (25, 50)  # requests a second
 EAGER_COLD_SECONDS = (1.0, 5.0)
-EAGER_GROUPS = 12  # when so many have been made, it splits and merges no more: a run has few (queues.py)
+EAGER_GROUPS_MAX = 12  # when so many have been made, it splits and merges no more: a run has few (queues.py)
 
 
-def draw_rules(seed: int, may_be_eager: bool) -> tuple[Rules, float]:
+def random_cluster_settings(seed: int, allow_eager: bool) -> tuple[ClusterSettings, float]:
     """What a seed's policy aims at, and after how many seconds it takes a range for cold."""
-    dead = Random(f"rules of {seed}").choice(DEAD_MILLISECONDS)
-    chance = Random(f"eagerness of {seed}")
-    if not may_be_eager or chance.random() >= EAGER_SHARE:
-        return Rules(dead_milliseconds=dead), COLD_SECONDS
-    size, load = chance.choice(EAGER_SPLIT_BYTES), chance.choice(EAGER_SPLIT_LOAD)
-    return Rules(split_bytes=size, split_load=load, dead_milliseconds=dead), chance.choice(EAGER_COLD_SECONDS)
+    dead = Random(f"rules of {seed}").choice(DEAD_TIMEOUT_MILLISECONDS)
+    rng = Random(f"eagerness of {seed}")
+    if not allow_eager or rng.random() >= EAGER_PROBABILITY:
+        return ClusterSettings(dead_milliseconds=dead), MERGE_IDLE_SECONDS
+    size, load = rng.choice(EAGER_SPLIT_BYTES), rng.choice(EAGER_SPLIT_LOAD)
+    return ClusterSettings(split_bytes=size, split_load=load, dead_milliseconds=dead), rng.choice(EAGER_COLD_SECONDS)
 
 
-class Members:
+class MembershipAdmin:
     """An operator's hand.
 
     1. Nodes join one after another, so a node's number in the world is the id that the cluster hands out.
@@ -48,90 +48,98 @@ class Members:
        has to name others.
     """
 
-    def __init__(self, cluster: Cluster, run: Callable[[Flow[Any]], None], router: Router, may_be_eager: bool) -> None:
-        self.rules, self.cold_seconds = draw_rules(cluster.world.seed, may_be_eager)
+    def __init__(
+        self, cluster: SimCluster, spawn: Callable[[Coro[Any]], None], router: Router, allow_eager: bool
+    ) -> None:
+        self.cluster_settings, self.cold_seconds = random_cluster_settings(cluster.world.seed, allow_eager)
         self._cluster = cluster
-        self._run = run
+        self._spawn = spawn
         self._router = router
-        self._wanted = 0  # nodes that are to join
+        self._pending_joins = 0  # nodes that are to join
         self._joining = False
-        self._sent: dict[str, set[int]] = {order: set() for order in BACK}
-        cluster.give_up, cluster.enlarge = self.give_up, self.enlarge
-        if self.cold_seconds < COLD_SECONDS:
-            run(self._restrain())
+        self._targeted_nodes: dict[str, set[int]] = {operation: set() for operation in UNDO_OPERATIONS}
+        cluster.replace_node, cluster.request_new_node = self.replace_node, self.request_new_node
+        if self.cold_seconds < MERGE_IDLE_SECONDS:
+            spawn(self._limit_eager_policy())
 
-    def join(self, node: NodeStation) -> Flow[None]:
+    def join(self, node: SimNode) -> Coro[None]:
         """Take a node in, and start it."""
-        token = (b"%d" % node.node).ljust(TOKEN_BYTES, b"\0")
-        reply = yield from self._insist(Join(token, node.address))
-        assert isinstance(reply, Joined), f"{reply} is no answer to a join"
+        token = (b"%d" % node.node).ljust(JOIN_TOKEN_BYTES, b"\0")
+        reply = yield from self._send_until_answered(JoinCluster(token, node.address))
+        assert isinstance(reply, JoinResponse), f"{reply} is no answer to a join"
         assert reply.node == node.node, "ids are handed out in the order of joining"
-        self._router.directory.learn_addresses([(node.node, node.address)])
-        node.kept = reply.routes
+        self._router.range_cache.update_addresses([(node.node, node.address)])
+        node.saved_routes = reply.pd_nodes
         node.restart()
 
-    def enlarge(self) -> None:
+    def request_new_node(self) -> None:
         """One more node joins, when those before it have."""
-        self._wanted += 1
+        self._pending_joins += 1
         if not self._joining:
             self._joining = True
-            self._run(self._join_all())
+            self._spawn(self._join_pending())
 
-    def give_up(self, node: NodeStation) -> None:
+    def replace_node(self, node: SimNode) -> None:
         """This node never comes back: its replicas are to live elsewhere, and another node comes in its place."""
-        self._run(self._remove(node))
-        self.enlarge()
+        self._spawn(self._decommission(node))
+        self.request_new_node()
 
-    def send(self, order: str, chance: Random) -> OrderNode:
+    def next_node_request(self, operation: str, rng: Random) -> AdminNodeOperation:
         """What to order next: that some node drains or is decommissioned, or that one that was sent so comes back."""
-        living, sent = [node.node for node in self._cluster.living()], self._sent[order]
-        back = sorted(sent.intersection(living))
-        if back and chance.random() < BACK_SHARE:
-            node = chance.choice(back)
-            sent.remove(node)
-            return OrderNode(node, BACK[order])
-        node = chance.choice(living)
-        sent.add(node)
-        return OrderNode(node, order)
+        living, targeted = [node.node for node in self._cluster.live_nodes()], self._targeted_nodes[operation]
+        undoable = sorted(targeted.intersection(living))
+        if undoable and rng.random() < UNDO_PROBABILITY:
+            node = rng.choice(undoable)
+            targeted.remove(node)
+            return AdminNodeOperation(node, UNDO_OPERATIONS[operation])
+        node = rng.choice(living)
+        targeted.add(node)
+        return AdminNodeOperation(node, operation)
 
-    def take_back(self) -> Flow[None]:
+    def undo_node_operations(self) -> Coro[None]:
         """No living node drains or leaves any more, unless it has been removed already."""
-        backs = {"draining": "undrain", "leaving": "recommission"}
-        for node in self._cluster.living():
-            left = yield from self._insist(AskLeft(node.node))
-            if isinstance(left, LeftIs) and left.state in backs:
-                yield from self._insist(OrderNode(node.node, backs[left.state]))
+        undo_by_state = {"draining": "undrain", "leaving": "recommission"}
+        for node in self._cluster.live_nodes():
+            status = yield from self._send_until_answered(GetDrainProgress(node.node))
+            if isinstance(status, DrainProgressResponse) and status.state in undo_by_state:
+                yield from self._send_until_answered(AdminNodeOperation(node.node, undo_by_state[status.state]))
 
-    def _restrain(self) -> Flow[None]:
+    def _limit_eager_policy(self) -> Coro[None]:
         """An eager policy comes to an end: a long run would make ever more ranges."""
         nodes = self._cluster.nodes
-        while all(group < EAGER_GROUPS for node in nodes if node.up for group in node.host.replicas.groups):
-            yield Sleep(AGAIN_SECONDS)
-        yield from self._insist(SetRules(Rules(dead_milliseconds=self.rules.dead_milliseconds, merge_bytes=0)))
-        self._cluster.note("the policy splits and merges no more")
+        while all(
+            group_id < EAGER_GROUPS_MAX for node in nodes if node.up for group_id in node.store.replicas.by_group
+        ):
+            yield Sleep(RETRY_SECONDS)
+        yield from self._send_until_answered(
+            SetSettings(ClusterSettings(dead_milliseconds=self.cluster_settings.dead_milliseconds, merge_bytes=0))
+        )
+        self._cluster.log("the policy splits and merges no more")
 
-    def _join_all(self) -> Flow[None]:
-        while self._wanted:
-            self._wanted -= 1
-            node = self._cluster.add()
+    def _join_pending(self) -> Coro[None]:
+        while self._pending_joins:
+            self._pending_joins -= 1
+            node = self._cluster.add_node()
             yield from self.join(node)
-            self._cluster.note(f"{node} has joined")
+            self._cluster.log(f"{node} has joined")
         self._joining = False
 
-    def _remove(self, node: NodeStation) -> Flow[None]:
+    def _decommission(self, node: SimNode) -> Coro[None]:
         """What is impossible now is ordered again: another node is to take its place first."""
         while True:
-            left = yield from self._insist(AskLeft(node.node))
-            if not isinstance(left, LeftIs) or left.state in ("leaving", "removed"):
-                self._cluster.note(f"{node} is given up: {left}")
+            status = yield from self._send_until_answered(GetDrainProgress(node.node))
+            if not isinstance(status, DrainProgressResponse) or status.state in ("leaving", "removed"):
+                self._cluster.log(f"{node} is given up: {status}")
                 return
-            yield from self._insist(OrderNode(node.node, "decommission"))
-            yield Sleep(PATIENCE_SECONDS)
+            yield from self._send_until_answered(AdminNodeOperation(node.node, "decommission"))
+            yield Sleep(DECOMMISSION_RETRY_SECONDS)
 
-    def _insist(self, message: Join | AskLeft | OrderNode | SetRules) -> Flow[Any]:
+    def _send_until_answered(
+        self, message: JoinCluster | GetDrainProgress | AdminNodeOperation | SetSettings
+    ) -> Coro[Any]:
         """Ask until somebody answers; each of these may be asked again."""
         while True:
-            reply = yield from self._router.control(message, ASK_SECONDS)
-            if isinstance(reply, Joined | LeftIs | Done | Refused):
+            reply = yield from self._router.call_pd(message, ADMIN_TIMEOUT_SECONDS)
+            if isinstance(reply, JoinResponse | DrainProgressResponse | Done | Refused):
                 return reply
-            yield Sleep(AGAIN_SECONDS)
+            yield Sleep(RETRY_SECONDS)

@@ -8,11 +8,11 @@ from collections.abc import Collection
 from random import Random
 from typing import TYPE_CHECKING
 
-from argosy.testing.faults import ACTS, Fault
-from argosy.testing.strike import Strike
+from argosy.testing.faults import FAULT_INJECTORS, Fault
+from argosy.testing.strike import FaultContext
 
 if TYPE_CHECKING:
-    from argosy.testing.cluster import Cluster
+    from argosy.testing.cluster import SimCluster
 
 
 class Nemesis:
@@ -22,32 +22,32 @@ class Nemesis:
     2. Each fault has a chance of its own: what it draws does not depend on the faults before it.
     """
 
-    def __init__(self, cluster: "Cluster", faults: Collection[Fault]) -> None:
+    def __init__(self, cluster: "SimCluster", faults: Collection[Fault]) -> None:
         self._cluster = cluster
-        self._over = False
+        self._stopped = False
         self.faults = faults
         self.counts: dict[str, int] = {}  # name -> how often it was carried out
 
-    def begin(self) -> None:
+    def start(self) -> None:
         """From now on their time runs."""
         for fault in self.faults:
-            self._cluster.world.after(fault.at, lambda fault=fault: self._strike(fault))  # type: ignore[misc]
+            self._cluster.world.call_later(fault.at, lambda fault=fault: self._inject(fault))  # type: ignore[misc]
 
-    def end(self) -> None:
+    def stop(self) -> None:
         """Undo everything; nothing goes wrong any more."""
-        self._over = True
-        self._cluster.calm()
+        self._stopped = True
+        self._cluster.heal()
 
-    def _strike(self, fault: Fault) -> None:
-        if self._over:
+    def _inject(self, fault: Fault) -> None:
+        if self._stopped:
             return
-        order = self._cluster.orders.get(fault.name)
-        chance = Random(fault.seed)
-        if order is not None:
-            order(chance)
-            done = "ordered"
+        admin_operation = self._cluster.admin_operations.get(fault.name)
+        rng = Random(fault.seed)
+        if admin_operation is not None:
+            admin_operation(rng)
+            description = "ordered"
         else:
-            done = ACTS[fault.name](Strike(self._cluster, chance, lambda: self._over))
-        self._cluster.note(f"{fault}: {done or 'finds nobody'}")
-        if done:
+            description = FAULT_INJECTORS[fault.name](FaultContext(self._cluster, rng, lambda: self._stopped))
+        self._cluster.log(f"{fault}: {description or 'finds nobody'}")
+        if description:
             self.counts[fault.name] = self.counts.get(fault.name, 0) + 1

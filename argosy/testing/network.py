@@ -23,53 +23,54 @@ from heapq import heappush
 from random import Random
 from typing import TYPE_CHECKING
 
-from argosy.testing.ways import NEAR, Slow
+from argosy.testing.ways import LAN, Slowdown
 from node.codec import decode
-from node.frame import packed, unpacked
+from node.frame import decode_payload, encode_payload
 from node.heartbeat import reason_to_close
-from node.ports import HEARTBEAT, RAFT, REPLIES, SUPPORT, Effects, Frame, Kind, LinkDown, LinkUp
+from node.ports import HEARTBEAT, RAFT, REPLIES, SUPPORT, Connected, Disconnected, Effects, Frame, FrameKind
 from node.raft.messages import Append
-from node.wire import Row, pack_row, unpack_row
-from txn.replies import Barred, Committed, Prewritten, VerdictIs
+from node.wire import RaftRow, decode_raft_row, encode_raft_row
+from txn.replies import Committed, PrewriteResponse, RolledBack, TxnRecordResponse
 
 if TYPE_CHECKING:
-    from argosy.testing.turns import Turns
-    from argosy.testing.world import Station, World
+    from argosy.testing.turns import ProcessStepper
+    from argosy.testing.world import SimProcess, SimWorld
 
-SILENCE_SECONDS = (1.0, 6.0)  # how long a blocked link lives
-LATE_SECONDS = 2.0  # how late a frame out of order comes, at most; most are much earlier
-LOOSE = frozenset((RAFT, SUPPORT))
-LOST, TWICE, ASTRAY = "lost", "twice", "astray"  # what may become of a loose frame
-STRAGGLING, UNHEARD = "straggling", "unheard"  # of requests and replies; of support alone, which is lost
-EMPTIED = "emptied"  # of Raft's: a leader may send an Append without entries at any time, and the entries may be lost
-SEVERED = "severed"  # of replies to nodes: the link breaks before one of the `DEEDS` is told
-DEEDS = (Prewritten, Committed, VerdictIs, Barred)
-STRAGGLING_SECONDS = (0.5, 3.0)  # mostly so late that another copy has been sent
+CONNECTION_TIMEOUT_SECONDS = (1.0, 6.0)  # how long a blocked link lives
+REORDER_SECONDS_MAX = 2.0  # how late a frame out of order comes, at most; most are much earlier
+UNRELIABLE_KINDS = frozenset((RAFT, SUPPORT))
+DROPPED, DUPLICATED, REORDERED = "lost", "twice", "astray"  # what may become of a loose frame
+RPC_DELAYED, SUPPORT_DROPPED = "straggling", "unheard"  # of requests and replies; of support alone, which is lost
+# of Raft's: a leader may send an Append without entries at any time, and the entries may be lost
+ENTRIES_DROPPED = "emptied"
+RESET_BEFORE_REPLY = "severed"  # of replies to nodes: the link breaks before one of the `DEEDS` is told
+WRITE_REPLIES = (PrewriteResponse, Committed, TxnRecordResponse, RolledBack)
+RPC_DELAY_SECONDS = (0.5, 3.0)  # mostly so late that another copy has been sent
 
 
 @dataclass(eq=False, slots=True)
-class End:
+class ConnectionEnd:
     """One station's end of a link; `due` is when the last frame to this end arrives, `least` the way's latency."""
 
-    link: int
-    station: "Station"
-    turns: "Turns"
-    way: tuple[str, str]  # to this end: (source, target) names
-    least: float
-    other: "End" = field(repr=False, default=None)  # type: ignore[assignment]
+    connection_id: int
+    process: "SimProcess"
+    stepper: "ProcessStepper"
+    path: tuple[str, str]  # to this end: (source, target) names
+    base_latency: float
+    peer: "ConnectionEnd" = field(repr=False, default=None)  # type: ignore[assignment]
     up: bool = True
-    due: float = 0.0
-    held: list[Frame] = field(default_factory=list)
-    held_since: float = 0.0
-    dying: bool = False
+    last_delivery_at: float = 0.0
+    blocked_frames: list[Frame] = field(default_factory=list)
+    blocked_since: float = 0.0
+    timeout_pending: bool = False
 
-    def arrive(self, frame: Frame) -> None:
+    def deliver(self, frame: Frame) -> None:
         """A frame's time has come."""
         if self.up:
-            self.turns.arrive(frame)
+            self.stepper.deliver(frame)
 
 
-class Network:
+class SimNetwork:
     """All links of one world.
 
     1. A link number is never used twice; each end of a link has its own.
@@ -77,262 +78,285 @@ class Network:
     3. Between two nodes stands one link: a newer one takes its place.
     """
 
-    def __init__(self, chance: Random, world: "World") -> None:
-        self._chance = chance
+    def __init__(self, rng: Random, world: "SimWorld") -> None:
+        self._rng = rng
         self._world = world
-        self._after = world.after
-        self._ends: dict[int, End] = {}
-        self._links = 0
-        self._stations: dict[str, Station] = {}  # by address
-        self._names: dict[str, Station] = {}  # by host, as a name service has it
-        self._least: dict[tuple[str, str], float] = {}  # (name, name) -> latency of this pair
-        self._between: dict[tuple[str, str], End] = {}  # (source, target) -> end of the link between two nodes
-        self._cuts: dict[int, frozenset[tuple[str, str]]] = {}
-        self._cut_number = 0
+        self._after = world.call_later
+        self._ends: dict[int, ConnectionEnd] = {}
+        self._last_connection_id = 0
+        self._by_address: dict[str, SimProcess] = {}  # by address
+        self._by_hostname: dict[str, SimProcess] = {}  # by host, as a name service has it
+        self._base_latencies: dict[tuple[str, str], float] = {}  # (name, name) -> latency of this pair
+        # (source, target) -> end of the link between two nodes
+        self._node_connections: dict[tuple[str, str], ConnectionEnd] = {}
+        self._partitions: dict[int, frozenset[tuple[str, str]]] = {}
+        self._last_partition_id = 0
         self.blocked: frozenset[tuple[str, str]] = frozenset()  # (source, target) names
-        self.ways = NEAR
+        self.link_model = LAN
         self.reports_loss = Random(f"loss reports of {world.seed}").random() < 0.5
-        self.silence_seconds = SILENCE_SECONDS
-        self.shares: dict[str, float] = {}  # of the frames, by what becomes of them
-        self.strays: dict[str, int] = {}  # how many of them were
-        self.slow: dict[tuple[str, str], Slow] = {}  # (source, target) names
-        self.encode = False  # push every payload through its encoding
-        self.frames = 0
-        self.watch: Callable[[Station, Station, Frame], None] | None = None
-        self.watch_stray: Callable[[str], None] = lambda what: None  # what becomes of the frame that was sent last
-        self.watch_held: Callable[[Station, Frame, float], None] = lambda source, frame, seconds: None
+        self.connection_timeout_seconds = CONNECTION_TIMEOUT_SECONDS
+        self.fault_probabilities: dict[str, float] = {}  # of the frames, by what becomes of them
+        self.fault_counts: dict[str, int] = {}  # how many of them were
+        self.slowdowns: dict[tuple[str, str], Slowdown] = {}  # (source, target) names
+        self.encode_payloads = False  # push every payload through its encoding
+        self.frames_sent = 0
+        self.on_frame: Callable[[SimProcess, SimProcess, Frame], None] | None = None
+        self.on_frame_fault: Callable[[str], None] = lambda fault: None  # what becomes of the frame that was sent last
+        self.on_frame_blocked: Callable[[SimProcess, Frame, float], None] = lambda source, frame, seconds: None
 
-    def settle_at(self, address: str, station: "Station") -> None:
+    def bind(self, address: str, process: "SimProcess") -> None:
         """This station listens at this address, and no longer at the one before."""
         host = address.partition(":")[0]
-        self._stations = {at: each for at, each in self._stations.items() if each is not station} | {address: station}
-        self._names[host] = station
+        self._by_address = {at: each for at, each in self._by_address.items() if each is not process} | {
+            address: process
+        }
+        self._by_hostname[host] = process
 
     # -- links -----------------------------------------------------------------------------------------------------
 
-    def dial(self, station: "Station", node: int, address: str) -> None:
+    def dial(self, process: "SimProcess", node: int, address: str) -> None:
         """Connect a station to an address; LinkUp for both, or LinkDown(-1, node), follows.
 
         Clients find a node by its host's name, wherever it is: they may rest while all nodes move.
         """
-        target = self._stations.get(address) if station.node else self._names.get(address.partition(":")[0])
+        target = self._by_address.get(address) if process.node else self._by_hostname.get(address.partition(":")[0])
         if target is None or not target.up:
-            way = self._way(station.name, address)
-            self._after(self.ways.seconds(way, self._chance), lambda: station.post(LinkDown(-1, node)))
-        elif self._cut(station, target) or self._cut(target, station):
-            self._after(self._chance.uniform(*self.silence_seconds), lambda: station.post(LinkDown(-1, node)))
+            base_latency = self._base_latency(process.name, address)
+            self._after(
+                self.link_model.sample_latency(base_latency, self._rng), lambda: process.post(Disconnected(-1, node))
+            )
+        elif self._is_blocked(process, target) or self._is_blocked(target, process):
+            self._after(
+                self._rng.uniform(*self.connection_timeout_seconds), lambda: process.post(Disconnected(-1, node))
+            )
         else:
-            way = self._way(station.name, target.name)
-            self._after(2 * self.ways.seconds(way, self._chance), lambda: self._connect(station, target, node))
+            base_latency = self._base_latency(process.name, target.name)
+            self._after(
+                2 * self.link_model.sample_latency(base_latency, self._rng),
+                lambda: self._connect(process, target, node),
+            )
 
-    def _connect(self, station: "Station", target: "Station", node: int) -> None:
-        if not station.up:
+    def _connect(self, process: "SimProcess", target: "SimProcess", node: int) -> None:
+        if not process.up:
             return
-        ours, theirs = station.hello(), target.hello() if target.up else None
+        ours, theirs = process.hello(), target.hello() if target.up else None
         if theirs is None or (node and theirs.node != node) or (ours.cluster and ours.cluster != theirs.cluster):
-            station.post(LinkDown(-1, node))
+            process.post(Disconnected(-1, node))
             return
-        way = self._way(station.name, target.name)
-        near, far = self._end(station, target, way), self._end(target, station, way)
-        near.other, far.other = far, near
-        if station.node and target.node:
-            self._take_place(near)
-        far.station.post(LinkUp(far.link, ours))
-        near.station.post(LinkUp(near.link, theirs))
+        base_latency = self._base_latency(process.name, target.name)
+        near, far = self._create_end(process, target, base_latency), self._create_end(target, process, base_latency)
+        near.peer, far.peer = far, near
+        if process.node and target.node:
+            self._replace_connection(near)
+        far.process.post(Connected(far.connection_id, ours))
+        near.process.post(Connected(near.connection_id, theirs))
 
-    def _end(self, station: "Station", other: "Station", least: float) -> End:
-        self._links += 1
-        end = End(self._links, station, station.turns, (other.name, station.name), least)
-        self._ends[end.link] = end
+    def _create_end(self, process: "SimProcess", other: "SimProcess", base_latency: float) -> ConnectionEnd:
+        self._last_connection_id += 1
+        end = ConnectionEnd(
+            self._last_connection_id, process, process.stepper, (other.name, process.name), base_latency
+        )
+        self._ends[end.connection_id] = end
         return end
 
-    def _take_place(self, near: End) -> None:
+    def _replace_connection(self, near: ConnectionEnd) -> None:
         """A new link between two nodes: the one that stood there is gone, for both."""
-        names = sorted((near.station.name, near.other.station.name))
-        old = self._between.get((names[0], names[1]))
-        if old is not None and old.link in self._ends:
-            self._kill(old)
-        self._between[names[0], names[1]] = near
+        names = sorted((near.process.name, near.peer.process.name))
+        old = self._node_connections.get((names[0], names[1]))
+        if old is not None and old.connection_id in self._ends:
+            self._destroy_connection(old)
+        self._node_connections[names[0], names[1]] = near
 
-    def _way(self, one: str, other: str) -> float:
+    def _base_latency(self, one: str, other: str) -> float:
         """The latency of a pair of stations."""
         pair = (one, other) if one < other else (other, one)
-        if pair not in self._least:
-            self._least[pair] = self._chance.uniform(*self.ways.least)
-        return self._least[pair]
+        if pair not in self._base_latencies:
+            self._base_latencies[pair] = self._rng.uniform(*self.link_model.base_latency_range)
+        return self._base_latencies[pair]
 
-    def carry_out(self, station: "Station", effects: Effects) -> None:
+    def execute_effects(self, process: "SimProcess", effects: Effects) -> None:
         """Send a step's frames, each from the end with its number, unless that is down; then dial, and hang up."""
-        for link, kind, payload in effects.sends:
-            end = self._ends.get(link)
+        for connection_id, kind, payload in effects.sends:
+            end = self._ends.get(connection_id)
             if end is None or not end.up:
                 continue
-            other = end.other
+            other = end.peer
             if kind == HEARTBEAT and reason_to_close(payload, self._is_unacknowledged(end)):
-                self.hang_up(link, tell=True)
+                self.disconnect(connection_id, notify=True)
                 continue
-            frame = Frame(other.link, kind, unpacked(kind, packed(kind, payload)) if self.encode else payload)
-            self.frames += 1
-            if self.watch is not None:
-                self.watch(station, other.station, frame)
-            if other.held or (self.blocked and other.way in self.blocked):
-                self._hold(other, frame)
-            elif not (self.shares and self._strays(other, frame)):
-                self._deliver(other, frame)
-        if effects.dials or effects.hangups:
+            frame = Frame(
+                other.connection_id,
+                kind,
+                decode_payload(kind, encode_payload(kind, payload)) if self.encode_payloads else payload,
+            )
+            self.frames_sent += 1
+            if self.on_frame is not None:
+                self.on_frame(process, other.process, frame)
+            if other.blocked_frames or (self.blocked and other.path in self.blocked):
+                self._hold_blocked_frame(other, frame)
+            elif not (self.fault_probabilities and self._inject_frame_fault(other, frame)):
+                self._schedule_delivery(other, frame)
+        if effects.dials or effects.disconnects:
             for node, address in effects.dials:
-                self.dial(station, node, address)
-            for link in effects.hangups:
-                self.hang_up(link)
+                self.dial(process, node, address)
+            for connection_id in effects.disconnects:
+                self.disconnect(connection_id)
 
-    def _is_unacknowledged(self, end: End) -> bool:
+    def _is_unacknowledged(self, end: ConnectionEnd) -> bool:
         """Return whether TCP would report that the packets from this end, or their acknowledgements, are lost."""
-        return self.reports_loss and (not end.other.up or end.way in self.blocked or end.other.way in self.blocked)
+        return self.reports_loss and (not end.peer.up or end.path in self.blocked or end.peer.path in self.blocked)
 
-    def _hold(self, end: End, frame: Frame) -> None:
+    def _hold_blocked_frame(self, end: ConnectionEnd, frame: Frame) -> None:
         """The way to this end is blocked."""
-        if not end.held:
-            end.held_since = self._world.now
-        self.watch_held(end.other.station, frame, self._world.now - end.held_since)
-        end.held.append(frame)
-        self._die_slowly(end.other)
+        if not end.blocked_frames:
+            end.blocked_since = self._world.now
+        self.on_frame_blocked(end.peer.process, frame, self._world.now - end.blocked_since)
+        end.blocked_frames.append(frame)
+        self._schedule_timeout(end.peer)
 
-    def links(self) -> list[int]:
+    def connection_ids(self) -> list[int]:
         """The numbers of all ends that are up."""
-        return [end.link for end in self._ends.values() if end.up]
+        return [end.connection_id for end in self._ends.values() if end.up]
 
-    def describe(self, link: int) -> str:
+    def describe(self, connection_id: int) -> str:
         """Whose link this is."""
-        end = self._ends[link]
-        return f"{end.station.name} - {end.other.station.name}"
+        end = self._ends[connection_id]
+        return f"{end.process.name} - {end.peer.process.name}"
 
-    def hang_up(self, link: int, tell: bool = False) -> None:
+    def disconnect(self, connection_id: int, notify: bool = False) -> None:
         """Close a station's end; the station itself is told only on demand."""
-        end = self._ends.get(link)
+        end = self._ends.get(connection_id)
         if end is not None and end.up:
             self._close(end)
-            if tell:
-                end.station.post(LinkDown(link))
+            if notify:
+                end.process.post(Disconnected(connection_id))
 
-    def crash(self, station: "Station", silent: bool) -> None:
+    def crash(self, process: "SimProcess", silent: bool) -> None:
         """Every link of a station dies; if `silent`, as in a power cut, the others notice only after a while."""
-        for end in [end for end in self._ends.values() if end.station is station]:
+        for end in [end for end in self._ends.values() if end.process is process]:
             if silent:
                 end.up = False
-                self._after(self._chance.uniform(*self.silence_seconds), lambda end=end: self._kill(end))  # type: ignore[misc]
+                self._after(
+                    self._rng.uniform(*self.connection_timeout_seconds), lambda end=end: self._destroy_connection(end)
+                )  # type: ignore[misc]
             else:
                 self._close(end)
 
-    def _close(self, end: End) -> None:
+    def _close(self, end: ConnectionEnd) -> None:
         """This end is gone at once; the other hears of it after all that was sent before."""
         end.up = False
-        other = end.other
-        if other.held or other.way in self.blocked:
-            self._die_slowly(end)
+        other = end.peer
+        if other.blocked_frames or other.path in self.blocked:
+            self._schedule_timeout(end)
         else:
-            self._at_end(other, lambda: self._kill(end))
+            self._after_pending_frames(other, lambda: self._destroy_connection(end))
 
-    def _die_slowly(self, end: End) -> None:
+    def _schedule_timeout(self, end: ConnectionEnd) -> None:
         """Nothing gets through: unless the way opens first, the link dies."""
-        if end.dying:
+        if end.timeout_pending:
             return
-        end.dying = True
+        end.timeout_pending = True
 
         def look() -> None:
-            end.dying = False
-            if end.other.held or not end.up:
-                self._kill(end)
+            end.timeout_pending = False
+            if end.peer.blocked_frames or not end.up:
+                self._destroy_connection(end)
 
-        self._after(self._chance.uniform(*self.silence_seconds), look)
+        self._after(self._rng.uniform(*self.connection_timeout_seconds), look)
 
-    def _kill(self, end: End) -> None:
-        for each in (end, end.other):
-            self._ends.pop(each.link, None)
-            each.held.clear()
+    def _destroy_connection(self, end: ConnectionEnd) -> None:
+        for each in (end, end.peer):
+            self._ends.pop(each.connection_id, None)
+            each.blocked_frames.clear()
             if each.up:
                 each.up = False
-                each.station.post(LinkDown(each.link))
+                each.process.post(Disconnected(each.connection_id))
 
     # -- delivery --------------------------------------------------------------------------------------------------
 
-    def block(self, ways: Collection[tuple[str, str]]) -> int:
+    def block(self, paths: Collection[tuple[str, str]]) -> int:
         """Nothing gets from source to target on these ways until `open` is called with what this returns."""
-        self._cut_number += 1
-        self._cuts[self._cut_number] = frozenset(ways)
-        self.blocked |= self._cuts[self._cut_number]
-        return self._cut_number
+        self._last_partition_id += 1
+        self._partitions[self._last_partition_id] = frozenset(paths)
+        self.blocked |= self._partitions[self._last_partition_id]
+        return self._last_partition_id
 
-    def open(self, cut: int) -> None:
+    def unblock(self, partition_id: int) -> None:
         """These ways are open again, as far as no other cut blocks them; what was held back there arrives."""
-        self._cuts.pop(cut, None)
-        self.blocked = frozenset(way for ways in self._cuts.values() for way in ways)
+        self._partitions.pop(partition_id, None)
+        self.blocked = frozenset(way for paths in self._partitions.values() for way in paths)
         for end in list(self._ends.values()):
-            if end.held and end.way not in self.blocked:
-                held, end.held = end.held, []
+            if end.blocked_frames and end.path not in self.blocked:
+                held, end.blocked_frames = end.blocked_frames, []
                 for frame in held:
-                    self._deliver(end, frame)
+                    self._schedule_delivery(end, frame)
 
     def heal(self) -> None:
         """All ways are open, quick and orderly."""
-        self.shares.clear()
-        self.slow.clear()
-        for cut in list(self._cuts):
-            self.open(cut)
+        self.fault_probabilities.clear()
+        self.slowdowns.clear()
+        for partition_id in list(self._partitions):
+            self.unblock(partition_id)
 
-    def _cut(self, source: "Station", target: "Station") -> bool:
+    def _is_blocked(self, source: "SimProcess", target: "SimProcess") -> bool:
         return (source.name, target.name) in self.blocked
 
-    def _strays(self, end: End, frame: Frame) -> bool:
+    def _inject_frame_fault(self, end: ConnectionEnd, frame: Frame) -> bool:
         """What becomes of a frame: whether it does not come in its turn."""
-        if SEVERED in self.shares and end.station.node and _tells_a_deed(frame) and self._befalls(SEVERED):
-            self.hang_up(end.other.link, tell=True)
+        if (
+            RESET_BEFORE_REPLY in self.fault_probabilities
+            and end.process.node
+            and _contains_write_reply(frame)
+            and self._should_inject(RESET_BEFORE_REPLY)
+        ):
+            self.disconnect(end.peer.connection_id, notify=True)
             return True
-        if frame.kind not in LOOSE:
-            straggles = frame.kind != Kind.SNAPSHOT and self._befalls(STRAGGLING)
-            if straggles:
-                self._after(self._chance.uniform(*STRAGGLING_SECONDS), partial(end.arrive, frame))
-            return straggles
-        if self._befalls(LOST) or (frame.kind == SUPPORT and self._befalls(UNHEARD)):
+        if frame.kind not in UNRELIABLE_KINDS:
+            delayed = frame.kind != FrameKind.SNAPSHOT and self._should_inject(RPC_DELAYED)
+            if delayed:
+                self._after(self._rng.uniform(*RPC_DELAY_SECONDS), partial(end.deliver, frame))
+            return delayed
+        if self._should_inject(DROPPED) or (frame.kind == SUPPORT and self._should_inject(SUPPORT_DROPPED)):
             return True
-        if frame.kind == RAFT and self._befalls(EMPTIED):
-            frame.payload = tuple(map(_emptied, frame.payload))
-        for name in (TWICE, ASTRAY):
-            if self._befalls(name):
-                late = LATE_SECONDS * self._chance.random() ** 3
-                self._after(self._latency(end) + late, partial(end.arrive, frame))
-                return name == ASTRAY
+        if frame.kind == RAFT and self._should_inject(ENTRIES_DROPPED):
+            frame.payload = tuple(map(_strip_entries, frame.payload))
+        for name in (DUPLICATED, REORDERED):
+            if self._should_inject(name):
+                late = REORDER_SECONDS_MAX * self._rng.random() ** 3
+                self._after(self._latency(end) + late, partial(end.deliver, frame))
+                return name == REORDERED
         return False
 
-    def _befalls(self, what: str) -> bool:
-        if what not in self.shares or self._chance.random() >= self.shares[what]:
+    def _should_inject(self, fault: str) -> bool:
+        if fault not in self.fault_probabilities or self._rng.random() >= self.fault_probabilities[fault]:
             return False
-        self.strays[what] = self.strays.get(what, 0) + 1
-        self.watch_stray(what)
+        self.fault_counts[fault] = self.fault_counts.get(fault, 0) + 1
+        self.on_frame_fault(fault)
         return True
 
-    def _deliver(self, end: End, frame: Frame) -> None:
-        world, seconds = self._world, self.ways.seconds(end.least, self._chance)
-        if self.slow and end.way in self.slow:
-            seconds = self.slow[end.way].seconds(world.now, seconds, frame.payload)
+    def _schedule_delivery(self, end: ConnectionEnd, frame: Frame) -> None:
+        world, seconds = self._world, self.link_model.sample_latency(end.base_latency, self._rng)
+        if self.slowdowns and end.path in self.slowdowns:
+            seconds = self.slowdowns[end.path].delivery_seconds(world.now, seconds, frame.payload)
         due = world.now + seconds
-        if due > end.due:
-            end.due = due
-        heappush(world.plans, (end.due, next(world.numbers), end.arrive, frame))
+        if due > end.last_delivery_at:
+            end.last_delivery_at = due
+        heappush(world.event_queue, (end.last_delivery_at, next(world.sequence), end.deliver, frame))
 
-    def _at_end(self, end: End, act: Callable[[], None]) -> None:
+    def _after_pending_frames(self, end: ConnectionEnd, action: Callable[[], None]) -> None:
         """After everything that was sent to this end before."""
-        end.due = max(end.due, self._world.now + self._latency(end))
-        self._world.at(end.due, act)
+        end.last_delivery_at = max(end.last_delivery_at, self._world.now + self._latency(end))
+        self._world.call_at(end.last_delivery_at, action)
 
-    def _latency(self, end: End) -> float:
-        return self.ways.seconds(end.least, self._chance)
+    def _latency(self, end: ConnectionEnd) -> float:
+        return self.link_model.sample_latency(end.base_latency, self._rng)
 
 
-def _tells_a_deed(frame: Frame) -> bool:
+def _contains_write_reply(frame: Frame) -> bool:
     """Most replies between nodes are ticks and receipts of reports, whose loss leaves nobody in doubt."""
-    return frame.kind == REPLIES and any(type(decode(body)) in DEEDS for _, body in frame.payload)
+    return frame.kind == REPLIES and any(type(decode(body)) in WRITE_REPLIES for _, body in frame.payload)
 
 
-def _emptied(row: Row) -> Row:
-    group, source, target, message = unpack_row(row)
-    return pack_row(group, source, target, replace(message, entries=())) if type(message) is Append else row
+def _strip_entries(row: RaftRow) -> RaftRow:
+    group_id, source, target, message = decode_raft_row(row)
+    return encode_raft_row(group_id, source, target, replace(message, entries=())) if type(message) is Append else row

@@ -4,182 +4,192 @@ Owns what each of these faults does, and for how long. Does not own when they co
 back (cluster.py, members.py). Read next: argosy/testing/cluster.py.
 """
 
-from argosy.testing.cluster import NodeStation
+from argosy.testing.cluster import SimNode
 from argosy.testing.disk_faults import SLOW_FACTOR
 from argosy.testing.linear import Violation
-from argosy.testing.network_faults import part
-from argosy.testing.strike import Strike
-from node.flow import HERE, Flow, Gather, Send
+from argosy.testing.network_faults import partition_pair
+from argosy.testing.strike import FaultContext
+from node.flow import LOCAL_NODE, Coro, Gather, Send
 from node.messages import ChangeMembers, Done
-from node.raft.membership import members
+from node.raft.membership import all_members
 
 DOWN_SECONDS = (0.05, 4.0)
 PAUSED_SECONDS = (0.05, 2.0)
 FROZEN_SECONDS = (0.5, 10.0)  # longer than any lease
-POWER_SECONDS = (0.1, 0.8)  # of slow disks, before it goes out
-AMBUSH_SECONDS = (0.0, 0.008)  # from an intent to the crash: in the middle of a commit over several ranges
-MERGE_SECONDS = (0.0, 0.8)  # from the order of a merge to the crash: at any of its steps
+POWER_CUT_DELAY_SECONDS = (0.1, 0.8)  # of slow disks, before it goes out
+INTENT_CRASH_DELAY_SECONDS = (0.0, 0.008)  # from an intent to the crash: in the middle of a commit over several ranges
+MERGE_CRASH_DELAY_SECONDS = (0.0, 0.8)  # from the order of a merge to the crash: at any of its steps
 UNFLUSHED_SECONDS = 3.0  # for which a real node's rows wait for their commit
-SPLIT_SECONDS = (0.2, UNFLUSHED_SECONDS)  # from a split to a crash, or to a move, when its right side has a leader
-ORDER_SECONDS = 2.0
+# from a split to a crash, or to a move, when its right side has a leader
+SPLIT_CRASH_DELAY_SECONDS = (0.2, UNFLUSHED_SECONDS)
+ADMIN_TIMEOUT_SECONDS = 2.0
 NODES_MAX = 8  # that live at once
 
 
-def crash(strike: Strike) -> str:
+def crash(context: FaultContext) -> str:
     """One node, with or without its links' notice."""
-    node = strike.running()
+    node = context.pick_running_node()
     if node is None:
         return ""
-    silent = strike.chance.random() < 0.5
+    silent = context.rng.random() < 0.5
     node.crash(silent)
-    down = strike.after(DOWN_SECONDS, node.restart)
+    down = context.after(DOWN_SECONDS, node.restart)
     return f"{node} {'loses power' if silent else 'is killed'} for {down:.2f} s"
 
 
-def crash_within(strike: Strike) -> str:
+def crash_mid_step(context: FaultContext) -> str:
     """A node dies while it carries out a step: some of the frames have left, the record may have."""
-    node = strike.running()
+    node = context.pick_running_node()
     if node is None:
         return ""
-    node.cut_short = strike.chance.randrange
+    node.mid_step_crash = context.rng.randrange
     return f"{node} ends within its next step that sends something"
 
 
-def ambush(strike: Strike) -> str:
+def crash_after_intent(context: FaultContext) -> str:
     """Crash a node soon after the next intent has been put: maybe its coordinator, maybe before the verdict."""
 
     def spring() -> None:
-        strike.after(AMBUSH_SECONDS, lambda: strike.cluster.note(f"ambush: {crash(strike)}"))
+        context.after(INTENT_CRASH_DELAY_SECONDS, lambda: context.cluster.log(f"ambush: {crash(context)}"))
 
-    strike.cluster.safety.on_intent = spring
+    context.cluster.safety.on_intent = spring
     return "a node will crash soon after the next intent"
 
 
-def cut_merge(strike: Strike) -> str:
+def interrupt_merge(context: FaultContext) -> str:
     """Crash a node while a merge is under way, or have one not hear how it ended."""
-    cluster = strike.cluster
-    cluster.orders["merge"](strike.chance)
-    if strike.chance.random() < 0.5:
-        seconds = strike.after(MERGE_SECONDS, lambda: cluster.note(f"cut merge: {crash(strike)}"))
+    cluster = context.cluster
+    cluster.admin_operations["merge"](context.rng)
+    if context.rng.random() < 0.5:
+        seconds = context.after(MERGE_CRASH_DELAY_SECONDS, lambda: cluster.log(f"cut merge: {crash(context)}"))
         return f"ordered, and a node will crash in {seconds:.2f} s"
-    cluster.safety.on_merge = lambda *nodes: cluster.note(f"cut merge: {part(strike, *nodes)}")
+    cluster.safety.on_merge = lambda *nodes: cluster.log(f"cut merge: {partition_pair(context, *nodes)}")
     return "ordered, and who led the range will not hear from the first that it is done"
 
 
-def cut_split(strike: Strike) -> str:
+def interrupt_split(context: FaultContext) -> str:
     """A split is in the journals and in no state yet, while a replica moves and a node crashes (traps 1, 4, 13)."""
-    cluster = strike.cluster
+    cluster = context.cluster
     for node in cluster.nodes:
-        node.unflushed_until = cluster.world.now + UNFLUSHED_SECONDS
+        node.flush_blocked_until = cluster.world.now + UNFLUSHED_SECONDS
 
-    def kill(node: NodeStation) -> None:
+    def kill(node: SimNode) -> None:
         if node.up:
             node.crash()
-            strike.after(DOWN_SECONDS, node.restart)
+            context.after(DOWN_SECONDS, node.restart)
 
     def spring(node: int) -> None:
-        strike.after(strike.chance.choice((AMBUSH_SECONDS, SPLIT_SECONDS)), lambda: kill(cluster.nodes[node - 1]))
+        context.after(
+            context.rng.choice((INTENT_CRASH_DELAY_SECONDS, SPLIT_CRASH_DELAY_SECONDS)),
+            lambda: kill(cluster.nodes[node - 1]),
+        )
 
     cluster.safety.on_split = spring
-    cluster.orders["split"](strike.chance)
-    strike.after(SPLIT_SECONDS, lambda: cluster.orders["move replica"](strike.chance))
+    cluster.admin_operations["split"](context.rng)
+    context.after(SPLIT_CRASH_DELAY_SECONDS, lambda: cluster.admin_operations["move replica"](context.rng))
     return f"ordered, no rows are flushed for {UNFLUSHED_SECONDS:g} s, and who applies it first will crash"
 
 
-def late_orders(strike: Strike) -> str:
+def stale_membership_changes(context: FaultContext) -> str:
     """What former leaders of group 0 had ordered reaches a range's leader all at once (thesis 4.1, traps 12)."""
-    up = [each for each in strike.cluster.nodes if each.up]
-    chances = [
-        (node, group, other.node)
+    up = [each for each in context.cluster.nodes if each.up]
+    candidates = [
+        (node, replica, other.node)
         for node in up
-        for group in node.host.replicas.groups.values()
-        if group.number and group.leading
+        for replica in node.store.replicas.by_group.values()
+        if replica.group_id and replica.leader_term
         for other in up
-        if all(member.node != other.node for member in members(group.raft.configuration))
+        if all(member.node != other.node for member in all_members(replica.raft.configuration))
     ]
-    if not chances:
+    if not candidates:
         return ""
-    node, group, stranger = strike.chance.choice(chances)
-    node.host.start(_order_late(group.number, tuple(each.node for each in group.raft.configuration.voters), stranger))
-    node.ask()
-    return f"{node} is told to take node {stranger} into group {group.number}, and to let it go"
+    node, replica, non_member = context.rng.choice(candidates)
+    node.store.start_task(
+        _send_stale_changes(
+            replica.group_id, tuple(each.node for each in replica.raft.configuration.voters), non_member
+        )
+    )
+    node.request_step()
+    return f"{node} is told to take node {non_member} into group {replica.group_id}, and to let it go"
 
 
-def _order_late(group: int, voters: tuple[int, ...], stranger: int) -> Flow[None]:
+def _send_stale_changes(group_id: int, voters: tuple[int, ...], non_member: int) -> Coro[None]:
     """The first two must be refused: who has not learned may not vote, and the voters are not as was thought."""
-    more = (*voters, stranger)
-    wrong = ChangeMembers(more, (), voters), ChangeMembers(voters, (stranger,), more)
-    orders = *wrong, ChangeMembers(voters, (stranger,), voters), ChangeMembers(voters, (), voters)
-    replies = yield from Gather(tuple(Send(HERE, group, 0, order, ORDER_SECONDS) for order in orders))
-    for order, reply in zip(wrong, replies, strict=False):
+    more = (*voters, non_member)
+    invalid = ChangeMembers(more, (), voters), ChangeMembers(voters, (non_member,), more)
+    requests = *invalid, ChangeMembers(voters, (non_member,), voters), ChangeMembers(voters, (), voters)
+    replies = yield from Gather(
+        tuple(Send(LOCAL_NODE, group_id, 0, request, ADMIN_TIMEOUT_SECONDS) for request in requests)
+    )
+    for request, reply in zip(invalid, replies, strict=False):
         if type(reply) is Done:
-            raise Violation(f"group {group} on nodes {voters} carries out {order}")
+            raise Violation(f"group {group_id} on nodes {voters} carries out {request}")
 
 
-def crash_everybody(strike: Strike) -> str:
+def crash_all(context: FaultContext) -> str:
     """All at once; they come back one by one."""
-    up = [each for each in strike.cluster.nodes if each.up]
+    up = [each for each in context.cluster.nodes if each.up]
     for node in up:
         node.crash(silent=False)
-        strike.after(DOWN_SECONDS, node.restart)
+        context.after(DOWN_SECONDS, node.restart)
     return f"{' '.join(map(str, up))} are killed" if up else ""
 
 
-def power_cut(strike: Strike) -> str:
+def power_cut(context: FaultContext) -> str:
     """All disks are slow for a moment, then everybody loses power: what was told too early is missed."""
-    for node in strike.cluster.nodes:
-        node.disk_factor = strike.chance.uniform(*SLOW_FACTOR)
+    for node in context.cluster.nodes:
+        node.disk_latency_factor = context.rng.uniform(*SLOW_FACTOR)
 
     def cut() -> None:
-        for node in strike.cluster.nodes:
-            node.disk_factor = 1.0
+        for node in context.cluster.nodes:
+            node.disk_latency_factor = 1.0
             if node.up:
                 node.crash(silent=True)
-                strike.after(DOWN_SECONDS, node.restart)
+                context.after(DOWN_SECONDS, node.restart)
 
-    return f"all disks are slow, and all nodes lose power in {strike.after(POWER_SECONDS, cut):.2f} s"
+    return f"all disks are slow, and all nodes lose power in {context.after(POWER_CUT_DELAY_SECONDS, cut):.2f} s"
 
 
-def pause(strike: Strike) -> str:
+def pause(context: FaultContext) -> str:
     """A node does nothing for a moment."""
-    return _pause(strike, PAUSED_SECONDS)
+    return _pause(context, PAUSED_SECONDS)
 
 
-def freeze(strike: Strike) -> str:
+def long_pause(context: FaultContext) -> str:
     """A node does nothing for so long that its promises, and those to it, are over."""
-    return _pause(strike, FROZEN_SECONDS)
+    return _pause(context, FROZEN_SECONDS)
 
 
-def _pause(strike: Strike, span: tuple[float, float]) -> str:
-    node = strike.running()
+def _pause(context: FaultContext, duration_range: tuple[float, float]) -> str:
+    node = context.pick_running_node()
     if node is None:
         return ""
-    seconds = strike.chance.uniform(*span)
+    seconds = context.rng.uniform(*duration_range)
     node.pause(seconds)
     return f"{node} stands still for {seconds:.2f} s"
 
 
-def drift(strike: Strike) -> str:
+def drift_clocks(context: FaultContext) -> str:
     """Two nodes' clocks run as differently as they may, from now on."""
-    error = strike.cluster.world.rate_error
-    nodes = strike.chance.sample(strike.cluster.living(), 2)
+    error = context.cluster.world.clock_rate_error
+    nodes = context.rng.sample(context.cluster.live_nodes(), 2)
     for node, rate in zip(nodes, (1 - error, 1 + error), strict=True):
-        node.run_clock(rate)
+        node.set_clock_rate(rate)
     return f"the clock of {nodes[0]} runs at {1 - error:g}, that of {nodes[1]} at {1 + error:g}"
 
 
-def lose_disk(strike: Strike) -> str:
+def lose_disk(context: FaultContext) -> str:
     """A node's disk is gone, and the node with it; people give it up and begin a new one."""
-    node = strike.victim(left_min=2)
+    node = context.pick_expendable_node(min_survivors=2)
     if node is None:
         return ""
-    node.lose()
+    node.lose_disk()
     return f"{node} has lost its disk"
 
 
-def death(strike: Strike) -> str:
+def kill_permanently(context: FaultContext) -> str:
     """A node never comes back, and nobody says so: the policy has to find out."""
-    node = strike.victim(left_min=3)
+    node = context.pick_expendable_node(min_survivors=3)
     if node is None:
         return ""
     node.crash(silent=True)
@@ -187,27 +197,27 @@ def death(strike: Strike) -> str:
     return f"{node} is dead"
 
 
-def join(strike: Strike) -> str:
+def add_node(context: FaultContext) -> str:
     """A new node comes."""
-    if len(strike.cluster.living()) >= NODES_MAX:
+    if len(context.cluster.live_nodes()) >= NODES_MAX:
         return ""
-    strike.cluster.enlarge()
+    context.cluster.request_new_node()
     return "one more node"
 
 
 FAULTS = {
     "crash": (5, crash),
-    "crash within": (4, crash_within),
-    "ambush": (4, ambush),
-    "cut merge": (2, cut_merge),
-    "cut split": (2, cut_split),
-    "late orders": (2, late_orders),
-    "crash everybody": (1, crash_everybody),
+    "crash within": (4, crash_mid_step),
+    "ambush": (4, crash_after_intent),
+    "cut merge": (2, interrupt_merge),
+    "cut split": (2, interrupt_split),
+    "late orders": (2, stale_membership_changes),
+    "crash everybody": (1, crash_all),
     "power cut": (2, power_cut),
     "pause": (3, pause),
-    "freeze": (1, freeze),
-    "drift": (2, drift),
+    "freeze": (1, long_pause),
+    "drift": (2, drift_clocks),
     "lose disk": (1, lose_disk),
-    "death": (1, death),
-    "join": (1, join),
+    "death": (1, kill_permanently),
+    "join": (1, add_node),
 }

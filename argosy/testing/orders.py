@@ -9,113 +9,118 @@ from itertools import pairwise
 from random import Random
 from typing import Any
 
-from argosy.testing.cluster import Cluster
-from argosy.testing.members import Members
+from argosy.testing.cluster import SimCluster
+from argosy.testing.members import MembershipAdmin
 from argosy.testing.workloads import Workload
-from node.flow import Flow, Sleep
+from node.flow import Coro, Sleep
 from node.messages import Done
-from ranges.keys import USER
-from ranges.placement.leaving import OrderNode
-from ranges.placement.merges import MergeRange
-from ranges.placement.messages import ListRanges, MoveLeader, MoveReplica, RangesAre, SplitRange
+from ranges.keys import USER_SPACE
+from ranges.placement.leaving import AdminNodeOperation
+from ranges.placement.merges import AdminMerge
+from ranges.placement.messages import AdminSplit, ListRanges, ListRangesResponse, MoveLeader, MoveReplica
 from ranges.router import Router
-from txn.collection import Collection
-from txn.settling import Settling
+from txn.collection import GcWorker
+from txn.settling import IntentResolver
 
-ORDER_SECONDS = 5.0
-MERGE_TRIES = 10  # a merge needs every node of both sides, and a moment in which nothing else is done with them
-REST_SECONDS = 1.0  # until what was refused is ordered again
-COLLECTED_SECONDS = (0.0, 3.0)  # how old what is collected is: what has just begun, too, in every other collection
+ADMIN_TIMEOUT_SECONDS = 5.0
+MERGE_ATTEMPTS = 10  # a merge needs every node of both sides, and a moment in which nothing else is done with them
+RETRY_SECONDS = 1.0  # until what was refused is ordered again
+GC_AGE_SECONDS = (0.0, 3.0)  # how old what is collected is: what has just begun, too, in every other collection
 
 
-class Orders:
+class AdminOperations:
     """An operator's orders, each drawn by the chance of its fault; the cluster gets them by their names."""
 
     def __init__(
-        self, cluster: Cluster, run: Callable[[Flow[Any]], None], router: Router, members: Members, workload: Workload
+        self,
+        cluster: SimCluster,
+        spawn: Callable[[Coro[Any]], None],
+        router: Router,
+        membership: MembershipAdmin,
+        workload: Workload,
     ) -> None:
         self.counts: dict[str, int] = {}  # of each kind, how many were done, and how many refused
         self._cluster = cluster
-        self._run = run
+        self._spawn = spawn
         self._router = router
         self._workload = workload
-        cluster.orders = {
+        cluster.admin_operations = {
             "split": self._split,
             "merge": self._merge,
             "move leader": self._move_leader,
             "move replica": self._move_replica,
-            "collect": self._collect,
-            "drain": lambda chance: self._order(lambda ranges: members.send("drain", chance)),
-            "decommission": lambda chance: self._order(lambda ranges: members.send("decommission", chance)),
+            "collect": self._run_gc,
+            "drain": lambda rng: self._submit(lambda ranges: membership.next_node_request("drain", rng)),
+            "decommission": lambda rng: self._submit(lambda ranges: membership.next_node_request("decommission", rng)),
         }
 
-    def insist(self, message: Any) -> Flow[bool]:
+    def send_until_done(self, message: Any) -> Coro[bool]:
         """Order it until it is done."""
-        while not isinstance((yield from self._router.control(message, ORDER_SECONDS)), Done):
+        while not isinstance((yield from self._router.call_pd(message, ADMIN_TIMEOUT_SECONDS)), Done):
             yield Sleep(0.2)
         return True
 
-    def _split(self, chance: Random) -> None:
-        key = self._workload.space + chance.choice(self._workload.keys)
-        self._order(lambda ranges: SplitRange(key))
+    def _split(self, rng: Random) -> None:
+        key = self._workload.keyspace + rng.choice(self._workload.keys)
+        self._submit(lambda ranges: AdminSplit(key))
 
-    def _merge(self, chance: Random) -> None:
-        def order(ranges: RangesAre) -> Any:
-            pairs = [pair for pair in pairwise(ranges.ranges) if pair[1].descriptor.start > USER]
+    def _merge(self, rng: Random) -> None:
+        def order(ranges: ListRangesResponse) -> Any:
+            pairs = [pair for pair in pairwise(ranges.ranges) if pair[1].descriptor.start > USER_SPACE]
             apart = [pair for pair in pairs if pair[0].leader != pair[1].leader]  # more can go wrong
-            return MergeRange(chance.choice(apart or pairs)[1].descriptor.start) if pairs else None
+            return AdminMerge(rng.choice(apart or pairs)[1].descriptor.start) if pairs else None
 
-        self._order(order, MERGE_TRIES)
+        self._submit(order, MERGE_ATTEMPTS)
 
-    def _move_leader(self, chance: Random) -> None:
-        def order(ranges: RangesAre) -> Any:
-            one = chance.choice(ranges.ranges).descriptor
-            return MoveLeader(one.group, chance.choice(one.replicas).node)
+    def _move_leader(self, rng: Random) -> None:
+        def order(ranges: ListRangesResponse) -> Any:
+            one = rng.choice(ranges.ranges).descriptor
+            return MoveLeader(one.group_id, rng.choice(one.replicas).node)
 
-        self._order(order)
+        self._submit(order)
 
-    def _move_replica(self, chance: Random) -> None:
-        def order(ranges: RangesAre) -> Any:
-            one = chance.choice(ranges.ranges).descriptor
+    def _move_replica(self, rng: Random) -> None:
+        def order(ranges: ListRangesResponse) -> Any:
+            one = rng.choice(ranges.ranges).descriptor
             present = [replica.node for replica in one.replicas]
             absent = [node.node for node in self._cluster.nodes if node.node not in present]
-            target = chance.choice(absent or present)
-            return MoveReplica(one.group, chance.choice(present), target)
+            target = rng.choice(absent or present)
+            return MoveReplica(one.group_id, rng.choice(present), target)
 
-        self._order(order)
+        self._submit(order)
 
-    def _collect(self, chance: Random) -> None:
+    def _run_gc(self, rng: Random) -> None:
         router = self._router
 
-        def flow() -> Flow[None]:
-            tick = yield from router.ticks(1)
-            if tick is not None:
-                yield Sleep(chance.choice((0.0, chance.uniform(*COLLECTED_SECONDS))))
-                done = yield from Collection(router, Settling(router)).collect(tick)
-                self._count("Collection", done)
+        def flow() -> Coro[None]:
+            ts = yield from router.get_timestamps(1)
+            if ts is not None:
+                yield Sleep(rng.choice((0.0, rng.uniform(*GC_AGE_SECONDS))))
+                done = yield from GcWorker(router, IntentResolver(router)).collect(ts)
+                self._count_result("Collection", done)
 
-        self._run(flow())
+        self._spawn(flow())
 
-    def _order(self, order: Callable[[RangesAre], Any], tries: int = 1) -> None:
+    def _submit(self, make_request: Callable[[ListRangesResponse], Any], attempts: int = 1) -> None:
         router = self._router
 
-        def flow() -> Flow[None]:
-            for _ in range(tries):
-                ranges = yield from router.control(ListRanges(USER, 100), ORDER_SECONDS)
-                if isinstance(ranges, RangesAre) and any(each.descriptor.replicas for each in ranges.ranges):
-                    message = order(ranges)
+        def flow() -> Coro[None]:
+            for _ in range(attempts):
+                ranges = yield from router.call_pd(ListRanges(USER_SPACE, 100), ADMIN_TIMEOUT_SECONDS)
+                if isinstance(ranges, ListRangesResponse) and any(each.descriptor.replicas for each in ranges.ranges):
+                    message = make_request(ranges)
                     if message is None:
                         return
-                    reply = yield from router.control(message, ORDER_SECONDS)
-                    self._cluster.note(f"operator: {message} -> {reply}")
-                    name = message.order if isinstance(message, OrderNode) else type(message).__name__
-                    self._count(name, isinstance(reply, Done))
+                    reply = yield from router.call_pd(message, ADMIN_TIMEOUT_SECONDS)
+                    self._cluster.log(f"operator: {message} -> {reply}")
+                    name = message.operation if isinstance(message, AdminNodeOperation) else type(message).__name__
+                    self._count_result(name, isinstance(reply, Done))
                     if isinstance(reply, Done):
                         return
-                yield Sleep(REST_SECONDS)
+                yield Sleep(RETRY_SECONDS)
 
-        self._run(flow())
+        self._spawn(flow())
 
-    def _count(self, name: str, done: bool) -> None:
+    def _count_result(self, name: str, done: bool) -> None:
         name = name if done else f"{name} refused"
         self.counts[name] = self.counts.get(name, 0) + 1

@@ -8,36 +8,36 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from argosy.blocking import Database
-from argosy.testing.commands import Commands, positive
-from argosy.testing.formed import Formed, split_at
-from argosy.text import Given, as_bytes
+from argosy.testing.commands import ClusterControls, require_positive
+from argosy.testing.formed import ReadyCluster, split_at
+from argosy.text import BytesOrStr, as_bytes
 
 
-class SimulatedCluster(Commands):
+class SimulatedCluster(ClusterControls):
     """A cluster whose `database` is the one that `with argosy.connect(...)` gives. For one thread.
 
     1. Time passes within a call of the database, within `run_for` and `split`, and nowhere else.
     """
 
-    def __init__(self, formed: Formed) -> None:
-        super().__init__(formed)
-        self.database = Database(formed.core, formed)
+    def __init__(self, ready_cluster: ReadyCluster) -> None:
+        super().__init__(ready_cluster)
+        self.database = Database(ready_cluster.core, ready_cluster)
 
     def run_for(self, seconds: float) -> None:
         """Let so many simulated seconds pass."""
-        self._formed.advance(positive(seconds, "a time to run for"))
+        self._ready_cluster.advance(require_positive(seconds, "a time to run for"))
 
-    def split(self, key: Given) -> None:
+    def split(self, key: BytesOrStr) -> None:
         """Split the range that holds a key at it, once what else changes there is done. Raises `Unavailable`."""
-        self._formed.run(split_at(self._formed.core.router, as_bytes(key)))
+        self._ready_cluster.run(split_at(self._ready_cluster.core.router, as_bytes(key)))
 
 
 @contextmanager
-def open_plain(nodes: int, seed: int) -> Iterator[SimulatedCluster]:
+def open_sync_cluster(nodes: int, seed: int) -> Iterator[SimulatedCluster]:
     """The plain form. Raises `Violation` at the end of the block, unless that raises by itself."""
-    formed = Formed(nodes, seed)
+    ready_cluster = ReadyCluster(nodes, seed)
     try:
-        yield SimulatedCluster(formed)
-        formed.leave()
+        yield SimulatedCluster(ready_cluster)
+        ready_cluster.finish()
     finally:
-        formed.close()
+        ready_cluster.close()

@@ -15,144 +15,187 @@ from types import FunctionType
 from typing import Any
 
 from argosy.testing.linear import Violation
-from node.config import INBOX_REQUESTS_MAX, LOG_KEPT_ENTRIES, OVERLAY_ROWS_MAX, PARKED_REQUESTS_MAX, POSTPONED_MAX
+from node.config import (
+    DEFERRED_QUERIES_MAX,
+    INBOX_REQUESTS_MAX,
+    LOG_RETAINED_ENTRIES,
+    MEMTABLE_ROWS_MAX,
+    PARKED_REQUESTS_MAX,
+)
 from node.outbox import WAITING_REQUESTS_MAX
-from node.ports import Recovered
-from ranges.config import FLOOR_KEYS_MAX
+from node.ports import RecoveredLog
+from ranges.config import TS_CACHE_KEYS_MAX
 
 CONTAINERS = (list, dict, deque, set)
-QUIET_MAX = 64  # in a container that may hold something: a cluster of a simulation has few nodes, groups and keys
+IDLE_SIZE_MAX = 64  # in a container that may hold something: a cluster of a simulation has few nodes, groups and keys
 
 NODE_BOUNDS = {
-    "WatchedHost._inbox": INBOX_REQUESTS_MAX,
-    "Intake.held": INBOX_REQUESTS_MAX,
-    "Intake.ticking": 0,
-    "Intake.postponed": POSTPONED_MAX,
-    "Outbox._waiting": 10 * WAITING_REQUESTS_MAX,
+    "ObservedStore._inbox": INBOX_REQUESTS_MAX,
+    "Dispatcher.batched": INBOX_REQUESTS_MAX,
+    "Dispatcher.awaiting_timestamp": 0,
+    "Dispatcher.deferred": DEFERRED_QUERIES_MAX,
+    "Outbox._awaiting_dial": 10 * WAITING_REQUESTS_MAX,
     **dict.fromkeys(("Outbox._raft", "Outbox._replies", "Outbox._requests", "Outbox._support"), 0),
-    **dict.fromkeys(("Outbox._snapshots", "Outbox._dials", "Outbox._hangups"), 0),
-    "WatchedState._open": OVERLAY_ROWS_MAX,
+    **dict.fromkeys(("Outbox._snapshots", "Outbox._dials", "Outbox._disconnects"), 0),
+    "CheckedStateStore._unsealed_rows": MEMTABLE_ROWS_MAX,
 }
 """Between two steps of a node."""
 
-GROUP_BOUNDS = {
-    "Desk.parked": PARKED_REQUESTS_MAX,
-    "Desk.proposals": 0,
-    "Desk.reading": 0,
-    "LeaderMemory._recent": FLOOR_KEYS_MAX,
-    "LeaderMemory._older": FLOOR_KEYS_MAX + 1,
-    "Log.entries": 2 * LOG_KEPT_ENTRIES,
+REPLICA_BOUNDS = {
+    "PendingRequests.parked": PARKED_REQUESTS_MAX,
+    "PendingRequests.unproposed": 0,
+    "PendingRequests.queued_reads": 0,
+    "RangeLeaderState._recent": TS_CACHE_KEYS_MAX,
+    "RangeLeaderState._older": TS_CACHE_KEYS_MAX + 1,
+    "RaftLog.entries": 2 * LOG_RETAINED_ENTRIES,
 }
 """The same for each group of a node."""
 
-_BOUNDED = frozenset((*NODE_BOUNDS, *GROUP_BOUNDS, "Flows._timers"))
+_BOUNDED = frozenset((*NODE_BOUNDS, *REPLICA_BOUNDS, "CoroutineRunner._timers"))
 
-KEPT = {
-    **dict.fromkeys(("Catalog.nodes", "Desk.nodes", "Replicas.groups", "Replicas.gone"), "what there is"),
+RETAINED_WHEN_IDLE = {
     **dict.fromkeys(
-        ("Outbox.link_of", "Outbox.node_of", "Outbox._dialled", "Outbox._lost", "Support._partners"),
+        (
+            "ClusterCatalog.nodes",
+            "PendingRequests.node_by_replica",
+            "ReplicaManager.by_group",
+            "ReplicaManager.tombstones",
+        ),
+        "what there is",
+    ),
+    **dict.fromkeys(
+        (
+            "Outbox.connection_by_node",
+            "Outbox.node_by_connection",
+            "Outbox._last_dial_at",
+            "Outbox._lost_since",
+            "SupportManager._peers",
+        ),
         "links and those at their ends",
     ),
-    **dict.fromkeys(("Liveness._placed", "WatchedHost._stirred"), "groups, until they change"),
-    **dict.fromkeys(("LeaderMemory._drops", "LeaderMemory._heard", "LeaderMemory._holders"), "what nodes reported"),
-    "LeaderMemory._latest": "a number for each node",
-    **dict.fromkeys(("LeaderMemory._silent", "Catalog.silent"), "nodes that do not report"),
-    **dict.fromkeys(("LeaderMemory._recent", "LeaderMemory._older", "Log.entries"), "bounded, above"),
-    "Replicas._unmarked": "term and vote of who may still be a member, and no log (`waiting`)",
-    "Replicas._replayed": "a number for each group",
+    **dict.fromkeys(("ReplicaLiveness._groups_by_nodes", "ObservedStore._changed_groups"), "groups, until they change"),
+    **dict.fromkeys(
+        (
+            "CatalogLeaderState._pending_drops",
+            "CatalogLeaderState._last_heard",
+            "CatalogLeaderState._replicas_by_group",
+        ),
+        "what nodes reported",
+    ),
+    "CatalogLeaderState._latest_heartbeat": "a number for each node",
+    **dict.fromkeys(
+        ("CatalogLeaderState._silent_since", "ClusterCatalog.inherited_silence"), "nodes that do not report"
+    ),
+    **dict.fromkeys(("RangeLeaderState._recent", "RangeLeaderState._older", "RaftLog.entries"), "bounded, above"),
+    "ReplicaManager._logs_without_state": "term and vote of who may still be a member, and no log (`waiting`)",
+    "ReplicaManager._replay_targets": "a number for each group",
     "Scrubber._digests": "the latest ones",
-    "LeaderMemory.replaced": "the latest ones",
-    "Replicas._lagging": "groups, until they cycle",
-    "Flows._sleeping": "what runs behind on every node",
-    "Flows._timers": "of the same",
-    "Flows._busy": "a time for each node",
-    "Timers._alarms": "those of tokens that were woken meanwhile, for some seconds: placement never quite rests",
-    "Intake._closed": "client links that closed shortly before the last one",
-    "Outbox._slow_at": "dials to nodes that have just gone",
-    "Intake.client_certificates": "links",
-    "Intake._services": "a table",
-    **dict.fromkeys(("WatchedState._at", "WatchedState._gone", "WatchedJournal._cuts"), "a number for each group"),
-    **dict.fromkeys(("RealState._at", "RealState._gone"), "a number for each group"),
-    **dict.fromkeys(("RealJournal._cuts", "RealJournal._cut_to"), "a number for each group"),
-    **dict.fromkeys(("WatchedState._rows", "RealState._rows"), "the rows"),
-    "RealJournal._asked": "cuts since the last record, until the next one",
-    **dict.fromkeys(("WatchedJournal._written", "RealJournal._written"), "what was written"),
+    "CatalogLeaderState.replaced": "the latest ones",
+    "ReplicaManager._lagging": "groups, until they cycle",
+    "CoroutineRunner._sleeping": "what runs behind on every node",
+    "CoroutineRunner._timers": "of the same",
+    "CoroutineRunner._busy_until": "a time for each node",
+    "ReplicaTimers._timeouts": "those of tokens that were woken meanwhile, for some seconds: placement never quite rests",
+    "Dispatcher._closed_connections": "client links that closed shortly before the last one",
+    "Outbox._dial_slow_at": "dials to nodes that have just gone",
+    "Dispatcher.client_cert_connections": "links",
+    "Dispatcher._services": "a table",
+    **dict.fromkeys(
+        ("CheckedStateStore._applied_index", "CheckedStateStore._tombstones", "CheckedLogStore._pending_compactions"),
+        "a number for each group",
+    ),
+    **dict.fromkeys(("RealStateStore._applied_index", "RealStateStore._tombstones"), "a number for each group"),
+    **dict.fromkeys(
+        ("RealLogStore._pending_compactions", "RealLogStore._compaction_limits"), "a number for each group"
+    ),
+    **dict.fromkeys(("CheckedStateStore._rows", "RealStateStore._rows"), "the rows"),
+    "RealLogStore._pending_operations": "cuts since the last record, until the next one",
+    **dict.fromkeys(("CheckedLogStore._submitted_logs", "RealLogStore._submitted_logs"), "what was written"),
 }
 """What may hold something in quiet, and why."""
 
-AWAKE = ("Timers._deadlines", "WatchedHost.cycled")
+RETAINED_WITHOUT_LEASES = ("ReplicaTimers._deadlines", "ObservedStore.processed")
 """The same without leases, where no group sleeps: each has its next beat, and any step may have had one."""
 
-GROWS = (
-    "WatchedState._rows",
-    "RealState._rows",
-    "Log.entries",
-    "LeaderMemory._recent",
-    "LeaderMemory._older",
+GROWS_WITH_DATA = (
+    "CheckedStateStore._rows",
+    "RealStateStore._rows",
+    "RaftLog.entries",
+    "RangeLeaderState._recent",
+    "RangeLeaderState._older",
 )  # with what is read and written, up to their bounds above
 
 
-def sizes(node: Any, among: frozenset[str] | None = None) -> dict[str, int]:
+def container_sizes(node: Any, only: frozenset[str] | None = None) -> dict[str, int]:
     """Class.attribute -> how much it holds, in all parts together; a dict of lists counts what is in them."""
     found: dict[str, int] = {}
-    for part in _parts(node):
-        for name, value in _attributes(part, among):
+    for component in _components(node):
+        for name, value in _attributes(component, only):
             if isinstance(value, CONTAINERS):
-                key = f"{type(part).__name__}.{name}"
-                found[key] = found.get(key, 0) + _count(value)
+                key = f"{type(component).__name__}.{name}"
+                found[key] = found.get(key, 0) + _item_count(value)
     return found
 
 
 def check_bounds(node: Any) -> None:
     """Raise `Violation` if more waits somewhere than what the configuration states."""
-    held, groups = sizes(node, _BOUNDED), len(node.host.replicas.groups)
-    bounds = [*NODE_BOUNDS.items(), *((name, each * groups) for name, each in GROUP_BOUNDS.items())]
-    for name, bound in [*bounds, ("Flows._timers", node.host.flows._timers_max)]:
+    held, groups = container_sizes(node, _BOUNDED), len(node.store.replicas.by_group)
+    bounds = [*NODE_BOUNDS.items(), *((name, each * groups) for name, each in REPLICA_BOUNDS.items())]
+    for name, bound in [*bounds, ("CoroutineRunner._timers", node.store.coroutines._sweep_threshold)]:
         if held.get(name, 0) > bound:
             raise Violation(f"{name} of {node} holds {held[name]}, and {bound} is the most it should")
 
 
-def waiting(node: Any) -> dict[str, int]:
+def leaked_containers(node: Any) -> dict[str, int]:
     """What holds more than it should if nothing is going on."""
-    bounds = dict.fromkeys(KEPT, QUIET_MAX) | dict.fromkeys(GROWS, sys.maxsize)
-    if not node.host.settings.leases:
-        bounds |= dict.fromkeys(AWAKE, QUIET_MAX)
-    logs = sum(log != Recovered(log.hard) for log in node.host.replicas._unmarked.values())
-    held = sizes(node) | {"logs without a replica": logs}
+    bounds = dict.fromkeys(RETAINED_WHEN_IDLE, IDLE_SIZE_MAX) | dict.fromkeys(GROWS_WITH_DATA, sys.maxsize)
+    if not node.store.settings.leases:
+        bounds |= dict.fromkeys(RETAINED_WITHOUT_LEASES, IDLE_SIZE_MAX)
+    logs = sum(log != RecoveredLog(log.hard_state) for log in node.store.replicas._logs_without_state.values())
+    held = container_sizes(node) | {"logs without a replica": logs}
     return {name: count for name, count in held.items() if count > bounds.get(name, 0)}
 
 
-def _parts(node: Any) -> Iterator[Any]:
-    host = node.host
-    yield from (host, host.outbox, host.intake, host.flows, host.liveness, host.replicas, host.snapshots, host.timers)
-    yield from (node.journal, node.state, host.records, host.liveness._support, host.scrubber)
-    for group in host.replicas.groups.values():
-        machine = group.machine
-        yield from (group, group._desk, group.raft, group.raft.log, group.raft.leadership)
-        yield from (machine, getattr(machine, "memory", None))
+def _components(node: Any) -> Iterator[Any]:
+    store = node.store
+    yield from (
+        store,
+        store.outbox,
+        store.dispatcher,
+        store.coroutines,
+        store.liveness,
+        store.replicas,
+        store.snapshots,
+        store.timers,
+    )
+    yield from (node.log_store, node.state_store, store.log_batcher, store.liveness._support, store.scrubber)
+    for replica in store.replicas.by_group.values():
+        machine = replica.machine
+        yield from (replica, replica._pending, replica.raft, replica.raft.log, replica.raft.leader_state)
+        yield from (machine, getattr(machine, "leader_state", None))
 
 
-def _attributes(part: Any, among: frozenset[str] | None = None) -> Iterator[tuple[str, Any]]:
+def _attributes(component: Any, only: frozenset[str] | None = None) -> Iterator[tuple[str, Any]]:
     """Those that have a slot, or that a method sets; a compiled class lists its own.
 
     Never by `__dict__`: once somebody has asked for it, Python finds each attribute of that object the slow way, and a
     node that is looked at while it runs would need a tenth more time for all that it does.
     """
-    for name in _names(type(part), among):  # type: ignore[arg-type]  # classes are hashable
-        yield name, getattr(part, name, None)
+    for name in _attribute_names(type(component), only):  # type: ignore[arg-type]  # classes are hashable
+        yield name, getattr(component, name, None)
 
 
 @cache
-def _names(kind: type, among: frozenset[str] | None) -> list[str]:
-    slots = {name for each in kind.__mro__ for name in getattr(each, "__slots__", ())}
-    slots.update(getattr(kind, "__mypyc_attrs__", ()))
-    methods = [method for each in kind.__mro__ for method in vars(each).values() if isinstance(method, FunctionType)]
+def _attribute_names(cls: type, only: frozenset[str] | None) -> list[str]:
+    slots = {name for each in cls.__mro__ for name in getattr(each, "__slots__", ())}
+    slots.update(getattr(cls, "__mypyc_attrs__", ()))
+    methods = [method for each in cls.__mro__ for method in vars(each).values() if isinstance(method, FunctionType)]
     steps = chain.from_iterable(map(get_instructions, methods))
     names = slots | {step.argval for step in steps if step.opname == "STORE_ATTR"}
-    return sorted(name for name in names if among is None or f"{kind.__name__}.{name}" in among)
+    return sorted(name for name in names if only is None or f"{cls.__name__}.{name}" in only)
 
 
-def _count(value: Any) -> int:
+def _item_count(value: Any) -> int:
     if isinstance(value, dict) and value and isinstance(next(iter(value.values())), list):
         return sum(map(len, value.values()))
     return len(value)

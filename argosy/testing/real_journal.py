@@ -15,21 +15,21 @@ from queue import Empty, SimpleQueue
 from random import Random
 from typing import Any
 
-from argosy.testing.disk import Delay, Disk, Later
+from argosy.testing.disk import DiskLatency, ScheduleEvent, SimDisk
 from argosy.testing.linear import Violation
-from argosy.testing.real_state import Counts
-from argosy.testing.safety import Safety, WatchedJournal
+from argosy.testing.real_state import RealFileStats
+from argosy.testing.safety import CheckedLogStore, RaftSafetyChecker
 from node.front import PAGE_BYTES
-from node.journal import Journal
-from node.ports import Record, Recovered, Synced
+from node.journal import LogStore
+from node.ports import LogRecord, LogSynced, RecoveredLog
 
 GARBAGE_BYTES_MIN = 1 << 10  # far less than a node has: what is needed is copied all the time
-FRONT_BYTES = 4 << 12  # likewise: it is emptied every few records
-ANSWER_SECONDS = 60.0  # of real time; whoever takes longer hangs
-GARBLED_SHARE = 0.5  # of the torn writes; the others are cut short
+SMALL_WAL_BYTES = 4 << 12  # likewise: it is emptied every few records
+SYNC_TIMEOUT_SECONDS = 60.0  # of real time; whoever takes longer hangs
+GARBLED_PROBABILITY = 0.5  # of the torn writes; the others are cut short
 
 
-class RealJournal(WatchedJournal):
+class RealLogStore(CheckedLogStore):
     """A `WatchedJournal` beside a `Journal` in the folder `path`.
 
     1. The real one gets records and cuts in the order in which the host asked for them, up to the record that has
@@ -40,134 +40,137 @@ class RealJournal(WatchedJournal):
     """
 
     def __init__(
-        self, node: int, safety: Safety, disk: Disk, later: Later, delay: Delay, path: Path, cuts: dict[int, int],
-        chance: Random, counts: Counts,
+        self, node: int, safety: RaftSafetyChecker, disk: SimDisk, schedule: ScheduleEvent, latency: DiskLatency, path: Path, compaction_limits: dict[int, int],
+        rng: Random, counts: RealFileStats,
     ) -> None:  # fmt: skip
-        super().__init__(node, safety, disk, later, delay)
-        self._asked: deque[Record | tuple[int, int]] = deque()  # and not yet carried out by the real one
-        self._cut_to = cuts
-        self._chance = chance
+        super().__init__(node, safety, disk, schedule, latency)
+        # and not yet carried out by the real one
+        self._pending_operations: deque[LogRecord | tuple[int, int]] = deque()
+        self._compaction_limits = compaction_limits
+        self._rng = rng
         self._counts = counts
-        self._left = False
-        self._told: SimpleQueue[Any] = SimpleQueue()
+        self._is_shut_down = False
+        self._events: SimpleQueue[Any] = SimpleQueue()
         self._path = path
-        self._real = Journal(path, self._told.put, garbage_bytes_min=GARBAGE_BYTES_MIN, front_bytes=FRONT_BYTES)
+        self._real = LogStore(path, self._events.put, garbage_bytes_min=GARBAGE_BYTES_MIN, wal_bytes=SMALL_WAL_BYTES)
 
-    def recover(self) -> dict[int, Recovered]:
+    def recover(self) -> dict[int, RecoveredLog]:
         """What the real one holds; it is what must be durable. Raises `DiskError` if it is torn."""
         found = self._real.recover()
         expected = super().recover()
         if sorted(found) != sorted(expected):
             raise Violation(f"the journal of node {self._node} holds groups {sorted(found)}, not {sorted(expected)}")
         for group, log in found.items():
-            self._compare(group, log, expected[group])
+            self._compare_log(group, log, expected[group])
         self._disk.logs = {group: replace(log, entries=list(log.entries)) for group, log in found.items()}
         return found
 
-    def _compare(self, group: int, found: Recovered, expected: Recovered) -> None:
+    def _compare_log(self, group_id: int, actual: RecoveredLog, expected: RecoveredLog) -> None:
         """Cuts are noted with the record after them, so either may have more at the beginning; nothing else differs."""
-        what = f"the journal of node {self._node} gives back of group {group}"
-        if found.hard != expected.hard:
-            raise Violation(f"{what} {found.hard}, not {expected.hard}")
-        if found.base[0] > max(expected.base[0], self._cut_to.get(group, 0)):
-            raise Violation(f"{what} nothing up to {found.base[0]}, which nobody cut off")
-        base = max(found.base[0], expected.base[0])
-        if _after(found, base) != _after(expected, base):
-            raise Violation(f"{what} after {base}: {_after(found, base)}, not {_after(expected, base)}")
+        what = f"the journal of node {self._node} gives back of group {group_id}"
+        if actual.hard_state != expected.hard_state:
+            raise Violation(f"{what} {actual.hard_state}, not {expected.hard_state}")
+        if actual.base[0] > max(expected.base[0], self._compaction_limits.get(group_id, 0)):
+            raise Violation(f"{what} nothing up to {actual.base[0]}, which nobody cut off")
+        base = max(actual.base[0], expected.base[0])
+        if _log_suffix(actual, base) != _log_suffix(expected, base):
+            raise Violation(f"{what} after {base}: {_log_suffix(actual, base)}, not {_log_suffix(expected, base)}")
 
-    def submit(self, record: Record) -> None:
+    def submit(self, record: LogRecord) -> None:
         """As far as the host can see, on its way to the disk."""
         super().submit(record)
-        self._asked.append(record)
+        self._pending_operations.append(record)
 
-    def cut(self, group: int, index: int) -> None:
+    def compact(self, group_id: int, index: int) -> None:
         """For both."""
-        super().cut(group, index)
-        self._asked.append((group, index))
+        super().compact(group_id, index)
+        self._pending_operations.append((group_id, index))
 
-    def crash(self, survive: Callable[[int], int]) -> None:
+    def crash(self, pick_survivors: Callable[[int], int]) -> None:
         """What survives is written, and a part of the record after it; then the real one is left."""
-        count = survive(len(self._syncing))
+        count = pick_survivors(len(self._syncing))
         if count:
-            self._write(self._syncing[count - 1].sequence)
+            self._write_through(self._syncing[count - 1].sequence)
         lost = self._syncing[count:]
         super().crash(lambda _: count)
-        left = self._path.with_name("left")
-        shutil.copytree(self._path, left)  # as a kill leaves it: closing tidies up
+        crash_copy = self._path.with_name("left")
+        shutil.copytree(self._path, crash_copy)  # as a kill leaves it: closing tidies up
         if lost:
-            self._tear(lost[0], left / "front")
-        self.leave()
+            self._inject_torn_write(lost[0], crash_copy / "front")
+        self.shut_down()
         shutil.rmtree(self._path)
-        left.rename(self._path)
+        crash_copy.rename(self._path)
 
-    def leave(self) -> None:
+    def shut_down(self) -> None:
         """End the real one's thread; it has nothing to write."""
-        if not self._left:
-            self._left = True
+        if not self._is_shut_down:
+            self._is_shut_down = True
             self._real.close()
 
-    def _tear(self, record: Record, front: Path) -> None:
+    def _inject_torn_write(self, record: LogRecord, wal_path: Path) -> None:
         """Have the real one write a record, and give this copy of its front only a part of that write.
 
         A front that is full is not written: the record goes into a commit of LMDB, which is whole or not there.
         """
         self._real.submit(record)
         self._wait_synced(record.sequence)
-        before, after = front.read_bytes(), (self._path / front.name).read_bytes()
+        before, after = wal_path.read_bytes(), (self._path / wal_path.name).read_bytes()
         moved = before[:PAGE_BYTES] != after[:PAGE_BYTES]  # The checkpoint or the size has changed.
         if before != after and not moved:
-            front.write_bytes(_torn(before, after, self._chance))
+            wal_path.write_bytes(_torn_contents(before, after, self._rng))
             self._counts.torn += 1
 
-    def _finish(self) -> Any:
-        event = super()._finish()
-        if type(event) is Synced:
-            self._write(event.sequence)
+    def _finish_sync(self) -> Any:
+        event = super()._finish_sync()
+        if type(event) is LogSynced:
+            self._write_through(event.sequence)
         return event
 
-    def _write(self, last: int) -> None:
+    def _write_through(self, last_sequence: int) -> None:
         """Have the real one write all records up to this one, and wait until they are durable."""
         sequence = 0
-        while sequence < last:
-            asked = self._asked.popleft()
-            if isinstance(asked, Record):
-                sequence = asked.sequence
-                for each in asked.groups:
-                    if each.gone:
-                        self._cut_to.pop(each.group, None)
-                self._real.submit(asked)
+        while sequence < last_sequence:
+            operation = self._pending_operations.popleft()
+            if isinstance(operation, LogRecord):
+                sequence = operation.sequence
+                for each in operation.groups:
+                    if each.destroyed:
+                        self._compaction_limits.pop(each.group_id, None)
+                self._real.submit(operation)
             else:
-                group, index = asked
-                self._cut_to[group] = max(index, self._cut_to.get(group, 0))
-                self._real.cut(group, index)
-        self._wait_synced(last)
-        for group, index in self._real._cuts.items():
-            if index > self._cut_to.get(group, 0):
+                group, index = operation
+                self._compaction_limits[group] = max(index, self._compaction_limits.get(group, 0))
+                self._real.compact(group, index)
+        self._wait_synced(last_sequence)
+        for group, index in self._real._compactions.items():
+            if index > self._compaction_limits.get(group, 0):
                 raise Violation(f"the journal of node {self._node} would cut a later log of group {group} at {index}")
 
-    def _wait_synced(self, last: int) -> None:
-        told: Any = None
-        while told != Synced(last):
+    def _wait_synced(self, last_sequence: int) -> None:
+        event: Any = None
+        while event != LogSynced(last_sequence):
             try:
-                told = self._told.get(timeout=ANSWER_SECONDS)
+                event = self._events.get(timeout=SYNC_TIMEOUT_SECONDS)
             except Empty:
                 raise Violation(f"the journal of node {self._node} does not answer") from None
-            if type(told) is not Synced:
-                raise Violation(f"the journal of node {self._node} says {told}")
+            if type(event) is not LogSynced:
+                raise Violation(f"the journal of node {self._node} says {event}")
 
 
-def _torn(before: bytes, after: bytes, chance: Random) -> bytes:
+def _torn_contents(before: bytes, after: bytes, rng: Random) -> bytes:
     """A file between the two: the write has arrived up to some byte, and the rest of it not at all, or garbled."""
-    changed = [place for place, (old, new) in enumerate(zip(before, after, strict=True)) if old != new]
-    place, end = changed[int(chance.random() * len(changed))], changed[-1] + 1  # one draw, whatever the file's id is
-    rest = bytes(each ^ 0xFF for each in after[place:end]) if chance.random() < GARBLED_SHARE else before[place:end]
-    return after[:place] + rest + after[end:]
+    changed = [offset for offset, (old, new) in enumerate(zip(before, after, strict=True)) if old != new]
+    offset, end = changed[int(rng.random() * len(changed))], changed[-1] + 1  # one draw, whatever the file's id is
+    rest = (
+        bytes(each ^ 0xFF for each in after[offset:end]) if rng.random() < GARBLED_PROBABILITY else before[offset:end]
+    )
+    return after[:offset] + rest + after[end:]
 
 
-def _after(log: Recovered, base: int) -> Any:
+def _log_suffix(log: RecoveredLog, base: int) -> Any:
     """The term at `base`, and all entries after it; nothing if the log ends before."""
-    place = base - log.base[0]
-    if place > len(log.entries):
+    offset = base - log.base[0]
+    if offset > len(log.entries):
         return ()
-    term = log.entries[place - 1].term if place else log.base[1]
-    return term, log.entries[place:]
+    term = log.entries[offset - 1].term if offset else log.base[1]
+    return term, log.entries[offset:]

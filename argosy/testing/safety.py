@@ -22,31 +22,31 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
-from argosy.testing.disk import Delay, Disk, Later, MemoryJournal, Torn
+from argosy.testing.disk import CorruptBytes, DiskLatency, MemoryLogStore, ScheduleEvent, SimDisk
 from argosy.testing.linear import Violation
-from argosy.testing.rows import MemoryState, Row
-from argosy.testing.timeline import Timeline
-from node.mark import decode_mark, read_tombstone
-from node.ports import GroupRecord, Record, Recovered
+from argosy.testing.rows import MemoryStateStore, RowMutation
+from argosy.testing.timeline import MvccModel
+from node.mark import decode_replica_state, decode_tombstone
+from node.ports import GroupRecord, LogRecord, RecoveredLog
 from node.raft.messages import Entry
-from node.replicas import FIRST
-from ranges.keys import BAR_TAIL, INTENT_TAIL
-from ranges.machine import RangeMachine
-from ranges.marks import unpack_mark
+from node.replicas import INITIAL_ENTRY_ID
+from ranges.keys import INTENT_SUFFIX, ROLLBACK_SUFFIX
+from ranges.machine import RangeStateMachine
+from ranges.marks import unpack_range_state
 
 
-class Written:
+class SubmittedLog:
     """The log of one group on one node, as of all that was submitted: `terms` are those from the index `base` on."""
 
     __slots__ = ("base", "term", "terms", "vote")
 
-    def __init__(self, log: Recovered) -> None:
-        self.term, self.vote, _ = log.hard
+    def __init__(self, log: RecoveredLog) -> None:
+        self.term, self.vote, _ = log.hard_state
         self.base = log.base[0]
         self.terms = [log.base[1], *[entry.term for entry in log.entries]]
 
 
-class Seen:
+class GroupHistory:
     """What replicas of one group have written and applied, by index."""
 
     __slots__ = ("applied", "batches", "entries", "logged")
@@ -54,261 +54,293 @@ class Seen:
     def __init__(self) -> None:
         self.logged: dict[int, dict[int, tuple[int, Entry]]] = defaultdict(dict)  # term -> index -> term before, entry
         self.entries: dict[int, Entry] = {}  # that were applied
-        self.batches: dict[int, dict[int, tuple[int, list[Row]]]] = defaultdict(dict)  # entries -> to -> node, rows
+        # entries -> to -> node, rows
+        self.batches: dict[int, dict[int, tuple[int, list[RowMutation]]]] = defaultdict(dict)
         self.applied = 0, 0, 0  # the last index and term, under which leader
 
 
-class Safety:
+class RaftSafetyChecker:
     """Remembers what was seen, by group; every `note` compares with it."""
 
     def __init__(self) -> None:
         self.leaders: dict[tuple[int, int], tuple[int, int]] = {}  # (group, term) -> (node, replica)
-        self._seen: dict[int, Seen] = defaultdict(Seen)
-        self.dumps: set[tuple[int, int, bytes, bytes]] = set()  # (group, index, first head, last one)
-        self.timeline = Timeline()
-        self.compared = 0
-        self.intents = 0  # put, as far as counted
-        self.settled = 0  # intents that became versions or went
-        self.barred = 0
+        self._histories: dict[int, GroupHistory] = defaultdict(GroupHistory)
+        self.snapshot_exports: set[tuple[int, int, bytes, bytes]] = set()  # (group, index, first head, last one)
+        self.mvcc_model = MvccModel()
+        self.comparisons = 0
+        self.intents_written = 0  # put, as far as counted
+        self.intents_resolved = 0  # intents that became versions or went
+        self.rollbacks_written = 0
         self.on_intent: Callable[[], None] | None = None  # called once, when an intent has been put
         self.on_merge: Callable[[int, int], None] | None = None  # called once, with the first node on which a group
         self._merged: set[int] = set()  # has ended by a merge, and with the other node that leads it
         self.on_split: Callable[[int], None] | None = None  # called once, when a node begins the log of a right side
         self.on_transfer: Callable[[int, int], None] | None = None  # called once, when one node makes another one lead
-        self._latest: dict[int, int] = {}  # group -> the highest term that had a leader
+        self._latest_term: dict[int, int] = {}  # group -> the highest term that had a leader
 
-    def rest(self) -> None:
+    def clear_hooks(self) -> None:
         """Nobody waits for anything to happen any more."""
         self.on_intent = self.on_merge = self.on_split = self.on_transfer = None
 
-    def note_leader(self, node: int, group: Any) -> None:
+    def on_leader_elected(self, node: int, replica: Any) -> None:
         """A replica has taken office: no other has in this term, and it holds what was applied under earlier ones."""
-        number, raft = group.number, group.raft
-        first = self.leaders.setdefault((number, raft.term), (node, group.replica))
-        if first != (node, group.replica):
-            raise Violation(f"two leaders of group {number} in term {raft.term}: node {first[0]} and node {node}")
-        self._latest[number] = max(raft.term, self._latest.get(number, 0))
-        index, term, under = self._seen[number].applied
+        group_id, raft = replica.group_id, replica.raft
+        first = self.leaders.setdefault((group_id, raft.term), (node, replica.replica_id))
+        if first != (node, replica.replica_id):
+            raise Violation(f"two leaders of group {group_id} in term {raft.term}: node {first[0]} and node {node}")
+        self._latest_term[group_id] = max(raft.term, self._latest_term.get(group_id, 0))
+        index, term, leader_term = self._histories[group_id].applied
         log = raft.log
-        if raft.term > under and index > log.offset and log.term(index) != term:
+        if raft.term > leader_term and index > log.offset and log.term(index) != term:
             raise Violation(
-                f"node {node} leads group {number} in term {raft.term} without the entry {index}@{term}, which was "
+                f"node {node} leads group {group_id} in term {raft.term} without the entry {index}@{term}, which was "
                 f"applied before; it holds {log.term(index)} there, and ends at {log.last}"
             )
 
-    def leads(self, group: int) -> int:
+    def leader_node(self, group_id: int) -> int:
         """The node that leads a group, as far as was seen; 0 before there is one."""
-        return self.leaders.get((group, self._latest.get(group, 0)), (0, 0))[0]
+        return self.leaders.get((group_id, self._latest_term.get(group_id, 0)), (0, 0))[0]
 
-    def note_record(self, node: int, written: Written, record: GroupRecord) -> None:
+    def on_log_write(self, node: int, submitted: SubmittedLog, record: GroupRecord) -> None:
         """What a node is about to write of one group, beside what it has written so far; that then includes it."""
-        group = record.group
-        if record.hard is not None:
-            term, vote, _ = record.hard
-            if term < written.term or (term == written.term and written.vote and vote != written.vote):
+        group_id = record.group_id
+        if record.hard_state is not None:
+            term, vote, _ = record.hard_state
+            if term < submitted.term or (term == submitted.term and submitted.vote and vote != submitted.vote):
                 raise Violation(
-                    f"node {node}, group {group}, voted for {written.vote} in term {written.term}, "
+                    f"node {node}, group {group_id}, voted for {submitted.vote} in term {submitted.term}, "
                     f"and writes {vote} in term {term}"
                 )
-            written.term, written.vote = term, vote
-        if record.entries and record.first < written.base + len(written.terms):
-            if self.leaders.get((group, written.term), (0, 0))[0] == node:
+            submitted.term, submitted.vote = term, vote
+        if record.entries and record.first_index < submitted.base + len(submitted.terms):
+            if self.leaders.get((group_id, submitted.term), (0, 0))[0] == node:
                 raise Violation(
-                    f"node {node} leads group {group} in term {written.term}, and replaces entries from {record.first}"
+                    f"node {node} leads group {group_id} in term {submitted.term}, and replaces entries from {record.first_index}"
                 )
-            del written.terms[record.first - written.base :]
+            del submitted.terms[record.first_index - submitted.base :]
         if record.base is not None:
-            written.base, written.terms = record.base[0], [record.base[1]]
-            if self.on_split is not None and record.base == FIRST:
-                act, self.on_split = self.on_split, None
-                act(node)
-        index, terms, logged = record.first, written.terms, self._seen[group].logged
+            submitted.base, submitted.terms = record.base[0], [record.base[1]]
+            if self.on_split is not None and record.base == INITIAL_ENTRY_ID:
+                callback, self.on_split = self.on_split, None
+                callback(node)
+        index, terms, logged = record.first_index, submitted.terms, self._histories[group_id].logged
         for entry in record.entries:
             term, held = entry[0], (terms[-1], entry)
             known = logged[term].setdefault(index, held)
             if known != held:
                 raise Violation(
-                    f"node {node} holds another entry {index}@{term} of group {group}, or another one before it, "
+                    f"node {node} holds another entry {index}@{term} of group {group_id}, or another one before it, "
                     f"of term {terms[-1]}, than was held before, of term {known[0]}"
                 )
             terms.append(term)
             index += 1
 
-    def note_applied(self, node: int, disk: Disk, group: int, after: int, to: int, rows: list[Row]) -> None:
+    def on_applied(
+        self, node: int, disk: SimDisk, group_id: int, prev_index: int, last_index: int, rows: list[RowMutation]
+    ) -> None:
         """State machine safety: a node has applied the entries after `after`, up to `to`, and made these rows."""
-        log, seen = disk.logs.get(group) or Recovered(), self._seen[group]
+        log, history = disk.logs.get(group_id) or RecoveredLog(), self._histories[group_id]
         base = log.base[0]
-        if to > base + len(log.entries):
+        if last_index > base + len(log.entries):
             last = base + len(log.entries)
-            raise Violation(f"node {node} applied group {group} to {to}, but its journal durably ends at {last}")
-        index = after if after > base else base
-        for entry in log.entries[index - base : to - base]:
+            raise Violation(
+                f"node {node} applied group {group_id} to {last_index}, but its journal durably ends at {last}"
+            )
+        index = prev_index if prev_index > base else base
+        for entry in log.entries[index - base : last_index - base]:
             index += 1
-            if type(entry[2]) is Torn:
+            if type(entry[2]) is CorruptBytes:
                 continue  # what changed on the disk is not what was applied: that was still in memory
-            if seen.entries.setdefault(index, entry) != entry:
+            if history.entries.setdefault(index, entry) != entry:
                 raise Violation(
-                    f"node {node} applied another entry of group {group} at {index} than was applied before"
+                    f"node {node} applied another entry of group {group_id} at {index} than was applied before"
                 )
-        if after >= seen.applied[0]:
-            seen.applied = to, log.entries[to - base - 1][0], self._latest.get(group, 0)
-            self._count(rows)
-        first, expected = seen.batches[to - after].setdefault(to, (node, rows))
+        if prev_index >= history.applied[0]:
+            history.applied = last_index, log.entries[last_index - base - 1][0], self._latest_term.get(group_id, 0)
+            self._count_txn_rows(rows)
+        first, expected = history.batches[last_index - prev_index].setdefault(last_index, (node, rows))
         if expected != rows:
             raise Violation(
-                f"group {group}, entries {after + 1} to {to}, made other rows at node {node} than at {first}:\n"
+                f"group {group_id}, entries {prev_index + 1} to {last_index}, made other rows at node {node} than at {first}:\n"
                 f"  {rows}\n  {expected}"
             )
 
-    def note_merged(self, node: int, group: int) -> None:
+    def on_group_merged(self, node: int, group_id: int) -> None:
         """A group has ended on this node, since another one took its span over; elsewhere it may go on for a while."""
-        if group in self._merged:
+        if group_id in self._merged:
             return
-        self._merged.add(group)
-        leader = self.leads(group)
+        self._merged.add(group_id)
+        leader = self.leader_node(group_id)
         if self.on_merge is not None and leader not in (0, node):
-            act, self.on_merge = self.on_merge, None
-            act(node, leader)
+            callback, self.on_merge = self.on_merge, None
+            callback(node, leader)
 
-    def _count(self, rows: list[Row]) -> None:
-        for _, tail, value in rows:
-            if tail == INTENT_TAIL:
-                self.intents += value is not None
-                self.settled += value is None
+    def _count_txn_rows(self, rows: list[RowMutation]) -> None:
+        for _, suffix, value in rows:
+            if suffix == INTENT_SUFFIX:
+                self.intents_written += value is not None
+                self.intents_resolved += value is None
                 if value is not None and self.on_intent is not None:
-                    act, self.on_intent = self.on_intent, None
-                    act()
-            elif tail.startswith(BAR_TAIL):
-                self.barred += value is not None
+                    callback, self.on_intent = self.on_intent, None
+                    callback()
+            elif suffix.startswith(ROLLBACK_SUFFIX):
+                self.rollbacks_written += value is not None
 
-    def compare(self, replicas: Iterable[tuple[int, Any, MemoryState]]) -> None:
+    def compare_replicas(self, replicas: Iterable[tuple[int, Any, MemoryStateStore]]) -> None:
         """(node, group, its rows) of all replicas: those that have applied as far hold the same rows and bounds."""
-        known: dict[tuple[int, int], list[tuple[int, Any, MemoryState]]] = defaultdict(list)
-        for node, group, state in replicas:
-            if group.machine is None or group.restoring:
+        known: dict[tuple[int, int], list[tuple[int, Any, MemoryStateStore]]] = defaultdict(list)
+        for node, replica, state in replicas:
+            if replica.machine is None or replica.restoring:
                 continue
-            self._check_closed(node, group)
-            if group.raft.configuration_at(group.raft.applied) != group.configuration:
-                raise Violation(f"node {node} has other members of group {group.number} in use than it has applied")
-            known[group.number, group.raft.applied].append((node, group, state))
-        for (number, applied), ((first, group, state), *others) in known.items():
-            held = others and _held(group, state)
+            self._check_min_start_ts(node, replica)
+            if replica.raft.configuration_at(replica.raft.applied) != replica.configuration:
+                raise Violation(f"node {node} has other members of group {replica.group_id} in use than it has applied")
+            known[replica.group_id, replica.raft.applied].append((node, replica, state))
+        for (group_id, applied), ((first, replica, state), *others) in known.items():
+            held = others and _replica_contents(replica, state)
             for node, other, others_state in others:
-                self.compared += 1
-                if _held(other, others_state) != held:
+                self.comparisons += 1
+                if _replica_contents(other, others_state) != held:
                     raise Violation(
-                        f"group {number} at {applied} differs between node {first} and node {node}:\n"
-                        + _difference([*state.scan(*group.machine.span())], [*others_state.scan(*other.machine.span())])
+                        f"group {group_id} at {applied} differs between node {first} and node {node}:\n"
+                        + _format_row_diff(
+                            [*state.scan(*replica.machine.span())], [*others_state.scan(*other.machine.span())]
+                        )
                     )
 
-    def _check_closed(self, node: int, group: Any) -> None:
+    def _check_min_start_ts(self, node: int, replica: Any) -> None:
         """`closed` goes with the keys: once all ranges are closed, so is whatever becomes of them (F5)."""
-        machine, until = group.machine, self.timeline.closed
-        if not isinstance(machine, RangeMachine) or machine.frozen or machine.closed >= until:
+        machine, until = replica.machine, self.mvcc_model.safe_point
+        if not isinstance(machine, RangeStateMachine) or machine.frozen_merge_id or machine.min_start_ts >= until:
             return
-        if group.leading and group.leading == self._latest.get(group.number):
-            raise Violation(f"node {node} leads group {group.number}, which is open below {until} again")
+        if replica.leader_term and replica.leader_term == self._latest_term.get(replica.group_id):
+            raise Violation(f"node {node} leads group {replica.group_id}, which is open below {until} again")
 
 
-def _difference(left: list[Any], right: list[Any]) -> str:
+def _format_row_diff(left: list[Any], right: list[Any]) -> str:
     """The first rows that only one of two lists has."""
     only_left = [row for row in left if row not in right][:5]
     only_right = [row for row in right if row not in left][:5]
     return f"  only the first: {only_left}\n  only the second: {only_right}"
 
 
-class WatchedState(MemoryState):
+class CheckedStateStore(MemoryStateStore):
     """A `MemoryState` that tells `Safety` of every batch as it is sealed."""
 
-    def __init__(self, node: int, safety: Safety, disk: Disk, later: Later, delay: Delay, gather: float) -> None:
-        super().__init__(disk, later, delay, gather)
+    def __init__(
+        self,
+        node: int,
+        safety: RaftSafetyChecker,
+        disk: SimDisk,
+        schedule: ScheduleEvent,
+        latency: DiskLatency,
+        memtable_flush_seconds: float,
+    ) -> None:
+        super().__init__(disk, schedule, latency, memtable_flush_seconds)
         self._node = node
         self._safety = safety
-        self._at = {group: index for group, (index, _) in disk.marks.items()}
+        self._applied_index = {group: index for group, (index, _) in disk.replica_states.items()}
         self._frozen: dict[int, int] = {}  # group -> for which merge, as of its last batch
-        self._gone = {group: gone for group, (_, mark) in disk.marks.items() if (gone := read_tombstone(mark))}
+        self._tombstones = {
+            group: gone for group, (_, mark) in disk.replica_states.items() if (gone := decode_tombstone(mark))
+        }
 
-    def seal(self, group: int, index: int, mark: bytes | None) -> None:
+    def commit_batch(self, group_id: int, index: int, replica_state: bytes | None) -> None:
         """Compare, then seal. A group's first batch only says where it begins; at 0 it has not begun."""
-        after = self._at.get(group, 0)
-        if 0 < after < index:
-            self._safety.note_applied(self._node, self._disk, group, after, index, self._open)
-        self._safety.timeline.note_rows(group, index, self._open, after)
-        if mark is not None or self._frozen:
-            self._check_frozen(group, mark)
-        if mark is not None and group in self._gone and decode_mark(mark)[0] < self._gone[group]:
-            raise Violation(f"node {self._node} makes a replica of group {group} again that has left")
-        self._at[group] = index
-        super().seal(group, index, mark)
+        prev_index = self._applied_index.get(group_id, 0)
+        if 0 < prev_index < index:
+            self._safety.on_applied(self._node, self._disk, group_id, prev_index, index, self._unsealed_rows)
+        self._safety.mvcc_model.record_rows(group_id, index, self._unsealed_rows, prev_index)
+        if replica_state is not None or self._frozen:
+            self._check_frozen(group_id, replica_state)
+        if (
+            replica_state is not None
+            and group_id in self._tombstones
+            and decode_replica_state(replica_state)[0] < self._tombstones[group_id]
+        ):
+            raise Violation(f"node {self._node} makes a replica of group {group_id} again that has left")
+        self._applied_index[group_id] = index
+        super().commit_batch(group_id, index, replica_state)
 
-    def _check_frozen(self, group: int, mark: bytes | None) -> None:
+    def _check_frozen(self, group_id: int, replica_state: bytes | None) -> None:
         """A frozen range's rows do not change any more, but after a thaw (M3)."""
-        before = self._frozen.pop(group, 0)
-        said = decode_mark(mark)[2] if group and mark is not None else b""
-        frozen = unpack_mark(said).frozen if said else before
+        before = self._frozen.pop(group_id, 0)
+        said = decode_replica_state(replica_state)[2] if group_id and replica_state is not None else b""
+        frozen = unpack_range_state(said).frozen_merge_id if said else before
         if frozen:
-            self._frozen[group] = frozen
-        if before and frozen == before and self._open:
-            raise Violation(f"node {self._node} changes rows of group {group}, which is frozen: {self._open}")
+            self._frozen[group_id] = frozen
+        if before and frozen == before and self._unsealed_rows:
+            raise Violation(
+                f"node {self._node} changes rows of group {group_id}, which is frozen: {self._unsealed_rows}"
+            )
 
-    def dump(self, ticket: int, group: int, first: bytes, last: bytes) -> None:
+    def export_snapshot(self, export_id: int, group_id: int, start: bytes, end: bytes) -> None:
         """Note of which span it is."""
-        self._safety.dumps.add((group, self._disk.marks.get(group, (0, b""))[0], first, last))
-        super().dump(ticket, group, first, last)
+        self._safety.snapshot_exports.add((group_id, self._disk.replica_states.get(group_id, (0, b""))[0], start, end))
+        super().export_snapshot(export_id, group_id, start, end)
 
     def restore(
-        self, group: int, index: int, mark: bytes, first: bytes, last: bytes, chunks: Sequence[bytes],
-        gone: Sequence[tuple[int, bytes]] = (),
+        self, group_id: int, index: int, replica_state: bytes, start: bytes, end: bytes, chunks: Sequence[bytes],
+        tombstones: Sequence[tuple[int, bytes]] = (),
     ) -> None:  # fmt: skip
         """The group goes on from a snapshot; `gone` were merged into it before that was taken, and end here."""
-        for each in (group, *(number for number, _ in gone)):
-            self._at.pop(each, None)
+        for each in (group_id, *(group_id for group_id, _ in tombstones)):
+            self._applied_index.pop(each, None)
             self._frozen.pop(each, None)
-        self._at[group] = index
-        self._gone.update((number, read_tombstone(tombstone)) for number, tombstone in gone)
-        super().restore(group, index, mark, first, last, chunks, gone)
+        self._applied_index[group_id] = index
+        self._tombstones.update((group_id, decode_tombstone(tombstone)) for group_id, tombstone in tombstones)
+        super().restore(group_id, index, replica_state, start, end, chunks, tombstones)
 
-    def forget(self, group: int, tombstone: bytes, span: tuple[bytes, bytes] | None) -> None:
+    def destroy_group(self, group_id: int, tombstone: bytes, span: tuple[bytes, bytes] | None) -> None:
         """The group is gone from this node; another replica of it may come. Its rows stay if it was merged."""
-        self._at.pop(group, None)
-        self._frozen.pop(group, None)
-        self._gone[group] = read_tombstone(tombstone)
+        self._applied_index.pop(group_id, None)
+        self._frozen.pop(group_id, None)
+        self._tombstones[group_id] = decode_tombstone(tombstone)
         if span is None:
-            self._safety.note_merged(self._node, group)
-        super().forget(group, tombstone, span)
+            self._safety.on_group_merged(self._node, group_id)
+        super().destroy_group(group_id, tombstone, span)
 
 
-class WatchedJournal(MemoryJournal):
+class CheckedLogStore(MemoryLogStore):
     """A `MemoryJournal` that tells `Safety` of every record before it is written."""
 
-    def __init__(self, node: int, safety: Safety, disk: Disk, later: Later, delay: Delay) -> None:
-        super().__init__(disk, later, delay)
+    def __init__(
+        self, node: int, safety: RaftSafetyChecker, disk: SimDisk, schedule: ScheduleEvent, latency: DiskLatency
+    ) -> None:
+        super().__init__(disk, schedule, latency)
         self._node = node
         self._safety = safety
-        self._written: dict[int, Written] = {}
+        self._submitted_logs: dict[int, SubmittedLog] = {}
 
-    def written(self, group: int) -> Written:
+    def submitted_log(self, group_id: int) -> SubmittedLog:
         """A group's log as of all that was submitted."""
-        return self._written.get(group) or Written(self._disk.logs.get(group) or Recovered())
+        return self._submitted_logs.get(group_id) or SubmittedLog(self._disk.logs.get(group_id) or RecoveredLog())
 
-    def submit(self, record: Record) -> None:
+    def submit(self, record: LogRecord) -> None:
         """Compare, then write."""
-        known = self._written
+        known = self._submitted_logs
         for each in record.groups:
-            if each.gone:
-                known.pop(each.group, None)
+            if each.destroyed:
+                known.pop(each.group_id, None)
                 continue
-            if each.group not in known:
-                known[each.group] = self.written(each.group)
-            self._safety.note_record(self._node, known[each.group], each)
+            if each.group_id not in known:
+                known[each.group_id] = self.submitted_log(each.group_id)
+            self._safety.on_log_write(self._node, known[each.group_id], each)
         super().submit(record)
 
 
-def _held(group: Any, state: MemoryState) -> tuple[Any, ...]:
+def _replica_contents(replica: Any, state: MemoryStateStore) -> tuple[Any, ...]:
     """The rows, the members, and what the machine's mark says, but for the size, which is only about right."""
-    machine = group.machine
-    rows = state.held(*machine.span())
-    if isinstance(machine, RangeMachine):
-        bounds = machine.start, machine.end, machine.span_version, machine.closed, machine.safe
-        return rows, group.configuration, *bounds, machine.frozen, machine.ended, machine.absorbed
-    return rows, group.configuration, machine.mark()
+    machine = replica.machine
+    rows = state.span_contents(*machine.span())
+    if isinstance(machine, RangeStateMachine):
+        bounds = machine.start, machine.end, machine.range_version, machine.min_start_ts, machine.safe_point
+        return (
+            rows,
+            replica.configuration,
+            *bounds,
+            machine.frozen_merge_id,
+            machine.finished_merge_id,
+            machine.committed_merge_id,
+        )
+    return rows, replica.configuration, machine.encode_state()

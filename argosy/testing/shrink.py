@@ -9,37 +9,37 @@ from itertools import pairwise
 
 
 def shrink(
-    places: Sequence[int], fails: Callable[[tuple[int, ...]], bool], over: Callable[[], bool]
+    indexes: Sequence[int], fails: Callable[[tuple[int, ...]], bool], out_of_time: Callable[[], bool]
 ) -> tuple[int, ...]:
     """The least part of `places` found with which it still fails; all of them if none is less.
 
     `fails` is one run with this part only. Once `over` says so, the least part found so far stands. Unless it did,
     no single place of the result can be left out.
     """
-    left = tuple(places)
-    if left and not over() and fails(()):
+    remaining = tuple(indexes)
+    if remaining and not out_of_time() and fails(()):
         return ()
-    pieces = 2
-    while len(left) > 1 and not over():
-        smaller = _without_a_piece(left, pieces, fails, over)
+    chunks = 2
+    while len(remaining) > 1 and not out_of_time():
+        smaller = _try_removing_chunk(remaining, chunks, fails, out_of_time)
         if smaller is not None:
-            pieces = max(2, min(pieces - 1, len(smaller)))
-            left = smaller
-        elif pieces >= len(left):
+            chunks = max(2, min(chunks - 1, len(smaller)))
+            remaining = smaller
+        elif chunks >= len(remaining):
             break
         else:
-            pieces = min(2 * pieces, len(left))
-    return left
+            chunks = min(2 * chunks, len(remaining))
+    return remaining
 
 
-def _without_a_piece(
-    left: tuple[int, ...], pieces: int, fails: Callable[[tuple[int, ...]], bool], over: Callable[[], bool]
+def _try_removing_chunk(
+    remaining: tuple[int, ...], chunks: int, fails: Callable[[tuple[int, ...]], bool], out_of_time: Callable[[], bool]
 ) -> tuple[int, ...] | None:
     """What is left without one of so many pieces, if it still fails; late faults are left out first."""
-    borders = [len(left) * number // pieces for number in range(pieces + 1)]
-    for start, end in reversed(list(pairwise(borders))):
-        rest = left[:start] + left[end:]
-        if over():
+    boundaries = [len(remaining) * number // chunks for number in range(chunks + 1)]
+    for start, end in reversed(list(pairwise(boundaries))):
+        rest = remaining[:start] + remaining[end:]
+        if out_of_time():
             return None
         if fails(rest):
             return rest

@@ -10,88 +10,90 @@ from collections.abc import Callable, Container
 from random import Random
 from typing import Any
 
-from argosy.assembly import assemble, beginning
+from argosy.assembly import bootstrap_data, build_store
 from argosy.testing.aftermath import (
-    COLLECTION_SECONDS,
-    RECOVERY_SECONDS,
-    check_collected,
-    check_members,
-    check_quiet,
-    collect_everything,
-    fall_asleep,
-    write_everywhere,
+    GC_TIMEOUT_SECONDS,
+    RECOVERY_TIMEOUT_SECONDS,
+    check_garbage_collected,
+    check_queues_drained,
+    check_replicas_caught_up,
+    run_full_gc,
+    wait_for_quiescence,
+    write_to_every_range,
 )
-from argosy.testing.cluster import Cluster, NodeStation
-from argosy.testing.faults import Fault, schedule
-from argosy.testing.grounds import Grounds
+from argosy.testing.cluster import SimCluster, SimNode
+from argosy.testing.faults import Fault, generate_schedule
+from argosy.testing.grounds import PreconditionChecker
 from argosy.testing.linear import Violation
-from argosy.testing.members import Members
+from argosy.testing.members import MembershipAdmin
 from argosy.testing.nemesis import Nemesis
-from argosy.testing.orders import Orders
-from argosy.testing.promises import Promises, WatchedHost
+from argosy.testing.orders import AdminOperations
+from argosy.testing.promises import DurabilityLeaseChecker, ObservedStore
 from argosy.testing.queues import check_bounds
-from argosy.testing.ways import draw_ways
+from argosy.testing.ways import random_link_model
 from argosy.testing.workloads import WORKLOADS, Workload
-from argosy.testing.world import CLOCK_RATE_ERROR_WILD, Station, World
+from argosy.testing.world import CLOCK_RATE_ERROR_WILD, SimProcess, SimWorld
 from node import wire  # noqa: F401  (registers what Raft says with the codec)
-from node.config import ENTRIES_PER_APPEND_MAX, LOG_KEPT_ENTRIES, Settings
-from node.drivers.collector import MIDDLE_ROUNDS, OLD_ROUNDS, YOUNG_OBJECTS
-from node.flow import Flow, Sleep
-from node.host import Host
-from node.ports import Hello, Identity
-from ranges.placement.messages import SplitRange
-from txn.aging import Aging
+from node.config import ENTRIES_PER_APPEND_MAX, LOG_RETAINED_ENTRIES, NodeSettings
+from node.drivers.collector import GEN0_THRESHOLD, GEN1_THRESHOLD, GEN2_THRESHOLD
+from node.flow import Coro, Sleep
+from node.host import Store
+from node.ports import Hello, NodeIdentity
+from ranges.placement.messages import AdminSplit
+from txn.aging import SafePointTracker
 from txn.client import Client
-from txn.collection import Collection
-from txn.config import PATIENCE_SECONDS, Retention
-from txn.database import Database
-from txn.settling import Settling
+from txn.collection import GcWorker
+from txn.config import TXN_LIVENESS_SECONDS, Retention
+from txn.database import KvDatabase
+from txn.settling import IntentResolver
 
-CLUSTER = b"simulated world."
+CLUSTER_ID = b"simulated world."
 THINK_SECONDS = (0.15, 0.15, 0.03)  # between two operations of one client, on average; short in some runs
 DEADLINE_SECONDS = (1.0, 3.0, 10.0)  # of a client's operations: short ones end more often in an unknown outcome
-NEAREST_SHARE = 0.3  # of the clients, who read from the nearest replica
+FOLLOWER_READ_PROBABILITY = 0.3  # of the clients, who read from the nearest replica
 APPLY_LATER_BYTES = (0, 2048)
-LOG_KEPT = (LOG_KEPT_ENTRIES, LOG_KEPT_ENTRIES, 20)  # with few, who was away for a moment needs a snapshot
-SETTLER_SECONDS = (PATIENCE_SECONDS, PATIENCE_SECONDS, 0.01)  # with less, who meets an intent bars what is under way
-WANDERING_SHARE = 0.2  # of the runs, in which nodes come back at other addresses
-FORGETFUL_SHARE = 0.25  # of the runs, in which who thinks for long comes too late
-FORGETFUL = Retention(0.3, 0.25)
+# with few, who was away for a moment needs a snapshot
+LOG_RETENTION_ENTRIES = (LOG_RETAINED_ENTRIES, LOG_RETAINED_ENTRIES, 20)
+# with less, who meets an intent bars what is under way
+INTENT_WAIT_SECONDS = (TXN_LIVENESS_SECONDS, TXN_LIVENESS_SECONDS, 0.01)
+ADDRESS_CHANGE_PROBABILITY = 0.2  # of the runs, in which nodes come back at other addresses
+SHORT_RETENTION_PROBABILITY = 0.25  # of the runs, in which who thinks for long comes too late
+SHORT_RETENTION = Retention(0.3, 0.25)
 ENTRIES_PER_APPEND = (ENTRIES_PER_APPEND_MAX, ENTRIES_PER_APPEND_MAX, 2)  # with few, one catches up in many steps
 SCRUB_SECONDS = (3600.0, 3600.0, 7.0)  # With the short period, replicas are compared while faults happen.
 ELECTION_SECONDS = (0.25, 0.6)  # the least election timeout: a short one has promises put to the test
-FORM_SECONDS = 60.0  # until all nodes are members, at most
-CALM_SECONDS = 90.0  # until everybody has been answered and the last look has been taken, at most
-FIRST_SPLITS_MAX = 3
-LOOK_SECONDS = 5.0  # between two looks at how much waits in the nodes
+BOOTSTRAP_TIMEOUT_SECONDS = 60.0  # until all nodes are members, at most
+FINISH_TIMEOUT_SECONDS = 90.0  # until everybody has been answered and the last look has been taken, at most
+INITIAL_SPLITS_MAX = 3
+QUEUE_CHECK_SECONDS = 5.0  # between two looks at how much waits in the nodes
 
-MakeWorkload = Callable[[Random, Callable[[], float]], Workload]
+WorkloadFactory = Callable[[Random, Callable[[], float]], Workload]
 
 
-class ClientStation(Station):
+class SimClient(SimProcess):
     """A client of the cluster: flows over links of the world."""
 
-    def __init__(self, world: World, name: str, seeds: list[str]) -> None:
+    def __init__(self, world: SimWorld, name: str, seeds: list[str]) -> None:
         super().__init__(world, name)
-        self.client = Client(seeds, Random(world.chance.random()).random, CLUSTER)
-        nearest = Random(f"{name} of {world.seed}").random() < NEAREST_SHARE
-        self.database = Database(self.client.router, seconds=world.chance.choice(DEADLINE_SECONDS), nearest=nearest)
+        self.client = Client(seeds, Random(world.rng.random()).random, CLUSTER_ID)
+        nearest = Random(f"{name} of {world.seed}").random() < FOLLOWER_READ_PROBABILITY
+        self.database = KvDatabase(self.client.router, timeout=world.rng.choice(DEADLINE_SECONDS), nearest=nearest)
         self.start(self.client)
 
     def hello(self) -> Hello:
         """The client knows."""
         return self.client.hello()
 
-    def run(self, flow: Flow[Any], done: Callable[[Any], None] = lambda result: None) -> None:
+    def spawn(self, coroutine: Coro[Any], on_done: Callable[[Any], None] = lambda result: None) -> None:
         """Run a flow from the next step on; an exception that it raises ends the simulation."""
 
         def ended(result: Any, error: BaseException | None) -> None:
             if error is not None:
                 raise error
-            done(result)
+            on_done(result)
 
-        self.client.start(flow, ended)
-        self.ask()
+        self.client.start_task(coroutine, ended)
+        self.request_step()
 
 
 class Simulation:
@@ -103,7 +105,7 @@ class Simulation:
     def __init__(
         self,
         seed: int,
-        workload: str | MakeWorkload = "bank",
+        workload: str | WorkloadFactory = "bank",
         seconds: float = 30.0,
         nodes: int = 0,
         clients: int = 4,
@@ -118,44 +120,47 @@ class Simulation:
         `wild_clocks`: their rates differ by more than nodes are told, so only Raft's own safety is checked, not what
         clients saw, nor leases. `files`: nodes keep real ones (files.py). Without `leases` it is plain Raft:
         each read takes a round, leaders check their quorum, and no group sleeps."""
-        self.world = World(seed)
+        self.world = SimWorld(seed)
         self._wild_clocks = wild_clocks
-        told = 2 * self.world.rate_error
+        configured_rate_error = 2 * self.world.clock_rate_error
         if wild_clocks:
-            self.world.rate_error = CLOCK_RATE_ERROR_WILD
-        chance = self.world.chance
+            self.world.clock_rate_error = CLOCK_RATE_ERROR_WILD
+        rng = self.world.rng
         self.seconds = seconds
-        self.cluster = Cluster(self.world, self._build)
-        self.promises = Promises(self.cluster, leases=not wild_clocks)
-        self.cluster.checks.append(self.promises.stepped)
-        self.cluster.wanders = Random(f"homes of {seed}").random() < WANDERING_SHARE
-        self.settings = _settings(chance, told, seed, leases)
-        self._patience = Random(f"patience of {seed}").choice(SETTLER_SECONDS)
-        for _ in range(nodes or chance.choice((3, 3, 4, 5))):
-            self.cluster.add()
-        self.world.network.ways, self.world.network.encode = draw_ways(seed), chance.random() < 0.1
+        self.cluster = SimCluster(self.world, self._build_store)
+        self.durability_checker = DurabilityLeaseChecker(self.cluster, check_leases=not wild_clocks)
+        self.cluster.leader_observers.append(self.durability_checker.after_step)
+        self.cluster.changes_addresses = Random(f"homes of {seed}").random() < ADDRESS_CHANGE_PROBABILITY
+        self.settings = _random_settings(rng, configured_rate_error, seed, leases)
+        self._intent_wait_seconds = Random(f"patience of {seed}").choice(INTENT_WAIT_SECONDS)
+        for _ in range(nodes or rng.choice((3, 3, 4, 5))):
+            self.cluster.add_node()
+        self.world.network.link_model, self.world.network.encode_payloads = random_link_model(seed), rng.random() < 0.1
         make = WORKLOADS[workload] if isinstance(workload, str) else workload
-        self.workload: Workload = make(Random(chance.random()), lambda: self.world.now)
+        self.workload: Workload = make(Random(rng.random()), lambda: self.world.now)
         seeds = [node.address for node in self.cluster.nodes]
-        self.operator = ClientStation(self.world, "operator", seeds)
-        hand = self.cluster, self.operator.run, self.operator.client.router
-        self.members = Members(*hand, may_be_eager=not ranges)
-        self.orders = Orders(*hand, self.members, self.workload)
-        self.clients = [ClientStation(self.world, f"c{number}", seeds) for number in range(1, clients + 1)]
-        self.cluster.guests = [station.name for station in (self.operator, *self.clients)]
-        kept = [fault for fault in schedule(seed, seconds) if faults is None or fault.place in faults]
-        self.nemesis = Nemesis(self.cluster, self._with_files(kept) if files else kept)
+        self.admin_client = SimClient(self.world, "operator", seeds)
+        admin_args = self.cluster, self.admin_client.spawn, self.admin_client.client.router
+        self.membership = MembershipAdmin(*admin_args, allow_eager=not ranges)
+        self.admin_operations = AdminOperations(*admin_args, self.membership, self.workload)
+        self.clients = [SimClient(self.world, f"c{number}", seeds) for number in range(1, clients + 1)]
+        self.cluster.client_names = [process.name for process in (self.admin_client, *self.clients)]
+        selected_faults = [
+            fault for fault in generate_schedule(seed, seconds) if faults is None or fault.index in faults
+        ]
+        self.nemesis = Nemesis(self.cluster, self._enable_real_files(selected_faults) if files else selected_faults)
         self.recovery_seconds = 0.0  # from the last fault until every range had taken a write
-        self._ranges, self._think_seconds = ranges, Random(f"think of {seed}").choice(THINK_SECONDS)
-        self._working = 0
-        self._grounds: Grounds | None = None  # in a run with tame clocks; then all answers are remembered, too
+        self._initial_ranges, self._think_seconds = ranges, Random(f"think of {seed}").choice(THINK_SECONDS)
+        self._active_clients = 0
+        # in a run with tame clocks; then all answers are remembered, too
+        self._precondition_checker: PreconditionChecker | None = None
 
     # -- the run ---------------------------------------------------------------------------------------------------
 
     def run(self) -> "Simulation":
         """From the first node to the last check."""
         before = gc.get_threshold()
-        gc.set_threshold(YOUNG_OBJECTS, MIDDLE_ROUNDS, OLD_ROUNDS)  # as on a real node
+        gc.set_threshold(GEN0_THRESHOLD, GEN1_THRESHOLD, GEN2_THRESHOLD)  # as on a real node
         try:
             self._run()
         finally:
@@ -165,51 +170,57 @@ class Simulation:
         return self
 
     def _run(self) -> None:
-        self._grounds = None if self._wild_clocks else Grounds(self.cluster)
-        self.form()
-        self._look()
-        self._split()
-        self.nemesis.begin()
-        self._wait("the first rows", FORM_SECONDS, self.workload.prepare(self.operator.database))
+        self._precondition_checker = None if self._wild_clocks else PreconditionChecker(self.cluster)
+        self.bootstrap()
+        self._check_queue_bounds()
+        self._create_initial_ranges()
+        self.nemesis.start()
+        self._run_until_done(
+            "the first rows", BOOTSTRAP_TIMEOUT_SECONDS, self.workload.prepare(self.admin_client.database)
+        )
         end = self.world.now + self.seconds
-        router = self.operator.client.router
-        if Random(f"retention of {self.world.seed}").random() < FORGETFUL_SHARE:
-            collection = Collection(router, Settling(router))
-            aging = Aging(router, collection, FORGETFUL, lambda: self.world.now)
-            self.operator.run(aging.run(lambda: self.world.now < end))
-        for number, station in enumerate(self.clients * self.workload.callers):
-            self._working += 1
-            station.run(self._work(number, station.database, end), self._stopped)
+        router = self.admin_client.client.router
+        if Random(f"retention of {self.world.seed}").random() < SHORT_RETENTION_PROBABILITY:
+            collection = GcWorker(router, IntentResolver(router))
+            aging = SafePointTracker(router, collection, SHORT_RETENTION, lambda: self.world.now)
+            self.admin_client.spawn(aging.run(lambda: self.world.now < end))
+        for number, process in enumerate(self.clients * self.workload.concurrency):
+            self._active_clients += 1
+            process.spawn(self._client_loop(number, process.database, end), self._on_client_done)
         self.world.run(self.seconds)
-        self.nemesis.end()
+        self.nemesis.stop()
         if self._wild_clocks:  # no progress is promised among such clocks
             for node in self.cluster.nodes:
-                node.run_clock(1.0)
+                node.set_clock_rate(1.0)
         healed = self.world.now
-        self.operator.run(self.members.take_back())
-        self._wait("a write to every range", RECOVERY_SECONDS, write_everywhere(router, self.operator.database))
+        self.admin_client.spawn(self.membership.undo_node_operations())
+        self._run_until_done(
+            "a write to every range", RECOVERY_TIMEOUT_SECONDS, write_to_every_range(router, self.admin_client.database)
+        )
         self.recovery_seconds = self.world.now - healed
-        if not self.world.run(CALM_SECONDS, lambda: not self._working):
-            raise Violation(f"{self._working} clients are still waiting {CALM_SECONDS} s after the last fault")
-        self._wait("the last look", CALM_SECONDS, self.workload.finish(self.operator.database))
-        self.cluster.compare()
+        if not self.world.run(FINISH_TIMEOUT_SECONDS, lambda: not self._active_clients):
+            raise Violation(
+                f"{self._active_clients} clients are still waiting {FINISH_TIMEOUT_SECONDS} s after the last fault"
+            )
+        self._run_until_done("the last look", FINISH_TIMEOUT_SECONDS, self.workload.finish(self.admin_client.database))
+        self.cluster.compare_replicas()
         if not self._wild_clocks:
             self.workload.check()
-        until = self._wait("a collection of everything", COLLECTION_SECONDS, collect_everything(router))
-        fall_asleep(self.world)
-        check_members(self.cluster.nodes, self.world.run)
-        check_quiet(self.cluster.nodes, self.world.run)
-        check_collected(self.cluster.nodes, until)
-        self.cluster.compare()
-        if self._grounds is not None:
-            self.cluster.safety.timeline.check()
+        until = self._run_until_done("a collection of everything", GC_TIMEOUT_SECONDS, run_full_gc(router))
+        wait_for_quiescence(self.world)
+        check_replicas_caught_up(self.cluster.nodes, self.world.run)
+        check_queues_drained(self.cluster.nodes, self.world.run)
+        check_garbage_collected(self.cluster.nodes, until)
+        self.cluster.compare_replicas()
+        if self._precondition_checker is not None:
+            self.cluster.safety.mvcc_model.check()
 
-    def _look(self) -> None:
+    def _check_queue_bounds(self) -> None:
         """Nothing grows beyond its bounds."""
         for node in self.cluster.nodes:
             if node.up:
                 check_bounds(node)
-        self.world.after(LOOK_SECONDS, self._look)
+        self.world.call_later(QUEUE_CHECK_SECONDS, self._check_queue_bounds)
 
     def totals(self) -> dict[str, int]:
         """What happened, in numbers; equal for two runs of one seed."""
@@ -218,98 +229,102 @@ class Simulation:
             "nodes": len(self.cluster.nodes),
             "milliseconds": int(self.world.now * 1000),
             "recovery": int(self.recovery_seconds * 1000),
-            "steps": sum(node.turns.steps for node in self.cluster.nodes),
-            "frames": self.world.network.frames,
+            "steps": sum(node.stepper.steps for node in self.cluster.nodes),
+            "frames": self.world.network.frames_sent,
             "faults": sum(self.nemesis.counts.values()),
             "elections": len(safety.leaders),
-            "starts": sum(node.starts for node in self.cluster.nodes),
-            "comparisons": safety.compared,
-            "intents": safety.intents,
-            "settled": safety.settled,
-            "barred": safety.barred,
+            "starts": sum(node.start_count for node in self.cluster.nodes),
+            "comparisons": safety.comparisons,
+            "intents": safety.intents_written,
+            "settled": safety.intents_resolved,
+            "barred": safety.rollbacks_written,
             **(self.cluster.files.totals() if self.cluster.files is not None else {}),
-            **dict(sorted(self.orders.counts.items())),
+            **dict(sorted(self.admin_operations.counts.items())),
             **dict(sorted(self.workload.outcomes.items())),
         }
 
-    def _work(self, number: int, database: Database, end: float) -> Flow[None]:
-        chance = self.world.chance
+    def _client_loop(self, client_id: int, database: KvDatabase, end: float) -> Coro[None]:
+        rng = self.world.rng
         while self.world.now < end:
-            yield from self.workload.step(number, database)
-            if self.workload.rests:
-                yield Sleep(chance.expovariate(1 / self._think_seconds))
+            yield from self.workload.step(client_id, database)
+            if self.workload.has_think_time:
+                yield Sleep(rng.expovariate(1 / self._think_seconds))
 
-    def _stopped(self, _: Any) -> None:
-        self._working -= 1
+    def _on_client_done(self, _: Any) -> None:
+        self._active_clients -= 1
 
-    def _wait(self, what: str, seconds: float, flow: Flow[Any]) -> Any:
+    def _run_until_done(self, description: str, seconds: float, coroutine: Coro[Any]) -> Any:
         """Run a flow of the operator's to its end."""
         results: list[Any] = []
-        self.operator.run(flow, results.append)
+        self.admin_client.spawn(coroutine, results.append)
         if not self.world.run(seconds, lambda: bool(results)):
-            raise Violation(f"{what} did not come within {seconds} s")
+            raise Violation(f"{description} did not come within {seconds} s")
         return results[0]
 
     # -- nodes -----------------------------------------------------------------------------------------------------
 
-    def form(self) -> None:
+    def bootstrap(self) -> None:
         """The first node begins the cluster, the others join it."""
         first, *others = self.cluster.nodes
-        start = beginning(CLUSTER, first.address, self.members.rules)
-        for head, tail, value in start.rows:
-            first.disk.put(head, tail, value)
-        first.disk.marks.update(start.marks)
+        start = bootstrap_data(CLUSTER_ID, first.address, self.membership.cluster_settings)
+        for prefix, suffix, value in start.rows:
+            first.disk.put(prefix, suffix, value)
+        first.disk.replica_states.update(start.replica_states)
         first.restart()
         for node in others:
-            self._wait(f"{node} as a member", FORM_SECONDS, self.members.join(node))
+            self._run_until_done(f"{node} as a member", BOOTSTRAP_TIMEOUT_SECONDS, self.membership.join(node))
 
-    def _split(self) -> None:
+    def _create_initial_ranges(self) -> None:
         """The first ranges: as many as are wanted, or as come of some orders."""
-        if not self._ranges:
-            for _ in range(self.world.chance.randint(0, FIRST_SPLITS_MAX)):
-                self.cluster.orders["split"](self.world.chance)
-        for number in range(1, self._ranges):
-            key = self.workload.keys[number * len(self.workload.keys) // self._ranges]
-            self._wait("a split", FORM_SECONDS, self.orders.insist(SplitRange(self.workload.space + key)))
+        if not self._initial_ranges:
+            for _ in range(self.world.rng.randint(0, INITIAL_SPLITS_MAX)):
+                self.cluster.admin_operations["split"](self.world.rng)
+        for number in range(1, self._initial_ranges):
+            key = self.workload.keys[number * len(self.workload.keys) // self._initial_ranges]
+            self._run_until_done(
+                "a split",
+                BOOTSTRAP_TIMEOUT_SECONDS,
+                self.admin_operations.send_until_done(AdminSplit(self.workload.keyspace + key)),
+            )
 
-    def _build(self, node: NodeStation) -> Host:
+    def _build_store(self, node: SimNode) -> Store:
         first = self.cluster.nodes[0]
-        host = assemble(
-            Identity(CLUSTER, node.node, node.life, node.address),
-            node.journal,
-            node.state,
-            Random(self.world.chance.random()).random,
+        store = build_store(
+            NodeIdentity(CLUSTER_ID, node.node, node.incarnation, node.address),
+            node.log_store,
+            node.state_store,
+            Random(self.world.rng.random()).random,
             self.settings,
             node.clock,
             lambda: self.world.now,
-            node.kept or ((first.node, first.address),),
-            node.keep,
-            patience=self._patience,
-            cold_seconds=self.members.cold_seconds,
-            make=WatchedHost,
+            node.saved_routes or ((first.node, first.address),),
+            node.save_routes,
+            intent_timeout=self._intent_wait_seconds,
+            cold_seconds=self.membership.cold_seconds,
+            store_class=ObservedStore,
         )
-        self.promises.watch(node, host)
-        if self._grounds is not None:
-            self.cluster.safety.timeline.watch(host)
-            self._grounds.watch(node, host)
-        return host
+        self.durability_checker.attach(node, store)
+        if self._precondition_checker is not None:
+            self.cluster.safety.mvcc_model.attach(store)
+            self._precondition_checker.attach(node, store)
+        return store
 
-    def _with_files(self, faults: list[Fault]) -> list[Fault]:
+    def _enable_real_files(self, faults: list[Fault]) -> list[Fault]:
         """Give the nodes real files; the faults that these can take."""
-        from argosy.testing.files import LEFT_OUT, Files
+        from argosy.testing.files import UNSUPPORTED_FAULTS, RealFiles
 
-        self.cluster.files = Files(self.world.seed)
-        return [fault for fault in faults if fault.name not in LEFT_OUT]
+        self.cluster.files = RealFiles(self.world.seed)
+        return [fault for fault in faults if fault.name not in UNSUPPORTED_FAULTS]
 
 
-def _settings(chance: Random, clock_rate_error: float, seed: int, leases: bool) -> Settings:
+def _random_settings(rng: Random, clock_rate_error: float, seed: int, leases: bool) -> NodeSettings:
     limits = Random(f"limits of {seed}")
-    return Settings(
-        election_seconds_min=chance.choice(ELECTION_SECONDS),
+    return NodeSettings(
+        election_seconds_min=rng.choice(ELECTION_SECONDS),
         clock_rate_error=clock_rate_error,
         leases=leases,
-        apply_later_bytes=APPLY_LATER_BYTES[seed % 2],
+        deferred_apply_bytes=APPLY_LATER_BYTES[seed % 2],
         entries_per_append_max=limits.choice(ENTRIES_PER_APPEND),
-        log_kept_entries=limits.choice(LOG_KEPT),
+        log_retained_entries=limits.choice(LOG_RETENTION_ENTRIES),
         scrub_seconds=limits.choice(SCRUB_SECONDS),
     )

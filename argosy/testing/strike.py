@@ -8,35 +8,35 @@ from random import Random
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from argosy.testing.cluster import Cluster, NodeStation
+    from argosy.testing.cluster import SimCluster, SimNode
 
 
-class Strike:
+class FaultContext:
     """One fault under way."""
 
-    def __init__(self, cluster: "Cluster", chance: Random, over: Callable[[], bool]) -> None:
+    def __init__(self, cluster: "SimCluster", rng: Random, is_stopped: Callable[[], bool]) -> None:
         self.cluster = cluster
         self.network = cluster.world.network
-        self.chance = chance
-        self._over = over
+        self.rng = rng
+        self._is_stopped = is_stopped
 
-    def after(self, span: tuple[float, float], act: Callable[[], None]) -> float:
+    def after(self, delay_range: tuple[float, float], action: Callable[[], None]) -> float:
         """Run something after some seconds of this span, unless all is calm by then; how many seconds."""
-        seconds = self.chance.uniform(*span)
-        self.cluster.world.after(seconds, lambda: None if self._over() else act())
+        seconds = self.rng.uniform(*delay_range)
+        self.cluster.world.call_later(seconds, lambda: None if self._is_stopped() else action())
         return seconds
 
-    def running(self) -> "NodeStation | None":
+    def pick_running_node(self) -> "SimNode | None":
         """A node that runs."""
         up = [each for each in self.cluster.nodes if each.up]
-        return self.chance.choice(up) if up else None
+        return self.rng.choice(up) if up else None
 
-    def victim(self, left_min: int) -> "NodeStation | None":
+    def pick_expendable_node(self, min_survivors: int) -> "SimNode | None":
         """A running node whose disk may be lost for ever; so many others live on."""
-        fit = [each for each in self.cluster.nodes if each.up and not each.doomed]
-        fit = [each for each in fit if self.cluster.may_lose(each, left_min)]
-        return self.chance.choice(fit) if fit else None
+        candidates = [each for each in self.cluster.nodes if each.up and not each.has_latent_corruption]
+        candidates = [each for each in candidates if self.cluster.can_lose_node(each, min_survivors)]
+        return self.rng.choice(candidates) if candidates else None
 
     def node_names(self) -> list[str]:
         """Of all nodes that are not dead."""
-        return [each.name for each in self.cluster.living()]
+        return [each.name for each in self.cluster.live_nodes()]

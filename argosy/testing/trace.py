@@ -13,30 +13,38 @@ read. Does not own what happens. Read next: argosy/testing/simulation.py.
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
-from argosy.testing.cluster import Cluster, NodeStation
-from argosy.testing.network import ASTRAY, EMPTIED, LOST, SEVERED, STRAGGLING, TWICE, UNHEARD
+from argosy.testing.cluster import SimCluster, SimNode
+from argosy.testing.network import (
+    DROPPED,
+    DUPLICATED,
+    ENTRIES_DROPPED,
+    REORDERED,
+    RESET_BEFORE_REPLY,
+    RPC_DELAYED,
+    SUPPORT_DROPPED,
+)
 from argosy.testing.simulation import Simulation
-from argosy.testing.world import Station
+from argosy.testing.world import SimProcess
 from node.codec import Message, decode
-from node.ports import Frame, Kind
-from node.raft.line import Line
+from node.ports import Frame, FrameKind
+from node.raft.line import TraceFormat
 from node.raft.messages import Role
-from node.wire import unpack_row
-from ranges.config import ID_BYTES
-from ranges.keys import USER
+from node.wire import decode_raft_row
+from ranges.config import TXN_ID_BYTES
+from ranges.keys import USER_SPACE
 
-TEXT_MAX = 40  # of one bytes value
-ROWS_MAX = 8  # of one tuple
-FATES = {
-    **dict.fromkeys((LOST, UNHEARD), "is lost"),
-    **dict.fromkeys((ASTRAY, STRAGGLING), "comes late, and out of order"),
-    SEVERED: "is lost, and its link breaks",
-    TWICE: "comes twice",
-    EMPTIED: "loses its entries, if it has any",
+TEXT_CHARS_MAX = 40  # of one bytes value
+ITEMS_MAX = 8  # of one tuple
+FRAME_FAULT_DESCRIPTIONS = {
+    **dict.fromkeys((DROPPED, SUPPORT_DROPPED), "is lost"),
+    **dict.fromkeys((REORDERED, RPC_DELAYED), "comes late, and out of order"),
+    RESET_BEFORE_REPLY: "is lost, and its link breaks",
+    DUPLICATED: "comes twice",
+    ENTRIES_DROPPED: "loses its entries, if it has any",
 }
 
 
-def trace(simulation: Simulation, write: Callable[[str], None], frames: bool = True) -> None:
+def enable_trace(simulation: Simulation, write: Callable[[str], None], frames: bool = True) -> None:
     """From now on write every event of the cluster, and every message if `frames`."""
     world = simulation.world
     roles: dict[tuple[str, int], str] = {}
@@ -44,90 +52,90 @@ def trace(simulation: Simulation, write: Callable[[str], None], frames: bool = T
     def note(text: str) -> None:
         write(f"{world.now:9.4f} {text}")
 
-    def watch(source: Station, target: Station, frame: Frame) -> None:
-        for line in _lines(frame):
+    def watch(source: SimProcess, target: SimProcess, frame: Frame) -> None:
+        for line in _format_frame(frame):
             note(f"{source.name} → {target.name} {line}")
 
-    def look(station: NodeStation, groups: Sequence[Any]) -> None:
+    def look(process: SimNode, groups: Sequence[Any]) -> None:
         for group in groups:
             role = f"{Role(group.raft.role).name.lower()} t{group.raft.term}"
-            before = roles.get((station.name, group.number), "new")
+            before = roles.get((process.name, group.group_id), "new")
             if role != before:
-                roles[station.name, group.number] = role
-                note(f"{station.name} g{group.number} {before} ⇨ {role}")
+                roles[process.name, group.group_id] = role
+                note(f"{process.name} g{group.group_id} {before} ⇨ {role}")
 
-    simulation.cluster.note = note
-    simulation.cluster.watchers.append(look)
+    simulation.cluster.log = note
+    simulation.cluster.step_observers.append(look)
     if frames:
-        world.network.watch = watch
-        world.network.watch_stray = lambda what: note(f"  that frame {FATES[what]}")
+        world.network.on_frame = watch
+        world.network.on_frame_fault = lambda fault: note(f"  that frame {FRAME_FAULT_DESCRIPTIONS[fault]}")
 
 
-def replicas(cluster: Cluster) -> Iterator[str]:
+def describe_replicas(cluster: SimCluster) -> Iterator[str]:
     """One line for each replica as it is now."""
     for node in cluster.nodes:
         if not node.up:
             yield f"{node.name} is down"
             continue
-        for number, group in sorted(node.host.replicas.groups.items()):
-            raft = group.raft
-            role = f"{Role(raft.role).name.lower()}{' asleep' if raft.asleep else ''}"
-            shown = f"{raft.configuration} vote={raft.vote} leader={raft.leader} commit={raft.commit} last={raft.last}"
-            yield f"{node.name} g{number} replica {group.replica} {role} t{raft.term} {shown} applied={raft.applied}"
+        for group_id, replica in sorted(node.store.replicas.by_group.items()):
+            raft = replica.raft
+            role = f"{Role(raft.role).name.lower()}{' asleep' if raft.quiesced else ''}"
+            shown = f"{raft.configuration} vote={raft.vote} leader={raft.leader} commit={raft.commit} last={raft.last_entry_id}"
+            yield f"{node.name} g{group_id} replica {replica.replica_id} {role} t{raft.term} {shown} applied={raft.applied}"
 
 
-def _lines(frame: Frame) -> Iterator[str]:
+def _format_frame(frame: Frame) -> Iterator[str]:
     payload: Any = frame.payload
     match frame.kind:
-        case Kind.RAFT:
-            for group, source, target, message in map(unpack_row, payload):
+        case FrameKind.RAFT:
+            for group_id, source, target, message in map(decode_raft_row, payload):
                 name, *rest = str(message).split(" ", 1)
-                yield " ".join((name, f"g{group} {source}→{target} t{message.term}", *rest))
-        case Kind.REQUESTS:
-            for copy, group, span, body in payload:
-                name, *rest = show(decode(body)).split(" ", 1)
-                yield " ".join((f"#{copy}", name, f"g{group} v{span}", *rest))
-        case Kind.REPLIES:
-            for copy, body in payload:
-                yield f"#{copy} = {show(decode(body))}"
-        case Kind.SUPPORT:
+                yield " ".join((name, f"g{group_id} {source}→{target} t{message.term}", *rest))
+        case FrameKind.REQUESTS:
+            for request_id, group_id, range_version, body in payload:
+                name, *rest = format_value(decode(body)).split(" ", 1)
+                yield " ".join((f"#{request_id}", name, f"g{group_id} v{range_version}", *rest))
+        case FrameKind.REPLIES:
+            for request_id, body in payload:
+                yield f"#{request_id} = {format_value(decode(body))}"
+        case FrameKind.SUPPORT:
             for body in payload:
-                yield show(decode(body))
-        case Kind.SNAPSHOT:
-            group, source, target, place, rows, _ = payload
-            more = ", the last" if place < 0 else ""
-            yield f"Snapshot g{group} {source}→{target} chunk {place} of {len(rows)} bytes{more}"
+                yield format_value(decode(body))
+        case FrameKind.SNAPSHOT:
+            group_id, source, target, chunk_index, rows, _ = payload
+            more = ", the last" if chunk_index < 0 else ""
+            yield f"Snapshot g{group_id} {source}→{target} chunk {chunk_index} of {len(rows)} bytes{more}"
         case _:
-            yield Kind(frame.kind).name
+            yield FrameKind(frame.kind).name
 
 
-def show(value: Any) -> str:
+def format_value(value: Any) -> str:
     """A value as one reads it: keys as text, names of attempts and other bytes as hex, long ones cut short."""
     if isinstance(value, bytes):
-        return _text(value)
-    if isinstance(value, Line):
+        return _format_bytes(value)
+    if isinstance(value, TraceFormat):
         return str(value)
     if isinstance(value, Message):
-        return " ".join((type(value).__name__, *_fields(value)))
+        return " ".join((type(value).__name__, *_format_fields(value)))
     if isinstance(value, tuple | list):
-        more = (f"… {len(value)} in all",) if len(value) > ROWS_MAX else ()
-        return f"({', '.join((*map(show, value[:ROWS_MAX]), *more))})"
+        more = (f"… {len(value)} in all",) if len(value) > ITEMS_MAX else ()
+        return f"({', '.join((*map(format_value, value[:ITEMS_MAX]), *more))})"
     return f"{value:.4f}" if isinstance(value, float) else str(value)
 
 
-def _fields(value: Any) -> Iterable[str]:
+def _format_fields(value: Any) -> Iterable[str]:
     for name, found in value.as_dict().items():
         if found is True:
             yield name
         elif found is not False and found is not None and found not in ((), b"", ""):
-            inner = show(found)
+            inner = format_value(found)
             yield f"{name}=({inner})" if isinstance(found, Message) else f"{name}={inner}"
 
 
-def _text(value: bytes) -> str:
-    shown = value[1:] if value.startswith(USER) else value
+def _format_bytes(value: bytes) -> str:
+    shown = value[1:] if value.startswith(USER_SPACE) else value
     text = shown.decode("ascii", "replace")
     if not text.isprintable() or not text.isascii():
-        name = len(value) == ID_BYTES  # whose name, and the how manieth (txn/committing.py:Names)
+        name = len(value) == TXN_ID_BYTES  # whose name, and the how manieth (txn/committing.py:TxnIdGenerator)
         text = f"{value[:3].hex()}.{int.from_bytes(value[10:], 'big')}" if name else value.hex()
-    return text if len(text) <= TEXT_MAX else f"{text[: TEXT_MAX - 8]}…{text[-4:]} ({len(value)} bytes)"
+    return text if len(text) <= TEXT_CHARS_MAX else f"{text[: TEXT_CHARS_MAX - 8]}…{text[-4:]} ({len(value)} bytes)"

@@ -12,14 +12,14 @@ from typing import TYPE_CHECKING, Any
 from node.ports import RAFT, Effects, Frame
 
 if TYPE_CHECKING:
-    from argosy.testing.world import Station
+    from argosy.testing.world import SimProcess
 
 STEP_SECONDS = 0.0007  # what one step costs, and so how much gathers for the next one
 ROUNDING_SECONDS = 1e-6
 CLOCK_OFFSET_SECONDS = 1000.0  # clocks begin anywhere below this
 
 
-class Turns:
+class ProcessStepper:
     """The steps of one station.
 
     1. At most one turn counts for what has come: the one at `_turn_at`.
@@ -28,136 +28,137 @@ class Turns:
        moves away before it comes.
     """
 
-    def __init__(self, station: "Station") -> None:
-        self._station = station
-        self._world = world = station.world
+    def __init__(self, process: "SimProcess") -> None:
+        self._process = process
+        self._world = world = process.world
         self.steps = 0
         self._inbox: list[Any] = []
-        self.taken: list[Any] = []  # by the last step
-        self._asked = False
-        self._offset = world.chance.uniform(0, CLOCK_OFFSET_SECONDS)
-        self.rate = 1 + world.chance.uniform(-world.rate_error, world.rate_error)
-        self._free_at = 0.0  # busy with a step, or paused, until then
-        self.message_seconds = 0.0  # what a Raft message costs it, taken or sent: it may get little of its processor
-        self._turn_at = inf
-        self._alarms = [inf]
-        self._wake_at = inf  # what the port said after its last step, by its own clock
-        self._wake = inf  # the same as a moment of the world
+        self.last_events: list[Any] = []  # by the last step
+        self._step_requested = False
+        self._clock_offset = world.rng.uniform(0, CLOCK_OFFSET_SECONDS)
+        self.clock_rate = 1 + world.rng.uniform(-world.clock_rate_error, world.clock_rate_error)
+        self._busy_until = 0.0  # busy with a step, or paused, until then
+        # what a Raft message costs it, taken or sent: it may get little of its processor
+        self.seconds_per_message = 0.0
+        self._next_step_at = inf
+        self._timers = [inf]
+        self._wake_at_local = inf  # what the port said after its last step, by its own clock
+        self._wake_at_world = inf  # the same as a moment of the world
 
     def now(self) -> float:
         """What the station's clock shows."""
-        return self._offset + self.rate * self._world.now
+        return self._clock_offset + self.clock_rate * self._world.now
 
-    def begin(self) -> None:
+    def start(self) -> None:
         """The station starts: nothing counts that came or was planned before."""
         self._inbox = []
-        self._free_at = self._world.now
-        self._turn_at = self._wake_at = self._wake = inf
-        self.ask()
+        self._busy_until = self._world.now
+        self._next_step_at = self._wake_at_local = self._wake_at_world = inf
+        self.request_step()
 
     def pause(self, seconds: float) -> None:
         """It does nothing for a while; what comes meanwhile waits for it."""
-        self._free_at = max(self._free_at, self._world.now + seconds)
+        self._busy_until = max(self._busy_until, self._world.now + seconds)
 
-    def run_clock(self, rate: float) -> None:
+    def set_clock_rate(self, rate: float) -> None:
         """From now on its clock runs at this rate; it goes on from where it is."""
-        self._offset += (self.rate - rate) * self._world.now
-        self.rate = rate
-        if self._station.up:
-            self._plan_wake()
+        self._clock_offset += (self.clock_rate - rate) * self._world.now
+        self.clock_rate = rate
+        if self._process.up:
+            self._schedule_wakeup()
 
     def post(self, event: Any) -> None:
         """Something happened; it is stepped with it as soon as it is free, if it runs."""
         self._inbox.append(event)
-        if self._turn_at == inf:
-            self._plan_turn()
+        if self._next_step_at == inf:
+            self._schedule_step()
 
-    def arrive(self, event: Any) -> None:
+    def deliver(self, event: Any) -> None:
         """`post`, as the last thing that a plan of the world does: the turn needs no plan if it would be the next."""
         self._inbox.append(event)
-        if self._turn_at == inf:
+        if self._next_step_at == inf:
             world = self._world
-            if self._free_at <= world.now < world.plans[0][0]:
+            if self._busy_until <= world.now < world.event_queue[0][0]:
                 self._step(world.now)
             else:
-                self._plan_turn()
+                self._schedule_step()
 
-    def ask(self) -> None:
+    def request_step(self) -> None:
         """Step it as soon as it is free, even if nothing has come."""
-        self._asked = True
-        if self._turn_at == inf:
-            self._plan_turn()
+        self._step_requested = True
+        if self._next_step_at == inf:
+            self._schedule_step()
 
-    def _plan_turn(self) -> None:
+    def _schedule_step(self) -> None:
         """Step it as soon as it is free."""
         world = self._world
-        if self._free_at <= world.now:
-            self._turn_at = world.now
-            world.soon(self._turn)
+        if self._busy_until <= world.now:
+            self._next_step_at = world.now
+            world.call_soon(self._on_step_due)
         else:
-            self._turn_at = moment = self._free_at
-            heappush(world.plans, (moment, next(world.numbers), self._turn, moment))
+            self._next_step_at = when = self._busy_until
+            heappush(world.event_queue, (when, next(world.sequence), self._on_step_due, when))
 
-    def _plan_wake(self) -> None:
+    def _schedule_wakeup(self) -> None:
         """Step it when its clock shows what the port waits for; what rounding leaves over counts as nothing.
 
         That is judged by its own clock, as `_step` does: else one could call it due and the other not, for ever.
         """
-        moment = self._world.now
-        if self._wake_at - (self._offset + self.rate * moment) >= ROUNDING_SECONDS:
-            moment = (self._wake_at - self._offset) / self.rate
-        if moment < self._free_at:
-            moment = self._free_at
-        self._wake = moment
-        if moment < self._alarms[-1]:
-            self._set_alarm(moment)
+        when = self._world.now
+        if self._wake_at_local - (self._clock_offset + self.clock_rate * when) >= ROUNDING_SECONDS:
+            when = (self._wake_at_local - self._clock_offset) / self.clock_rate
+        if when < self._busy_until:
+            when = self._busy_until
+        self._wake_at_world = when
+        if when < self._timers[-1]:
+            self._set_timer(when)
 
-    def _set_alarm(self, moment: float) -> None:
-        self._alarms.append(moment)
-        heappush(self._world.plans, (moment, next(self._world.numbers), self._ring, moment))
+    def _set_timer(self, when: float) -> None:
+        self._timers.append(when)
+        heappush(self._world.event_queue, (when, next(self._world.sequence), self._on_timer, when))
 
-    def _turn(self, now: float) -> None:
+    def _on_step_due(self, now: float) -> None:
         """A plan has come; one of a start that has ended is due no more."""
-        if now == self._turn_at:
-            self._turn_at = inf
+        if now == self._next_step_at:
+            self._next_step_at = inf
             self._step(now)
 
-    def _ring(self, now: float) -> None:
+    def _on_timer(self, now: float) -> None:
         """The earliest alarm has come."""
-        self._alarms.pop()
-        if self._wake <= now:
+        self._timers.pop()
+        if self._wake_at_world <= now:
             self._step(now)
-        elif self._wake < self._alarms[-1]:
-            self._set_alarm(self._wake)
+        elif self._wake_at_world < self._timers[-1]:
+            self._set_timer(self._wake_at_world)
 
     def _step(self, now: float) -> None:
-        station = self._station
-        port = station.port
+        process = self._process
+        port = process.port
         if port is None:
             return
-        if self._free_at > now:
-            if self._turn_at == inf:
-                self._plan_turn()
+        if self._busy_until > now:
+            if self._next_step_at == inf:
+                self._schedule_step()
             return
-        clock, wake_at, events = self._offset + self.rate * now, self._wake_at, self._inbox
+        clock, wake_at, events = self._clock_offset + self.clock_rate * now, self._wake_at_local, self._inbox
         if wake_at - clock < ROUNDING_SECONDS:
             clock = wake_at if wake_at > clock else clock
-        elif not (events or self._asked):
-            self._plan_wake()
+        elif not (events or self._step_requested):
+            self._schedule_wakeup()
             return
-        self._asked, self._inbox, self.taken = False, [], events
+        self._step_requested, self._inbox, self.last_events = False, [], events
         self.steps += 1
-        self._free_at = now + STEP_SECONDS
+        self._busy_until = now + STEP_SECONDS
         effects = port.step(clock, events)
-        if self.message_seconds:
-            self._free_at += self.message_seconds * _messages(events, effects)
-        station.carry_out(effects)
-        self._wake_at = port.wake_at
-        if (self._wake_at != wake_at or self._wake <= self._free_at) and station.port is port:
-            self._plan_wake()
+        if self.seconds_per_message:
+            self._busy_until += self.seconds_per_message * _count_raft_messages(events, effects)
+        process.execute_effects(effects)
+        self._wake_at_local = port.wake_at
+        if (self._wake_at_local != wake_at or self._wake_at_world <= self._busy_until) and process.port is port:
+            self._schedule_wakeup()
 
 
-def _messages(events: list[Any], effects: Effects) -> int:
+def _count_raft_messages(events: list[Any], effects: Effects) -> int:
     """How many Raft messages a step has taken and sent."""
-    taken = sum(len(event.payload) for event in events if type(event) is Frame and event.kind == RAFT)
-    return taken + sum(len(payload) for _, kind, payload in effects.sends if kind == RAFT)
+    received = sum(len(event.payload) for event in events if type(event) is Frame and event.kind == RAFT)
+    return received + sum(len(payload) for _, kind, payload in effects.sends if kind == RAFT)

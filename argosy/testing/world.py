@@ -13,19 +13,19 @@ from operator import call
 from random import Random
 from typing import Any
 
-from argosy.testing.network import Network
-from argosy.testing.turns import Turns
-from node.ports import Effects, Hello, HostPort
+from argosy.testing.network import SimNetwork
+from argosy.testing.turns import ProcessStepper
+from node.ports import Effects, Hello, StorePort
 
 CLOCK_RATE_ERROR = 0.0005  # clocks run this much too fast or too slow, at most; in some worlds
 CLOCK_RATE_ERROR_LARGE = 0.03  # by this much, which nodes are told
 CLOCK_RATE_ERROR_WILD = 0.4  # more than nodes are told: leases promise nothing then
-LAST = 1 << 60  # added to a plan's number, it comes after all others of its moment
+LOW_PRIORITY_OFFSET = 1 << 60  # added to a plan's number, it comes after all others of its moment
 
-Plan = tuple[float, int, Callable[[Any], None], Any]  # when, its number, what is called, and with what
+ScheduledEvent = tuple[float, int, Callable[[Any], None], Any]  # when, its number, what is called, and with what
 
 
-class Station:
+class SimProcess:
     """A node or a client in a world: something that is stepped.
 
     1. `port` is None exactly while it is down; what happens then is lost.
@@ -33,15 +33,20 @@ class Station:
        start belongs to that start.
     """
 
-    def __init__(self, world: "World", name: str, node: int = 0) -> None:
+    def __init__(self, world: "SimWorld", name: str, node: int = 0) -> None:
         self.world = world
         self._network = world.network
         self.name = name
         self.node = node
-        self.port: HostPort | None = None
-        self.starts = self._stops = 0
-        self.turns = turns = Turns(self)
-        self.post, self.ask, self.pause, self.run_clock = turns.post, turns.ask, turns.pause, turns.run_clock
+        self.port: StorePort | None = None
+        self.start_count = self._stop_count = 0
+        self.stepper = stepper = ProcessStepper(self)
+        self.post, self.request_step, self.pause, self.set_clock_rate = (
+            stepper.post,
+            stepper.request_step,
+            stepper.pause,
+            stepper.set_clock_rate,
+        )
 
     def __str__(self) -> str:
         return self.name
@@ -54,45 +59,48 @@ class Station:
     @property
     def clock(self) -> float:
         """What its own clock shows."""
-        return self.turns.now()
+        return self.stepper.now()
 
     def hello(self) -> Hello:
         """What it says in a handshake."""
         raise NotImplementedError
 
-    def carry_out(self, effects: Effects) -> None:
+    def execute_effects(self, effects: Effects) -> None:
         """Do what a step asked for."""
-        self._network.carry_out(self, effects)
+        self._network.execute_effects(self, effects)
 
-    def start(self, port: HostPort) -> None:
+    def start(self, port: StorePort) -> None:
         """It runs from now on."""
         assert self.port is None, f"{self.name} runs already"
-        self.starts += 1
+        self.start_count += 1
         self.port = port
-        self.turns.begin()
+        self.stepper.start()
 
     def stop(self, silent: bool = False) -> None:
         """It runs no more; its links break, or fall silent first."""
         assert self.port is not None, f"{self.name} does not run"
         self.port = None
-        self._stops += 1
+        self._stop_count += 1
         self._network.crash(self, silent)
 
-    def later(self, seconds: float, act: Callable[[], Any]) -> None:
+    def schedule(self, seconds: float, action: Callable[[], Any]) -> None:
         """After so many seconds of the world: what `act` returns, if anything, is an event here, unless this start
         has ended."""
         world = self.world
-        heappush(world.plans, (world.now + seconds, next(world.numbers), self._due, (self._stops, act)))
+        heappush(
+            world.event_queue,
+            (world.now + seconds, next(world.sequence), self._on_event_due, (self._stop_count, action)),
+        )
 
-    def _due(self, planned: tuple[int, Callable[[], Any]]) -> None:
-        stops, act = planned
-        if self._stops == stops and self.port is not None:
-            event = act()
+    def _on_event_due(self, scheduled: tuple[int, Callable[[], Any]]) -> None:
+        stop_count, action = scheduled
+        if self._stop_count == stop_count and self.port is not None:
+            event = action()
             if event is not None:
-                self.turns.arrive(event)
+                self.stepper.deliver(event)
 
 
-class World:
+class SimWorld:
     """Time, chance, the network and everyone in it.
 
     1. Everything that happens is on one heap, in order of time, then of planning: the same seed, the same history.
@@ -102,32 +110,32 @@ class World:
 
     def __init__(self, seed: int) -> None:
         self.seed = seed
-        self.chance = Random(seed)
-        self.rate_error = Random(f"clocks of {seed}").choice((CLOCK_RATE_ERROR,) * 3 + (CLOCK_RATE_ERROR_LARGE,))
+        self.rng = Random(seed)
+        self.clock_rate_error = Random(f"clocks of {seed}").choice((CLOCK_RATE_ERROR,) * 3 + (CLOCK_RATE_ERROR_LARGE,))
         self.now = 0.0
-        self.plans: list[Plan] = [(inf, 2 * LAST, call, None)]
-        self.numbers = count()
-        self.network = Network(Random(self.chance.random()), self)
+        self.event_queue: list[ScheduledEvent] = [(inf, 2 * LOW_PRIORITY_OFFSET, call, None)]
+        self.sequence = count()
+        self.network = SimNetwork(Random(self.rng.random()), self)
 
-    def after(self, seconds: float, act: Callable[[], None]) -> None:
+    def call_later(self, seconds: float, action: Callable[[], None]) -> None:
         """Run something after so many seconds."""
-        self.at(self.now + seconds, act)
+        self.call_at(self.now + seconds, action)
 
-    def at(self, moment: float, act: Callable[[], None]) -> None:
+    def call_at(self, when: float, action: Callable[[], None]) -> None:
         """Run something when so many seconds have passed since the beginning."""
-        heappush(self.plans, (moment, next(self.numbers), call, act))
+        heappush(self.event_queue, (when, next(self.sequence), call, action))
 
-    def soon(self, act: Callable[[float], None]) -> None:
+    def call_soon(self, action: Callable[[float], None]) -> None:
         """Call something with this very moment, when all else that is planned for it has happened."""
-        heappush(self.plans, (self.now, LAST + next(self.numbers), act, self.now))
+        heappush(self.event_queue, (self.now, LOW_PRIORITY_OFFSET + next(self.sequence), action, self.now))
 
     def run(self, seconds: float, until: Callable[[], bool] | None = None) -> bool:
         """Let so much time pass, or less if `until` comes true; False if it was wanted and did not."""
-        end, plans = self.now + seconds, self.plans
+        end, event_queue = self.now + seconds, self.event_queue
         assert end < inf, "time passes for a while, not for ever"
-        while plans[0][0] <= end:
-            self.now, _, act, what = heappop(plans)
-            act(what)
+        while event_queue[0][0] <= end:
+            self.now, _, action, argument = heappop(event_queue)
+            action(argument)
             if until is not None and until():
                 return True
         self.now = end

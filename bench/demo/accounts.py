@@ -15,79 +15,81 @@ from argosy import Database, Transaction
 
 OPENING_BALANCE = 1_000
 CLIENTS = 4
-SUFFIX = "/~account"  # sorts after the country's airports
+ACCOUNT_SUFFIX = "/~account"  # sorts after the country's airports
 
 
-def account(country: str) -> bytes:
+def account_key(country: str) -> bytes:
     """The key of a country's account."""
-    return (country + SUFFIX).encode()
+    return (country + ACCOUNT_SUFFIX).encode()
 
 
 def open_accounts(db: Database, countries: list[str]) -> None:
     """Give every country its opening balance."""
-    db.batch((account(each), b"%d" % OPENING_BALANCE) for each in countries)
+    db.batch((account_key(each), b"%d" % OPENING_BALANCE) for each in countries)
 
 
-def total(db: Database, countries: list[str]) -> int:
+def total_balance(db: Database, countries: list[str]) -> int:
     """The sum over all accounts, in one snapshot."""
 
     def add_up(transaction: Transaction) -> int:
-        return sum(int(each or 0) for each in transaction.get_many(map(account, countries)))
+        return sum(int(each or 0) for each in transaction.get_many(map(account_key, countries)))
 
     return db.run(add_up)
 
 
 def transfer(transaction: Transaction, source: str, target: str, amount: int) -> bool:
     """Move an amount, unless the source has less; whether it moved."""
-    giver, taker = (int(each or 0) for each in transaction.get_many([account(source), account(target)]))
-    if giver < amount:
+    source_balance, target_balance = (
+        int(each or 0) for each in transaction.get_many([account_key(source), account_key(target)])
+    )
+    if source_balance < amount:
         return False
-    transaction.put(account(source), b"%d" % (giver - amount))
-    transaction.put(account(target), b"%d" % (taker + amount))
+    transaction.put(account_key(source), b"%d" % (source_balance - amount))
+    transaction.put(account_key(target), b"%d" % (target_balance + amount))
     return True
 
 
 @dataclass(slots=True)
-class Tally:
+class TransferStats:
     """What the clients have done so far. `longest` is the longest time without any transfer done, in seconds."""
 
-    done: int = 0
+    committed: int = 0
     aborted: int = 0
     unknown: int = 0
     unavailable: int = 0
-    longest: float = 0.0
-    last: float = field(default_factory=time.monotonic)
+    longest_pause: float = 0.0
+    last_commit_at: float = field(default_factory=time.monotonic)
     lock: threading.Lock = field(default_factory=threading.Lock)
     failure: BaseException | None = None
 
-    def count_done(self) -> None:
+    def record_commit(self) -> None:
         """One more is done."""
         with self.lock:
             now = time.monotonic()
-            self.done += 1
-            self.longest = max(self.longest, now - self.last)
-            self.last = now
+            self.committed += 1
+            self.longest_pause = max(self.longest_pause, now - self.last_commit_at)
+            self.last_commit_at = now
 
-    def take_longest(self) -> float:
+    def take_longest_pause(self) -> float:
         """The longest pause since the last call, a running one included."""
         with self.lock:
-            longest = max(self.longest, time.monotonic() - self.last)
-            self.longest = 0.0
+            longest = max(self.longest_pause, time.monotonic() - self.last_commit_at)
+            self.longest_pause = 0.0
             return longest
 
 
-class Clients:
+class TransferClients:
     """Threads, each with a connection of its own, that transfer until told to stop."""
 
     def __init__(self, address: str, countries: list[str]) -> None:
         self._address, self._countries = address, countries
         self._stop = threading.Event()
-        self.tally = Tally()
-        self._threads = [threading.Thread(target=self._work, args=(seed,), daemon=True) for seed in range(CLIENTS)]
+        self.stats = TransferStats()
+        self._threads = [threading.Thread(target=self._run, args=(seed,), daemon=True) for seed in range(CLIENTS)]
 
     def start(self) -> None:
         """Begin."""
-        self.tally.last = time.monotonic()
+        self.stats.last_commit_at = time.monotonic()
         for each in self._threads:
             each.start()
 
@@ -96,26 +98,26 @@ class Clients:
         self._stop.set()
         for each in self._threads:
             each.join()
-        if self.tally.failure is not None:
-            raise self.tally.failure
+        if self.stats.failure is not None:
+            raise self.stats.failure
 
-    def _work(self, seed: int) -> None:
+    def _run(self, seed: int) -> None:
         try:
             with argosy.connect(self._address) as db:
-                chance = random.Random(seed)
+                rng = random.Random(seed)
                 while not self._stop.is_set():
-                    self._transfer(db, chance)
+                    self._transfer(db, rng)
         except BaseException as error:  # told by `stop`, in the thread that can act on it
-            self.tally.failure = error
+            self.stats.failure = error
 
-    def _transfer(self, db: Database, chance: random.Random) -> None:
-        source, target = chance.sample(self._countries, 2)
+    def _transfer(self, db: Database, rng: random.Random) -> None:
+        source, target = rng.sample(self._countries, 2)
         try:
-            db.run(transfer, source, target, chance.randrange(1, 50))
-            self.tally.count_done()
+            db.run(transfer, source, target, rng.randrange(1, 50))
+            self.stats.record_commit()
         except argosy.Aborted:
-            self.tally.aborted += 1
+            self.stats.aborted += 1
         except argosy.OutcomeUnknown:
-            self.tally.unknown += 1
+            self.stats.unknown += 1
         except argosy.Unavailable:
-            self.tally.unavailable += 1
+            self.stats.unavailable += 1

@@ -19,54 +19,54 @@ T = TypeVar("T")
 PROGRESS_SECONDS = 1.0
 
 
-class Teller:
+class Printer:
     """Prints the story, with the seconds since it began before each line."""
 
     def __init__(self) -> None:
         self._console = shown.console()
-        self._began = self._said = time.monotonic()
-        self._last = ""
+        self._started = self._last_printed_at = time.monotonic()
+        self._last_line = ""
 
-    def say(self, text: str) -> None:
+    def print_line(self, text: str) -> None:
         """One line."""
-        self._last, self._said = text, time.monotonic()
-        line = Text(f"{self._said - self._began:5.1f} s  ", style="dim")
+        self._last_line, self._last_printed_at = text, time.monotonic()
+        line = Text(f"{self._last_printed_at - self._started:5.1f} s  ", style="dim")
         self._console.print(line.append(text, style="not dim"))
 
-    def say_if_new(self, text: str) -> None:
+    def print_progress(self, text: str) -> None:
         """One line of progress, unless it says nothing new or the last line is a moment old."""
-        if text != self._last and time.monotonic() - self._said >= PROGRESS_SECONDS:
-            self.say(text)
+        if text != self._last_line and time.monotonic() - self._last_printed_at >= PROGRESS_SECONDS:
+            self.print_line(text)
 
-    def ranges(self, title: str, found: Sequence[RangeStatus]) -> None:
+    def print_ranges(self, title: str, statuses: Sequence[RangeStatus]) -> None:
         """The ranges as a table."""
         columns = ("range", "from", "to", "replicas on", "leader", "size", "load/s")
-        self._console.print(shown.table(title, columns, (range_cells(each) for each in found)))
+        self._console.print(shown.make_table(title, columns, (range_cells(each) for each in statuses)))
 
-    def stories(self, title: str, stories: dict[int, list[tuple[float, str]]]) -> None:
+    def print_histories(self, title: str, histories: dict[int, list[tuple[float, str]]]) -> None:
         """What became of each range, one row each."""
         rows = (
-            (group, " · ".join(f"{seconds:.0f} s {text}" for seconds, text in story))
-            for group, story in sorted(stories.items())
+            (group_id, " · ".join(f"{seconds:.0f} s {text}" for seconds, text in history))
+            for group_id, history in sorted(histories.items())
         )
-        self._console.print(shown.table(title, ("range", "story"), rows))
+        self._console.print(shown.make_table(title, ("range", "story"), rows))
 
     @contextmanager
-    def progress(self, text: str, total: int) -> Iterator["Counter"]:
+    def progress(self, text: str, total: int) -> Iterator["ProgressCounter"]:
         """A bar at a terminal; nothing in a pipe."""
         columns = (TextColumn("         {task.description}"), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
         with Progress(*columns, console=self._console, transient=True, disable=not self._console.is_terminal) as bar:
-            yield Counter(bar, text, total)
+            yield ProgressCounter(bar, text, total)
 
 
-class Counter:
+class ProgressCounter:
     """A bar that counts what passes through it."""
 
     def __init__(self, bar: Progress, text: str, total: int) -> None:
         self._bar = bar
         self._task = bar.add_task(text, total=total)
 
-    def through(self, items: Iterable[T]) -> Iterator[T]:
+    def track(self, items: Iterable[T]) -> Iterator[T]:
         """The same items, counted."""
         for each in items:
             self._bar.advance(self._task)

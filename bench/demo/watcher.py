@@ -6,24 +6,24 @@ Owns the chronicle. Does not own how it looks (bench/demo/telling.py). Read next
 import threading
 import time
 
-from bench.cluster import BenchFailed, Cluster
+from bench.cluster import BenchFailed, ProcessCluster
 from node.errors import NodeError
 from ranges.placement.messages import RangeStatus
 from txn.errors import Unavailable
 
-EVERY_SECONDS = 0.5
+POLL_SECONDS = 0.5
 
 
-class Watcher:
+class RangeWatcher:
     """`stories` maps a range's group to (seconds since the start, what happened), in order."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ProcessCluster) -> None:
         self._cluster = cluster
-        self._began = time.monotonic()
-        self._known: dict[int, RangeStatus] = {}
+        self._started = time.monotonic()
+        self._last_status: dict[int, RangeStatus] = {}
         self._stop = threading.Event()
-        self._thread = threading.Thread(target=self._work, daemon=True)
-        self.stories: dict[int, list[tuple[float, str]]] = {}
+        self._thread = threading.Thread(target=self._run, daemon=True)
+        self.histories: dict[int, list[tuple[float, str]]] = {}
 
     def start(self) -> None:
         """Begin to watch."""
@@ -33,40 +33,40 @@ class Watcher:
         """Look once more, and end."""
         self._stop.set()
         self._thread.join()
-        self._look()
+        self._poll()
 
-    def _work(self) -> None:
-        while not self._stop.wait(EVERY_SECONDS):
-            self._look()
+    def _run(self) -> None:
+        while not self._stop.wait(POLL_SECONDS):
+            self._poll()
 
-    def _look(self) -> None:
+    def _poll(self) -> None:
         try:
-            found = self._cluster.ranges()
+            statuses = self._cluster.ranges()
         except (NodeError, Unavailable, BenchFailed):
             return  # group 0 has no leader just now: what changed meanwhile shows at the next look
-        seconds = time.monotonic() - self._began
-        for each in found:
-            group = each.descriptor.group
-            story = self.stories.setdefault(group, [])
-            story += [(seconds, text) for text in changes(self._known.get(group), each)]
-            self._known[group] = each
+        seconds = time.monotonic() - self._started
+        for each in statuses:
+            group_id = each.descriptor.group_id
+            history = self.histories.setdefault(group_id, [])
+            history += [(seconds, text) for text in describe_changes(self._last_status.get(group_id), each)]
+            self._last_status[group_id] = each
 
 
-def changes(old: RangeStatus | None, new: RangeStatus) -> list[str]:
+def describe_changes(old: RangeStatus | None, new: RangeStatus) -> list[str]:
     """What has happened to a range between two looks, in words."""
     holders = " ".join(str(each.node) for each in new.descriptor.replicas)
     if old is None:
         return [f"begins on nodes {holders}"]
-    told = []
+    events = []
     if (old.descriptor.start, old.descriptor.end) != (new.descriptor.start, new.descriptor.end):
-        told.append("splits")
-    before = {each.node for each in old.descriptor.replicas if each.voter}
-    after = {each.node for each in new.descriptor.replicas if each.voter}
+        events.append("splits")
+    before = {each.node for each in old.descriptor.replicas if each.is_voter}
+    after = {each.node for each in new.descriptor.replicas if each.is_voter}
     gained, left = sorted(after - before), sorted(before - after)
     if gained:
-        told.append(f"gains node {', '.join(map(str, gained))}")
+        events.append(f"gains node {', '.join(map(str, gained))}")
     if left:
-        told.append(f"leaves node {', '.join(map(str, left))}")
+        events.append(f"leaves node {', '.join(map(str, left))}")
     if new.leader not in (old.leader, 0):
-        told.append(f"led from {new.leader}")
-    return told
+        events.append(f"led from {new.leader}")
+    return events

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from random import Random
 
 THETA = 0.99  # the skew that YCSB uses
-Chooser = Callable[[int], int]
+KeyDistribution = Callable[[int], int]
 
 
 class Zipfian:
@@ -17,44 +17,48 @@ class Zipfian:
     1. `_sum` is the sum of 1 / i ** THETA for i from 1 to `_count`.
     """
 
-    def __init__(self, chance: Random) -> None:
-        self._chance = chance
-        self._count, self._sum = 0, 0.0
+    def __init__(self, rng: Random) -> None:
+        self._rng = rng
+        self._count, self._zeta = 0, 0.0
         self._eta = 0.0
 
     def __call__(self, count: int) -> int:
         """A number below `count`."""
         if count > self._count:
             self._grow(count)
-        lot = self._chance.random()
-        place = lot * self._sum
-        if place < 1.0 or count < 2:
+        draw = self._rng.random()
+        scaled = draw * self._zeta
+        if scaled < 1.0 or count < 2:
             return 0
-        if place < 1.0 + 0.5**THETA:
+        if scaled < 1.0 + 0.5**THETA:
             return 1
-        return min(count - 1, int(count * (self._eta * lot - self._eta + 1.0) ** (1.0 / (1.0 - THETA))))
+        return min(count - 1, int(count * (self._eta * draw - self._eta + 1.0) ** (1.0 / (1.0 - THETA))))
 
     def _grow(self, count: int) -> None:
-        self._sum += sum(1.0 / number**THETA for number in range(self._count + 1, count + 1))
+        self._zeta += sum(1.0 / number**THETA for number in range(self._count + 1, count + 1))
         self._count = count
         first_two = 1.0 + 0.5**THETA
-        self._eta = (1.0 - (2.0 / count) ** (1.0 - THETA)) / (1.0 - first_two / self._sum) if count > 2 else 0.0
+        self._eta = (1.0 - (2.0 / count) ** (1.0 - THETA)) / (1.0 - first_two / self._zeta) if count > 2 else 0.0
 
 
-def uniform(chance: Random) -> Chooser:
+def uniform(rng: Random) -> KeyDistribution:
     """All alike."""
-    return chance.randrange
+    return rng.randrange
 
 
-def zipfian(chance: Random) -> Chooser:
+def zipfian(rng: Random) -> KeyDistribution:
     """The record of rank r with a likelihood of 1 / r ** THETA."""
-    return Zipfian(chance)
+    return Zipfian(rng)
 
 
-def latest(chance: Random) -> Chooser:
+def latest(rng: Random) -> KeyDistribution:
     """As zipfian, counted from the newest record."""
-    ranks = Zipfian(chance)
+    ranks = Zipfian(rng)
     return lambda count: count - 1 - ranks(count)
 
 
-CHOOSERS: dict[str, Callable[[Random], Chooser]] = {"uniform": uniform, "zipfian": zipfian, "latest": latest}
+DISTRIBUTIONS: dict[str, Callable[[Random], KeyDistribution]] = {
+    "uniform": uniform,
+    "zipfian": zipfian,
+    "latest": latest,
+}

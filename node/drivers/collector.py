@@ -11,62 +11,62 @@ from dataclasses import dataclass
 
 from node.clock import ClockPort
 
-YOUNG_OBJECTS = 50_000  # allocations more than releases before a young collection
-MIDDLE_ROUNDS = 50
-OLD_ROUNDS = 100
-LARGE_BYTES = 128 << 10  # a block of so many goes back to the system when it is released
-SPARE_BYTES = 1 << 20  # what may stay free at the heap's end
-BULK_BLOCK_BYTES = 32 << 20  # while large frames flow, blocks up to this size are reused; glibc's maximum
-BULK_SPARE_BYTES = 64 << 20
+GEN0_THRESHOLD = 50_000  # allocations more than releases before a young collection
+GEN1_THRESHOLD = 50
+GEN2_THRESHOLD = 100
+MMAP_THRESHOLD_BYTES = 128 << 10  # a block of so many goes back to the system when it is released
+TRIM_THRESHOLD_BYTES = 1 << 20  # what may stay free at the heap's end
+BULK_MMAP_THRESHOLD_BYTES = 32 << 20  # while large frames flow, blocks up to this size are reused; glibc's maximum
+BULK_TRIM_THRESHOLD_BYTES = 64 << 20
 BULK_SECONDS = 1.0  # after the last large frame, the heap is given back
 _TRIM_THRESHOLD, _MMAP_THRESHOLD = -1, -3  # of glibc's mallopt(3)
 
 
 @dataclass(slots=True)
-class Pauses:
+class GcPauses:
     """Collections since the start: how many, and the longest, in seconds."""
 
     count: int = 0
     longest_seconds: float = 0.0
 
 
-class Collector:
+class GcTuner:
     """Freezes what a started node holds, so that a full collection does not walk it, and counts the pauses."""
 
     def __init__(self, clock: ClockPort) -> None:
-        self.pauses = Pauses()
+        self.pauses = GcPauses()
         self._clock = clock
-        self._since = 0.0
-        self._before: tuple[int, int, int] | None = None
+        self._pause_started_at = 0.0
+        self._saved_thresholds: tuple[int, int, int] | None = None
 
-    def settle(self) -> None:
+    def install(self) -> None:
         """After the start: what is there now stays for good. Interrupted, it leaves nothing to release."""
-        assert self._before is None, "settled twice"
+        assert self._saved_thresholds is None, "settled twice"
         gc.collect()
         gc.freeze()
         gc.callbacks.append(self._on_collection)
-        self._before = gc.get_threshold()
-        gc.set_threshold(YOUNG_OBJECTS, MIDDLE_ROUNDS, OLD_ROUNDS)
-        _give_back()
+        self._saved_thresholds = gc.get_threshold()
+        gc.set_threshold(GEN0_THRESHOLD, GEN1_THRESHOLD, GEN2_THRESHOLD)
+        _reset_thresholds()
 
-    def release(self) -> None:
+    def uninstall(self) -> None:
         """Put everything back as it was, but for what malloc gives back, which nobody can be asked for."""
-        if self._before is not None:
+        if self._saved_thresholds is not None:
             gc.callbacks.remove(self._on_collection)
-            gc.set_threshold(*self._before)
+            gc.set_threshold(*self._saved_thresholds)
             gc.unfreeze()
-            self._before = None
+            self._saved_thresholds = None
 
     def _on_collection(self, phase: str, _: dict[str, int]) -> None:
         now = self._clock.now()
         if phase == "start":
-            self._since = now
+            self._pause_started_at = now
             return
         self.pauses.count += 1
-        self.pauses.longest_seconds = max(self.pauses.longest_seconds, now - self._since)
+        self.pauses.longest_seconds = max(self.pauses.longest_seconds, now - self._pause_started_at)
 
 
-class BulkHeap:
+class MallocTuner:
     """Lets malloc reuse large blocks while large frames flow, and gives the memory back afterwards.
 
     A large value is copied several times on its way. If each copy gets fresh pages from the system, the page faults
@@ -83,20 +83,20 @@ class BulkHeap:
             return
         self._reusing = reusing
         if reusing:
-            _set_thresholds(BULK_BLOCK_BYTES, BULK_SPARE_BYTES)
+            _set_thresholds(BULK_MMAP_THRESHOLD_BYTES, BULK_TRIM_THRESHOLD_BYTES)
         else:
-            _give_back()
+            _reset_thresholds()
             with suppress(AttributeError, OSError):  # another C library
                 ctypes.CDLL(None).malloc_trim(0)
 
 
-def _give_back() -> None:
+def _reset_thresholds() -> None:
     """glibc begins like this, and then keeps the room of ever larger blocks: what a burst took, for ever."""
-    _set_thresholds(LARGE_BYTES, SPARE_BYTES)
+    _set_thresholds(MMAP_THRESHOLD_BYTES, TRIM_THRESHOLD_BYTES)
 
 
-def _set_thresholds(block_bytes: int, spare_bytes: int) -> None:
+def _set_thresholds(mmap_bytes: int, trim_bytes: int) -> None:
     with suppress(AttributeError, OSError):  # another C library
         mallopt = ctypes.CDLL(None).mallopt
-        mallopt(_MMAP_THRESHOLD, block_bytes)
-        mallopt(_TRIM_THRESHOLD, spare_bytes)
+        mallopt(_MMAP_THRESHOLD, mmap_bytes)
+        mallopt(_TRIM_THRESHOLD, trim_bytes)

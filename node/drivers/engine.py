@@ -16,17 +16,17 @@ from typing import Any, Protocol
 
 from node.clock import ClockPort
 from node.errors import CorruptionError, NodeError
-from node.flow import Done, Flow, Send
-from node.link import Links
-from node.ports import Effects, Failed, JournalPort, NodePort, Record, StatePort, Synced
+from node.flow import Coro, DoneCallback, Send
+from node.link import Transport
+from node.ports import DiskFailed, Effects, LocalStorePort, LogRecord, LogStorePort, LogSynced, StateStorePort
 from node.sockets import READ, WRITE
 
 POLLS_MAX = 8  # before a step, as long as each brings something
-WATCH_AGAIN_SECONDS = 0.5  # a writer that was started again may have taken the number of its predecessor's pipe
-CLOSED = "the database was closed"  # as `stopped`, where nothing else has stopped it
+REWATCH_SECONDS = 0.5  # a writer that was started again may have taken the number of its predecessor's pipe
+CLOSED_MESSAGE = "the database was closed"  # as `stopped`, where nothing else has stopped it
 
 
-class PumpedState(StatePort, Protocol):
+class PollableStateStore(StateStorePort, Protocol):
     """A state whose pipes somebody must watch."""
 
     def pump(self) -> Sequence[Any]:
@@ -46,19 +46,19 @@ class PumpedState(StatePort, Protocol):
         ...
 
 
-class KeepingJournal(JournalPort, Protocol):
+class InlineLogStore(LogStorePort, Protocol):
     """A journal that its caller may write in its own thread."""
 
-    def keep(self, record: Record) -> bool:
+    def stage(self, record: LogRecord) -> bool:
         """Like `submit`; True if `write_kept` is to be called."""
         ...
 
-    def write_kept(self) -> Synced | Failed | None:
+    def write_staged(self) -> LogSynced | DiskFailed | None:
         """Write what is kept; what came of it, or None if that is told later. Blocks."""
         ...
 
 
-class Engine:
+class EventLoop:
     """A host, its links, its journal and its state, moved by turns.
 
     1. One thread takes a turn at a time; `notify` alone may be called from any thread.
@@ -71,89 +71,89 @@ class Engine:
        it would answer a new read under an old lease (P4), and end a promise too soon (P1).
     """
 
-    def __init__(self, links: Links, clock: ClockPort) -> None:
-        self.links = links
+    def __init__(self, transport: Transport, clock: ClockPort) -> None:
+        self.transport = transport
         self.clock = clock
-        self.stopped: str | None = None
-        self.lone = False
+        self.stop_reason: str | None = None
+        self.write_inline = False
         self.disk_seconds = 0.0
-        self._keeps = False  # the journal holds a record for this thread
-        self._host: NodePort | None = None
-        self._journal: KeepingJournal | None = None
-        self._state: PumpedState | None = None
+        self._has_staged = False  # the journal holds a record for this thread
+        self._store: LocalStorePort | None = None
+        self._log_store: InlineLogStore | None = None
+        self._state_store: PollableStateStore | None = None
         self._events: deque[Any] = deque()
         self._watched: tuple[int, ...] = ()
-        self._watch_at = 0.0
+        self._rewatch_at = 0.0
 
-    def attach(self, host: NodePort, journal: KeepingJournal, state: PumpedState) -> None:
+    def attach(self, store: LocalStorePort, log_store: InlineLogStore, state_store: PollableStateStore) -> None:
         """What the turns move; before the first of them."""
-        self._host, self._journal, self._state = host, journal, state
+        self._store, self._log_store, self._state_store = store, log_store, state_store
 
     def notify(self, event: Any) -> None:
         """Something happened in another thread (the journal's): the next turn takes it, and comes at once."""
         self._events.append(event)
-        self.links.wake()
+        self.transport.wake()
 
-    def begin(self, flow: Flow[Any], done: Done) -> bool:
+    def spawn(self, coroutine: Coro[Any], done: DoneCallback) -> bool:
         """Run a flow of a caller inside this process as far as it goes without a wait; turns do the rest (1, 3).
 
         Has it left anything to them?
         """
-        host = self._host
-        assert host is not None, "attach first"
-        if self.stopped is not None:
-            raise NodeError(self.stopped)
+        store = self._store
+        assert store is not None, "attach first"
+        if self.stop_reason is not None:
+            raise NodeError(self.stop_reason)
         try:
-            return host.begin(self.clock.now(), flow, done)
+            return store.spawn(self.clock.now(), coroutine, done)
         except BaseException as error:
-            self._broke(error)
+            self._record_failure(error)
             raise
 
-    def ask(self, now: float, wish: Send) -> Any:
+    def try_read(self, now: float, instruction: Send) -> Any:
         """The reply to a query of a caller inside this process, if it can be had at once; else None (3)."""
-        assert self._host is not None, "attach first"
-        if self.stopped is not None:
+        assert self._store is not None, "attach first"
+        if self.stop_reason is not None:
             return None
         try:
-            return self._host.ask(now, wish)
+            return self._store.try_read(now, instruction)
         except BaseException as error:
-            self._broke(error)
+            self._record_failure(error)
             raise
 
     @property
     def wake_at(self) -> float:
         """When the next turn is due even if nothing becomes ready; 0 is now."""
-        assert self._host is not None, "attach first"
-        if self._events or self._keeps:
+        assert self._store is not None, "attach first"
+        if self._events or self._has_staged:
             return 0.0
-        return min(self._host.wake_at, self.links.wake_at)
+        return min(self._store.wake_at, self.transport.wake_at)
 
-    def turn(self, seconds: float = 0.0) -> bool:
+    def run_once(self, timeout: float = 0.0) -> bool:
         """One turn; waits up to `seconds` for something to happen first. Whether anything happened.
 
         An interrupt of the wait leaves the node as it is; anything else that is raised ends it (3).
         """
-        clock, links = self.clock, self.links
-        if self._keeps:
-            self._write_kept()
-        elif seconds > 0.0 and not self._events and self.stopped is None:
-            seconds = min(seconds, self.wake_at - clock.now())
-            if seconds > 0.0:
-                links.look(seconds)
-        return self._guarded(self._come)
+        clock, transport = self.clock, self.transport
+        if self._has_staged:
+            self._write_staged()
+        elif timeout > 0.0 and not self._events and self.stop_reason is None:
+            timeout = min(timeout, self.wake_at - clock.now())
+            if timeout > 0.0:
+                transport.prefetch(timeout)
+        return self._guarded_step(self._poll_transport)
 
-    def _write_kept(self) -> None:
-        assert self._journal is not None, "attach first"
-        self._keeps = False
-        began = self.clock.now()
-        written = self._journal.write_kept()
-        self.disk_seconds += self.clock.now() - began
+    def _write_staged(self) -> None:
+        assert self._log_store is not None, "attach first"
+        self._has_staged = False
+        started_at = self.clock.now()
+        written = self._log_store.write_staged()
+        self.disk_seconds += self.clock.now() - started_at
         if written is not None:
             self._events.append(written)
 
-    def _come(self) -> list[Any]:
+    def _poll_transport(self) -> list[Any]:
         """What has come by the links, and what came while it was read: one step for all of it."""
-        poll, now = self.links.poll, self.clock.now()
+        poll, now = self.transport.poll, self.clock.now()
         events = more = poll(now)
         polls = 1
         while more and polls < POLLS_MAX:
@@ -162,77 +162,77 @@ class Engine:
             polls += 1
         return events
 
-    def quick_turn(self) -> bool:
+    def run_without_poll(self) -> bool:
         """A turn that does not look at sockets: for a caller inside the process whose request needs none."""
-        return self._guarded(list)
+        return self._guarded_step(list)
 
-    def _guarded(self, come: Callable[[], list[Any]]) -> bool:
-        if self.stopped is not None:
-            raise NodeError(self.stopped)
+    def _guarded_step(self, poll: Callable[[], list[Any]]) -> bool:
+        if self.stop_reason is not None:
+            raise NodeError(self.stop_reason)
         try:
-            return self._step(come(), self.clock.now())
+            return self._step(poll(), self.clock.now())
         except BaseException as error:
-            self._broke(error)
+            self._record_failure(error)
             raise
 
-    def _broke(self, error: BaseException) -> None:
-        why = str(error) if isinstance(error, CorruptionError) else f"the node stopped within a turn: {error!r}"
-        self.stopped = self.stopped or why
+    def _record_failure(self, error: BaseException) -> None:
+        reason = str(error) if isinstance(error, CorruptionError) else f"the node stopped within a turn: {error!r}"
+        self.stop_reason = self.stop_reason or reason
 
     def _step(self, events: list[Any], now: float) -> bool:
-        host, journal, state = self._host, self._journal, self._state
-        assert host is not None and journal is not None and state is not None, "attach first"
-        if self.links.watched_ready() or now >= self._watch_at:
-            events += state.pump()
-            self._watch(state, now, again=True)
+        store, log_store, state_store = self._store, self._log_store, self._state_store
+        assert store is not None and log_store is not None and state_store is not None, "attach first"
+        if self.transport.watched_ready() or now >= self._rewatch_at:
+            events += state_store.pump()
+            self._watch_state_store(state_store, now, force=True)
         queue = self._events
         while queue:
             events.append(queue.popleft())
-        if not events and now < host.wake_at:
+        if not events and now < store.wake_at:
             return False
-        effects = host.step(now, events)
+        effects = store.step(now, events)
         self._send(effects, now)
         if effects.record is not None:
-            if self.lone:
-                self._keeps = journal.keep(effects.record)
+            if self.write_inline:
+                self._has_staged = log_store.stage(effects.record)
             else:
-                journal.submit(effects.record)
-                self._keeps = False
-        queue.extend(state.pump())
-        self._watch(state, now)
-        if effects.stop is not None:
-            self.stopped = effects.stop
+                log_store.submit(effects.record)
+                self._has_staged = False
+        queue.extend(state_store.pump())
+        self._watch_state_store(state_store, now)
+        if effects.stop_reason is not None:
+            self.stop_reason = effects.stop_reason
         return True
 
     def _send(self, effects: Effects, now: float) -> None:
-        links = self.links
-        for link, kind, payload in effects.sends:
-            links.send(link, kind, payload)
+        transport = self.transport
+        for conn_id, kind, payload in effects.sends:
+            transport.send(conn_id, kind, payload)
         for node, address in effects.dials:
-            links.dial(node, address, now)
-        for link in effects.hangups:
-            links.hang_up(link)
-        links.flush(now)
+            transport.dial(node, address, now)
+        for conn_id in effects.disconnects:
+            transport.disconnect(conn_id)
+        transport.flush(now)
 
-    def _watch(self, state: PumpedState, now: float, again: bool = False) -> None:
+    def _watch_state_store(self, state_store: PollableStateStore, now: float, force: bool = False) -> None:
         """Have the descriptors of the state watched, as it names them now; `again`: even if the numbers are old."""
-        wanted = state.filenos()
-        writing = state.write_fileno() if state.wants_write() else -1
-        current = (*wanted, writing)
-        if current == self._watched and not again:
+        read_fds = state_store.filenos()
+        write_fd = state_store.write_fileno() if state_store.wants_write() else -1
+        current = (*read_fds, write_fd)
+        if current == self._watched and not force:
             return
-        links = self.links
+        transport = self.transport
         for descriptor in self._watched:
             if descriptor >= 0:
-                links.watch(descriptor, 0)
-        for descriptor in wanted:
-            links.watch(descriptor, READ)
-        if writing >= 0:
-            links.watch(writing, WRITE)
+                transport.watch(descriptor, 0)
+        for descriptor in read_fds:
+            transport.watch(descriptor, READ)
+        if write_fd >= 0:
+            transport.watch(write_fd, WRITE)
         self._watched = current
-        self._watch_at = now + WATCH_AGAIN_SECONDS
+        self._rewatch_at = now + REWATCH_SECONDS
 
     def close(self) -> None:
         """Close the links. Journal and state belong to who made them."""
-        self.stopped = self.stopped or CLOSED
-        self.links.close()
+        self.stop_reason = self.stop_reason or CLOSED_MESSAGE
+        self.transport.close()

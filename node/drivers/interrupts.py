@@ -17,100 +17,115 @@ from weakref import WeakSet
 
 from node import codec
 
-AGAIN_SECONDS = 0.001  # after an interrupt in the middle of what does not take long
-PYTHONS = signal.default_int_handler
-LIMITS = (signal.SIGALRM, signal.SIGVTALRM, signal.SIGPROF)  # of time
-OTHERS = (signal.SIGINT, *LIMITS, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT, signal.SIGUSR1, signal.SIGUSR2)
-CODING = frozenset(each.__code__ for each in (codec.encode_plain, codec.decode_plain))
+REDELIVERY_SECONDS = 0.001  # after an interrupt in the middle of what does not take long
+DEFAULT_INT_HANDLER = signal.default_int_handler
+TIMER_SIGNALS = (signal.SIGALRM, signal.SIGVTALRM, signal.SIGPROF)  # of time
+DEFERRED_SIGNALS = (
+    signal.SIGINT,
+    *TIMER_SIGNALS,
+    signal.SIGTERM,
+    signal.SIGHUP,
+    signal.SIGQUIT,
+    signal.SIGUSR1,
+    signal.SIGUSR2,
+)
+CODEC_FUNCTIONS = frozenset(each.__code__ for each in (codec.encode_plain, codec.decode_plain))
 Method = TypeVar("Method", bound=Callable[..., Any])
-_ENDED: CodeType = vars(WeakSet())["_remove"].__code__  # called when a member has ended
-_whole: set[CodeType] = set()
-_handler: Callable[[int], Any] = vars(signal)["_signal"].getsignal  # the public one takes ten times as long
+_WEAKSET_CALLBACK: CodeType = vars(WeakSet())["_remove"].__code__  # called when a member has ended
+_uninterruptible_code: set[CodeType] = set()
+_get_handler: Callable[[int], Any] = vars(signal)["_signal"].getsignal  # the public one takes ten times as long
 
 
-def whole(method: Method) -> Method:
+def uninterruptible(method: Method) -> Method:
     """Mark a method that has to come to its end. If it runs a flow it has a `call`, which can be given up."""
-    _whole.add(method.__code__)
+    _uninterruptible_code.add(method.__code__)
     return method
 
 
-def within(frame: FrameType | None, is_one: Callable[[CodeType], bool] = _whole.__contains__) -> FrameType | None:
+def find_frame(
+    frame: FrameType | None, matches: Callable[[CodeType], bool] = _uninterruptible_code.__contains__
+) -> FrameType | None:
     """The innermost of these methods, or of those that have to come to their end, in which this frame runs."""
-    while frame is not None and not is_one(frame.f_code):
+    while frame is not None and not matches(frame.f_code):
         frame = frame.f_back
     return frame
 
 
-def _drops(code: CodeType) -> bool:
+def _swallows_exceptions(code: CodeType) -> bool:
     """May what is raised within this go nowhere? By cbor2, or by Python where an object ends."""
-    return code in CODING or code is _ENDED or code.co_name == "__del__"
+    return code in CODEC_FUNCTIONS or code is _WEAKSET_CALLBACK or code.co_name == "__del__"
 
 
-class Held:
+class DeferredHandler:
     """A handler whose exception comes as soon as it can: within a call that gives the call up."""
 
-    def __init__(self, own: Callable[[int, FrameType | None], Any]) -> None:
-        self.own = own
-        self.late: BaseException | None = None
+    def __init__(self, wrapped: Callable[[int, FrameType | None], Any]) -> None:
+        self.wrapped = wrapped
+        self.pending: BaseException | None = None
 
-    def __call__(self, number: int, frame: FrameType | None) -> None:
+    def __call__(self, signum: int, frame: FrameType | None) -> None:
         """The signal has come, or comes again for what was raised too early."""
-        inner = within(frame, _drops) or within(frame)
+        inner = find_frame(frame, _swallows_exceptions) or find_frame(frame)
         call = inner and inner.f_locals.get("call")
-        late, self.late = self.late, None
+        pending, self.pending = self.pending, None
         try:
-            if late is not None:
-                raise late
-            self.own(number, frame)
+            if pending is not None:
+                raise pending
+            self.wrapped(signum, frame)
         except BaseException as error:
-            if inner is None or (call is not None and call.over):
+            if inner is None or (call is not None and call.returned):
                 raise
             if call is not None:
-                inner.f_locals["self"].give_up(call, error)
+                inner.f_locals["self"].cancel(call, error)
                 return
-            self.late = error
-            threading.Timer(AGAIN_SECONDS, self._again, (threading.get_ident(), number)).start()
+            self.pending = error
+            threading.Timer(REDELIVERY_SECONDS, self._redeliver, (threading.get_ident(), signum)).start()
 
-    def _again(self, thread: int, number: int) -> None:
+    def _redeliver(self, thread: int, signum: int) -> None:
         """Not where a time limit has been taken off meanwhile: its signal would meet another, or end the program."""
-        if number not in LIMITS or _handler(number) is self:
-            signal.pthread_kill(thread, number)
+        if signum not in TIMER_SIGNALS or _get_handler(signum) is self:
+            signal.pthread_kill(thread, signum)
         else:
-            self.late = None
+            self.pending = None
 
 
-_interrupt = Held(PYTHONS)
-_NOT_HELD = (Held, int, type(None))  # types of handlers: ours, the system's, and those that are not Python's
+_deferred_int_handler = DeferredHandler(DEFAULT_INT_HANDLER)
+# types of handlers: ours, the system's, and those that are not Python's
+_NOT_DEFERRED = (DeferredHandler, int, type(None))
 
 
-def hold() -> None:
+def defer_signals() -> None:
     """From now on exceptions of handlers wait for these methods. Said before each call: then time limits are set."""
-    _exchange(PYTHONS, _interrupt)
-    for number in OTHERS:
-        own = _handler(number)
-        if type(own) not in _NOT_HELD and _is_main() and not (number == signal.SIGINT and _is_of_a_loop(own)):
-            signal.signal(number, Held(own))
+    _swap_int_handler(DEFAULT_INT_HANDLER, _deferred_int_handler)
+    for signum in DEFERRED_SIGNALS:
+        handler = _get_handler(signum)
+        if (
+            type(handler) not in _NOT_DEFERRED
+            and _is_main_thread()
+            and not (signum == signal.SIGINT and _is_event_loop_handler(handler))
+        ):
+            signal.signal(signum, DeferredHandler(handler))
 
 
-def let_go() -> None:
+def restore_signals() -> None:
     """The handlers are as they were, until somebody holds them again; but for one that has still something to raise."""
-    _exchange(_interrupt, PYTHONS)
-    for number in OTHERS:
-        own = _handler(number)
-        if type(own) is Held and own.late is None and _is_main():
-            signal.signal(number, own.own)
+    _swap_int_handler(_deferred_int_handler, DEFAULT_INT_HANDLER)
+    for signum in DEFERRED_SIGNALS:
+        handler = _get_handler(signum)
+        if type(handler) is DeferredHandler and handler.pending is None and _is_main_thread():
+            signal.signal(signum, handler.wrapped)
 
 
-def _exchange(old: Any, new: Any) -> None:
+def _swap_int_handler(old: Any, new: Any) -> None:
     """Also by name: asyncio and trio set handlers of their own only where they find `signal.default_int_handler`."""
-    if _handler(signal.SIGINT) is old and _is_main():
+    if _get_handler(signal.SIGINT) is old and _is_main_thread():
         signal.signal(signal.SIGINT, new)
         vars(signal)["default_int_handler"] = new
 
 
-def _is_of_a_loop(handler: Any) -> bool:
+def _is_event_loop_handler(handler: Any) -> bool:
     return type(handler) is partial or str(getattr(handler, "__module__", "")).startswith("trio.")
 
 
-def _is_main() -> bool:
+def _is_main_thread() -> bool:
     return threading.current_thread() is threading.main_thread()

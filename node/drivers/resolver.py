@@ -8,29 +8,29 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 
-from node.sockets import Place, look_up
+from node.sockets import Endpoint, resolve_address
 
-NAMES_WAITING_MAX = 1_000
+PENDING_LOOKUPS_MAX = 1_000
 
 
-class Resolver:
+class DnsResolver:
     """Looks names up, one after the other; the thread starts with the first name."""
 
     def __init__(self) -> None:
-        self._wanted: queue.Queue[tuple[str, Callable[[list[Place] | str], None]] | None] = queue.Queue(
-            NAMES_WAITING_MAX
+        self._requests: queue.Queue[tuple[str, Callable[[list[Endpoint] | str], None]] | None] = queue.Queue(
+            PENDING_LOOKUPS_MAX
         )
         self._thread: threading.Thread | None = None
 
-    def __call__(self, address: str, done: Callable[[list[Place] | str], None]) -> None:
+    def __call__(self, address: str, done: Callable[[list[Endpoint] | str], None]) -> None:
         """Have an address looked up; `done` is called from the thread with its places, or why there are none."""
         if self._thread is None:
             self._thread = threading.Thread(target=self._run, name="argosy names", daemon=True)
             self._thread.start()
         try:
-            self._wanted.put_nowait((address, done))
+            self._requests.put_nowait((address, done))
         except queue.Full:
-            done(f"cannot resolve {address!r}: {NAMES_WAITING_MAX} names are waiting")
+            done(f"cannot resolve {address!r}: {PENDING_LOOKUPS_MAX} names are waiting")
 
     def close(self) -> None:
         """End the thread after the look-up under way; what waits is not answered."""
@@ -38,11 +38,11 @@ class Resolver:
         if thread is not None:
             with suppress(queue.Empty):  # the thread may take the last one
                 while True:
-                    self._wanted.get_nowait()
-            self._wanted.put(None)
+                    self._requests.get_nowait()
+            self._requests.put(None)
             thread.join()
 
     def _run(self) -> None:
-        while (wanted := self._wanted.get()) is not None:
-            address, done = wanted
-            done(look_up(address))
+        while (request := self._requests.get()) is not None:
+            address, done = request
+            done(resolve_address(address))

@@ -6,12 +6,13 @@ No task per request and none per link: the task waits for one descriptor, behind
 
 import trio
 
-from node.drivers.collector import BulkHeap
-from node.drivers.engine import Engine
+from node.drivers.collector import MallocTuner
+from node.drivers.engine import EventLoop
 
-OWN_SECONDS = 0.05  # of turns in a row, before other tasks get their time
-HOT_SECONDS = 0.05  # that a loop with nobody beside it waits by itself, before it lets trio wait
-DISK_SHARE = 0.25  # of its time, that such a loop may wait for its disk; a slower disk is the journal's thread's
+TIME_SLICE_SECONDS = 0.05  # of turns in a row, before other tasks get their time
+DIRECT_WAIT_SECONDS = 0.05  # that a loop with nobody beside it waits by itself, before it lets trio wait
+# of its time, that such a loop may wait for its disk; a slower disk is the journal's thread's
+DISK_WAIT_FRACTION = 0.25
 DISK_CREDIT_SECONDS = 0.25  # what it may wait at once, after it did not for a while
 
 
@@ -24,51 +25,51 @@ class TrioDriver:
        the times above. It also writes the journal itself, as long as the disk is quick (node/drivers/engine.py).
     """
 
-    def __init__(self, engine: Engine, alone: bool = False) -> None:
-        self.engine = engine
-        self._alone = engine.lone = alone
-        self._credit = DISK_CREDIT_SECONDS  # for which it may still wait for its disk
+    def __init__(self, loop: EventLoop, exclusive: bool = False) -> None:
+        self.loop = loop
+        self._exclusive = loop.write_inline = exclusive
+        self._disk_credit = DISK_CREDIT_SECONDS  # for which it may still wait for its disk
         self._wait_until = 0.0
-        self._heap = BulkHeap()
+        self._malloc_tuner = MallocTuner()
 
     async def run(self) -> None:
         """Take turns until the node stops; returns why in `engine.stopped`. Cancelling it stops the turns."""
-        engine, now = self.engine, self.engine.clock.now
-        hot_seconds = HOT_SECONDS if self._alone else 0.0
-        began = now()
-        while engine.stopped is None:
-            if not engine.turn(hot_seconds) or now() >= began + OWN_SECONDS:
-                await self._rest()
-                before, began = began, now()
-                if self._alone:
-                    engine.lone = self._may_wait(began - before)
-                    self._heap.adapt(began - engine.links.large_frame_at)
+        loop, now = self.loop, self.loop.clock.now
+        wait_seconds = DIRECT_WAIT_SECONDS if self._exclusive else 0.0
+        slice_start = now()
+        while loop.stop_reason is None:
+            if not loop.run_once(wait_seconds) or now() >= slice_start + TIME_SLICE_SECONDS:
+                await self._wait_for_work()
+                previous_start, slice_start = slice_start, now()
+                if self._exclusive:
+                    loop.write_inline = self._may_write_inline(slice_start - previous_start)
+                    self._malloc_tuner.adapt(slice_start - loop.transport.large_frame_at)
 
-    def _may_wait(self, seconds: float) -> bool:
+    def _may_write_inline(self, elapsed: float) -> bool:
         """Whether the loop has waited for its disk for no longer than it may, `seconds` after the last call."""
-        engine = self.engine
-        waited, engine.disk_seconds = engine.disk_seconds, 0.0
-        self._credit = min(DISK_CREDIT_SECONDS, self._credit + DISK_SHARE * seconds - waited)
-        return self._credit > 0.0
+        loop = self.loop
+        waited, loop.disk_seconds = loop.disk_seconds, 0.0
+        self._disk_credit = min(DISK_CREDIT_SECONDS, self._disk_credit + DISK_WAIT_FRACTION * elapsed - waited)
+        return self._disk_credit > 0.0
 
-    async def _rest(self) -> None:
+    async def _wait_for_work(self) -> None:
         """Let others have their time, until there is something to do; not if the last turn has ended the node."""
-        engine = self.engine
-        if engine.stopped is not None:
+        loop = self.loop
+        if loop.stop_reason is not None:
             return
-        seconds = engine.wake_at - engine.clock.now()
+        seconds = loop.wake_at - loop.clock.now()
         if seconds <= 0.0:
             await trio.lowlevel.checkpoint()
         else:
-            self._wait_until = engine.wake_at
+            self._wait_until = loop.wake_at
             with trio.move_on_after(seconds):
-                await trio.lowlevel.wait_readable(engine.links.fileno())
+                await trio.lowlevel.wait_readable(loop.transport.fileno())
             self._wait_until = 0.0
 
     def step(self) -> None:
         """Take turns now, inside the calling task, until nothing is left to do without waiting."""
-        engine = self.engine
-        while engine.stopped is None and engine.quick_turn():
+        loop = self.loop
+        while loop.stop_reason is None and loop.run_without_poll():
             pass
-        if engine.stopped is not None or engine.wake_at < self._wait_until:
-            engine.links.wake()
+        if loop.stop_reason is not None or loop.wake_at < self._wait_until:
+            loop.transport.wake()

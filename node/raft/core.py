@@ -9,14 +9,14 @@ from typing import Any, Final
 
 from node.raft import candidate, follower, gate, leader, leases, orders, sending, sleep, watch
 from node.raft import messages as m
-from node.raft.leases import Follow, Support
-from node.raft.log import Log
+from node.raft.leases import FortifiedLeader, SupportTable
+from node.raft.log import RaftLog
 from node.raft.membership import decode_configuration, is_voter
-from node.raft.messages import Configuration, Entry, HardState, Kind, Position, Ready, Role, Status
-from node.raft.progress import Leadership
+from node.raft.messages import Configuration, Entry, EntryId, EntryKind, HardState, RaftStatus, Ready, Role
+from node.raft.progress import LeaderState
 from node.raft.settings import RaftSettings
 
-_new: Final[Any] = tuple.__new__  # makes a HardState in half the time that its own constructor takes
+_new_tuple: Final[Any] = tuple.__new__  # makes a HardState in half the time that its own constructor takes
 
 
 class Raft:
@@ -32,170 +32,203 @@ class Raft:
     """
 
     __slots__ = (
-        "applied", "asleep", "chance", "changed", "commit", "configuration", "deadline", "earlier", "follow", "handed",
-        "leader", "leadership", "log", "now", "out", "patience", "pre", "queued", "quiet_until", "raised_at", "replica",
-        "restoring", "settings", "since", "stopped", "support", "term", "vote", "votes",
+        "applied",
+        "applying",
+        "campaign_scheduled",
+        "commit",
+        "commit_advanced_at",
+        "configuration",
+        "configuration_index",
+        "deadline",
+        "election_timeout",
+        "fortified_leader",
+        "grace_until",
+        "hard_state_dirty",
+        "leader",
+        "leader_state",
+        "log",
+        "now",
+        "pending_ready",
+        "pending_snapshot",
+        "pre_voting",
+        "prior_configurations",
+        "quiesced",
+        "replica_id",
+        "rng",
+        "settings",
+        "stepped_down_term",
+        "support",
+        "term",
+        "vote",
+        "votes",
     )  # fmt: skip
 
     def __init__(
         self,
-        replica: int,
+        replica_id: int,
         configuration: Configuration,
-        hard: HardState,
-        base: Position,
+        hard_state: HardState,
+        base: EntryId,
         entries: Sequence[Entry],
         applied: int,
         settings: RaftSettings,
-        chance: Callable[[], float],
+        rng: Callable[[], float],
         now: float,
-        support: Support | None = None,
+        support: SupportTable | None = None,
     ) -> None:
         """Begin from what is durable. `configuration` is the one at `applied`; `chance` gives numbers in [0, 1).
 
         Cores of one node may share one `support` table.
         """
         assert base.index <= applied <= base.index + len(entries), "what is applied is held, or the base"
-        self.replica = replica
+        self.replica_id = replica_id
         self.settings = settings
-        self.chance = chance
+        self.rng = rng
         self.now = now
-        self.term, self.vote, _ = hard
-        self.log = Log(base, entries)
-        self.commit = min(max(hard.commit, applied), self.log.last_index)
-        self.raised_at = leases.NEVER  # when it last took a commit index from a leader
-        self.applied = self.handed = applied
+        self.term, self.vote, _ = hard_state
+        self.log = RaftLog(base, entries)
+        self.commit = min(max(hard_state.commit, applied), self.log.last_index)
+        self.commit_advanced_at = leases.NEVER  # when it last took a commit index from a leader
+        self.applied = self.applying = applied
         self.configuration = configuration
-        self.since = 0
-        self.earlier: tuple[tuple[int, Configuration], ...] = ()
+        self.configuration_index = 0
+        self.prior_configurations: tuple[tuple[int, Configuration], ...] = ()
         self.leader = 0
-        self.leadership: Leadership | None = None
+        self.leader_state: LeaderState | None = None
         self.votes: dict[int, bool] | None = None
-        self.follow: Follow | None = None
-        self.stopped = 0  # the highest term whose leader has said that it stopped (Z2)
-        self.support = Support() if support is None else support
-        self.restoring: m.SnapshotOffer | None = None
-        self.out: Ready | None = None
-        self.changed = False  # term or vote differ from what the journal was given
-        self.asleep = self.pre = False
-        for place, entry in enumerate(entries):
-            if entry[1] == Kind.CONFIGURATION:
-                known = decode_configuration(entry[2])
-                if known.version > self.configuration.version:
-                    self.adopt(base.index + place + 1, known)
-        self.quiet_until = leases.quiet_until(self, now)
-        self.wait_anew()
-        self.queued = True  # deadline is its turn to campaign, not the timer of an election that has begun (Z5)
-        if leases.only_voter(self):
+        self.fortified_leader: FortifiedLeader | None = None
+        self.stepped_down_term = 0  # the highest term whose leader has said that it stopped (Z2)
+        self.support = SupportTable() if support is None else support
+        self.pending_snapshot: m.SnapshotOffer | None = None
+        self.pending_ready: Ready | None = None
+        self.hard_state_dirty = False  # term or vote differ from what the journal was given
+        self.quiesced = self.pre_voting = False
+        for offset, entry in enumerate(entries):
+            if entry[1] == EntryKind.CONFIGURATION:
+                decoded = decode_configuration(entry[2])
+                if decoded.version > self.configuration.version:
+                    self.push_configuration(base.index + offset + 1, decoded)
+        self.grace_until = leases.restart_grace_until(self, now)
+        self.reset_election_timer()
+        # deadline is its turn to campaign, not the timer of an election that has begun (Z5)
+        self.campaign_scheduled = True
+        if leases.is_sole_voter(self):
             self.deadline = now  # nobody else could lead: no wait
 
     # -- in --------------------------------------------------------------------------------------------------------
 
-    def step(self, event: m.Input) -> str | None:
+    def step(self, event: m.RaftInput) -> str | None:
         """Take one input; what comes of it is in the next `ready()`. Of a Change or Transfer, why it is not taken."""
-        return INPUTS[type(event)](self, event)
+        return INPUT_HANDLERS[type(event)](self, event)
 
-    def receive(self, source: int, message: m.Message) -> None:
+    def receive(self, source: int, message: m.RaftMessage) -> None:
         """A message from another replica of this group: both gates, then its own function."""
-        if gate.passes(self, source, message):
-            MESSAGES[type(message)](self, source, message)
+        if gate.accept_message(self, source, message):
+            MESSAGE_HANDLERS[type(message)](self, source, message)
 
-    def persisted(self, term: int, index: int) -> None:
+    def persisted_to(self, term: int, index: int) -> None:
         """The own journal durably holds the log up to `index`, whose entry there had this term; and the hard state."""
-        self.log.persisted(term, index)
-        if self.leadership is not None:
-            leader.persisted(self, self.leadership)
+        self.log.stable_to(term, index)
+        if self.leader_state is not None:
+            leader.on_persisted(self, self.leader_state)
 
     def applied_to(self, index: int) -> None:
         """The machine has applied up to this index."""
-        assert self.applied <= index <= self.handed, "only what was handed out is applied"
+        assert self.applied <= index <= self.applying, "only what was handed out is applied"
         self.applied = index
-        lead = self.leadership
-        if lead is not None and not lead.own.voter:
-            leader.applied(self, lead)
+        leader_state = self.leader_state
+        if leader_state is not None and not leader_state.own_progress.is_voter:
+            leader.on_applied(self, leader_state)
 
     def on_tick(self, event: m.Tick) -> None:
         """Time is a number that others bring."""
         self.now = event.now
-        if self.leadership is not None:
-            watch.on_leader_tick(self, self.leadership)
+        if self.leader_state is not None:
+            watch.on_leader_tick(self, self.leader_state)
         elif self.now >= self.deadline:
-            candidate.on_deadline(self)
+            candidate.on_election_timeout(self)
 
     def on_compact(self, event: m.Compact) -> None:
         """Forget what the state holds durably; never more than is applied and durable here."""
         index = min(event.index, self.applied, self.log.stable)
         if index > self.log.offset:
             self.log.compact(index)
-            if self.since <= index:
-                self.earlier = ()
-            while len(self.earlier) > 1 and self.earlier[1][0] <= index:
-                self.earlier = self.earlier[1:]
+            if self.configuration_index <= index:
+                self.prior_configurations = ()
+            while len(self.prior_configurations) > 1 and self.prior_configurations[1][0] <= index:
+                self.prior_configurations = self.prior_configurations[1:]
 
     # -- out -------------------------------------------------------------------------------------------------------
 
     def ready(self) -> Ready | None:
         """All that is to be done now, handed out once; None if nothing is."""
-        lead, log = self.leadership, self.log
-        if lead is not None:
-            self._work(lead)
-        handed = self.handed
-        fresh = log.submitted < log.last_index
-        committed = self.commit > handed and log.stable > handed and self.restoring is None
-        out = self.out
-        if out is None:
-            if not (fresh or committed or self.changed):
+        leader_state, log = self.leader_state, self.log
+        if leader_state is not None:
+            self._flush_leader_work(leader_state)
+        applying = self.applying
+        has_unsubmitted = log.submitted < log.last_index
+        committed = self.commit > applying and log.stable > applying and self.pending_snapshot is None
+        ready = self.pending_ready
+        if ready is None:
+            if not (has_unsubmitted or committed or self.hard_state_dirty):
                 return None
-            out = Ready()
-        self.out = None
-        if fresh:
-            out.first, out.entries = log.take()
-        if fresh or self.changed or out.base is not None:
-            out.hard = _new(HardState, (self.term, self.vote, self.commit))
-            self.changed = False
+            ready = Ready()
+        self.pending_ready = None
+        if has_unsubmitted:
+            ready.first_index, ready.entries = log.take_unsubmitted()
+        if has_unsubmitted or self.hard_state_dirty or ready.base is not None:
+            ready.hard_state = _new_tuple(HardState, (self.term, self.vote, self.commit))
+            self.hard_state_dirty = False
         if committed:
-            self.handed = self.commit if self.commit < log.stable else log.stable
-            out.commit_first, out.committed = handed + 1, log.slice(handed + 1, self.handed)
-        return out
+            self.applying = self.commit if self.commit < log.stable else log.stable
+            ready.first_committed_index, ready.committed = applying + 1, log.slice(applying + 1, self.applying)
+        return ready
 
-    def has_more(self) -> bool:
+    def has_ready(self) -> bool:
         """Whether `ready` may have something."""
-        if self.out is not None or self.changed or (self.commit > self.handed and self.log.stable > self.handed):
+        if (
+            self.pending_ready is not None
+            or self.hard_state_dirty
+            or (self.commit > self.applying and self.log.stable > self.applying)
+        ):
             return True
-        lead = self.leadership
-        return lead is not None and (lead.pump or len(lead.reads.done or lead.reads.waiting) > 0)
+        leader_state = self.leader_state
+        return leader_state is not None and (
+            leader_state.needs_broadcast or len(leader_state.reads.confirmed or leader_state.reads.waiting) > 0
+        )
 
-    def _work(self, lead: Leadership) -> None:
+    def _flush_leader_work(self, leader_state: LeaderState) -> None:
         """What a leader gathers until it is asked: Appends and leadership rounds go out once for many inputs."""
-        reads = lead.reads
+        reads = leader_state.reads
         if reads.waiting:
-            orders.begin_round(self, lead)
-        if lead.pump:
-            sending.pump(self, lead)
-        if reads.done:
-            rounds = reads.take(self.applied)
+            orders.start_read_round(self, leader_state)
+        if leader_state.needs_broadcast:
+            sending.broadcast_append(self, leader_state)
+        if reads.confirmed:
+            rounds = reads.take_ready(self.applied)
             if rounds:
-                self.output().rounds = rounds
+                self.uncommon_ready().read_states = rounds
 
-    def output(self) -> Ready:
+    def uncommon_ready(self) -> Ready:
         """The Ready that is being gathered, for what is rare."""
-        if self.out is None:
-            self.out = Ready()
-        self.out.rare = True
-        return self.out
+        if self.pending_ready is None:
+            self.pending_ready = Ready()
+        self.pending_ready.has_uncommon = True
+        return self.pending_ready
 
-    def send(self, target: int, message: m.Message) -> None:
+    def send(self, target: int, message: m.RaftMessage) -> None:
         """A message that may leave at once."""
-        out = self.out
-        if out is None:
-            out = self.out = Ready()
-        out.messages.append((target, message))
+        ready = self.pending_ready
+        if ready is None:
+            ready = self.pending_ready = Ready()
+        ready.messages.append((target, message))
 
-    def promise(self, target: int, message: m.Message) -> None:
+    def send_after_append(self, target: int, message: m.RaftMessage) -> None:
         """A message that leaves only when all that was given to the journal is durable."""
-        out = self.out
-        if out is None:
-            out = self.out = Ready()
-        out.promises.append((target, message))
+        ready = self.pending_ready
+        if ready is None:
+            ready = self.pending_ready = Ready()
+        ready.messages_after_append.append((target, message))
 
     # -- what several roles share ----------------------------------------------------------------------------------
 
@@ -203,58 +236,61 @@ class Raft:
         """A newer term: no vote in it but this one, no leader known."""
         assert term > self.term, "terms only rise"
         self.term, self.vote, self.leader = term, vote, 0
-        self.changed = True
+        self.hard_state_dirty = True
 
     def become_follower(self) -> None:
         """Follow in the present term, awake, with a new election timer.
 
         Who knows of no members yet waits once for its split (gate.py), however often it votes meanwhile.
         """
-        assert self.leadership is None, "a leader leaves office first"
-        self.votes, self.asleep = None, False
+        assert self.leader_state is None, "a leader leaves office first"
+        self.votes, self.quiesced = None, False
         if self.configuration.voters:
-            self.wait_anew()
+            self.reset_election_timer()
 
-    def wait_anew(self) -> None:
+    def reset_election_timer(self) -> None:
         """A new random election timer (paper 5.2)."""
-        self.queued = False
-        self.patience = self.settings.election_seconds_min * (1.0 + self.chance())
-        self.deadline = self.now + self.patience
+        self.campaign_scheduled = False
+        self.election_timeout = self.settings.election_seconds_min * (1.0 + self.rng())
+        self.deadline = self.now + self.election_timeout
 
-    def adopt(self, index: int, configuration: Configuration) -> None:
+    def push_configuration(self, index: int, configuration: Configuration) -> None:
         """Use the configuration of the entry (or snapshot) at this index from now on (paper section 6)."""
-        self.earlier += ((self.since, self.configuration),)
-        self.begin_with(index, configuration)
+        self.prior_configurations += ((self.configuration_index, self.configuration),)
+        self.set_configuration(index, configuration)
 
-    def begin_with(self, index: int, configuration: Configuration) -> None:
+    def set_configuration(self, index: int, configuration: Configuration) -> None:
         """Like `adopt`, but what was in use till now is not fallen back to."""
-        self.since, self.configuration = index, configuration
-        if self.leadership is not None:
-            self.leadership.configure(configuration, index)
+        self.configuration_index, self.configuration = index, configuration
+        if self.leader_state is not None:
+            self.leader_state.set_configuration(configuration, index)
 
-    def forget_configurations(self, first: int) -> None:
+    def roll_back_configurations(self, first_index: int) -> None:
         """Entries from `first` on were overwritten: their configurations never were."""
-        while self.earlier and self.since >= first:
-            self.since, self.configuration = self.earlier[-1]
-            self.earlier = self.earlier[:-1]
+        while self.prior_configurations and self.configuration_index >= first_index:
+            self.configuration_index, self.configuration = self.prior_configurations[-1]
+            self.prior_configurations = self.prior_configurations[:-1]
 
     def configuration_at(self, index: int) -> Configuration:
         """The configuration as of an index that is held."""
-        if self.since <= index or not self.earlier:
+        if self.configuration_index <= index or not self.prior_configurations:
             return self.configuration
-        return next((each for place, each in reversed(self.earlier) if place <= index), self.earlier[0][1])
+        return next(
+            (each for entry_index, each in reversed(self.prior_configurations) if entry_index <= index),
+            self.prior_configurations[0][1],
+        )
 
     # -- what a host looks at --------------------------------------------------------------------------------------
 
     @property
     def role(self) -> Role:
         """What it is at the moment (2)."""
-        if self.leadership is not None:
+        if self.leader_state is not None:
             return Role.LEADER
         return Role.FOLLOWER if self.votes is None else Role.CANDIDATE
 
     @property
-    def last(self) -> Position:
+    def last_entry_id(self) -> EntryId:
         """The last entry that is held, durable or not."""
         return self.log.last
 
@@ -265,8 +301,11 @@ class Raft:
         Who is left out by an entry that is not known to be committed may be the only one that holds it, and be
         needed to finish the change (thesis 4.2.2).
         """
-        for index, configuration in ((self.since, self.configuration), *reversed(self.earlier)):
-            if is_voter(configuration, self.replica):
+        for index, configuration in (
+            (self.configuration_index, self.configuration),
+            *reversed(self.prior_configurations),
+        ):
+            if is_voter(configuration, self.replica_id):
                 return True
             if index <= self.commit:
                 break
@@ -275,48 +314,48 @@ class Raft:
     @property
     def accepts_proposals(self) -> bool:
         """Whether this replica leads and hands its place to nobody."""
-        lead = self.leadership
-        return lead is not None and not lead.target
+        leader_state = self.leader_state
+        return leader_state is not None and not leader_state.transferee
 
     @property
-    def serves(self) -> bool:
+    def can_serve(self) -> bool:
         """Whether this leader has applied an entry of its own term (L1)."""
-        lead = self.leadership
-        return lead is not None and self.applied >= lead.first
+        leader_state = self.leader_state
+        return leader_state is not None and self.applied >= leader_state.term_start_index
 
     @property
     def lease_until(self) -> float:
         """Until when this leader may read without asking, in seconds of the node's clock; -inf without a lease (P4)."""
         return leases.lease_until(self)
 
-    def status(self) -> Status:
+    def status(self) -> RaftStatus:
         """Everything that may be shown of this replica."""
-        lead = self.leadership
-        progress = () if lead is None else tuple(each.progress() for each in lead.others)
-        return Status(
-            self.replica, self.role, self.term, self.vote, self.leader, self.commit, self.applied, self.log.base,
-            tuple(self.log.entries), self.configuration, progress, self.asleep, self.lease_until,
+        leader_state = self.leader_state
+        progress = () if leader_state is None else tuple(each.status() for each in leader_state.followers)
+        return RaftStatus(
+            self.replica_id, self.role, self.term, self.vote, self.leader, self.commit, self.applied, self.log.base,
+            tuple(self.log.entries), self.configuration, progress, self.quiesced, self.lease_until,
         )  # fmt: skip
 
 
-INPUTS: dict[type, Callable[[Raft, Any], str | None]] = {
+INPUT_HANDLERS: dict[type, Callable[[Raft, Any], str | None]] = {
     m.Tick: Raft.on_tick,
     m.Propose: orders.on_propose,
     m.Checkpoint: orders.on_checkpoint,
-    m.Change: orders.on_change,
-    m.ReadRound: orders.on_read_round,
-    m.Transfer: orders.on_transfer,
-    m.Supported: sleep.on_supported,
-    m.Lapsed: leases.on_lapsed,
+    m.ChangeMembership: orders.on_change_membership,
+    m.ReadIndex: orders.on_read_index,
+    m.TransferLeadership: orders.on_transfer,
+    m.SupportGranted: sleep.on_support_granted,
+    m.SupportWithdrawn: leases.on_support_withdrawn,
     m.SnapshotSent: leader.on_snapshot_sent,
-    m.Restored: follower.on_restored,
-    m.NotRestored: follower.on_not_restored,
+    m.SnapshotApplied: follower.on_restored,
+    m.SnapshotRejected: follower.on_not_restored,
     m.Compact: Raft.on_compact,
-    m.Wake: sleep.on_wake,
+    m.Unquiesce: sleep.on_unquiesce,
     m.Campaign: candidate.on_campaign,
 }
 
-MESSAGES: dict[type, Callable[[Raft, int, Any], None]] = {
+MESSAGE_HANDLERS: dict[type, Callable[[Raft, int, Any], None]] = {
     m.VoteRequest: candidate.on_vote_request,
     m.VoteReply: candidate.on_vote_reply,
     m.Append: follower.on_append,
@@ -326,7 +365,7 @@ MESSAGES: dict[type, Callable[[Raft, int, Any], None]] = {
     m.HeartbeatReply: leader.on_heartbeat_reply,
     m.SnapshotOffer: follower.on_snapshot_offer,
     m.TimeoutNow: candidate.on_timeout_now,
-    m.GoToSleep: sleep.on_go_to_sleep,
-    m.Stopped: sleep.on_stopped,
-    m.AskLeader: sleep.on_ask_leader,
+    m.Quiesce: sleep.on_quiesce,
+    m.SteppedDown: sleep.on_stepped_down,
+    m.ProbeLeader: sleep.on_probe_leader,
 }

@@ -7,19 +7,19 @@ from dataclasses import MISSING, fields
 from typing import Any
 
 
-class Line:
+class TraceFormat:
     """A dataclass whose fields print as `name=value`; flags by their name alone, defaults not at all."""
 
     __slots__ = ()
 
     def __str__(self) -> str:
-        shown = [type(self).__name__]
+        parts = [type(self).__name__]
         for each in fields(self):  # type: ignore[arg-type]  # every subclass is a dataclass
             value = getattr(self, each.name)
             if each.name == "term" or (value == each.default and each.default is not MISSING):
                 continue
-            shown.append(each.name if value is True else self._field(each.name, value))
-        return " ".join(shown)
+            parts.append(each.name if value is True else self._format_field(each.name, value))
+        return " ".join(parts)
 
-    def _field(self, name: str, value: Any) -> str:
+    def _format_field(self, name: str, value: Any) -> str:
         return f"{name}={value}"

@@ -7,12 +7,13 @@ Does not own commitment or configurations. Read next: node/raft/follower.py.
 from bisect import bisect_right
 from collections.abc import Sequence
 
-from node.raft.messages import Entry, Position
+from node.raft.messages import Entry, EntryId
 
-_NONE: list[Entry] = []  # of every log that holds none: ten thousand groups sleep, and nothing is ever put in here
+# of every log that holds none: ten thousand groups sleep, and nothing is ever put in here
+_NO_ENTRIES: list[Entry] = []
 
 
-class Log:
+class RaftLog:
     """Entries with index in (offset, last_index].
 
     1. Terms never fall from one entry to the next; the base's term is not above the first entry's.
@@ -20,44 +21,53 @@ class Log:
     3. `last_index` and `last_term` are those of the last entry, or of the base.
     """
 
-    __slots__ = ("base_term", "entries", "ghosts", "last_index", "last_term", "offset", "stable", "submitted")
+    __slots__ = (
+        "base_term",
+        "entries",
+        "last_index",
+        "last_term",
+        "offset",
+        "stable",
+        "submitted",
+        "truncated_in_flight",
+    )
 
-    def __init__(self, base: Position, entries: Sequence[Entry]) -> None:
+    def __init__(self, base: EntryId, entries: Sequence[Entry]) -> None:
         self.offset, self.base_term = base
-        self.entries = list(entries) or _NONE
-        self._find_last()
+        self.entries = list(entries) or _NO_ENTRIES
+        self._update_last()
         self.stable = self.submitted = self.last_index
-        self.ghosts: list[Position] | None = None
+        self.truncated_in_flight: list[EntryId] | None = None
 
-    def _find_last(self) -> None:
+    def _update_last(self) -> None:
         entries = self.entries
         self.last_index = self.offset + len(entries)
         self.last_term = entries[-1][0] if entries else self.base_term
 
     @property
-    def base(self) -> Position:
+    def base(self) -> EntryId:
         """The position before the first entry that is held."""
-        return Position(self.offset, self.base_term)
+        return EntryId(self.offset, self.base_term)
 
     @property
-    def last(self) -> Position:
+    def last(self) -> EntryId:
         """The last entry's position, or the base."""
-        return Position(self.last_index, self.last_term)
+        return EntryId(self.last_index, self.last_term)
 
     def term(self, index: int) -> int | None:
         """The term of the entry at an index; None if neither held nor the base."""
         if index == self.last_index:
             return self.last_term
-        place = index - self.offset
-        if 0 < place <= len(self.entries):
-            return self.entries[place - 1][0]
-        return self.base_term if place == 0 else None
+        position = index - self.offset
+        if 0 < position <= len(self.entries):
+            return self.entries[position - 1][0]
+        return self.base_term if position == 0 else None
 
-    def slice(self, first: int, final: int) -> list[Entry]:
+    def slice(self, first: int, last: int) -> list[Entry]:
         """The entries from `first` to `final`, both included."""
-        return self.entries[first - self.offset - 1 : final - self.offset]
+        return self.entries[first - self.offset - 1 : last - self.offset]
 
-    def cut(self, first: int, entries_max: int, bytes_max: int) -> list[Entry]:
+    def limited_slice(self, first: int, entries_max: int, bytes_max: int) -> list[Entry]:
         """The entries from `first` on that one Append may carry; at least one, if there is one."""
         if first == self.last_index:
             return [self.entries[-1]]
@@ -79,69 +89,71 @@ class Log:
             self.last_index += len(entries)
             self.last_term = entries[-1][0]
 
-    def store(self, base: Position, entries: Sequence[Entry]) -> int | None:
+    def maybe_append(self, prev: EntryId, entries: Sequence[Entry]) -> int | None:
         """Follow the leader's log after `base`, if both agree there (paper 5.3, receiver steps 2 to 4); else None.
 
         Returns the index of the first entry that was not there before; 0 if all were. Entries that are equal stay,
         so a late short Append never takes away what a newer one brought.
         """
-        index, here = base[0], self.entries
-        place = index - self.offset
-        if self.term(index) != base[1]:
+        index, existing = prev[0], self.entries
+        position = index - self.offset
+        if self.term(index) != prev[1]:
             return None
-        if place == len(here):
+        if position == len(existing):
             self.extend(entries)
             return index + 1 if entries else 0
         for entry in entries:
-            if place == len(here):
+            if position == len(existing):
                 break
-            if here[place][0] != entry[0]:
-                self._truncate(self.offset + place + 1)
+            if existing[position][0] != entry[0]:
+                self._truncate(self.offset + position + 1)
                 break
-            place += 1
-        fresh = entries[self.offset + place - index :]
-        self.extend(fresh)
-        return self.offset + place + 1 if fresh else 0
+            position += 1
+        new_entries = entries[self.offset + position - index :]
+        self.extend(new_entries)
+        return self.offset + position + 1 if new_entries else 0
 
     def _truncate(self, first: int) -> None:
         """Drop the entries from `first` on. Those on their way to the disk are remembered as ghosts, since a later
         leader may bring back the same position before the journal has told of its first writing."""
         if self.submitted > self.stable:
             start = max(first, self.stable + 1)
-            gone = [Position(start + place, each[0]) for place, each in enumerate(self.slice(start, self.submitted))]
-            self.ghosts = (self.ghosts or []) + gone
+            truncated = [
+                EntryId(start + position, each[0]) for position, each in enumerate(self.slice(start, self.submitted))
+            ]
+            self.truncated_in_flight = (self.truncated_in_flight or []) + truncated
         del self.entries[first - self.offset - 1 :]
-        self._find_last()
+        self._update_last()
         self.submitted = min(self.submitted, first - 1)
         self.stable = min(self.stable, first - 1)
 
-    def take(self) -> tuple[int, list[Entry]]:
+    def take_unsubmitted(self) -> tuple[int, list[Entry]]:
         """What the journal has not been given yet: first index and entries; they count as given now."""
         first = self.submitted + 1
-        fresh = self.entries[self.submitted - self.offset :]
+        new_entries = self.entries[self.submitted - self.offset :]
         self.submitted = self.last_index
-        return first, fresh
+        return first, new_entries
 
-    def persisted(self, term: int, index: int) -> None:
+    def stable_to(self, term: int, index: int) -> None:
         """The journal durably holds the log up to this position; ignored if the log has changed there since."""
         if index <= self.stable or self.term(index) != term:
             return
-        if self.ghosts is not None:
-            if (index, term) in self.ghosts:
-                self.ghosts.remove(Position(index, term))
+        if self.truncated_in_flight is not None:
+            if (index, term) in self.truncated_in_flight:
+                self.truncated_in_flight.remove(EntryId(index, term))
                 return
-            if not self.ghosts or index >= self.ghosts[0].index:
-                self.ghosts = None
+            if not self.truncated_in_flight or index >= self.truncated_in_flight[0].index:
+                self.truncated_in_flight = None
         assert index <= self.submitted, "the journal holds only what it was given"
         self.stable = index
 
-    def agree(self, index: int, term: int) -> Position:
+    def find_conflict_by_term(self, index: int, term: int) -> EntryId:
         """The last position at or before `index` whose term is not above `term` (thesis 10.2.1 by whole terms)."""
-        place = min(index - self.offset, len(self.entries))
-        place = bisect_right(self.entries, term, 0, max(place, 0), key=_term)
-        return Position(self.offset + place, self.entries[place - 1][0] if place else self.base_term)
+        position = min(index - self.offset, len(self.entries))
+        position = bisect_right(self.entries, term, 0, max(position, 0), key=_entry_term)
+        return EntryId(self.offset + position, self.entries[position - 1][0] if position else self.base_term)
 
-    def within(self, index: int, bytes_max: int) -> int:
+    def count_within_bytes(self, index: int, bytes_max: int) -> int:
         """How many entries, the last of them at `index`, have together at most so many bytes."""
         count = 0
         for entry in reversed(self.entries[: index - self.offset]):
@@ -156,17 +168,17 @@ class Log:
         term = self.term(index)
         assert term is not None, "compaction stays within the log"
         del self.entries[: index - self.offset]
-        self.entries = self.entries or _NONE
+        self.entries = self.entries or _NO_ENTRIES
         self.offset, self.base_term = index, term
 
-    def restart(self, base: Position) -> None:
+    def restore(self, base: EntryId) -> None:
         """A snapshot stands in for everything: the log begins anew, empty, after `base`; all of it is durable."""
         self.offset, self.base_term = base
-        self.entries = _NONE
-        self._find_last()
+        self.entries = _NO_ENTRIES
+        self._update_last()
         self.stable = self.submitted = self.offset
-        self.ghosts = None
+        self.truncated_in_flight = None
 
 
-def _term(entry: Entry) -> int:
+def _entry_term(entry: Entry) -> int:
     return entry[0]

@@ -9,10 +9,10 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import Any, Final, NamedTuple
 
-from node.raft.line import Line
+from node.raft.line import TraceFormat
 
 
-class Kind(IntEnum):
+class EntryKind(IntEnum):
     """What an entry is: a machine's command, a new leader's first entry, or a configuration."""
 
     COMMAND = 0
@@ -20,7 +20,7 @@ class Kind(IntEnum):
     CONFIGURATION = 2
 
 
-COMMAND: Final = int(Kind.COMMAND)  # for what looks at each entry: a member of an enumeration is slow to find
+COMMAND: Final = int(EntryKind.COMMAND)  # for what looks at each entry: a member of an enumeration is slow to find
 CHECKPOINT: Final = b"checkpoint"  # the body of a NOOP entry that `Checkpoint` appended
 
 
@@ -32,7 +32,7 @@ class Entry(NamedTuple):
     body: bytes
 
 
-class Position(NamedTuple):
+class EntryId(NamedTuple):
     """A place in a log: index and the term of the entry there."""
 
     index: int  # type: ignore[assignment]  # the Raft word wins over tuple.index
@@ -45,7 +45,7 @@ class Position(NamedTuple):
 class Member(NamedTuple):
     """One replica of a group: its id (never used twice in the group) and the node it lives on."""
 
-    replica: int
+    replica_id: int
     node: int
 
 
@@ -57,14 +57,16 @@ class Configuration:
     """
 
     version: int
-    next_replica: int
+    next_replica_id: int
     voters: tuple[Member, ...]
     outgoing: tuple[Member, ...] = ()
     learners: tuple[Member, ...] = ()
 
     def __str__(self) -> str:
-        shown = [",".join(str(each.replica) for each in part) for part in (self.voters, self.outgoing, self.learners)]
-        return f"v{self.version}({shown[0]}{shown[1] and '/' + shown[1]}{shown[2] and '+' + shown[2]})"
+        parts = [
+            ",".join(str(each.replica_id) for each in part) for part in (self.voters, self.outgoing, self.learners)
+        ]
+        return f"v{self.version}({parts[0]}{parts[1] and '/' + parts[1]}{parts[2] and '+' + parts[2]})"
 
 
 class HardState(NamedTuple):
@@ -80,68 +82,68 @@ class HardState(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class VoteRequest(Line):
+class VoteRequest(TraceFormat):
     """RequestVote (paper 5.2); `pre` asks without raising the term (thesis 9.6); `forced` follows TimeoutNow (P5)."""
 
     term: int
-    last: Position
-    pre: bool = False
+    last: EntryId
+    pre_vote: bool = False
     forced: bool = False
 
 
 @dataclass(frozen=True, slots=True)
-class VoteReply(Line):
+class VoteReply(TraceFormat):
     """The answer to a vote request; `term` is the asked term if granted."""
 
     term: int
     granted: bool
-    pre: bool = False
+    pre_vote: bool = False
 
 
 @dataclass(slots=True)
-class Append(Line):
+class Append(TraceFormat):
     """AppendEntries (paper 5.3). `commit` is what the leader has committed *and applied itself* (M2)."""
 
     term: int
-    base: Position
+    prev: EntryId
     entries: Sequence[Entry]
     commit: int
 
-    def __init__(self, term: int, base: Position, entries: Sequence[Entry], commit: int) -> None:
-        self.term, self.base = term, base
+    def __init__(self, term: int, prev: EntryId, entries: Sequence[Entry], commit: int) -> None:
+        self.term, self.prev = term, prev
         self.entries, self.commit = entries, commit
 
-    def _field(self, name: str, value: Any) -> str:
+    def _format_field(self, name: str, value: Any) -> str:
         if name != "entries":
             return f"{name}={value}"
-        first = self.base.index + 1
-        return f"[{' '.join(f'{first + place}@{each.term}' for place, each in enumerate(value))}]"
+        first = self.prev.index + 1
+        return f"[{' '.join(f'{first + offset}@{each.term}' for offset, each in enumerate(value))}]"
 
 
 @dataclass(slots=True)
-class AppendReply(Line):
+class AppendReply(TraceFormat):
     """`matched`: durable and equal up to here. `stretch` by P2 (0: none)."""
 
     term: int
     matched: int
-    stretch: int = 0
+    support_epoch: int = 0
 
-    def __init__(self, term: int, matched: int, stretch: int = 0) -> None:
-        self.term, self.matched, self.stretch = term, matched, stretch
+    def __init__(self, term: int, matched: int, support_epoch: int = 0) -> None:
+        self.term, self.matched, self.support_epoch = term, matched, support_epoch
 
 
 @dataclass(frozen=True, slots=True)
-class AppendReject(Line):
+class AppendReject(TraceFormat):
     """The log does not hold `refused`; `hint` is where the logs may still agree (thesis 10.2.1's term skip)."""
 
     term: int
-    refused: int
-    hint: Position
-    stretch: int = 0
+    rejected_index: int
+    hint: EntryId
+    support_epoch: int = 0
 
 
 @dataclass(slots=True)
-class Heartbeat(Line):
+class Heartbeat(TraceFormat):
     """An Append without entries; `round` numbers leadership rounds (ReadIndex, thesis 6.4)."""
 
     term: int
@@ -150,32 +152,32 @@ class Heartbeat(Line):
 
 
 @dataclass(slots=True)
-class HeartbeatReply(Line):
+class HeartbeatReply(TraceFormat):
     """The follower is there, and answers this round; `stretch` by P2."""
 
     term: int
     round: int
-    stretch: int = 0
+    support_epoch: int = 0
 
 
 @dataclass(frozen=True, slots=True)
-class SnapshotOffer(Line):
+class SnapshotOffer(TraceFormat):
     """The last chunk of a snapshot at `base` has been sent: rows travel beside the core (InstallSnapshot, paper 7)."""
 
     term: int
-    base: Position
+    base: EntryId
     configuration: Configuration
 
 
 @dataclass(frozen=True, slots=True)
-class TimeoutNow(Line):
+class TimeoutNow(TraceFormat):
     """Leadership transfer (thesis 3.10): campaign at once, for this term + 1, once (P5)."""
 
     term: int
 
 
 @dataclass(frozen=True, slots=True)
-class GoToSleep(Line):
+class Quiesce(TraceFormat):
     """Z1: nothing to do; sleep if your last index is `commit`."""
 
     term: int
@@ -183,22 +185,22 @@ class GoToSleep(Line):
 
 
 @dataclass(frozen=True, slots=True)
-class Stopped(Line):
+class SteppedDown(TraceFormat):
     """Z2: I do not lead this group in this term any more; final."""
 
     term: int
 
 
 @dataclass(frozen=True, slots=True)
-class AskLeader(Line):
+class ProbeLeader(TraceFormat):
     """Z4: do you lead this group in this term? Answered by a Heartbeat or by Stopped."""
 
     term: int
 
 
-Message = (
+RaftMessage = (
     VoteRequest | VoteReply | Append | AppendReply | AppendReject | Heartbeat | HeartbeatReply | SnapshotOffer
-    | TimeoutNow | GoToSleep | Stopped | AskLeader
+    | TimeoutNow | Quiesce | SteppedDown | ProbeLeader
 )  # fmt: skip
 
 
@@ -220,7 +222,7 @@ class Propose:
 
 
 @dataclass(frozen=True, slots=True)
-class Change:
+class ChangeMembership:
     """Change the members: the wanted voters and learners as (node) sets; new ones get the next replica ids.
 
     One at a time, never before an entry of the own term is committed; more than one voter's difference goes through
@@ -232,36 +234,36 @@ class Change:
 
 
 @dataclass(frozen=True, slots=True)
-class ReadRound:
+class ReadIndex:
     """Ask for a leadership round that begins now, for reads of this token (ReadIndex)."""
 
     token: int
 
 
 @dataclass(frozen=True, slots=True)
-class Transfer:
+class TransferLeadership:
     """Hand leadership to this replica (P5)."""
 
     target: int
 
 
 @dataclass(frozen=True, slots=True)
-class Supported:
+class SupportGranted:
     """This node has promised us support, in this stretch (P2): it is in the table by now (node/raft/leases.py)."""
 
     node: int
-    stretch: int
+    support_epoch: int
 
 
 @dataclass(frozen=True, slots=True)
-class Lapsed:
+class SupportWithdrawn:
     """We no longer support this node's leaders (our promise ended): follow nobody there (P2), campaign when due.
 
     `crowd`: how many groups of ours have followed a leader there (Z5).
     """
 
     node: int
-    crowd: int = 0
+    group_count: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -269,19 +271,19 @@ class SnapshotSent:
     """The snapshot for this follower has been handed to the link up to `base` (or failed: base None)."""
 
     follower: int
-    base: Position | None
+    base: EntryId | None
 
 
 @dataclass(frozen=True, slots=True)
-class Restored:
+class SnapshotApplied:
     """The machine was replaced by the snapshot that was offered; durable. The log begins anew after `base`."""
 
-    base: Position
+    base: EntryId
     configuration: Configuration
 
 
 @dataclass(frozen=True, slots=True)
-class NotRestored:
+class SnapshotRejected:
     """What was offered is not taken: rows are missing, or somebody else's span overlaps. It is offered again."""
 
 
@@ -293,7 +295,7 @@ class Compact:
 
 
 @dataclass(frozen=True, slots=True)
-class Wake:
+class Unquiesce:
     """A request has come for a sleeping group (Z4)."""
 
 
@@ -307,9 +309,9 @@ class Checkpoint:
     """Append an entry at which every replica computes a digest of its rows. Only while `accepts_proposals`."""
 
 
-Input = (
-    Tick | Propose | Change | ReadRound | Transfer | Supported | Lapsed | SnapshotSent | Restored | NotRestored
-    | Compact | Wake | Campaign | Checkpoint
+RaftInput = (
+    Tick | Propose | ChangeMembership | ReadIndex | TransferLeadership | SupportGranted | SupportWithdrawn | SnapshotSent | SnapshotApplied | SnapshotRejected
+    | Compact | Unquiesce | Campaign | Checkpoint
 )  # fmt: skip
 
 
@@ -328,23 +330,34 @@ class Ready:
     """
 
     __slots__ = (
-        "base", "commit_first", "committed", "dropped", "entries", "first", "hard", "messages", "promises", "rare",
-        "restore", "rounds", "snapshots",
+        "base",
+        "committed",
+        "dropped_reads",
+        "entries",
+        "first_committed_index",
+        "first_index",
+        "hard_state",
+        "has_uncommon",
+        "messages",
+        "messages_after_append",
+        "read_states",
+        "snapshot",
+        "snapshot_targets",
     )  # fmt: skip
 
     def __init__(self) -> None:
-        self.messages: list[tuple[int, Message]] = []
-        self.promises: list[tuple[int, Message]] = []
-        self.hard: HardState | None = None
-        self.base: Position | None = None
-        self.first = self.commit_first = 0
+        self.messages: list[tuple[int, RaftMessage]] = []
+        self.messages_after_append: list[tuple[int, RaftMessage]] = []
+        self.hard_state: HardState | None = None
+        self.base: EntryId | None = None
+        self.first_index = self.first_committed_index = 0
         self.entries: Sequence[Entry] = ()
         self.committed: Sequence[Entry] = ()
-        self.rounds: Sequence[tuple[int, int]] = ()
-        self.dropped: Sequence[int] = ()
-        self.snapshots: Sequence[int] = ()
-        self.restore: SnapshotOffer | None = None
-        self.rare = False
+        self.read_states: Sequence[tuple[int, int]] = ()
+        self.dropped_reads: Sequence[int] = ()
+        self.snapshot_targets: Sequence[int] = ()
+        self.snapshot: SnapshotOffer | None = None
+        self.has_uncommon = False
 
 
 class Role(IntEnum):
@@ -356,10 +369,10 @@ class Role(IntEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Progress:
+class ProgressStatus:
     """A follower as its leader sees it (paper figure 2): match and next, and whether it is being probed."""
 
-    replica: int
+    replica_id: int
     match: int
     next: int
     state: str
@@ -367,19 +380,19 @@ class Progress:
 
 
 @dataclass(frozen=True, slots=True)
-class Status:
+class RaftStatus:
     """One immutable record of a replica, for inspection."""
 
-    replica: int
+    replica_id: int
     role: Role
     term: int
     vote: int
     leader: int
     commit: int
     applied: int
-    base: Position
+    base: EntryId
     entries: tuple[Entry, ...]
     configuration: Configuration
-    progress: tuple[Progress, ...]
-    asleep: bool
+    progress: tuple[ProgressStatus, ...]
+    quiesced: bool
     lease_until: float

@@ -8,78 +8,89 @@ from bisect import bisect_right
 from enum import Enum
 from typing import Final
 
-from node.raft.membership import members
-from node.raft.messages import Append, Configuration, Member, Progress
-from node.raft.quorum import halves
-from node.raft.reads import Reads
+from node.raft.membership import all_members
+from node.raft.messages import Append, Configuration, Member, ProgressStatus
+from node.raft.quorum import voter_sets
+from node.raft.reads import ReadIndexQueue
 
 
-class Sending(Enum):
+class ProgressState(Enum):
     """How a follower is sent entries."""
 
     PROBE = "probe"  # one Append at a time, until the logs are known to agree
-    STREAM = "stream"  # pipelined, up to the limits of what is in flight
+    REPLICATE = "stream"  # pipelined, up to the limits of what is in flight
     SNAPSHOT = "snapshot"  # its rows are on their way beside the core
 
 
-STREAM: Final = Sending.STREAM  # each Append asks for it, and a member of an enumeration is slow to find
+REPLICATE: Final = ProgressState.REPLICATE  # each Append asks for it, and a member of an enumeration is slow to find
 
 
-class Standing:
+class Progress:
     """One other member as the leader sees it, or the leader's own log.
 
     1. match < next, always, also after a wrong hint (traps 10).
     2. `in_flight` holds the last index of each Append that is not answered, rising; empty unless streaming. A large one
-       that is not the first stands there several times (node/raft/sending.py:_places).
+       that is not the first stands there several times (node/raft/sending.py:_in_flight_slots).
     """
 
     __slots__ = (
-        "fed", "in_flight", "marked", "match", "member", "next", "paused", "round", "sending", "silent", "stretch",
-        "told", "voter",
+        "commit_piggybacked",
+        "in_flight",
+        "is_voter",
+        "match",
+        "match_at_heartbeat",
+        "member",
+        "missed_heartbeats",
+        "next",
+        "paused",
+        "read_round",
+        "sent_commit",
+        "state",
+        "support_epoch",
     )  # fmt: skip
 
-    def __init__(self, member: Member, following: int) -> None:
+    def __init__(self, member: Member, next_index: int) -> None:
         self.member = member
-        self.voter = False
+        self.is_voter = False
         self.match = 0
-        self.next = following
-        self.sending = Sending.PROBE
+        self.next = next_index
+        self.state = ProgressState.PROBE
         self.paused = False  # probing: an Append is out, its answer or a heartbeat's is awaited
         self.in_flight: tuple[int, ...] = ()  # short; empty, as in each idle group, it costs nothing
-        self.marked = -1  # match at the last heartbeat's reply, to see that the stream stands still
-        self.round = 0  # the last leadership round that it answered
-        self.silent = 0  # heartbeats that were due since it was last heard
-        self.stretch = 0  # of its last acknowledgement in this term (P2)
-        self.told = 0  # the highest commit index that it was sent
-        self.fed = False  # an Append has raised `told` since the last heartbeat was due
+        self.match_at_heartbeat = -1  # match at the last heartbeat's reply, to see that the stream stands still
+        self.read_round = 0  # the last leadership round that it answered
+        self.missed_heartbeats = 0  # heartbeats that were due since it was last heard
+        self.support_epoch = 0  # of its last acknowledgement in this term (P2)
+        self.sent_commit = 0  # the highest commit index that it was sent
+        self.commit_piggybacked = False  # an Append has raised `told` since the last heartbeat was due
 
-    def probe(self, following: int) -> None:
+    def become_probe(self, next_index: int) -> None:
         """Go back to one Append at a time, from `following` on or what is known to match."""
-        self.sending = Sending.PROBE
-        self.next = max(self.match + 1, following)
+        self.state = ProgressState.PROBE
+        self.next = max(self.match + 1, next_index)
         self.paused = False
         self.in_flight = ()
 
-    def matched(self, index: int) -> None:
+    def update_match(self, index: int) -> None:
         """It durably holds the leader's log up to `index`: from now on it is streamed to."""
         if index > self.match:
             self.match = index
-        flying = self.in_flight
-        if flying and flying[0] <= index:
-            self.in_flight = () if flying[-1] <= index else flying[bisect_right(flying, index) :]
-        if self.sending is not STREAM:
-            self.sending = STREAM
+        in_flight = self.in_flight
+        if in_flight and in_flight[0] <= index:
+            self.in_flight = () if in_flight[-1] <= index else in_flight[bisect_right(in_flight, index) :]
+        if self.state is not REPLICATE:
+            self.state = REPLICATE
             self.paused = False
             self.next = self.match + 1
         elif self.next <= self.match:
             self.next = self.match + 1
 
-    def progress(self) -> Progress:
+    def status(self) -> ProgressStatus:
         """What may be shown of it."""
-        return Progress(self.member.replica, self.match, self.next, self.sending.value, len(set(self.in_flight)))
+        return ProgressStatus(self.member.replica_id, self.match, self.next, self.state.value, len(set(self.in_flight)))
 
 
-class Leadership:
+class LeaderState:
     """One replica's leadership in one term.
 
     1. `first` is the index of the first entry of the own term: below it nothing is committed by counting (figure 8).
@@ -87,51 +98,66 @@ class Leadership:
     """
 
     __slots__ = (
-        "active_at", "cut", "first", "given_up", "halves", "lacking_since", "lease", "lease_version",
-        "marked", "others", "own", "pump", "reads", "stalled", "target", "target_until", "told",
+        "cached_append",
+        "followers",
+        "last_active_at",
+        "lease_revoked",
+        "lease_until",
+        "lease_version",
+        "needs_broadcast",
+        "own_progress",
+        "reads",
+        "stable_at_heartbeat",
+        "stalled_heartbeats",
+        "term_start_index",
+        "timeout_now_sent",
+        "transfer_deadline",
+        "transferee",
+        "unsupported_since",
+        "voter_sets",
     )  # fmt: skip
 
-    def __init__(self, member: Member, first: int, now: float) -> None:
-        self.first = first
-        self.own = Standing(member, first)
-        self.others: tuple[Standing, ...] = ()
-        self.halves: tuple[tuple[Standing, ...], ...] = ()
-        self.reads = Reads()
-        self.pump = True  # there may be something to append to somebody
-        self.cut: Append | None = None  # the Append made last, for others that are equally far
-        self.active_at = now  # when there was last something to do
-        self.marked = 0  # `stable` at the last heartbeat
-        self.stalled = 0  # heartbeats since the own journal last moved
-        self.target = 0  # who leadership is being handed to
-        self.target_until = 0.0
-        self.told = False  # the target has been sent TimeoutNow
-        self.given_up = False  # no lease again in this term (P5)
-        self.lacking_since: float | None = None  # no quorum's support since (Z6)
-        self.lease = 0.0
+    def __init__(self, member: Member, term_start_index: int, now: float) -> None:
+        self.term_start_index = term_start_index
+        self.own_progress = Progress(member, term_start_index)
+        self.followers: tuple[Progress, ...] = ()
+        self.voter_sets: tuple[tuple[Progress, ...], ...] = ()
+        self.reads = ReadIndexQueue()
+        self.needs_broadcast = True  # there may be something to append to somebody
+        self.cached_append: Append | None = None  # the Append made last, for others that are equally far
+        self.last_active_at = now  # when there was last something to do
+        self.stable_at_heartbeat = 0  # `stable` at the last heartbeat
+        self.stalled_heartbeats = 0  # heartbeats since the own journal last moved
+        self.transferee = 0  # who leadership is being handed to
+        self.transfer_deadline = 0.0
+        self.timeout_now_sent = False  # the target has been sent TimeoutNow
+        self.lease_revoked = False  # no lease again in this term (P5)
+        self.unsupported_since: float | None = None  # no quorum's support since (Z6)
+        self.lease_until = 0.0
         self.lease_version = -1  # the version of the support table that `lease` was computed from
 
-    def standing(self, replica: int) -> Standing | None:
+    def progress_of(self, replica_id: int) -> Progress | None:
         """That of another member; None of who is none."""
-        for each in self.others:  # few, and a dict takes as much as all of them
-            if each.member.replica == replica:
+        for each in self.followers:  # few, and a dict takes as much as all of them
+            if each.member.replica_id == replica_id:
                 return each
         return None
 
-    def configure(self, configuration: Configuration, following: int) -> None:
+    def set_configuration(self, configuration: Configuration, next_index: int) -> None:
         """Take a configuration in use: new members begin as probes, members that left are forgotten."""
-        self.others = tuple(
-            self.standing(each.replica) or Standing(each, following)
-            for each in members(configuration)
-            if each.replica != self.own.member.replica
+        self.followers = tuple(
+            self.progress_of(each.replica_id) or Progress(each, next_index)
+            for each in all_members(configuration)
+            if each.replica_id != self.own_progress.member.replica_id
         )
-        everyone = {each.member.replica: each for each in (*self.others, self.own)}
-        self.halves = tuple(tuple(everyone[each.replica] for each in half) for half in halves(configuration))
-        voters = {id(each) for half in self.halves for each in half}
-        for each in everyone.values():
-            each.voter = id(each) in voters
+        by_id = {each.member.replica_id: each for each in (*self.followers, self.own_progress)}
+        self.voter_sets = tuple(tuple(by_id[each.replica_id] for each in half) for half in voter_sets(configuration))
+        voters = {id(each) for half in self.voter_sets for each in half}
+        for each in by_id.values():
+            each.is_voter = id(each) in voters
         self.lease_version = -1
-        self.pump = True
+        self.needs_broadcast = True
 
-    def alone(self) -> bool:
+    def is_sole_voter(self) -> bool:
         """Whether this leader is the only voter: its lease has no end, and it agrees with itself."""
-        return self.halves == ((self.own,),)
+        return self.voter_sets == ((self.own_progress,),)

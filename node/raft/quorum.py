@@ -11,31 +11,31 @@ from node.raft.messages import Configuration, Member
 Number = TypeVar("Number", int, float)
 
 
-def reached_by_majority(values: Sequence[Number]) -> Number:
+def quorum_value(values: Sequence[Number]) -> Number:
     """The largest value that a majority has reached. `values` is not empty: one per voter."""
     return sorted(values)[(len(values) - 1) // 2]
 
 
-def halves(configuration: Configuration) -> tuple[tuple[Member, ...], ...]:
+def voter_sets(configuration: Configuration) -> tuple[tuple[Member, ...], ...]:
     """The sets of voters of which each must agree: one, or two while the configuration is joint."""
     if configuration.outgoing:
         return (configuration.voters, configuration.outgoing)
     return (configuration.voters,)
 
 
-def agreed(configuration: Configuration, holds: Callable[[Member], bool]) -> bool:
+def has_quorum(configuration: Configuration, predicate: Callable[[Member], bool]) -> bool:
     """Whether a majority of each half holds; never true without voters."""
-    for half in halves(configuration):
+    for voters in voter_sets(configuration):
         margin = 0
-        for each in half:
-            margin += 1 if holds(each) else -1
+        for each in voters:
+            margin += 1 if predicate(each) else -1
         if margin <= 0:
             return False
     return True
 
 
-def outcome(configuration: Configuration, votes: Mapping[int, bool]) -> bool | None:
+def vote_result(configuration: Configuration, votes: Mapping[int, bool]) -> bool | None:
     """Whether an election is won or lost; None while it is open. Votes of non-voters do not count (traps 7)."""
-    if agreed(configuration, lambda each: votes.get(each.replica, False)):
+    if has_quorum(configuration, lambda each: votes.get(each.replica_id, False)):
         return True
-    return None if agreed(configuration, lambda each: votes.get(each.replica, True)) else False
+    return None if has_quorum(configuration, lambda each: votes.get(each.replica_id, True)) else False

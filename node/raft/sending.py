@@ -7,109 +7,116 @@ Read next: node/raft/watch.py.
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final
 
-from node.raft.messages import Append, Heartbeat, Message, Position
-from node.raft.progress import STREAM, Leadership, Sending, Standing
+from node.raft.messages import Append, EntryId, Heartbeat, RaftMessage
+from node.raft.progress import REPLICATE, LeaderState, Progress, ProgressState
 
 if TYPE_CHECKING:
     from node.raft.core import Raft
 
-_new: Final[Any] = tuple.__new__  # three times as fast as Position(…)
+_new_entry_id: Final[Any] = tuple.__new__  # three times as fast as Position(…)
 
 
-def pump(raft: "Raft", lead: Leadership) -> None:
+def broadcast_append(raft: "Raft", leader: LeaderState) -> None:
     """Send every follower what it may be sent now. Nothing leaves before the term is durable here."""
-    lead.pump = False
-    if raft.log.stable >= lead.first or not lead.alone():
-        for standing in lead.others:
-            feed(raft, lead, standing)
-        lead.cut = None
+    leader.needs_broadcast = False
+    if raft.log.stable >= leader.term_start_index or not leader.is_sole_voter():
+        for progress in leader.followers:
+            send_append(raft, leader, progress)
+        leader.cached_append = None
 
 
-def resume(raft: "Raft", lead: Leadership, standing: Standing, empty: bool = False) -> None:
+def resume_replication(raft: "Raft", leader: LeaderState, progress: Progress, empty: bool = False) -> None:
     """Go on with one follower at once; `empty` sends an Append without entries, which it refuses if it lacks some."""
     if empty:
-        append(raft, lead, standing, empty)
+        send_entries(raft, leader, progress, empty)
     else:
-        feed(raft, lead, standing)
-    lead.cut = None
+        send_append(raft, leader, progress)
+    leader.cached_append = None
 
 
-def feed(raft: "Raft", lead: Leadership, standing: Standing) -> None:
+def send_append(raft: "Raft", leader: LeaderState, progress: Progress) -> None:
     """Send one follower its next entries: a pipeline, or one probe, or the wish for a snapshot."""
     last, offset = raft.log.last_index, raft.log.offset
-    if standing.sending is STREAM:
-        flying_max = raft.settings.in_flight_appends_max
-        while offset < standing.next <= last and len(standing.in_flight) < flying_max:
-            standing.next += append(raft, lead, standing)
-            sent = (standing.next - 1,)
-            standing.in_flight += sent * _places(raft, lead) if standing.in_flight else sent
-        if standing.next > offset:
+    if progress.state is REPLICATE:
+        in_flight_max = raft.settings.in_flight_appends_max
+        while offset < progress.next <= last and len(progress.in_flight) < in_flight_max:
+            progress.next += send_entries(raft, leader, progress)
+            sent = (progress.next - 1,)
+            progress.in_flight += sent * _in_flight_slots(raft, leader) if progress.in_flight else sent
+        if progress.next > offset:
             return
-    if standing.sending is Sending.SNAPSHOT or standing.paused:
+    if progress.state is ProgressState.SNAPSHOT or progress.paused:
         return
-    if standing.next <= offset:
-        standing.probe(0)
-        standing.sending = Sending.SNAPSHOT
-        out = raft.output()
-        out.snapshots = [*out.snapshots, standing.member.replica]
+    if progress.next <= offset:
+        progress.become_probe(0)
+        progress.state = ProgressState.SNAPSHOT
+        ready = raft.uncommon_ready()
+        ready.snapshot_targets = [*ready.snapshot_targets, progress.member.replica_id]
     else:
-        append(raft, lead, standing)
-        standing.paused = True
+        send_entries(raft, leader, progress)
+        progress.paused = True
 
 
-def _places(raft: "Raft", lead: Leadership) -> int:
+def _in_flight_slots(raft: "Raft", leader: LeaderState) -> int:
     """For how many Appends in flight the last one counts: so many bytes fill the pipeline, too."""
-    assert lead.cut is not None, "it was just sent"
+    assert leader.cached_append is not None, "it was just sent"
     settings = raft.settings
-    size = sum([len(each[2]) for each in lead.cut.entries])
+    size = sum([len(each[2]) for each in leader.cached_append.entries])
     return 1 + size * settings.in_flight_appends_max // settings.in_flight_bytes_max
 
 
-def append(raft: "Raft", lead: Leadership, standing: Standing, empty: bool = False) -> int:
+def send_entries(raft: "Raft", leader: LeaderState, progress: Progress, empty: bool = False) -> int:
     """One Append from `next` on; returns how many entries it carries.
 
     The commit index that it names is one that was applied here (M2). Followers that are equally far get the very
     same message: it is made once.
     """
-    message = lead.cut
-    if message is None or empty or message.base.index != standing.next - 1:
-        message = lead.cut = _append_from(raft, standing.next, empty)
-    raft.send(standing.member.replica, message)
-    if message.commit > standing.told:
-        standing.told, standing.fed = message.commit, True
+    message = leader.cached_append
+    if message is None or empty or message.prev.index != progress.next - 1:
+        message = leader.cached_append = _build_append(raft, progress.next, empty)
+    raft.send(progress.member.replica_id, message)
+    if message.commit > progress.sent_commit:
+        progress.sent_commit, progress.commit_piggybacked = message.commit, True
     return len(message.entries)
 
 
-def _append_from(raft: "Raft", first: int, empty: bool) -> Append:
+def _build_append(raft: "Raft", first_index: int, empty: bool) -> Append:
     log, settings = raft.log, raft.settings
-    term = log.term(first - 1)
+    term = log.term(first_index - 1)
     assert term is not None, "what is before the first entry sent is held"
-    entries = [] if empty else log.cut(first, settings.entries_per_append_max, settings.append_bytes_max)
-    return Append(raft.term, _new(Position, (first - 1, term)), entries, raft.applied)
+    entries = (
+        [] if empty else log.limited_slice(first_index, settings.entries_per_append_max, settings.append_bytes_max)
+    )
+    return Append(raft.term, _new_entry_id(EntryId, (first_index - 1, term)), entries, raft.applied)
 
 
-def beat(raft: "Raft", lead: Leadership) -> None:
+def broadcast_heartbeat(raft: "Raft", leader: LeaderState) -> None:
     """The heartbeat that is due, to everyone who needs it. Who is heard and has been told of newer commits by Appends
     since the last one does not: the next Append tells the rest, and if none follows, the next heartbeat does."""
-    behind = []
-    for standing in lead.others:
-        if lead.reads.begun or standing.silent or not standing.fed or standing.sending is not STREAM:
-            behind.append(standing)
-        standing.silent += 1
-        standing.fed = False
-    if behind:
-        greet_all(raft, lead, behind)
+    targets = []
+    for progress in leader.followers:
+        if (
+            leader.reads.in_flight
+            or progress.missed_heartbeats
+            or not progress.commit_piggybacked
+            or progress.state is not REPLICATE
+        ):
+            targets.append(progress)
+        progress.missed_heartbeats += 1
+        progress.commit_piggybacked = False
+    if targets:
+        send_heartbeats(raft, leader, targets)
 
 
-def greet_all(raft: "Raft", lead: Leadership, followers: Sequence[Standing]) -> None:
+def send_heartbeats(raft: "Raft", leader: LeaderState, followers: Sequence[Progress]) -> None:
     """A heartbeat to each of these; none before the term is durable here."""
-    if raft.log.stable < lead.first and lead.alone():
+    if raft.log.stable < leader.term_start_index and leader.is_sole_voter():
         return
-    told = raft.applied
-    message: Message = Heartbeat(raft.term, told, lead.reads.number)
-    for standing in followers:
-        if standing.match >= told:
-            standing.told = told
-            raft.send(standing.member.replica, message)
+    commit = raft.applied
+    message: RaftMessage = Heartbeat(raft.term, commit, leader.reads.round)
+    for progress in followers:
+        if progress.match >= commit:
+            progress.sent_commit = commit
+            raft.send(progress.member.replica_id, message)
         else:
-            raft.send(standing.member.replica, Heartbeat(raft.term, standing.match, lead.reads.number))
+            raft.send(progress.member.replica_id, Heartbeat(raft.term, progress.match, leader.reads.round))

@@ -5,8 +5,8 @@ Owns numbers only; of some a node may be told others (node/config.py). Read next
 
 from dataclasses import dataclass
 
-ROUNDING = 1e-6  # of a heartbeat
-SMALL_BYTES = 512  # of a command that costs a follower less to apply than all that is done around it
+HEARTBEAT_EPSILON = 1e-6  # of a heartbeat
+SMALL_COMMAND_BYTES = 512  # of a command that costs a follower less to apply than all that is done around it
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,16 +20,16 @@ class RaftSettings:
     append_bytes_max: int = 1 << 20  # a single larger entry travels alone
     in_flight_appends_max: int = 64  # per follower
     in_flight_bytes_max: int = 2 << 20  # per follower, as many groups share a link; the first of them goes beyond it
-    gathered_entries_max: int = 1  # small ones, that a follower applies together
+    apply_batch_entries_max: int = 1  # small ones, that a follower applies together
     pre_vote: bool = True
     check_quorum: bool = True
     support: bool = False
     support_seconds: float = 0.7  # D: how long a restarted replica stays quiet (P6)
     unsupported_seconds_max: float = 0.5  # Z6: a leader without a quorum's support steps down after this
-    newcomer_waits: bool = True  # a replica that knows nothing hears nobody at first: a split may make it whole
+    uninitialized_waits: bool = True  # a replica that knows nothing hears nobody at first: a split may make it whole
     idle_seconds: float = 0.4  # Z1: nothing to do for so long, then sleep
-    ask_seconds: float = 0.3  # Z4: between two questions to a silent leader
-    spread_seconds: float = 0.3  # Z5: elections after a lapse are spread over this
+    leader_probe_seconds: float = 0.3  # Z4: between two questions to a silent leader
+    election_spread_seconds: float = 0.3  # Z5: elections after a lapse are spread over this
     campaigns_per_second_max: float = 1000  # Z5: of one node; an election costs each node of a group some 0.5 ms
     transfer_seconds: float = 1.0  # P5: a transfer takes at most this
     disk_stall_seconds: float = 2.0  # a leader whose journal stands still for so long steps down (traps 11)
@@ -42,19 +42,19 @@ class RaftSettings:
         assert self.in_flight_bytes_max > 0, "at least one byte is in flight"
         assert self.campaigns_per_second_max > 0, "at least one campaign begins in a second"
 
-    def next_beat(self, now: float) -> float:
+    def next_heartbeat(self, now: float) -> float:
         """When the next heartbeat is due: on a grid of the clock, so that those of all groups of a node leave together.
 
         It is no later than `heartbeat_seconds` from now; who has just come to a point of the grid goes on to the next.
         """
-        return (now / self.heartbeat_seconds + ROUNDING) // 1 * self.heartbeat_seconds + self.heartbeat_seconds
+        return (now / self.heartbeat_seconds + HEARTBEAT_EPSILON) // 1 * self.heartbeat_seconds + self.heartbeat_seconds
 
     @property
-    def silent_beats_max(self) -> int:
+    def missed_heartbeats_max(self) -> int:
         """Heartbeats that a voter may leave unanswered before check-quorum counts it out."""
         return max(2, round(self.election_seconds_min / self.heartbeat_seconds))
 
     @property
-    def stalled_beats_max(self) -> int:
+    def stalled_heartbeats_max(self) -> int:
         """Heartbeats for which the leader's own journal may stand still."""
         return max(2, round(self.disk_stall_seconds / self.heartbeat_seconds))

@@ -12,50 +12,51 @@ from dataclasses import replace
 from typing import Any
 
 from node.codec import decode
-from node.config import CONTROL_GROUP
-from node.flow import HERE, Flow, Send, Sleep
-from node.machine import Answer, Applied, Machine, Proposal, Request, View, Wait
+from node.config import PD_GROUP_ID
+from node.flow import LOCAL_NODE, Coro, Send, Sleep
+from node.machine import Answer, ApplyResult, Proposal, Request, StateMachine, StateView, Wait
 from node.messages import Done, DropReplica, Refused
-from node.raft.membership import NOBODY, members
+from node.raft.membership import EMPTY_CONFIGURATION, all_members
 from node.raft.messages import Configuration
-from ranges.placement.config import ASK_SECONDS, EXTEND_SECONDS, WINDOW_TICKS_MAX
-from ranges.placement.known import Facts
-from ranges.placement.leaving import AskLeft, NodeOutlived, NodeRemoved
-from ranges.placement.memory import LeaderMemory
-from ranges.placement.merges import BeginMerge, EndMerge, Merges
+from ranges.placement.config import EXTEND_TIMEOUT_SECONDS, POLL_SECONDS, WINDOW_TIMESTAMPS_MAX
+from ranges.placement.known import RangeStats
+from ranges.placement.leaving import GetDrainProgress, NodeRemoved, NodeSuperseded
+from ranges.placement.memory import CatalogLeaderState
+from ranges.placement.merges import BeginMerge, EndMerge, MergeTracker
 from ranges.placement.messages import (
-    Allocated,
     AllocateGroup,
-    ClusterStatus,
+    AllocateGroupResponse,
     ExtendWindow,
-    Join,
-    Joined,
+    GetClusterStatus,
+    GetRoutes,
+    GetTimestamps,
+    JoinCluster,
+    JoinResponse,
     ListNodes,
     ListRanges,
-    Lookup,
+    NodeHeartbeat,
+    NodeHeartbeatResponse,
     PutDescriptors,
     PutNode,
-    Report,
-    ReportTaken,
     SetNodeState,
-    SetRules,
-    Ticks,
-    TicksAre,
+    SetSettings,
+    TimestampsResponse,
 )
-from ranges.placement.moments import AGO_SECONDS_MAX, MomentAgo
-from ranges.placement.nodes import changed, is_outlived, living
-from ranges.placement.picture import Picture
-from ranges.placement.recovered import Recovered, rows_then, take_recovered
-from ranges.placement.reports import news_of, propose, take_report
-from ranges.placement.routes import Placed, Routes
-from ranges.placement.rows import CATALOG_FIRST, CATALOG_LAST, NodeRow, Rows
-from ranges.placement.status import cluster_status, left_on, nodes_are, ranges_are, routes_are
+from ranges.placement.moments import STALENESS_SECONDS_MAX, GetStaleTimestamp
+from ranges.placement.nodes import is_superseded, with_incarnation, with_state
+from ranges.placement.picture import ClusterView
+from ranges.placement.recovered import UnsafeRecoverCluster, apply_recovery, recovered_node_records
+from ranges.placement.reports import new_descriptors, propose_update, record_range_stats
+from ranges.placement.routes import RangeEntry, RangeIndex
+from ranges.placement.rows import CATALOG_END, CATALOG_START, CatalogStorage, NodeRecord
+from ranges.placement.status import cluster_status, drain_progress, list_nodes, list_ranges, lookup_routes
 
-WINDOW = ("window",)  # the token of ticks that wait for the window to be extended
-Drive = Callable[["Catalog", int], Flow[None]]  # (catalog, term): runs while this replica leads in the term
+WINDOW_TOKEN = ("window",)  # the token of ticks that wait for the window to be extended
+# (catalog, term): runs while this replica leads in the term
+RunController = Callable[["ClusterCatalog", int], Coro[None]]
 
 
-class Catalog:
+class ClusterCatalog:
     """Nodes, ranges, ids, rules and the ceiling of ticks.
 
     1. What `nodes`, `routes`, `merges`, `ids` and `rules` hold is what the rows hold.
@@ -63,50 +64,53 @@ class Catalog:
     3. `picture` knows every range that `routes` knows, and group 0.
     """
 
-    def __init__(self, view: View, mark: bytes = b"", drive: Drive | None = None, node: int = 0) -> None:
-        self._rows = Rows(view)
-        self._drive = drive
+    def __init__(
+        self, view: StateView, machine_state: bytes = b"", run_controller: RunController | None = None, node: int = 0
+    ) -> None:
+        self._storage = CatalogStorage(view)
+        self._run_controller = run_controller
         self._node = node
-        self._configuration: Configuration = NOBODY
-        self.frozen, self.fixed, self.moves = 0, False, 0  # nothing of it ever moves
-        self.stale = self.kept = AGO_SECONDS_MAX  # that a snapshot may be; that old versions are kept
-        self.linked: Callable[[int], bool] = lambda node: True  # whether the own node has a link to another
-        self.memory: LeaderMemory | None = None
-        self.silent: dict[int, float] = {}  # nodes, and for how many seconds, as the last leader said
+        self._configuration: Configuration = EMPTY_CONFIGURATION
+        self.frozen_merge_id, self.membership_locked, self.state_version = 0, False, 0  # nothing of it ever moves
+        # that a snapshot may be; that old versions are kept
+        self.max_staleness_seconds = self.retention_seconds = STALENESS_SECONDS_MAX
+        self.is_connected: Callable[[int], bool] = lambda node: True  # whether the own node has a link to another
+        self.leader_state: CatalogLeaderState | None = None
+        self.inherited_silence: dict[int, float] = {}  # nodes, and for how many seconds, as the last leader said
         self.now = 0.0
-        self.restore(mark)
+        self.restore(machine_state)
 
     # -- Machine ---------------------------------------------------------------------------------------------------
 
-    def mark(self) -> bytes:
+    def encode_state(self) -> bytes:
         """Empty: all that is durable is in rows."""
         return b""
 
     def span(self) -> tuple[bytes, bytes]:
         """The heads of group 0, which stand before every range's."""
-        return CATALOG_FIRST, CATALOG_LAST
+        return CATALOG_START, CATALOG_END
 
-    def span_of(self, mark: bytes) -> tuple[bytes, bytes]:
+    def span_of_state(self, machine_state: bytes) -> tuple[bytes, bytes]:
         """The same, whatever the mark."""
         return self.span()
 
-    def replaces(self, other: Machine) -> bool:
+    def has_absorbed(self, other: StateMachine) -> bool:
         """Nothing is merged into group 0."""
         return False
 
-    def restore(self, mark: bytes) -> None:
+    def restore(self, machine_state: bytes) -> None:
         """Read everything again."""
-        self.nodes: dict[int, NodeRow] = {row.node: row for row in self._rows.nodes()}
-        self.ids = self._rows.ids()
-        self.rules = self._rows.rules()
-        self.routes = Routes()
-        self.merges = Merges(self._rows)
-        self.picture = Picture(self.rules)
-        for placed in self._rows.ranges():
-            self.routes.load(placed)
-            self._place(placed)
-            self._adjoin(placed)
-        self._place_control()
+        self.nodes: dict[int, NodeRecord] = {row.node: row for row in self._storage.nodes()}
+        self.next_ids = self._storage.next_ids()
+        self.settings = self._storage.settings()
+        self.range_index = RangeIndex()
+        self.merges = MergeTracker(self._storage)
+        self.cluster_view = ClusterView(self.settings)
+        for entry in self._storage.ranges():
+            self.range_index.load(entry)
+            self._update_placement(entry)
+            self._update_neighbors(entry)
+        self._update_pd_placement()
 
     @property
     def configuration(self) -> Configuration:
@@ -116,18 +120,18 @@ class Catalog:
     @configuration.setter
     def configuration(self, configuration: Configuration) -> None:
         self._configuration = configuration
-        self._place_control()
-        if self.memory is not None:
-            self.memory.check_holdings(CONTROL_GROUP, self.is_removed)
+        self._update_pd_placement()
+        if self.leader_state is not None:
+            self.leader_state.find_removed_replicas(PD_GROUP_ID, self.is_removed)
 
     def admit(self, request: Request, now: float) -> Proposal | Answer | Wait:
         """Every command that is well-formed goes into the log; what it finds there decides."""
         self.now = now
-        if type(request.message) not in _COMMANDS or type(request.message) is Recovered:
+        if type(request.message) not in _COMMANDS or type(request.message) is UnsafeRecoverCluster:
             return Answer(Refused(f"group 0 knows no command {type(request.message).__name__}"))
         return Proposal(b"")
 
-    def apply(self, body: bytes, request: Request | None) -> Applied:
+    def apply(self, body: bytes, request: Request | None) -> ApplyResult:
         """Act on one command."""
         message = request.message if request is not None else decode(body)
         return _COMMANDS[type(message)](self, message)
@@ -140,287 +144,317 @@ class Catalog:
             return Answer(Refused(f"group 0 knows no query {type(request.message).__name__}"))
         return query(self, request.message)
 
-    def lead(self, term: int) -> None:
+    def on_become_leader(self, term: int) -> None:
         """Memory begins: the window above the ceiling of all others (O1)."""
-        self.memory = LeaderMemory(term, self._rows.ceiling(), self.silent)
-        self.picture.report(CONTROL_GROUP, Facts(term, self._node, 0, 0))
+        self.leader_state = CatalogLeaderState(term, self._storage.upper_bound(), self.inherited_silence)
+        self.cluster_view.update_stats(PD_GROUP_ID, RangeStats(term, self._node, 0, 0))
 
-    def follow(self) -> None:
+    def on_step_down(self) -> None:
         """Leadership is over."""
-        self.memory = None
-        self.picture.forget_leader_memory()
+        self.leader_state = None
+        self.cluster_view.reset_leader_state()
 
-    def duties(self, now: float) -> Sequence[Flow[Any]]:
+    def background_tasks(self, now: float) -> Sequence[Coro[Any]]:
         """The driver, once; and the window's extension whenever it runs low."""
-        memory = self.memory
-        if memory is None:
+        leader_state = self.leader_state
+        if leader_state is None:
             return ()
         self.now = now
-        memory.step(now)
-        flows: list[Flow[Any]] = []
-        if memory.window.is_low and not memory.extending:
-            memory.extending = True
-            flows.append(self._extend(memory))
-        if self._drive is not None and not memory.driven:
-            memory.driven = True
-            flows.append(self._drive(self, memory.term))
+        leader_state.step(now)
+        flows: list[Coro[Any]] = []
+        if leader_state.window.is_low and not leader_state.extending:
+            leader_state.extending = True
+            flows.append(self._keep_window_extended(leader_state))
+        if self._run_controller is not None and not leader_state.controller_started:
+            leader_state.controller_started = True
+            flows.append(self._run_controller(self, leader_state.term))
         return flows
 
     # -- for the driver --------------------------------------------------------------------------------------------
 
-    def leads(self, term: int) -> bool:
+    def is_leader_in(self, term: int) -> bool:
         """Whether this replica still leads in that term."""
-        return self.memory is not None and self.memory.term == term
+        return self.leader_state is not None and self.leader_state.term == term
 
-    def look(self) -> Picture:
+    def refresh_view(self) -> ClusterView:
         """The picture, with the nodes as they are now."""
-        assert self.memory is not None, "only the leader knows who is alive"
+        assert self.leader_state is not None, "only the leader knows who is alive"
         # The lack of a link shows that a node has ended, unless its reports still arrive through a third node.
-        running = {node for pair in self.memory.connectivity.broken_links(self.now) for node in pair}
+        running = {node for pair in self.leader_state.connectivity.broken_links(self.now) for node in pair}
         nodes = {
-            node: self.memory.view(row, self.now, node in running or self.linked(node))
+            node: self.leader_state.node_view(row, self.now, node in running or self.is_connected(node))
             for node, row in self.nodes.items()
         }
-        self.picture.see(nodes, self.now)
-        self.picture.quarantined = self._quarantined(self.memory)
-        self.picture.inconsistent = {group for groups in self.memory.inconsistent.values() for group in groups}
-        return self.picture
+        self.cluster_view.update_nodes(nodes, self.now)
+        self.cluster_view.quarantined = self._quarantined_members(self.leader_state)
+        self.cluster_view.inconsistent = {
+            group_id for groups in self.leader_state.inconsistent.values() for group_id in groups
+        }
+        return self.cluster_view
 
-    def _quarantined(self, memory: LeaderMemory) -> dict[int, set[int]]:
+    def _quarantined_members(self, leader_state: CatalogLeaderState) -> dict[int, set[int]]:
         """Map each group to the nodes on which one of its current members is damaged."""
         found: dict[int, set[int]] = {}
-        for node, replicas in sorted(memory.quarantined.items()):
-            for group, replica in replicas:
-                cell = self.picture.cell(group)
-                if cell is not None and node in cell.nodes and not self.is_removed(group, node, replica):
-                    found.setdefault(group, set()).add(node)
+        for node, replicas in sorted(leader_state.quarantined.items()):
+            for group_id, replica_id in replicas:
+                placement = self.cluster_view.placement(group_id)
+                if (
+                    placement is not None
+                    and node in placement.nodes
+                    and not self.is_removed(group_id, node, replica_id)
+                ):
+                    found.setdefault(group_id, set()).add(node)
         return found
 
-    def is_removed(self, group: int, node: int, replica: int) -> bool:
+    def is_removed(self, group_id: int, node: int, replica_id: int) -> bool:
         """The catalog knows for certain that this replica is no member of the group any more.
 
         A replica id that the known descriptor had not handed out yet may be a newer member: not removed.
         """
-        if group == CONTROL_GROUP:
-            now = {(member.node, member.replica) for member in members(self._configuration)}
-            return replica < self._configuration.next_replica and (node, replica) not in now
-        if (placed := self.routes.of_group(group)) is None:
-            return group in self.merges.merged
-        now = {(each.node, each.replica) for each in placed.descriptor.replicas}
-        return replica < placed.next_replica and (node, replica) not in now
+        if group_id == PD_GROUP_ID:
+            now = {(member.node, member.replica_id) for member in all_members(self._configuration)}
+            return replica_id < self._configuration.next_replica_id and (node, replica_id) not in now
+        if (entry := self.range_index.get(group_id)) is None:
+            return group_id in self.merges.merged
+        now = {(each.node, each.replica_id) for each in entry.descriptor.replicas}
+        return replica_id < entry.next_replica_id and (node, replica_id) not in now
 
     # -- commands --------------------------------------------------------------------------------------------------
 
-    def _join(self, message: Join) -> Applied:
-        node = self._rows.node_of_token(message.token)
+    def _apply_join(self, message: JoinCluster) -> ApplyResult:
+        node = self._storage.node_for_token(message.token)
         if node is None:
-            node = self.ids.node
-            self.ids = replace(self.ids, node=node + 1)
-            self._rows.put_ids(self.ids)
-            self._rows.put_token(message.token, node)
-        known = self.nodes.get(node, NodeRow(node, 0, "up", message.address, message.labels))
+            node = self.next_ids.node
+            self.next_ids = replace(self.next_ids, node=node + 1)
+            self._storage.put_next_ids(self.next_ids)
+            self._storage.put_token(message.token, node)
+        known = self.nodes.get(node, NodeRecord(node, 0, "up", message.address, message.labels))
         self._put_node(replace(known, address=message.address, labels=message.labels))
-        return Applied(Joined(self._rows.cluster(), node, self._control_routes()))
+        return ApplyResult(JoinResponse(self._storage.cluster_id(), node, self._pd_addresses()))
 
-    def _set_node(self, message: PutNode) -> Applied:
-        return self._take_node(living(self.nodes.get(message.node), message))
+    def _apply_put_node(self, message: PutNode) -> ApplyResult:
+        return self._update_node(with_incarnation(self.nodes.get(message.node), message))
 
-    def _set_node_state(self, message: SetNodeState) -> Applied:
-        holds = message.node in {each.node for each in members(self.configuration)} or self.routes.lead_to(message.node)
-        return self._take_node(changed(self.nodes.get(message.node), message, holds))
+    def _apply_set_node_state(self, message: SetNodeState) -> ApplyResult:
+        has_replicas = message.node in {
+            each.node for each in all_members(self.configuration)
+        } or self.range_index.has_replica_on(message.node)
+        return self._update_node(with_state(self.nodes.get(message.node), message, has_replicas))
 
-    def _take_node(self, row: NodeRow | Refused) -> Applied:
+    def _update_node(self, row: NodeRecord | Refused) -> ApplyResult:
         if isinstance(row, Refused):
-            return Applied(row)
+            return ApplyResult(row)
         self._put_node(row)
-        return Applied(Done())
+        return ApplyResult(Done())
 
-    def _set_rules(self, message: SetRules) -> Applied:
-        self.rules = message.rules
-        self._rows.put_rules(message.rules)
-        self.picture.follow_rules(message.rules)
-        return Applied(Done())
+    def _apply_set_settings(self, message: SetSettings) -> ApplyResult:
+        self.settings = message.settings
+        self._storage.put_settings(message.settings)
+        self.cluster_view.update_settings(message.settings)
+        return ApplyResult(Done())
 
-    def _allocate_group(self, _: AllocateGroup) -> Applied:
-        group = self.ids.group
-        self.ids = replace(self.ids, group=group + 1)
-        self._rows.put_ids(self.ids)
-        return Applied(Allocated(group))
+    def _apply_allocate_group(self, _: AllocateGroup) -> ApplyResult:
+        group_id = self.next_ids.group_id
+        self.next_ids = replace(self.next_ids, group_id=group_id + 1)
+        self._storage.put_next_ids(self.next_ids)
+        return ApplyResult(AllocateGroupResponse(group_id))
 
-    def _begin_merge(self, message: BeginMerge) -> Applied:
-        self.ids, reply = self.merges.begin(message, self.routes, self.ids)
-        return Applied(reply)
+    def _apply_begin_merge(self, message: BeginMerge) -> ApplyResult:
+        self.next_ids, reply = self.merges.begin(message, self.range_index, self.next_ids)
+        return ApplyResult(reply)
 
-    def _end_merge(self, message: EndMerge) -> Applied:
+    def _apply_end_merge(self, message: EndMerge) -> ApplyResult:
         merge = self.merges.end(message)
-        if merge is not None and self.memory is not None:
-            self.memory.check_holdings(merge.right, self.is_removed)
-        return Applied(Done())
+        if merge is not None and self.leader_state is not None:
+            self.leader_state.find_removed_replicas(merge.right, self.is_removed)
+        return ApplyResult(Done())
 
-    def _extend_window(self, message: ExtendWindow) -> Applied:
-        ceiling = self._rows.ceiling()
-        if message.ceiling > ceiling + WINDOW_TICKS_MAX:
-            return Applied(Refused(f"one command extends the ceiling by {WINDOW_TICKS_MAX} ticks at most"))
-        if message.ceiling > ceiling:
-            self._rows.put_ceiling(message.ceiling)
-            if self.memory is not None:
-                self.memory.window.raise_ceiling(message.ceiling)
-        return Applied(Done(), wakes=(WINDOW,))
+    def _apply_extend_window(self, message: ExtendWindow) -> ApplyResult:
+        upper_bound = self._storage.upper_bound()
+        if message.upper_bound > upper_bound + WINDOW_TIMESTAMPS_MAX:
+            return ApplyResult(Refused(f"one command extends the ceiling by {WINDOW_TIMESTAMPS_MAX} ticks at most"))
+        if message.upper_bound > upper_bound:
+            self._storage.put_upper_bound(message.upper_bound)
+            if self.leader_state is not None:
+                self.leader_state.window.raise_upper_bound(message.upper_bound)
+        return ApplyResult(Done(), wake_tokens=(WINDOW_TOKEN,))
 
-    def _take_recovered(self, message: Recovered) -> Applied:
-        self.ids = take_recovered(message, self._rows, self.merges)
-        for row in rows_then(message, self.nodes):
+    def _apply_recovery(self, message: UnsafeRecoverCluster) -> ApplyResult:
+        self.next_ids = apply_recovery(message, self._storage, self.merges)
+        for row in recovered_node_records(message, self.nodes):
             self._put_node(row)
-        return Applied(Done())
+        return ApplyResult(Done())
 
-    def _put_descriptors(self, message: PutDescriptors) -> Applied:
-        rows = [Placed(*pair) for pair in zip(message.descriptors, message.next_replicas, strict=True)]
-        for placed in sorted(rows, key=lambda placed: (placed.descriptor.span_version, placed.descriptor.start)):
-            self._take(placed)
-        return Applied(Done())
+    def _apply_put_descriptors(self, message: PutDescriptors) -> ApplyResult:
+        rows = [RangeEntry(*pair) for pair in zip(message.descriptors, message.next_replica_ids, strict=True)]
+        for entry in sorted(rows, key=lambda entry: (entry.descriptor.range_version, entry.descriptor.start)):
+            self._put_descriptor(entry)
+        return ApplyResult(Done())
 
-    def _take(self, placed: Placed) -> None:
-        taken = self.routes.take(placed)
-        if taken is None:
+    def _put_descriptor(self, entry: RangeEntry) -> None:
+        update = self.range_index.update(entry)
+        if update is None:
             return
-        for each in taken.removed:
-            self._rows.delete_range(each)
-            self.picture.forget(each.descriptor.group) if each.descriptor.group != placed.descriptor.group else None
-        for each in taken.written:
-            self._rows.put_range(each)
-            self._place(each)
-        for each in taken.written:  # two of them may be neighbours
-            self._adjoin(each)
-        if self.memory is not None:
-            for group in sorted({each.descriptor.group for each in (*taken.removed, *taken.written)}):
-                self.memory.check_holdings(group, self.is_removed)
+        for each in update.removed:
+            self._storage.delete_range(each)
+            self.cluster_view.remove(
+                each.descriptor.group_id
+            ) if each.descriptor.group_id != entry.descriptor.group_id else None
+        for each in update.written:
+            self._storage.put_range(each)
+            self._update_placement(each)
+        for each in update.written:  # two of them may be neighbours
+            self._update_neighbors(each)
+        if self.leader_state is not None:
+            for group_id in sorted({each.descriptor.group_id for each in (*update.removed, *update.written)}):
+                self.leader_state.find_removed_replicas(group_id, self.is_removed)
 
-    def _put_node(self, row: NodeRow) -> None:
+    def _put_node(self, row: NodeRecord) -> None:
         self.nodes[row.node] = row
-        self._rows.put_node(row)
-        if self.memory is not None:
-            self.memory.take_node(row)
+        self._storage.put_node(row)
+        if self.leader_state is not None:
+            self.leader_state.on_node_changed(row)
 
-    def _place(self, placed: Placed) -> None:
-        replicas = placed.descriptor.replicas
-        voters = [each.node for each in replicas if each.voter]
-        self.picture.place(placed.descriptor.group, voters, [each.node for each in replicas if not each.voter])
+    def _update_placement(self, entry: RangeEntry) -> None:
+        replicas = entry.descriptor.replicas
+        voters = [each.node for each in replicas if each.is_voter]
+        self.cluster_view.set_members(
+            entry.descriptor.group_id, voters, [each.node for each in replicas if not each.is_voter]
+        )
 
-    def _adjoin(self, placed: Placed) -> None:
+    def _update_neighbors(self, entry: RangeEntry) -> None:
         """Tell the picture who this range's neighbours are now."""
-        for right in (placed, next(self.routes.from_key(placed.descriptor.end), None)):
-            left = None if right is None else self.routes.left_of(right)
+        for right in (entry, next(self.range_index.iter_from(entry.descriptor.end), None)):
+            left = None if right is None else self.range_index.left_neighbor(right)
             if right is not None:
-                self.picture.adjoin(right.descriptor.group, 0 if left is None else left.descriptor.group)
+                self.cluster_view.set_left_neighbor(
+                    right.descriptor.group_id, 0 if left is None else left.descriptor.group_id
+                )
 
-    def _place_control(self) -> None:
+    def _update_pd_placement(self) -> None:
         configuration = self._configuration
         voters = sorted({member.node for member in configuration.voters + configuration.outgoing})
-        self.picture.place(CONTROL_GROUP, voters, [member.node for member in configuration.learners])
+        self.cluster_view.set_members(PD_GROUP_ID, voters, [member.node for member in configuration.learners])
 
     # -- queries ---------------------------------------------------------------------------------------------------
 
-    def _ticks(self, message: Ticks) -> Answer | Wait:
+    def _get_timestamps(self, message: GetTimestamps) -> Answer | Wait:
         """O1, O2: in one step with the host's check of the lease. An empty window is being extended by a duty."""
-        assert self.memory is not None, "only a leader is asked"
-        first = self.memory.take_ticks(message.count, self.now)
-        return Wait(WINDOW) if first is None else Answer(TicksAre(first))
+        assert self.leader_state is not None, "only a leader is asked"
+        first = self.leader_state.allocate_timestamps(message.count, self.now)
+        return Wait(WINDOW_TOKEN) if first is None else Answer(TimestampsResponse(first))
 
-    def take_tick(self, now: float) -> int | None:
+    def allocate_timestamp(self, now: float) -> int | None:
         """One for this very node (O2: it looks at the lease in the same step). None while the window is short: who
         asks for ticks has it extended."""
-        memory = self.memory
-        return None if memory is None or memory.window.is_low else memory.take_ticks(1, now)
+        leader_state = self.leader_state
+        return None if leader_state is None or leader_state.window.is_low else leader_state.allocate_timestamps(1, now)
 
-    def _moment_ago(self, message: MomentAgo) -> Answer:
-        assert self.memory is not None, "only a leader is asked"
-        return Answer(self.memory.moments.answer(self.now, message.seconds, self.memory.window.next, self.stale))
+    def _get_stale_timestamp(self, message: GetStaleTimestamp) -> Answer:
+        assert self.leader_state is not None, "only a leader is asked"
+        return Answer(
+            self.leader_state.timestamp_samples.respond(
+                self.now, message.seconds, self.leader_state.window.next, self.max_staleness_seconds
+            )
+        )
 
-    def _lookup(self, message: Lookup) -> Answer:
-        return Answer(routes_are(self.picture, self.routes, self.nodes, message, self._control_routes()))
+    def _get_routes(self, message: GetRoutes) -> Answer:
+        return Answer(lookup_routes(self.cluster_view, self.range_index, self.nodes, message, self._pd_addresses()))
 
     def _list_nodes(self, _: ListNodes) -> Answer:
-        return Answer(nodes_are(self.look(), self.nodes))
+        return Answer(list_nodes(self.refresh_view(), self.nodes))
 
     def _list_ranges(self, message: ListRanges) -> Answer:
-        return Answer(ranges_are(self.picture, self.routes, message))
+        return Answer(list_ranges(self.cluster_view, self.range_index, message))
 
-    def _cluster_status(self, _: ClusterStatus) -> Answer:
-        assert self.memory is not None, "only a leader is asked"
-        replaced = tuple([(group, node) for group, node, _ in self.memory.replaced])
-        broken = self.memory.connectivity.broken_links(self.now)
+    def _cluster_status(self, _: GetClusterStatus) -> Answer:
+        assert self.leader_state is not None, "only a leader is asked"
+        replaced = tuple([(group_id, node) for group_id, node, _ in self.leader_state.replaced])
+        broken = self.leader_state.connectivity.broken_links(self.now)
         return Answer(
-            cluster_status(self.look(), self.merges.under_way.values(), self.kept, broken).but(replaced=replaced)
+            cluster_status(self.refresh_view(), self.merges.pending.values(), self.retention_seconds, broken).replace(
+                replaced=replaced
+            )
         )
 
-    def _ask_left(self, message: AskLeft) -> Answer:
+    def _get_drain_progress(self, message: GetDrainProgress) -> Answer:
         row = self.nodes.get(message.node)
-        return Answer(Refused(f"there is no node {message.node}") if row is None else left_on(self.picture, row))
-
-    def _report(self, report: Report) -> Answer | Wait:
-        memory = self.memory
-        assert memory is not None, "only a leader is asked"
-        known = self.nodes.get(report.node)
-        if known is None:
-            return Answer(Refused(f"node {report.node} is not of this cluster"))
-        if known.state == "removed" or is_outlived(known, report):
-            return Answer(NodeRemoved() if known.state == "removed" else NodeOutlived(known.address))
-        memory.hear(report.node, self.now, report.short)
-        memory.connectivity.record(report, self.now)
-        if (known.life, known.address) != (report.life, report.address):
-            note = PutNode(report.node, report.life, report.address, report.labels)
-            return Wait(("life", report.node), propose(note))
-        if memory.takes(report):
-            changes = news_of(self.routes, report)
-            if changes.descriptors:
-                return Wait(("report", report.node), propose(changes))
-            take_report(report, self.routes, self.picture, self.now)
-            memory.take_holdings(report, self.is_removed)
-            memory.take_damage(report, self.is_removed)
-        is_current = report.generation == memory.term and report.seen == memory.seen
-        living = [row for row in self.nodes.values() if row.state != "removed"]
-        addresses = () if is_current else tuple(sorted((row.node, row.address) for row in living))
-        drops, silent = memory.drops(report.node), memory.silences(living, self.now)
-        drops += tuple(
-            [DropReplica(*each) for each in report.quarantined if self.is_removed(each[0], report.node, each[1])]
+        return Answer(
+            Refused(f"there is no node {message.node}") if row is None else drain_progress(self.cluster_view, row)
         )
-        return Answer(ReportTaken(memory.term, memory.seen, addresses, self._control_routes(), drops, silent))
 
-    def _control_routes(self) -> tuple[tuple[int, str], ...]:
+    def _handle_heartbeat(self, heartbeat: NodeHeartbeat) -> Answer | Wait:
+        leader_state = self.leader_state
+        assert leader_state is not None, "only a leader is asked"
+        known = self.nodes.get(heartbeat.node)
+        if known is None:
+            return Answer(Refused(f"node {heartbeat.node} is not of this cluster"))
+        if known.state == "removed" or is_superseded(known, heartbeat):
+            return Answer(NodeRemoved() if known.state == "removed" else NodeSuperseded(known.address))
+        leader_state.record_heartbeat(heartbeat.node, self.now, heartbeat.write_stall_reason)
+        leader_state.connectivity.record(heartbeat, self.now)
+        if (known.incarnation, known.address) != (heartbeat.incarnation, heartbeat.address):
+            note = PutNode(heartbeat.node, heartbeat.incarnation, heartbeat.address, heartbeat.labels)
+            return Wait(("life", heartbeat.node), propose_update(note))
+        if leader_state.accept_heartbeat(heartbeat):
+            changes = new_descriptors(self.range_index, heartbeat)
+            if changes.descriptors:
+                return Wait(("report", heartbeat.node), propose_update(changes))
+            record_range_stats(heartbeat, self.range_index, self.cluster_view, self.now)
+            leader_state.record_replicas(heartbeat, self.is_removed)
+            leader_state.record_damage(heartbeat, self.is_removed)
+        is_current = (
+            heartbeat.pd_term == leader_state.term and heartbeat.address_version == leader_state.address_version
+        )
+        active_rows = [row for row in self.nodes.values() if row.state != "removed"]
+        addresses = () if is_current else tuple(sorted((row.node, row.address) for row in active_rows))
+        drops, silent = leader_state.pending_drops(heartbeat.node), leader_state.suspect_nodes(active_rows, self.now)
+        drops += tuple(
+            [DropReplica(*each) for each in heartbeat.quarantined if self.is_removed(each[0], heartbeat.node, each[1])]
+        )
+        return Answer(
+            NodeHeartbeatResponse(
+                leader_state.term, leader_state.address_version, addresses, self._pd_addresses(), drops, silent
+            )
+        )
+
+    def _pd_addresses(self) -> tuple[tuple[int, str], ...]:
         nodes = sorted({member.node for member in self._configuration.voters})
         return tuple((node, self.nodes[node].address) for node in nodes if node in self.nodes)
 
     # -- flows -----------------------------------------------------------------------------------------------------
 
-    def _extend(self, memory: LeaderMemory) -> Flow[None]:
+    def _keep_window_extended(self, leader_state: CatalogLeaderState) -> Coro[None]:
         """Propose higher ceilings until the window is not low any more, while this leadership lasts."""
-        while self.memory is memory and memory.window.is_low:
-            reply = yield Send(HERE, CONTROL_GROUP, 0, ExtendWindow(memory.window.wanted_ceiling), EXTEND_SECONDS)
+        while self.leader_state is leader_state and leader_state.window.is_low:
+            reply = yield Send(
+                LOCAL_NODE, PD_GROUP_ID, 0, ExtendWindow(leader_state.window.next_upper_bound), EXTEND_TIMEOUT_SECONDS
+            )
             if type(reply) is not Done:
-                yield Sleep(ASK_SECONDS)
-        memory.extending = False
+                yield Sleep(POLL_SECONDS)
+        leader_state.extending = False
 
 
-_COMMANDS: dict[type, Callable[[Catalog, Any], Applied]] = {
-    Join: Catalog._join,
-    PutNode: Catalog._set_node,
-    SetNodeState: Catalog._set_node_state,
-    SetRules: Catalog._set_rules,
-    AllocateGroup: Catalog._allocate_group,
-    BeginMerge: Catalog._begin_merge,
-    EndMerge: Catalog._end_merge,
-    ExtendWindow: Catalog._extend_window,
-    PutDescriptors: Catalog._put_descriptors,
-    Recovered: Catalog._take_recovered,
+_COMMANDS: dict[type, Callable[[ClusterCatalog, Any], ApplyResult]] = {
+    JoinCluster: ClusterCatalog._apply_join,
+    PutNode: ClusterCatalog._apply_put_node,
+    SetNodeState: ClusterCatalog._apply_set_node_state,
+    SetSettings: ClusterCatalog._apply_set_settings,
+    AllocateGroup: ClusterCatalog._apply_allocate_group,
+    BeginMerge: ClusterCatalog._apply_begin_merge,
+    EndMerge: ClusterCatalog._apply_end_merge,
+    ExtendWindow: ClusterCatalog._apply_extend_window,
+    PutDescriptors: ClusterCatalog._apply_put_descriptors,
+    UnsafeRecoverCluster: ClusterCatalog._apply_recovery,
 }
 
-_QUERIES: dict[type, Callable[[Catalog, Any], Answer | Wait]] = {
-    Ticks: Catalog._ticks,
-    MomentAgo: Catalog._moment_ago,
-    Lookup: Catalog._lookup,
-    Report: Catalog._report,
-    ListNodes: Catalog._list_nodes,
-    ListRanges: Catalog._list_ranges,
-    ClusterStatus: Catalog._cluster_status,
-    AskLeft: Catalog._ask_left,
+_QUERIES: dict[type, Callable[[ClusterCatalog, Any], Answer | Wait]] = {
+    GetTimestamps: ClusterCatalog._get_timestamps,
+    GetStaleTimestamp: ClusterCatalog._get_stale_timestamp,
+    GetRoutes: ClusterCatalog._get_routes,
+    NodeHeartbeat: ClusterCatalog._handle_heartbeat,
+    ListNodes: ClusterCatalog._list_nodes,
+    ListRanges: ClusterCatalog._list_ranges,
+    GetClusterStatus: ClusterCatalog._cluster_status,
+    GetDrainProgress: ClusterCatalog._get_drain_progress,
 }

@@ -10,34 +10,34 @@ from collections.abc import Container, Mapping
 from itertools import combinations
 from typing import NamedTuple, TypeVar
 
-from node.config import CONTROL_GROUP
+from node.config import PD_GROUP_ID
 
 K = TypeVar("K")
 V = TypeVar("V")
 
 
-class Cell(NamedTuple):
+class Placement(NamedTuple):
     """How a range is placed: the nodes of its voters and learners, ascending, and of its leader (0: unknown)."""
 
     voters: tuple[int, ...]
     learners: tuple[int, ...] = ()
-    leader: int = 0
+    set_leader: int = 0
 
     @property
     def nodes(self) -> tuple[int, ...]:
         """Of voters and learners."""
         return self.voters + self.learners
 
-    def moved(self, voters: tuple[int, ...]) -> "Cell":
+    def with_voters(self, voters: tuple[int, ...]) -> "Placement":
         """Its groups on these nodes instead, without learners: who leads them leads on if he stays."""
-        return Cell(voters, (), self.leader if self.leader in voters else 0)
+        return Placement(voters, (), self.set_leader if self.set_leader in voters else 0)
 
-    def spare(self, alive: Container[int]) -> int:
+    def spare_voters(self, alive: Container[int]) -> int:
         """How many more voters may die before its groups stop; less than 0 if they have."""
         return sum([node in alive for node in self.voters]) - len(self.voters) // 2 - 1
 
 
-class Counts:
+class NodeCounts:
     """By node: replicas, leaders, partners (others that share a group with it); by pair of nodes: shared groups.
 
     Group 0 counts for nobody: where it is says nothing of how full a node is.
@@ -51,31 +51,31 @@ class Counts:
         self.partners: Counter[int] = Counter()
         self.pairs: Counter[tuple[int, int]] = Counter()
 
-    def copy(self) -> "Counts":
+    def copy(self) -> "NodeCounts":
         """The same numbers, to go on from."""
-        made = Counts()
-        made.replicas, made.leaders = self.replicas.copy(), self.leaders.copy()
-        made.partners, made.pairs = self.partners.copy(), self.pairs.copy()
-        return made
+        result = NodeCounts()
+        result.replicas, result.leaders = self.replicas.copy(), self.leaders.copy()
+        result.partners, result.pairs = self.partners.copy(), self.pairs.copy()
+        return result
 
-    def add(self, cell: Cell, groups: int) -> None:
+    def add(self, placement: Placement, group_count: int) -> None:
         """So many more groups are placed like this."""
         replicas, pairs, partners = self.replicas, self.pairs, self.partners
-        nodes = cell.nodes
+        nodes = placement.nodes
         for node in nodes:
-            replicas[node] += groups
+            replicas[node] += group_count
         for pair in combinations(sorted(nodes), 2):
             before = pairs[pair]
-            pairs[pair] = before + groups
-            fresh = (before + groups > 0) - (before > 0)
+            pairs[pair] = before + group_count
+            fresh = (before + group_count > 0) - (before > 0)
             if fresh:
                 for node in pair:
                     partners[node] += fresh
-        if cell.leader:
-            self.leaders[cell.leader] += groups
+        if placement.set_leader:
+            self.leaders[placement.set_leader] += group_count
 
 
-class Cells:
+class PlacementIndex:
     """Every group's cell.
 
     1. `groups` has no empty set.
@@ -86,125 +86,133 @@ class Cells:
     """
 
     def __init__(self) -> None:
-        self.groups: dict[Cell, set[int]] = {}
-        self.on: dict[int, set[Cell]] = {}
-        self.led: dict[tuple[int, int], set[Cell]] = {}
-        self.shapes: dict[tuple[int, int], set[Cell]] = {}
-        self.crowded: dict[frozenset[str], set[Cell]] = {}
-        self.counts = Counts()
-        self._changed: dict[Cell, int] = {}
+        self.groups: dict[Placement, set[int]] = {}
+        self.by_node: dict[int, set[Placement]] = {}
+        self.by_leader: dict[tuple[int, int], set[Placement]] = {}
+        self.by_shape: dict[tuple[int, int], set[Placement]] = {}
+        self.colocated: dict[frozenset[str], set[Placement]] = {}
+        self.counts = NodeCounts()
+        self._changed: dict[Placement, int] = {}
         self._hosts: Mapping[int, str] = {}
 
-    def copy(self) -> "Cells":
+    def copy(self) -> "PlacementIndex":
         """The same, to go on from: as much work as there are placements."""
-        self.settle()
-        made = Cells()
-        made.groups = _copied(self.groups)
-        made.on, made.led, made.shapes = _copied(self.on), _copied(self.led), _copied(self.shapes)
-        made.crowded = _copied(self.crowded)
-        made.counts = self.counts.copy()
-        made._hosts = self._hosts
-        return made
+        self.refresh()
+        result = PlacementIndex()
+        result.groups = _copy_index(self.groups)
+        result.by_node, result.by_leader, result.by_shape = (
+            _copy_index(self.by_node),
+            _copy_index(self.by_leader),
+            _copy_index(self.by_shape),
+        )
+        result.colocated = _copy_index(self.colocated)
+        result.counts = self.counts.copy()
+        result._hosts = self._hosts
+        return result
 
     def host(self, node: int) -> str:
         """What a node shares its fate with: its `host` label; nodes without one share with nobody."""
         return self._hosts.get(node) or f"node {node}"
 
-    def see_hosts(self, hosts: Mapping[int, str]) -> None:
+    def update_hosts(self, hosts: Mapping[int, str]) -> None:
         """The labels of nodes, as they are now."""
         if hosts != self._hosts:
-            self.settle()
+            self.refresh()
             self._hosts = hosts
-            self.crowded.clear()
-            for cell in self.groups:
-                self._crowd(cell)
+            self.colocated.clear()
+            for placement in self.groups:
+                self._index_hosts(placement)
 
-    def add(self, group: int, cell: Cell) -> None:
+    def add(self, group_id: int, placement: Placement) -> None:
         """The group is placed like this."""
-        self.groups.setdefault(cell, set()).add(group)
-        self._changed[cell] = self._changed.get(cell, 0) + (group != CONTROL_GROUP)
+        self.groups.setdefault(placement, set()).add(group_id)
+        self._changed[placement] = self._changed.get(placement, 0) + (group_id != PD_GROUP_ID)
 
-    def discard(self, group: int, cell: Cell) -> None:
+    def discard(self, group_id: int, placement: Placement) -> None:
         """The group is placed like this no more."""
-        members = self.groups[cell]
-        members.discard(group)
+        members = self.groups[placement]
+        members.discard(group_id)
         if not members:
-            del self.groups[cell]
-        self._changed[cell] = self._changed.get(cell, 0) - (group != CONTROL_GROUP)
+            del self.groups[placement]
+        self._changed[placement] = self._changed.get(placement, 0) - (group_id != PD_GROUP_ID)
 
-    def settle(self) -> None:
+    def refresh(self) -> None:
         """Bring counts and indexes up to date."""
         changed, self._changed = self._changed, {}
-        for cell, groups in changed.items():
+        for placement, groups in changed.items():
             if groups:
-                self.counts.add(cell, groups)
-            known = cell in self.shapes.get(_shape(cell), ())
-            if cell in self.groups:
+                self.counts.add(placement, groups)
+            known = placement in self.by_shape.get(_shape(placement), ())
+            if placement in self.groups:
                 if not known:
-                    self._enter(cell)
+                    self._index(placement)
             elif known:
-                self._leave(cell)
+                self._unindex(placement)
 
-    def _enter(self, cell: Cell) -> None:
-        for node in cell.nodes:
-            self.on.setdefault(node, set()).add(cell)
-        for pair in _led(cell):
-            self.led.setdefault(pair, set()).add(cell)
-        self.shapes.setdefault(_shape(cell), set()).add(cell)
-        self._crowd(cell)
+    def _index(self, placement: Placement) -> None:
+        for node in placement.nodes:
+            self.by_node.setdefault(node, set()).add(placement)
+        for pair in _leader_pairs(placement):
+            self.by_leader.setdefault(pair, set()).add(placement)
+        self.by_shape.setdefault(_shape(placement), set()).add(placement)
+        self._index_hosts(placement)
 
-    def _leave(self, cell: Cell) -> None:
-        for node in cell.nodes:
-            _take_out(self.on, node, cell)
-        for pair in _led(cell):
-            _take_out(self.led, pair, cell)
-        _take_out(self.shapes, _shape(cell), cell)
-        hosts = self._shared_hosts(cell)
+    def _unindex(self, placement: Placement) -> None:
+        for node in placement.nodes:
+            _remove_from_index(self.by_node, node, placement)
+        for pair in _leader_pairs(placement):
+            _remove_from_index(self.by_leader, pair, placement)
+        _remove_from_index(self.by_shape, _shape(placement), placement)
+        hosts = self._shared_hosts(placement)
         if hosts is not None:
-            _take_out(self.crowded, hosts, cell)
+            _remove_from_index(self.colocated, hosts, placement)
 
     def check(self) -> None:
         """Assert the invariants."""
-        self.settle()
-        again = Cells()
-        again._hosts = self._hosts
-        for cell, members in self.groups.items():
+        self.refresh()
+        rebuilt = PlacementIndex()
+        rebuilt._hosts = self._hosts
+        for placement, members in self.groups.items():
             assert members, "empty cells are dropped"
-            for group in members:
-                again.add(group, cell)
-        again.settle()
-        for name in ("on", "led", "shapes", "crowded"):
-            assert getattr(self, name) == getattr(again, name), f"the index {name} holds exactly the cells"
+            for group_id in members:
+                rebuilt.add(group_id, placement)
+        rebuilt.refresh()
+        for name in ("by_node", "by_leader", "by_shape", "colocated"):
+            assert getattr(self, name) == getattr(rebuilt, name), f"the index {name} holds exactly the cells"
         for name in ("replicas", "leaders", "partners", "pairs"):
-            assert getattr(self.counts, name) == getattr(again.counts, name), f"{name} are counted right"
+            assert getattr(self.counts, name) == getattr(rebuilt.counts, name), f"{name} are counted right"
 
-    def _crowd(self, cell: Cell) -> None:
-        hosts = self._shared_hosts(cell)
+    def _index_hosts(self, placement: Placement) -> None:
+        hosts = self._shared_hosts(placement)
         if hosts is not None:
-            self.crowded.setdefault(hosts, set()).add(cell)
+            self.colocated.setdefault(hosts, set()).add(placement)
 
-    def _shared_hosts(self, cell: Cell) -> frozenset[str] | None:
+    def _shared_hosts(self, placement: Placement) -> frozenset[str] | None:
         """The hosts of the voters, if two of them share one."""
         if not self._hosts:
             return None
-        hosts = frozenset([self.host(node) for node in cell.voters])
-        return hosts if len(hosts) < len(cell.voters) else None
+        hosts = frozenset([self.host(node) for node in placement.voters])
+        return hosts if len(hosts) < len(placement.voters) else None
 
 
-def _shape(cell: Cell) -> tuple[int, int]:
-    return len(cell.voters), len(cell.learners)
+def _shape(placement: Placement) -> tuple[int, int]:
+    return len(placement.voters), len(placement.learners)
 
 
-def _led(cell: Cell) -> list[tuple[int, int]]:
-    return [(cell.leader, node) for node in cell.voters if node != cell.leader] if cell.leader else []
+def _leader_pairs(placement: Placement) -> list[tuple[int, int]]:
+    return (
+        [(placement.set_leader, node) for node in placement.voters if node != placement.set_leader]
+        if placement.set_leader
+        else []
+    )
 
 
-def _copied(index: dict[K, set[V]]) -> dict[K, set[V]]:
+def _copy_index(index: dict[K, set[V]]) -> dict[K, set[V]]:
     return {key: members.copy() for key, members in index.items()}
 
 
-def _take_out(index: dict[K, set[Cell]], key: K, cell: Cell) -> None:
-    cells = index[key]
-    cells.discard(cell)
-    if not cells:
+def _remove_from_index(index: dict[K, set[Placement]], key: K, placement: Placement) -> None:
+    placements = index[key]
+    placements.discard(placement)
+    if not placements:
         del index[key]

@@ -4,19 +4,19 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from node.flow import Flow, Gather, Send, Sleep
-from node.messages import NoGroup
-from node.scrub_messages import CompareReplicas, Comparison, RowsVerified, VerifyRows
+from node.flow import Coro, Gather, Send, Sleep
+from node.messages import GroupNotFound
+from node.scrub_messages import CompareReplicas, CompareReplicasResponse, VerifyRows, VerifyRowsResponse
 
-VERIFY_SECONDS = 5.0  # for one node to answer one request
-VERIFY_TRIES = 2
+VERIFY_TIMEOUT_SECONDS = 5.0  # for one node to answer one request
+VERIFY_ATTEMPTS = 2
 VERIFY_PAUSE_SECONDS = 0.01  # This is about as long as a request takes, so a check uses half of a core at most.
 
-AskLeader = Callable[[Any], Flow[Any]]  # It sends a request to the group's leader, and returns the reply or None.
+CallLeader = Callable[[Any], Coro[Any]]  # It sends a request to the group's leader, and returns the reply or None.
 
 
 @dataclass(slots=True)
-class Findings:
+class GroupCheckResult:
     """The outcome of checking one group.
 
     `corrupt` and `unchecked` map nodes to the reason. `diverged` are the nodes whose rows differ from a majority's, and
@@ -36,46 +36,46 @@ class Findings:
         return bool(self.corrupt or self.diverged or self.inconsistent)
 
 
-def check_group(group: int, nodes: Sequence[int], ask_leader: AskLeader) -> Flow[Findings]:
+def check_group(group_id: int, nodes: Sequence[int], call_leader: CallLeader) -> Coro[GroupCheckResult]:
     """Check the replicas of a group on the given nodes.
 
     The comparison is left out once a replica is corrupt, because its node is about to restart.
     """
-    found = Findings()
-    yield from Gather(tuple([_verify(group, node, found) for node in nodes]))
-    if found.corrupt:
-        return found
-    comparison = yield from ask_leader(CompareReplicas())
-    if type(comparison) is not Comparison:
+    result = GroupCheckResult()
+    yield from Gather(tuple([_verify_replica(group_id, node, result) for node in nodes]))
+    if result.corrupt:
+        return result
+    comparison = yield from call_leader(CompareReplicas())
+    if type(comparison) is not CompareReplicasResponse:
         for node in nodes:
-            found.unchecked.setdefault(node, "no leader compared the replicas")
-        return found
-    found.compared = bool(comparison.agreeing)
-    if found.compared:
-        found.diverged = comparison.differing
+            result.unchecked.setdefault(node, "no leader compared the replicas")
+        return result
+    result.compared = bool(comparison.agreeing)
+    if result.compared:
+        result.diverged = comparison.differing
     else:
-        found.inconsistent = comparison.differing
+        result.inconsistent = comparison.differing
     for node in nodes:
         if node not in comparison.agreeing and node not in comparison.differing:
-            found.unchecked.setdefault(node, "its replica could not be compared with a majority")
-    return found
+            result.unchecked.setdefault(node, "its replica could not be compared with a majority")
+    return result
 
 
-def _verify(group: int, node: int, found: Findings) -> Flow[None]:
+def _verify_replica(group_id: int, node: int, result: GroupCheckResult) -> Coro[None]:
     start: bytes | None = b""
     rows = failures = 0
     while start is not None:
-        reply = yield Send(node, group, 0, VerifyRows(start), VERIFY_SECONDS)
-        if type(reply) is RowsVerified:
+        reply = yield Send(node, group_id, 0, VerifyRows(start), VERIFY_TIMEOUT_SECONDS)
+        if type(reply) is VerifyRowsResponse:
             start, rows, failures = reply.resume, rows + reply.rows, 0
             if reply.problem:
-                found.corrupt[node] = reply.problem
-        elif type(reply) is NoGroup:
-            found.unchecked[node] = "it holds no rows of this range at the moment"
+                result.corrupt[node] = reply.problem
+        elif type(reply) is GroupNotFound:
+            result.unchecked[node] = "it holds no rows of this range at the moment"
             return
-        elif (failures := failures + 1) == VERIFY_TRIES:
-            found.unchecked[node] = "it did not respond"
+        elif (failures := failures + 1) == VERIFY_ATTEMPTS:
+            result.unchecked[node] = "it did not respond"
             return
         if start is not None:
             yield Sleep(VERIFY_PAUSE_SECONDS)
-    found.rows = max(found.rows, rows)
+    result.rows = max(result.rows, rows)

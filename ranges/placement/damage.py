@@ -2,27 +2,27 @@
 
 from collections.abc import Collection, Mapping
 
-from node.config import CONTROL_GROUP
-from node.mark import decode_mark, read_tombstone
+from node.config import PD_GROUP_ID
+from node.mark import decode_replica_state, decode_tombstone
 from node.spans import Span, SpanSet
-from ranges.keys import head
-from ranges.marks import Mark, unpack_mark
-from ranges.placement.rows import CATALOG_FIRST, CATALOG_LAST
+from ranges.keys import encode_key
+from ranges.marks import RangeState, unpack_range_state
+from ranges.placement.rows import CATALOG_END, CATALOG_START
 
 
-def stored_ranges(marks: Mapping[int, tuple[int, bytes]]) -> dict[int, Mark | None]:
+def stored_ranges(replica_states: Mapping[int, tuple[int, bytes]]) -> dict[int, RangeState | None]:
     """Return the durable state of every replica that holds rows. It is None for the cluster catalog."""
-    found: dict[int, Mark | None] = {}
-    for group, (_, mark) in sorted(marks.items()):
-        if not read_tombstone(mark):
-            _, configuration, machine, _ = decode_mark(mark)
+    found: dict[int, RangeState | None] = {}
+    for group_id, (_, state) in sorted(replica_states.items()):
+        if not decode_tombstone(state):
+            _, configuration, machine, _ = decode_replica_state(state)
             if configuration.voters:
-                found[group] = None if group == CONTROL_GROUP else unpack_mark(machine)
+                found[group_id] = None if group_id == PD_GROUP_ID else unpack_range_state(machine)
     return found
 
 
 def affected_groups(
-    marks: Mapping[int, tuple[int, bytes]], lost: SpanSet, diverged: Collection[int]
+    replica_states: Mapping[int, tuple[int, bytes]], lost: SpanSet, diverged: Collection[int]
 ) -> dict[int, Span]:
     """Return the span of every replica that has lost a key or has diverged, and of those that depend on one.
 
@@ -30,24 +30,26 @@ def affected_groups(
     or merge, and the rows of a quarantined replica are dropped. Or it may still apply the entry that merges the other
     into it, which assumes that the other's rows are there.
     """
-    ranges = stored_ranges(marks)
+    ranges = stored_ranges(replica_states)
     spans = {
-        group: (CATALOG_FIRST, CATALOG_LAST) if mark is None else (head(mark.start), head(mark.end))
-        for group, mark in ranges.items()
+        group_id: (CATALOG_START, CATALOG_END) if state is None else (encode_key(state.start), encode_key(state.end))
+        for group_id, state in ranges.items()
     }
     found: dict[int, Span] = {}
     dropped = SpanSet()
-    fresh = [group for group, span in spans.items() if group in diverged or lost.within(*span)]
+    fresh = [group_id for group_id, span in spans.items() if group_id in diverged or lost.intersection(*span)]
     while fresh:
         targets = set()
-        for group in fresh:
-            found[group] = spans[group]
-            dropped.add(*spans[group])
-            mark = ranges[group]
-            target = ranges.get(mark.heir) if mark is not None and mark.frozen else None
-            if mark is not None and target is not None and target.ended < mark.frozen:
-                targets.add(mark.heir)
+        for group_id in fresh:
+            found[group_id] = spans[group_id]
+            dropped.add(*spans[group_id])
+            state = ranges[group_id]
+            target = ranges.get(state.merge_target) if state is not None and state.frozen_merge_id else None
+            if state is not None and target is not None and target.finished_merge_id < state.frozen_merge_id:
+                targets.add(state.merge_target)
         fresh = [
-            group for group, span in spans.items() if group not in found and (group in targets or dropped.within(*span))
+            group_id
+            for group_id, span in spans.items()
+            if group_id not in found and (group_id in targets or dropped.intersection(*span))
         ]
     return found

@@ -8,68 +8,80 @@ ranges/placement/plans.py.
 
 from typing import Any
 
-from node.config import CONTROL_GROUP
-from node.flow import HERE, Flow, Send, Sleep
+from node.config import PD_GROUP_ID
+from node.flow import LOCAL_NODE, Coro, Send, Sleep
 from node.messages import Done, NotLeader, Refused
-from ranges.placement.catalog import Catalog
-from ranges.placement.config import ORDER_SECONDS, PLAN_PAUSE_SECONDS
-from ranges.placement.leadership import Leadership
-from ranges.placement.leaving import GOALS, PLANNED, OrderNode, PlanIs, PlanNode
+from ranges.placement.catalog import ClusterCatalog
+from ranges.placement.config import COMMAND_TIMEOUT_SECONDS, PLAN_PAUSE_SECONDS
+from ranges.placement.leadership import LeaderContext
+from ranges.placement.leaving import (
+    PLANNED_OPERATIONS,
+    TARGET_STATES,
+    AdminNodeOperation,
+    GetNodePlan,
+    NodePlanResponse,
+)
 from ranges.placement.messages import SetNodeState
-from ranges.placement.plans import plan, refusal
-from ranges.placement.status import left_on
+from ranges.placement.plans import check_transition, plan_node_operation
+from ranges.placement.status import drain_progress
 
 
-class Departures:
+class Decommissioner:
     """The nodes that are to go, as one node's driver sees to them.
 
     1. One order is looked at at a time: what its plan counted on still holds when it is written down.
     """
 
     def __init__(self) -> None:
-        self._ordering = False
+        self._busy = False
 
-    def serve(self, leadership: Leadership, message: PlanNode | OrderNode) -> Flow[Any]:
+    def handle(self, context: LeaderContext, message: GetNodePlan | AdminNodeOperation) -> Coro[Any]:
         """The plan; or Done, Refused or NotLeader."""
-        if isinstance(message, PlanNode):
-            return (yield from self._plan(leadership.catalog, message.node, message.order))
-        if self._ordering:
+        if isinstance(message, GetNodePlan):
+            return (yield from self._plan(context.catalog, message.node, message.operation))
+        if self._busy:
             return Refused("another such order is being looked at: try again in some seconds", True)
-        self._ordering = True
+        self._busy = True
         try:
-            return (yield from self._order(leadership, message))
+            return (yield from self._change_node_state(context, message))
         finally:
-            self._ordering = False
+            self._busy = False
 
-    def finish(self, leadership: Leadership) -> Flow[None]:
+    def remove_empty_nodes(self, context: LeaderContext) -> Coro[None]:
         """Remove each node that leaves and holds nothing, nor is to get anything by an order under way."""
-        catalog = leadership.catalog
+        catalog = context.catalog
         for row in [row for row in catalog.nodes.values() if row.state == "leaving"]:
-            picture = catalog.picture
-            if row.node not in picture.index.on and not left_on(picture, row).replicas:
-                yield Send(HERE, CONTROL_GROUP, 0, SetNodeState(row.node, "removed"), ORDER_SECONDS)
+            cluster_view = catalog.cluster_view
+            if row.node not in cluster_view.index.by_node and not drain_progress(cluster_view, row).replicas:
+                yield Send(LOCAL_NODE, PD_GROUP_ID, 0, SetNodeState(row.node, "removed"), COMMAND_TIMEOUT_SECONDS)
 
-    def _order(self, leadership: Leadership, message: OrderNode) -> Flow[Any]:
-        row = leadership.catalog.nodes.get(message.node)
-        refused = refusal(None if row is None else row.state, message.node, message.order)
+    def _change_node_state(self, context: LeaderContext, message: AdminNodeOperation) -> Coro[Any]:
+        row = context.catalog.nodes.get(message.node)
+        refused = check_transition(None if row is None else row.state, message.node, message.operation)
         if row is None or refused is not None:
             return refused
-        if row.state == GOALS[message.order]:
+        if row.state == TARGET_STATES[message.operation]:
             return Done()
-        if message.order in PLANNED:
-            found = yield from self._plan(leadership.catalog, message.node, message.order)
-            if not isinstance(found, PlanIs) or found.why:
-                return Refused(found.why) if isinstance(found, PlanIs) else found
-        reply = yield Send(HERE, CONTROL_GROUP, 0, SetNodeState(message.node, GOALS[message.order]), ORDER_SECONDS)
+        if message.operation in PLANNED_OPERATIONS:
+            result = yield from self._plan(context.catalog, message.node, message.operation)
+            if not isinstance(result, NodePlanResponse) or result.reason:
+                return Refused(result.reason) if isinstance(result, NodePlanResponse) else result
+        reply = yield Send(
+            LOCAL_NODE,
+            PD_GROUP_ID,
+            0,
+            SetNodeState(message.node, TARGET_STATES[message.operation]),
+            COMMAND_TIMEOUT_SECONDS,
+        )
         return Refused("not known to be done: `argosy nodes` shows what is") if reply is None else reply
 
-    def _plan(self, catalog: Catalog, node: int, order: str) -> Flow[PlanIs | Refused | NotLeader]:
+    def _plan(self, catalog: ClusterCatalog, node: int, operation: str) -> Coro[NodePlanResponse | Refused | NotLeader]:
         row = catalog.nodes.get(node)
-        refused = refusal(None if row is None else row.state, node, order)
+        refused = check_transition(None if row is None else row.state, node, operation)
         if refused is not None:
             return refused
-        for found in plan(catalog.look(), node, order):
-            if found is not None:
-                return found
+        for result in plan_node_operation(catalog.refresh_view(), node, operation):
+            if result is not None:
+                return result
             yield Sleep(PLAN_PAUSE_SECONDS)
         raise AssertionError("a plan ends with what it found")

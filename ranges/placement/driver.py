@@ -10,48 +10,56 @@ Does not own what is decided (policy.py). Read next: ranges/placement/merger.py,
 from collections.abc import Callable
 from typing import Any, cast
 
-from node.config import CONTROL_GROUP
-from node.flow import Behind, Flow, Sleep
+from node.config import PD_GROUP_ID
+from node.flow import Coro, Sleep, Spawn
 from node.machine import Request
-from node.messages import AskProgress, ChangeMembers, Done, NotLeader, ProgressIs, Refused, TransferLeader
-from ranges.admin import FindLoadKey, FindSplitKey, Split, SplitDone, SplitKeyIs
+from node.messages import ChangeMembers, Done, GetProgress, NotLeader, ProgressResponse, Refused, TransferLeader
+from ranges.admin import FindLoadSplitKey, FindSizeSplitKey, Split, SplitKeyResponse, SplitResponse
 from ranges.placement import merger
-from ranges.placement.catalog import Catalog
-from ranges.placement.cells import Cell
+from ranges.placement.catalog import ClusterCatalog
+from ranges.placement.cells import Placement
 from ranges.placement.checking import check_group
 from ranges.placement.config import (
-    ASK_SECONDS,
     CATCH_UP_ENTRIES,
-    DECIDE_SECONDS,
-    ORDER_TRIES,
-    REST_AFTER_FAILURE_SECONDS,
-    REST_SECONDS,
+    COMMAND_ATTEMPTS,
+    COOLDOWN_SECONDS,
+    FAILURE_COOLDOWN_SECONDS,
+    LOAD_SPLIT_KEY_ATTEMPTS,
+    POLL_SECONDS,
+    SCHEDULE_INTERVAL_SECONDS,
+    SPLIT_KEY_ATTEMPTS,
     SPLIT_KEY_PAUSE_SECONDS,
-    SPLIT_KEY_TRIES,
-    WATCH_TRIES,
 )
-from ranges.placement.departures import Departures
-from ranges.placement.leadership import Leadership
-from ranges.placement.leaving import OrderNode, PlanNode
-from ranges.placement.merges import MergeRange
+from ranges.placement.departures import Decommissioner
+from ranges.placement.leadership import LeaderContext
+from ranges.placement.leaving import AdminNodeOperation, GetNodePlan
+from ranges.placement.merges import AdminMerge
 from ranges.placement.messages import (
-    Allocated,
+    AdminSplit,
     AllocateGroup,
+    AllocateGroupResponse,
     MoveLeader,
     MoveReplica,
     PutDescriptors,
-    SplitRange,
 )
-from ranges.placement.moves import ChangeReplicas, MergeRanges, Move, RemoveDamaged, SplitBusy, SplitLarge, groups_of
-from ranges.placement.orders import checked
-from ranges.placement.policy import decide
-from ranges.placement.routes import least_next_replica
-from ranges.placement.rows import Merge
+from ranges.placement.moves import (
+    ChangeReplicas,
+    MergeRanges,
+    Operator,
+    RemoveDamaged,
+    SplitByLoad,
+    SplitBySize,
+    operator_groups,
+)
+from ranges.placement.orders import to_operator
+from ranges.placement.policy import schedule
+from ranges.placement.routes import min_next_replica_id
+from ranges.placement.rows import PendingMerge
 from ranges.placement.status import alive_nodes
 from ranges.router import Router
 
 
-class Driver:
+class OperatorController:
     """One for each node; `run` is what a `Catalog` is given, `services` what the node offers to people.
 
     1. A group has at most one order under way: `Picture.goals`.
@@ -60,300 +68,324 @@ class Driver:
 
     def __init__(self, router: Router) -> None:
         self._router = router
-        self._departures = Departures()
-        self._leadership: Leadership | None = None
+        self._decommissioner = Decommissioner()
+        self._context: LeaderContext | None = None
 
     @property
-    def leadership(self) -> Leadership | None:
+    def context(self) -> LeaderContext | None:
         """The leadership of group 0 on this node, if there is one now."""
-        return self._leadership if self._leadership is not None and self._leadership.lasts else None
+        return self._context if self._context is not None and self._context.is_current else None
 
-    def run(self, catalog: Catalog, term: int) -> Flow[None]:
+    def run(self, catalog: ClusterCatalog, term: int) -> Coro[None]:
         """Decide again and again while this leadership lasts."""
-        self._leadership = leadership = Leadership(catalog, term, self._router)
-        while leadership.lasts:
-            for merge in list(catalog.merges.under_way.values()):
-                if not {merge.left, merge.right} & catalog.picture.goals.keys():
-                    yield Behind(self._settle(leadership, merge))
-            for move in decide(catalog.look()):
-                yield Behind(self.carry_out(leadership, move))
-            yield from self._departures.finish(leadership)
-            yield Sleep(DECIDE_SECONDS)
+        self._context = context = LeaderContext(catalog, term, self._router)
+        while context.is_current:
+            for merge in list(catalog.merges.pending.values()):
+                if not {merge.left, merge.right} & catalog.cluster_view.target_placements.keys():
+                    yield Spawn(self._resolve_merge(context, merge))
+            for operator in schedule(catalog.refresh_view()):
+                yield Spawn(self.execute(context, operator))
+            yield from self._decommissioner.remove_empty_nodes(context)
+            yield Sleep(SCHEDULE_INTERVAL_SECONDS)
 
     @property
-    def services(self) -> dict[type, Callable[[Request], Flow[Any]]]:
+    def services(self) -> dict[type, Callable[[Request], Coro[Any]]]:
         """Orders of people, carried out where group 0 leads; other nodes say where that may be."""
-        return dict.fromkeys((SplitRange, MergeRange, MoveReplica, MoveLeader, PlanNode, OrderNode), self._serve)
+        return dict.fromkeys(
+            (AdminSplit, AdminMerge, MoveReplica, MoveLeader, GetNodePlan, AdminNodeOperation),
+            self._handle_admin_request,
+        )
 
-    def _serve(self, request: Request) -> Flow[Any]:
-        leadership = self.leadership
-        if leadership is None:
-            return NotLeader(CONTROL_GROUP, self._router.directory.leaders.get(CONTROL_GROUP, 0))
-        if isinstance(request.message, PlanNode | OrderNode):
-            return (yield from self._departures.serve(leadership, request.message))
-        move = checked(leadership.catalog, cast(SplitRange | MergeRange | MoveReplica | MoveLeader, request.message))
-        if move is None:
+    def _handle_admin_request(self, request: Request) -> Coro[Any]:
+        context = self.context
+        if context is None:
+            return NotLeader(PD_GROUP_ID, self._router.range_cache.leaders.get(PD_GROUP_ID, 0))
+        if isinstance(request.message, GetNodePlan | AdminNodeOperation):
+            return (yield from self._decommissioner.handle(context, request.message))
+        operator = to_operator(
+            context.catalog, cast(AdminSplit | AdminMerge | MoveReplica | MoveLeader, request.message)
+        )
+        if operator is None:
             return Done()
-        if isinstance(move, Refused):
-            return move
-        for group in groups_of(move):
-            if group in leadership.catalog.picture.goals:
-                return Refused(f"group {group} is being changed, or was a moment ago: try again in some seconds", True)
-        if (yield from self.carry_out(leadership, move)):
+        if isinstance(operator, Refused):
+            return operator
+        for group_id in operator_groups(operator):
+            if group_id in context.catalog.cluster_view.target_placements:
+                return Refused(
+                    f"group {group_id} is being changed, or was a moment ago: try again in some seconds", True
+                )
+        if (yield from self.execute(context, operator)):
             return Done()
-        return Refused(f"group {move.group}: not known to be done; list the ranges to see what is")
+        return Refused(f"group {operator.group_id}: not known to be done; list the ranges to see what is")
 
-    def carry_out(self, leadership: Leadership, move: Move) -> Flow[bool]:
+    def execute(self, context: LeaderContext, operator: Operator) -> Coro[bool]:
         """Carry one move out; whether it is known to be done."""
-        return (yield from self._hold(leadership, move, _goals(leadership, move), self._act(leadership, move)))
+        return (
+            yield from self._run_exclusively(
+                context, operator, _target_placements(context, operator), self._dispatch(context, operator)
+            )
+        )
 
-    def _settle(self, leadership: Leadership, merge: Merge) -> Flow[bool]:
+    def _resolve_merge(self, context: LeaderContext, merge: PendingMerge) -> Coro[bool]:
         """End a merge that an older leadership began: nothing else is done with either side meanwhile."""
-        move = MergeRanges(merge.right, merge.left)
-        sides: dict[int, Cell | None] = dict.fromkeys(groups_of(move))
-        return (yield from self._hold(leadership, move, sides, merger.settle(leadership, merge)))
+        operator = MergeRanges(merge.right, merge.left)
+        sides: dict[int, Placement | None] = dict.fromkeys(operator_groups(operator))
+        return (yield from self._run_exclusively(context, operator, sides, merger.resolve_merge(context, merge)))
 
-    def _hold(self, leadership: Leadership, move: Move, goals: dict[int, Cell | None], act: Flow[bool]) -> Flow[bool]:
+    def _run_exclusively(
+        self, context: LeaderContext, operator: Operator, targets: dict[int, Placement | None], action: Coro[bool]
+    ) -> Coro[bool]:
         """Act on these groups while nobody else does. They are left alone for a while after it.
 
         After a split at a given key they are not: thousands of splits may be ordered, each of what the last one left.
         `passing`: what fails has changed nothing, and so does not keep a range waiting that has lost a replica since.
         """
-        picture = leadership.catalog.picture
-        rests = not (isinstance(move, SplitLarge) and move.at is not None)
-        passing = isinstance(move, MoveLeader)
-        for group, goal in goals.items():
-            picture.begin(group, goal, move)
-        done = yield from act
-        for group in goals if leadership.lasts else ():
-            picture.rest(group, done)
-            if done and not rests:
-                picture.halve(group)  # the catalog holds both sides by now: nothing depends on what is reported next
+        cluster_view = context.catalog.cluster_view
+        needs_cooldown = not (isinstance(operator, SplitBySize) and operator.split_key is not None)
+        is_transfer = isinstance(operator, MoveLeader)
+        for group_id, target in targets.items():
+            cluster_view.begin_operator(group_id, target, operator)
+        done = yield from action
+        for group_id in targets if context.is_current else ():
+            cluster_view.end_operator(group_id, done)
+            if done and not needs_cooldown:
+                # the catalog holds both sides by now: nothing depends on what is reported next
+                cluster_view.record_split(group_id)
             else:
-                brief = done or (passing and _has_lost_one(leadership, group))
-                yield Behind(_release(leadership, group, REST_SECONDS if brief else REST_AFTER_FAILURE_SECONDS))
+                brief = done or (is_transfer and _has_dead_voter(context, group_id))
+                yield Spawn(_release_after(context, group_id, COOLDOWN_SECONDS if brief else FAILURE_COOLDOWN_SECONDS))
         return done
 
-    def _act(self, leadership: Leadership, move: Move) -> Flow[bool]:
-        match move:
-            case ChangeReplicas(group, voters):
-                return (yield from self._change(leadership, group, voters))
-            case RemoveDamaged(group, voters):
-                return (yield from self._remove_damaged(leadership, group, voters))
-            case MoveLeader(group, node):
-                return (yield from self._transfer(leadership, group, node))
-            case SplitLarge(group, at):
-                return (yield from self._split(leadership, group, at))
-            case SplitBusy(group):
-                return (yield from self._divide(leadership, group))
-            case MergeRanges(group, left):
-                return (yield from self._merge(leadership, group, left))
+    def _dispatch(self, context: LeaderContext, operator: Operator) -> Coro[bool]:
+        match operator:
+            case ChangeReplicas(group_id, voters):
+                return (yield from self._change_replicas(context, group_id, voters))
+            case RemoveDamaged(group_id, voters):
+                return (yield from self._remove_damaged(context, group_id, voters))
+            case MoveLeader(group_id, node):
+                return (yield from self._transfer_leader(context, group_id, node))
+            case SplitBySize(group_id, split_key):
+                return (yield from self._split(context, group_id, split_key))
+            case SplitByLoad(group_id):
+                return (yield from self._split_by_load(context, group_id))
+            case MergeRanges(group_id, left):
+                return (yield from self._merge(context, group_id, left))
 
     # -- replicas --------------------------------------------------------------------------------------------------
 
-    def _change(self, leadership: Leadership, group: int, voters: tuple[int, ...]) -> Flow[bool]:
-        cell = leadership.cell(group)
-        if cell is None:
+    def _change_replicas(self, context: LeaderContext, group_id: int, voters: tuple[int, ...]) -> Coro[bool]:
+        placement = context.placement(group_id)
+        if placement is None:
             return False
-        added = tuple(node for node in voters if node not in cell.voters)
-        if added and not (yield from self._learn(leadership, group, cell, added)):
+        added = tuple(node for node in voters if node not in placement.voters)
+        if added and not (yield from self._add_learners(context, group_id, placement, added)):
             return False
-        before = yield from self._make_way(leadership, group, cell, voters)
-        return bool(before) and (yield from self._members(leadership, group, before, voters, ()))
+        old_voters = yield from self._move_leader_off(context, group_id, placement, voters)
+        return bool(old_voters) and (yield from self._change_members(context, group_id, old_voters, voters, ()))
 
-    def _remove_damaged(self, leadership: Leadership, group: int, voters: tuple[int, ...]) -> Flow[bool]:
+    def _remove_damaged(self, context: LeaderContext, group_id: int, voters: tuple[int, ...]) -> Coro[bool]:
         """Remove damaged replicas once a majority has verified and equal rows, because their nodes then delete them."""
-        cell, heard = leadership.cell(group), alive_nodes(leadership.catalog.look())
-        if cell is None:
+        placement, alive = context.placement(group_id), alive_nodes(context.catalog.refresh_view())
+        if placement is None:
             return False
-        asked = [node for node in voters if node in heard]
-        found = yield from check_group(group, asked, lambda message: leadership.tell(group, message))
+        asked = [node for node in voters if node in alive]
+        found = yield from check_group(group_id, asked, lambda message: context.call_leader(group_id, message))
         if found.damaged or found.unchecked or not found.compared:
             return False
-        return (yield from self._members(leadership, group, cell.voters, voters, ()))
+        return (yield from self._change_members(context, group_id, placement.voters, voters, ()))
 
-    def _learn(self, leadership: Leadership, group: int, cell: Cell, added: tuple[int, ...]) -> Flow[bool]:
+    def _add_learners(
+        self, context: LeaderContext, group_id: int, placement: Placement, added: tuple[int, ...]
+    ) -> Coro[bool]:
         """New members learn first, so that they never count before they can follow (thesis 4.2.1).
 
         Where reports say meanwhile that others vote, the order was made for what had been: nobody is taken back.
         """
-        if added != cell.learners and not (
-            yield from self._members(leadership, group, cell.voters, cell.voters, added)
+        if added != placement.learners and not (
+            yield from self._change_members(context, group_id, placement.voters, placement.voters, added)
         ):
             return False
-        begun, patience = leadership.catalog.now, leadership.catalog.picture.patience(group, added)
+        started_at, timeout = context.catalog.now, context.catalog.cluster_view.catch_up_timeout(group_id, added)
         while True:
-            progress = yield from leadership.tell(group, AskProgress())
-            if not leadership.lasts or not _votes(leadership, group, cell.voters):
+            progress = yield from context.call_leader(group_id, GetProgress())
+            if not context.is_current or not _has_voters(context, group_id, placement.voters):
                 return False
-            if type(progress) is ProgressIs and _has_caught_up(progress, added):
-                leadership.catalog.picture.learned(added, leadership.catalog.now - begun)
+            if type(progress) is ProgressResponse and _has_caught_up(progress, added):
+                context.catalog.cluster_view.record_catch_up(added, context.catalog.now - started_at)
                 return True
-            if not leadership.catalog.look().may_learn(group, added, leadership.catalog.now - begun, patience):
+            if not context.catalog.refresh_view().should_wait_for_learners(
+                group_id, added, context.catalog.now - started_at, timeout
+            ):
                 break
-            yield Sleep(ASK_SECONDS)
-        if _votes(leadership, group, cell.voters):
-            yield from self._members(leadership, group, cell.voters, cell.voters, ())
+            yield Sleep(POLL_SECONDS)
+        if _has_voters(context, group_id, placement.voters):
+            yield from self._change_members(context, group_id, placement.voters, placement.voters, ())
         return False
 
-    def _make_way(
-        self, leadership: Leadership, group: int, cell: Cell, voters: tuple[int, ...]
-    ) -> Flow[tuple[int, ...]]:
+    def _move_leader_off(
+        self, context: LeaderContext, group_id: int, placement: Placement, voters: tuple[int, ...]
+    ) -> Coro[tuple[int, ...]]:
         """A leader whose replica goes hands leadership on first, to one that stays.
 
         Returns who votes then; nobody where it does not come about.
         """
-        progress = yield from leadership.tell(group, AskProgress())
-        if type(progress) is not ProgressIs or not leadership.lasts:
+        progress = yield from context.call_leader(group_id, GetProgress())
+        if type(progress) is not ProgressResponse or not context.is_current:
             return ()
-        leader = _leader(progress, (*cell.voters, *voters))
+        leader = _leader_node(progress, (*placement.voters, *voters))
         if leader == 0 or leader in voters:
-            return cell.voters
-        nodes = leadership.catalog.look().nodes
-        before, staying = cell.voters, [node for node in voters if node in cell.voters and node in nodes]
+            return placement.voters
+        nodes = context.catalog.refresh_view().nodes
+        old_voters, staying = placement.voters, [node for node in voters if node in placement.voters and node in nodes]
         if not staying:
             # Nobody stays who votes today: all of them vote for a moment.
-            before = tuple(sorted({*cell.voters, *voters}))
-            if not (yield from self._members(leadership, group, cell.voters, before, ())):
+            old_voters = tuple(sorted({*placement.voters, *voters}))
+            if not (yield from self._change_members(context, group_id, placement.voters, old_voters, ())):
                 return ()
             staying = list(voters)
-        heir = min(staying, key=lambda node: (nodes[node].state != "up", nodes[node].silent, node))
-        return before if (yield from self._transfer(leadership, group, heir)) else ()
+        new_leader = min(staying, key=lambda node: (nodes[node].state != "up", nodes[node].silent_seconds, node))
+        return old_voters if (yield from self._transfer_leader(context, group_id, new_leader)) else ()
 
-    def _members(
+    def _change_members(
         self,
-        leadership: Leadership,
-        group: int,
-        before: tuple[int, ...],
+        context: LeaderContext,
+        group_id: int,
+        old_voters: tuple[int, ...],
         voters: tuple[int, ...],
         learners: tuple[int, ...],
-    ) -> Flow[bool]:
+    ) -> Coro[bool]:
         """Order these members until the order is taken, or reports say that they are there (an answer was lost).
 
         A core refuses while another change, or an election, is under way.
         """
-        for _ in range(ORDER_TRIES):
-            reply = yield from leadership.tell(group, ChangeMembers(voters, learners, before))
-            if type(reply) is Done or (leadership.lasts and _is_placed(leadership, group, voters, learners)):
+        for _ in range(COMMAND_ATTEMPTS):
+            reply = yield from context.call_leader(group_id, ChangeMembers(voters, learners, old_voters))
+            if type(reply) is Done or (context.is_current and _is_placed(context, group_id, voters, learners)):
                 return True
-            yield Sleep(ASK_SECONDS)
+            yield Sleep(POLL_SECONDS)
         return False
 
     # -- leaders ---------------------------------------------------------------------------------------------------
 
-    def _transfer(self, leadership: Leadership, group: int, node: int) -> Flow[bool]:
+    def _transfer_leader(self, context: LeaderContext, group_id: int, node: int) -> Coro[bool]:
         """Ask for the transfer, and look until it has come about."""
-        cell = leadership.cell(group)
-        if cell is None or type((yield from leadership.tell(group, TransferLeader(node)))) is not Done:
+        placement = context.placement(group_id)
+        if placement is None or type((yield from context.call_leader(group_id, TransferLeader(node)))) is not Done:
             return False
-        for _ in range(ORDER_TRIES):
-            yield Sleep(ASK_SECONDS)
-            progress = yield from leadership.tell(group, AskProgress())
-            if type(progress) is ProgressIs and _leader(progress, (*cell.voters, node)) == node:
+        for _ in range(COMMAND_ATTEMPTS):
+            yield Sleep(POLL_SECONDS)
+            progress = yield from context.call_leader(group_id, GetProgress())
+            if type(progress) is ProgressResponse and _leader_node(progress, (*placement.voters, node)) == node:
                 return True
         return False
 
     # -- splits and merges -----------------------------------------------------------------------------------------
 
-    def _merge(self, leadership: Leadership, group: int, left: int) -> Flow[bool]:
+    def _merge(self, context: LeaderContext, group_id: int, left: int) -> Coro[bool]:
         """The right moves to the left's nodes first."""
-        cell, goal = (leadership.cell(each) for each in (group, left))
-        if cell is None or goal is None or goal.learners:
+        placement, target = (context.placement(each) for each in (group_id, left))
+        if placement is None or target is None or target.learners:
             return False
-        if (cell.voters, cell.learners) != (goal.voters, ()):
-            if not (yield from self._change(leadership, group, goal.voters)):
+        if (placement.voters, placement.learners) != (target.voters, ()):
+            if not (yield from self._change_replicas(context, group_id, target.voters)):
                 return False
-            if not (yield from self._told(leadership, group, goal.voters)):
+            if not (yield from self._wait_until_placed(context, group_id, target.voters)):
                 return False
-        return (yield from merger.merge(leadership, group, left))
+        return (yield from merger.run_merge(context, group_id, left))
 
-    def _told(self, leadership: Leadership, group: int, voters: tuple[int, ...]) -> Flow[bool]:
+    def _wait_until_placed(self, context: LeaderContext, group_id: int, voters: tuple[int, ...]) -> Coro[bool]:
         """Wait until the catalog has heard where the group lies."""
-        for _ in range(ORDER_TRIES * 2):
-            if leadership.lasts and _is_placed(leadership, group, voters, ()):
+        for _ in range(COMMAND_ATTEMPTS * 2):
+            if context.is_current and _is_placed(context, group_id, voters, ()):
                 return True
-            yield Sleep(ASK_SECONDS)
+            yield Sleep(POLL_SECONDS)
         return False
 
-    def _split(self, leadership: Leadership, group: int, at: bytes | None) -> Flow[bool]:
+    def _split(self, context: LeaderContext, group_id: int, split_key: bytes | None) -> Coro[bool]:
         """Ids first, then the order, then both sides into the catalog at once."""
-        key = at if at is not None else (yield from self._middle(leadership, group))
-        if key is None or not leadership.lasts:
+        key = split_key if split_key is not None else (yield from self._find_size_split_key(context, group_id))
+        if key is None or not context.is_current:
             return False
-        allocated = yield from leadership.control(AllocateGroup())
-        if type(allocated) is not Allocated:
+        allocated = yield from context.call_pd(AllocateGroup())
+        if type(allocated) is not AllocateGroupResponse:
             return False
-        reply = yield from leadership.tell(group, Split(key, allocated.group))
-        if type(reply) is not SplitDone:
+        reply = yield from context.call_leader(group_id, Split(key, allocated.group_id))
+        if type(reply) is not SplitResponse:
             return False  # if it was done all the same, the left side's leader reports both
         sides = (reply.left, reply.right)
-        put = PutDescriptors(sides, tuple(least_next_replica(side) for side in sides))
-        return type((yield from leadership.control(put))) is Done
+        put = PutDescriptors(sides, tuple(min_next_replica_id(side) for side in sides))
+        return type((yield from context.call_pd(put))) is Done
 
-    def _divide(self, leadership: Leadership, group: int) -> Flow[bool]:
+    def _split_by_load(self, context: LeaderContext, group_id: int) -> Coro[bool]:
         """Let the range be watched until it is known where half of its requests lie, then split it there."""
-        found = yield from self._find(leadership, group, FindLoadKey(), WATCH_TRIES, ASK_SECONDS)
-        return type(found) is SplitKeyIs and (yield from self._split(leadership, group, found.key))
+        found = yield from self._poll_split_key(
+            context, group_id, FindLoadSplitKey(), LOAD_SPLIT_KEY_ATTEMPTS, POLL_SECONDS
+        )
+        return type(found) is SplitKeyResponse and (yield from self._split(context, group_id, found.key))
 
-    def _middle(self, leadership: Leadership, group: int) -> Flow[bytes | None]:
+    def _find_size_split_key(self, context: LeaderContext, group_id: int) -> Coro[bytes | None]:
         """Where half of the range's bytes lie; one that no key divides is left whole."""
-        found = yield from self._find(leadership, group, FindSplitKey(), SPLIT_KEY_TRIES, SPLIT_KEY_PAUSE_SECONDS)
+        found = yield from self._poll_split_key(
+            context, group_id, FindSizeSplitKey(), SPLIT_KEY_ATTEMPTS, SPLIT_KEY_PAUSE_SECONDS
+        )
         if type(found) is Refused:
-            leadership.catalog.picture.leave_whole(group)
-        return found.key if type(found) is SplitKeyIs else None
+            context.catalog.cluster_view.mark_unsplittable(group_id)
+        return found.key if type(found) is SplitKeyResponse else None
 
-    def _find(self, leadership: Leadership, group: int, query: Any, tries: int, pause: float) -> Flow[Any]:
+    def _poll_split_key(
+        self, context: LeaderContext, group_id: int, query: Any, attempts: int, pause: float
+    ) -> Coro[Any]:
         """Ask where to split until there is an answer."""
-        for _ in range(tries):
-            reply = yield from leadership.tell(group, query)
-            if type(reply) is not SplitKeyIs or reply.key is not None:
+        for _ in range(attempts):
+            reply = yield from context.call_leader(group_id, query)
+            if type(reply) is not SplitKeyResponse or reply.key is not None:
                 return reply
             yield Sleep(pause)
         return None
 
 
-def _has_lost_one(leadership: Leadership, group: int) -> bool:
+def _has_dead_voter(context: LeaderContext, group_id: int) -> bool:
     """Whether a node with a voter of this group seems to have died."""
-    picture = leadership.catalog.look()
-    cell = picture.cell(group)
-    return cell is not None and not alive_nodes(picture).issuperset(cell.voters)
+    cluster_view = context.catalog.refresh_view()
+    placement = cluster_view.placement(group_id)
+    return placement is not None and not alive_nodes(cluster_view).issuperset(placement.voters)
 
 
-def _goals(leadership: Leadership, move: Move) -> dict[int, Cell | None]:
+def _target_placements(context: LeaderContext, operator: Operator) -> dict[int, Placement | None]:
     """How the groups of a move will be placed when it is done; None: as they are."""
-    cell = leadership.cell(move.group)
-    match move:
-        case ChangeReplicas(group, voters) | RemoveDamaged(group, voters) if cell is not None:
-            return {group: cell.moved(voters)}
-        case MoveLeader(group, node) if cell is not None:
-            return {group: cell._replace(leader=node)}
-        case MergeRanges(group, left):
-            return {group: leadership.cell(left), left: None}
-    return {move.group: None}
+    placement = context.placement(operator.group_id)
+    match operator:
+        case ChangeReplicas(group_id, voters) | RemoveDamaged(group_id, voters) if placement is not None:
+            return {group_id: placement.with_voters(voters)}
+        case MoveLeader(group_id, node) if placement is not None:
+            return {group_id: placement._replace(set_leader=node)}
+        case MergeRanges(group_id, left):
+            return {group_id: context.placement(left), left: None}
+    return {operator.group_id: None}
 
 
-def _release(leadership: Leadership, group: int, seconds: float) -> Flow[None]:
+def _release_after(context: LeaderContext, group_id: int, seconds: float) -> Coro[None]:
     yield Sleep(seconds)
-    if leadership.lasts:
-        leadership.catalog.picture.release(group)
+    if context.is_current:
+        context.catalog.cluster_view.release(group_id)
 
 
-def _votes(leadership: Leadership, group: int, voters: tuple[int, ...]) -> bool:
-    cell = leadership.cell(group)
-    return cell is not None and cell.voters == voters
+def _has_voters(context: LeaderContext, group_id: int, voters: tuple[int, ...]) -> bool:
+    placement = context.placement(group_id)
+    return placement is not None and placement.voters == voters
 
 
-def _is_placed(leadership: Leadership, group: int, voters: tuple[int, ...], learners: tuple[int, ...]) -> bool:
-    cell = leadership.cell(group)
-    return cell is not None and (cell.voters, cell.learners) == (voters, learners)
+def _is_placed(context: LeaderContext, group_id: int, voters: tuple[int, ...], learners: tuple[int, ...]) -> bool:
+    placement = context.placement(group_id)
+    return placement is not None and (placement.voters, placement.learners) == (voters, learners)
 
 
-def _has_caught_up(progress: ProgressIs, added: tuple[int, ...]) -> bool:
+def _has_caught_up(progress: ProgressResponse, added: tuple[int, ...]) -> bool:
     match = dict(progress.match)
-    return all(match.get(node, 0) > 0 and match[node] + CATCH_UP_ENTRIES >= progress.last for node in added)
+    return all(match.get(node, 0) > 0 and match[node] + CATCH_UP_ENTRIES >= progress.last_index for node in added)
 
 
-def _leader(progress: ProgressIs, members: tuple[int, ...]) -> int:
+def _leader_node(progress: ProgressResponse, members: tuple[int, ...]) -> int:
     """The member that answered: progress is of all others. 0 if it cannot be told."""
     others = {node for node, _ in progress.match}
     return next((node for node in members if node not in others), 0)

@@ -5,10 +5,10 @@ Owns the three sorts and the checks that run when a message is made, so that non
 """
 
 from node.requests import CommandRequest, QueryRequest, ServiceRequest
-from ranges.placement.config import ADDRESS_CHARACTERS_MAX, LABELS_MAX, RANGES_PER_REPORT_MAX
+from ranges.placement.config import ADDRESS_CHARACTERS_MAX, LABELS_MAX, RANGES_PER_HEARTBEAT_MAX
 
 
-class Central:
+class PdRequest:
     """What is meant for group 0, whichever group it is sent to."""
 
     __slots__ = ()
@@ -18,40 +18,40 @@ class Central:
         return False
 
 
-class Command(Central, CommandRequest):
+class PdCommand(PdRequest, CommandRequest):
     """Goes through group 0's log."""
 
     __slots__ = ()
 
 
-class Query(Central, QueryRequest):
+class PdQuery(PdRequest, QueryRequest):
     """Answered by the leader of group 0, under its lease."""
 
     __slots__ = ()
 
 
-class Service(ServiceRequest):
+class PdService(ServiceRequest):
     """Run as a flow on the node that leads group 0; others answer `NotLeader`."""
 
     __slots__ = ()
 
 
-def require(fact: bool, text: str) -> None:
+def require(condition: bool, message: str) -> None:
     """A form that does not hold is refused where the message is made."""
-    if not fact:
-        raise ValueError(text)
+    if not condition:
+        raise ValueError(message)
 
 
-def require_count(count: int, most: int) -> None:
+def require_count(count: int, maximum: int) -> None:
     """How many of something are asked for."""
-    if not 1 <= count <= most:  # no text is made before: each tick passes here
-        raise ValueError(f"a count from 1 to {most} is needed, not {count}")
+    if not 1 <= count <= maximum:  # no text is made before: each tick passes here
+        raise ValueError(f"a count from 1 to {maximum} is needed, not {count}")
 
 
 def require_address(address: str) -> None:
     """Where a node listens."""
-    most = ADDRESS_CHARACTERS_MAX
-    require(0 < len(address) <= most, f"an address has 1 to {most} characters, not {len(address)}")
+    maximum = ADDRESS_CHARACTERS_MAX
+    require(0 < len(address) <= maximum, f"an address has 1 to {maximum} characters, not {len(address)}")
 
 
 def require_labels(labels: tuple[tuple[str, str], ...]) -> None:
@@ -61,12 +61,12 @@ def require_labels(labels: tuple[tuple[str, str], ...]) -> None:
     require(longest <= ADDRESS_CHARACTERS_MAX, f"a label has up to {ADDRESS_CHARACTERS_MAX} characters")
 
 
-def require_positive(*numbers: int) -> None:
+def require_non_negative(*numbers: int) -> None:
     """None is negative."""
     require(min(numbers) >= 0, f"none of these may be negative: {numbers}")
 
 
-def require_few(*lists: tuple[object, ...]) -> None:
+def require_batch_size(*lists: tuple[object, ...]) -> None:
     """Each has no more elements than one message may carry."""
     longest = max(len(each) for each in lists)
-    require(longest <= RANGES_PER_REPORT_MAX, f"{longest} are more than {RANGES_PER_REPORT_MAX} at once")
+    require(longest <= RANGES_PER_HEARTBEAT_MAX, f"{longest} are more than {RANGES_PER_HEARTBEAT_MAX} at once")

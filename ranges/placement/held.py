@@ -10,22 +10,22 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from node.codec import Message
-from node.config import CONTROL_GROUP
-from node.flow import Flow
-from node.machine import Machine, StartGroup
-from node.mark import decode_mark, read_tombstone
-from node.ports import Recovered as RecoveredLog
-from node.raft.membership import decode_configuration, encode_configuration, members
-from node.raft.messages import Configuration, Entry, Kind, Position
-from node.recovery import Stopped, last_of
-from node.replicas import FIRST, joined
-from ranges.descriptor import Descriptor
-from ranges.machine import RangeMachine
-from ranges.placement.catalog import Catalog
-from ranges.placement.rows import Rows
+from node.config import PD_GROUP_ID
+from node.flow import Coro
+from node.machine import StartGroup, StateMachine
+from node.mark import decode_replica_state, decode_tombstone
+from node.ports import RecoveredLog
+from node.raft.membership import all_members, decode_configuration, encode_configuration
+from node.raft.messages import Configuration, Entry, EntryId, EntryKind
+from node.recovery import StoppedNode, last_entry_id
+from node.replicas import INITIAL_ENTRY_ID, reconcile_log
+from ranges.descriptor import RangeDescriptor
+from ranges.machine import RangeStateMachine
+from ranges.placement.catalog import ClusterCatalog
+from ranges.placement.rows import CatalogStorage
 
 
-class ReplicaHeld(Message, frozen=True, tag=85):
+class RecoveryReplicaInfo(Message, frozen=True, tag=85):
     """A replica that holds rows, or will when its node has started again.
 
     `parent` is the group whose log makes it by a split (0: it is there); `sure` says that this will happen whatever
@@ -35,24 +35,24 @@ class ReplicaHeld(Message, frozen=True, tag=85):
     the span and what follows are those after the last entry (of group 0 empty). `newest` is the largest timestamp.
     """
 
-    group: int
-    replica: int
-    parent: int
-    sure: bool
-    anew: bool
-    base: tuple[int, int]
-    journal: tuple[int, int]
-    journal_term: int
+    group_id: int
+    replica_id: int
+    parent_group_id: int
+    is_certain: bool
+    log_reset: bool
+    log_base: tuple[int, int]
+    stored_last: tuple[int, int]
+    stored_term: int
     last: tuple[int, int]
-    settled: int
+    committed: int
     applied: int
     configuration: bytes
     start: bytes
     end: bytes
-    span_version: int
-    frozen: int
-    heir: int
-    newest: int
+    range_version: int
+    frozen_merge_id: int
+    merge_target: int
+    max_ts: int
 
     @property
     def members(self) -> Configuration:
@@ -60,7 +60,7 @@ class ReplicaHeld(Message, frozen=True, tag=85):
         return decode_configuration(self.configuration)
 
 
-class CatalogHeld(Message, frozen=True, tag=86):
+class RecoveryCatalogInfo(Message, frozen=True, tag=86):
     """What a replica of group 0 knows when all of its log counts.
 
     `nodes` are (node, state, address), `ids` the next of (node, group, merge), `descriptors` with their
@@ -68,155 +68,179 @@ class CatalogHeld(Message, frozen=True, tag=86):
     """
 
     nodes: tuple[tuple[int, str, str], ...]
-    ids: tuple[int, int, int]
-    ceiling: int
-    descriptors: tuple[Descriptor, ...]
-    next_replicas: tuple[int, ...]
+    next_ids: tuple[int, int, int]
+    upper_bound: int
+    descriptors: tuple[RangeDescriptor, ...]
+    next_replica_ids: tuple[int, ...]
     merged: tuple[int, ...]
 
 
-class NodeHeld(Message, frozen=True, tag=87):
+class RecoveryNodeInfo(Message, frozen=True, tag=87):
     """What one stopped node holds. `gone` are groups of which it held a replica once, or holds an empty one."""
 
     cluster: bytes
     node: int
-    life: int
+    incarnation: int
     address: str
-    replicas: tuple[ReplicaHeld, ...]
-    gone: tuple[int, ...]
-    catalog: CatalogHeld | None
+    replicas: tuple[RecoveryReplicaInfo, ...]
+    removed_groups: tuple[int, ...]
+    catalog: RecoveryCatalogInfo | None
 
 
 @dataclass(slots=True)
-class _Begun:
+class _ReplayTask:
     """A replica whose log is to be played."""
 
-    group: int
-    replica: int
+    group_id: int
+    replica_id: int
     configuration: Configuration
-    machine: bytes
+    machine_state: bytes
     applied: int
-    start: Position
-    parent: int = 0
-    sure: bool = True
+    start: EntryId
+    parent_group_id: int = 0
+    is_certain: bool = True
 
 
-def hold(stopped: Stopped) -> NodeHeld:
+def collect_node_info(stopped_node: StoppedNode) -> RecoveryNodeInfo:
     """Everything that the node holds. Raises `DiskError`."""
-    return _Reader(stopped).read()
+    return _InfoCollector(stopped_node).read()
 
 
-class _Reader:
+class _InfoCollector:
     """One walk over a directory: marks first, then the right sides of splits that logs still make."""
 
-    def __init__(self, stopped: Stopped) -> None:
-        self._stopped = stopped
-        self._queue: deque[_Begun] = deque()
-        self._taken: set[int] = set()
-        self._gone: dict[int, int] = {}  # group -> the least replica id that may still come
-        self._catalog: CatalogHeld | None = None
+    def __init__(self, stopped_node: StoppedNode) -> None:
+        self._stopped_node = stopped_node
+        self._queue: deque[_ReplayTask] = deque()
+        self._queued_groups: set[int] = set()
+        self._tombstones: dict[int, int] = {}  # group -> the least replica id that may still come
+        self._catalog: RecoveryCatalogInfo | None = None
 
-    def read(self) -> NodeHeld:
-        identity = self._stopped.identity
+    def read(self) -> RecoveryNodeInfo:
+        identity = self._stopped_node.identity
         empty = []
-        for group, (applied, mark) in sorted(self._stopped.marks.items()):
-            least = read_tombstone(mark)
-            if least:
-                self._gone[group] = least
+        for group_id, (applied, replica_state) in sorted(self._stopped_node.replica_states.items()):
+            min_replica_id = decode_tombstone(replica_state)
+            if min_replica_id:
+                self._tombstones[group_id] = min_replica_id
                 continue
-            replica, configuration, machine, start = decode_mark(mark)
+            replica_id, configuration, machine, start = decode_replica_state(replica_state)
             if configuration.voters:
-                self._taken.add(group)
-                self._queue.append(_Begun(group, replica, configuration, machine, applied, start))
+                self._queued_groups.add(group_id)
+                self._queue.append(_ReplayTask(group_id, replica_id, configuration, machine, applied, start))
             else:
-                empty.append(group)
-        replicas = tuple(sorted(self._play_all(), key=lambda each: each.group))
-        gone = sorted({*self._gone, *empty} - self._taken)
-        return NodeHeld(
-            identity.cluster, identity.node, identity.life, identity.address, replicas, tuple(gone), self._catalog
+                empty.append(group_id)
+        replicas = tuple(sorted(self._replay_all(), key=lambda each: each.group_id))
+        gone = sorted({*self._tombstones, *empty} - self._queued_groups)
+        return RecoveryNodeInfo(
+            identity.cluster,
+            identity.node,
+            identity.incarnation,
+            identity.address,
+            replicas,
+            tuple(gone),
+            self._catalog,
         )
 
-    def _play_all(self) -> Iterator[ReplicaHeld]:
+    def _replay_all(self) -> Iterator[RecoveryReplicaInfo]:
         while self._queue:
-            yield self._play(self._queue.popleft())
+            yield self._replay(self._queue.popleft())
 
-    def _play(self, begun: _Begun) -> ReplicaHeld:
-        stored = self._stopped.logs.get(begun.group, RecoveredLog())
-        base, entries, anew = _log_of(begun, stored)
-        settled = max(begun.applied, 0 if anew else min(stored.hard[2], base.index + len(entries)))
-        machine = self._machine(begun)
-        machine.configuration = latest = begun.configuration
+    def _replay(self, task: _ReplayTask) -> RecoveryReplicaInfo:
+        stored = self._stopped_node.logs.get(task.group_id, RecoveredLog())
+        base, entries, log_reset = _log_after_restart(task, stored)
+        committed = max(task.applied, 0 if log_reset else min(stored.hard_state[2], base.index + len(entries)))
+        machine = self._create_machine(task)
+        machine.configuration = latest = task.configuration
         for index, entry in enumerate(entries, base.index + 1):
-            if entry.kind == Kind.CONFIGURATION:
+            if entry.kind == EntryKind.CONFIGURATION:
                 known = decode_configuration(entry.body)
                 latest = known if known.version > latest.version else latest
-            if index > begun.applied and self._apply(begun, machine, entry, index <= settled):
-                settled = max(settled, index)
-        last = Position(base.index + len(entries), entries[-1].term if entries else base.term)
-        return ReplicaHeld(
-            begun.group, begun.replica, begun.parent, begun.sure, anew, base, last_of(stored), stored.hard[0], last,
-            settled, begun.applied, encode_configuration(latest), *self._reach(machine),
+            if index > task.applied and self._apply(task, machine, entry, index <= committed):
+                committed = max(committed, index)
+        last = EntryId(base.index + len(entries), entries[-1].term if entries else base.term)
+        return RecoveryReplicaInfo(
+            task.group_id, task.replica_id, task.parent_group_id, task.is_certain, log_reset, base, last_entry_id(stored), stored.hard_state[0], last,
+            committed, task.applied, encode_configuration(latest), *self._range_summary(machine),
         )  # fmt: skip
 
-    def _machine(self, begun: _Begun) -> Machine:
-        view = self._stopped.view
-        if begun.group == CONTROL_GROUP:
-            return Catalog(view, begun.machine)
-        return RangeMachine(begun.group, view, begun.machine, _never, _never)
+    def _create_machine(self, task: _ReplayTask) -> StateMachine:
+        view = self._stopped_node.view
+        if task.group_id == PD_GROUP_ID:
+            return ClusterCatalog(view, task.machine_state)
+        return RangeStateMachine(task.group_id, view, task.machine_state, _unreachable, _unreachable)
 
-    def _apply(self, begun: _Begun, machine: Machine, entry: Entry, settled: bool) -> bool:
+    def _apply(self, task: _ReplayTask, machine: StateMachine, entry: Entry, committed: bool) -> bool:
         """Whether the entry turns out to have been applied here before, whatever the log says of its commit."""
         known = False
-        if entry.kind == Kind.CONFIGURATION:
+        if entry.kind == EntryKind.CONFIGURATION:
             machine.configuration = decode_configuration(entry.body)
-        elif entry.kind == Kind.COMMAND:
+        elif entry.kind == EntryKind.COMMAND:
             for effect in machine.apply(entry.body, None).effects:
                 if isinstance(effect, StartGroup):
-                    known |= self._split_off(begun, effect, settled)
+                    known |= self._split_off(task, effect, committed)
         return known
 
-    def _split_off(self, parent: _Begun, effect: StartGroup, settled: bool) -> bool:
-        """As node/replicas.py:Replicas.split_off does; True if it did so before, which shows that it was committed."""
-        group, node = effect.group, self._stopped.identity.node
+    def _split_off(self, parent: _ReplayTask, effect: StartGroup, committed: bool) -> bool:
+        """As node/replicas.py:ReplicaManager.apply_split does; True if it did so before, which shows that it was committed."""
+        group_id, node = effect.group_id, self._stopped_node.identity.node
         configuration = decode_configuration(effect.configuration)
-        replica = next((each.replica for each in members(configuration) if each.node == node), 0)
-        if not replica or self._gone.get(group, 0) > replica or group in self._taken:
+        replica_id = next((each.replica_id for each in all_members(configuration) if each.node == node), 0)
+        if not replica_id or self._tombstones.get(group_id, 0) > replica_id or group_id in self._queued_groups:
             return False
-        self._taken.add(group)
-        known = group in self._stopped.logs and self._stopped.logs[group].base == FIRST
-        sure = parent.sure and (settled or known)
-        self._queue.append(_Begun(group, replica, configuration, effect.mark, 1, FIRST, parent.group, sure))
+        self._queued_groups.add(group_id)
+        known = group_id in self._stopped_node.logs and self._stopped_node.logs[group_id].base == INITIAL_ENTRY_ID
+        is_certain = parent.is_certain and (committed or known)
+        self._queue.append(
+            _ReplayTask(
+                group_id,
+                replica_id,
+                configuration,
+                effect.machine_state,
+                1,
+                INITIAL_ENTRY_ID,
+                parent.group_id,
+                is_certain,
+            )
+        )
         return known
 
-    def _reach(self, machine: Machine) -> tuple[bytes, bytes, int, int, int, int]:
+    def _range_summary(self, machine: StateMachine) -> tuple[bytes, bytes, int, int, int, int]:
         """Start, end, span version, merge, heir and newest timestamp of a range; group 0 is told for itself."""
-        if isinstance(machine, RangeMachine):
-            newest = max(machine.closed, machine.safe, machine.rows.newest(*machine.span()))
-            return machine.start, machine.end, machine.span_version, machine.frozen, machine.heir, newest
-        assert isinstance(machine, Catalog), "a group is a range, or group 0"
-        self._catalog = _catalog_held(machine, Rows(self._stopped.view))
+        if isinstance(machine, RangeStateMachine):
+            max_ts = max(machine.min_start_ts, machine.safe_point, machine.mvcc.max_timestamp(*machine.span()))
+            return (
+                machine.start,
+                machine.end,
+                machine.range_version,
+                machine.frozen_merge_id,
+                machine.merge_target,
+                max_ts,
+            )
+        assert isinstance(machine, ClusterCatalog), "a group is a range, or group 0"
+        self._catalog = _catalog_info(machine, CatalogStorage(self._stopped_node.view))
         return b"", b"", 0, 0, 0, 0
 
 
-def _log_of(begun: _Begun, stored: RecoveredLog) -> tuple[Position, Sequence[Entry], bool]:
+def _log_after_restart(task: _ReplayTask, stored: RecoveredLog) -> tuple[EntryId, Sequence[Entry], bool]:
     """(base, entries, whether the log begins anew) as they will be when its node has started."""
-    if begun.parent and stored.base != FIRST:
-        return FIRST, (), True
-    return joined(begun.group, begun.applied, begun.start, stored)
+    if task.parent_group_id and stored.base != INITIAL_ENTRY_ID:
+        return INITIAL_ENTRY_ID, (), True
+    return reconcile_log(task.group_id, task.applied, task.start, stored)
 
 
-def _catalog_held(catalog: Catalog, rows: Rows) -> CatalogHeld:
-    placed = [catalog.routes.of_group(group) for group in catalog.routes.groups()]
+def _catalog_info(catalog: ClusterCatalog, storage: CatalogStorage) -> RecoveryCatalogInfo:
+    placed = [catalog.range_index.get(group_id) for group_id in catalog.range_index.group_ids()]
     known = [each for each in placed if each is not None]
-    return CatalogHeld(
+    return RecoveryCatalogInfo(
         tuple((row.node, row.state, row.address) for _, row in sorted(catalog.nodes.items())),
-        (catalog.ids.node, catalog.ids.group, catalog.ids.merge),
-        rows.ceiling(),
+        (catalog.next_ids.node, catalog.next_ids.group_id, catalog.next_ids.merge_id),
+        storage.upper_bound(),
         tuple(each.descriptor for each in known),
-        tuple(each.next_replica for each in known),
+        tuple(each.next_replica_id for each in known),
         tuple(sorted(catalog.merges.merged)),
     )
 
 
-def _never(*_: object) -> Flow[None]:
+def _unreachable(*_: object) -> Coro[None]:
     raise AssertionError("a log is played without a leader")

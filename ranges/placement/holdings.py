@@ -8,136 +8,144 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from node.host import Host
-from node.ports import Identity
-from ranges.descriptor import Descriptor
-from ranges.machine import RangeMachine
-from ranges.messages import StaleSpan
+from node.host import Store
+from node.ports import NodeIdentity
+from ranges.descriptor import RangeDescriptor
+from ranges.machine import RangeStateMachine
+from ranges.messages import EpochNotMatch
 from ranges.placement.config import BROKEN_LINK_SECONDS
-from ranges.placement.leaving import twice
-from ranges.placement.messages import ReportTaken
+from ranges.placement.leaving import duplicate_node_message
+from ranges.placement.messages import NodeHeartbeatResponse
 
-Learn = Callable[[tuple[tuple[int, str], ...], tuple[tuple[int, str], ...]], None]
+UpdateAddresses = Callable[[tuple[tuple[int, str], ...], tuple[tuple[int, str], ...]], None]
 
 
-class Stamp(NamedTuple):
+class ReplicaStats(NamedTuple):
     """A replica of this node in numbers: what its report would say is another one only if these are others.
 
     `term` is the one in which it leads, 0 if it does not, or is no range's; `epoch` is (span version, configuration
     version); `size` is in bytes; `asked` counts requests that came while it led.
     """
 
-    replica: int
+    replica_id: int
     term: int
     epoch: tuple[int, int]
     size: int
-    asked: int
+    request_count: int
 
 
 @dataclass(frozen=True, slots=True)
-class Held:
+class LocalReplica:
     """A replica of this node, as it can be reported.
 
     `descriptor` is None for group 0 and for replicas that wait for their first snapshot; `beside` is the right side
     of its last split.
     """
 
-    group: int
-    stamp: Stamp
-    descriptor: Descriptor | None
-    next_replica: int
-    beside: Descriptor | None
+    group_id: int
+    stats: ReplicaStats
+    descriptor: RangeDescriptor | None
+    next_replica_id: int
+    split_sibling: RangeDescriptor | None
 
 
-class Holdings:
+class LocalReplicas:
     """The replicas of a host. It is made with who learns addresses of nodes (none: unchanged), and those of group 0."""
 
-    def __init__(self, host: Host, learn: Learn, silent: dict[int, float]) -> None:
-        self._host = host
-        self._learn = learn
-        self._silent = silent
+    def __init__(self, store: Store, update_addresses: UpdateAddresses, silent_seconds: dict[int, float]) -> None:
+        self._store = store
+        self._update_addresses = update_addresses
+        self._silent_seconds = silent_seconds
 
-    def who(self) -> Identity:
+    def identity(self) -> NodeIdentity:
         """The node, in its present life."""
-        return self._host.identity
+        return self._store.identity
 
     def now(self) -> float:
         """Seconds of the host's clock."""
-        return self._host.now
+        return self._store.now
 
-    def short(self) -> str:
+    def write_stall_reason(self) -> str:
         """Why the node takes no writes; empty if it does."""
-        return self._host.short()
+        return self._store.write_stall_reason()
 
     def quarantined(self) -> list[tuple[int, int]]:
         """Return the group and replica id of each damaged replica."""
-        return sorted(self._host.replicas.quarantined.items())
+        return sorted(self._store.replicas.quarantined.items())
 
     def inconsistent(self) -> list[int]:
         """Return the groups whose replicas differ without a majority."""
-        return self._host.scrubber.inconsistent()
+        return self._store.scrubber.inconsistent_groups()
 
     def unreachable(self) -> tuple[int, ...]:
         """Return the nodes to which this one has had no link for BROKEN_LINK_SECONDS."""
-        return self._host.outbox.unreachable(self._host.now, BROKEN_LINK_SECONDS)
+        return self._store.outbox.unreachable_nodes(self._store.now, BROKEN_LINK_SECONDS)
 
-    def changed(self) -> Iterable[int]:
+    def take_changed(self) -> Iterable[int]:
         """Groups that were stepped, have come or gone since the last call (all at first); who sleeps costs nothing."""
-        return self._host.take_stirred()
+        return self._store.pop_changed_groups()
 
-    def stamp(self, group: int) -> Stamp | None:
+    def stats(self, group_id: int) -> ReplicaStats | None:
         """The replica of a group in numbers, None if there is none (any more); costs little."""
-        found = self._host.replicas.groups.get(group)
-        if found is None:
+        replica = self._store.replicas.by_group.get(group_id)
+        if replica is None:
             return None
-        machine = found.machine
-        if type(machine) is not RangeMachine:
-            return Stamp(found.replica, 0, (0, 0), 0, 0)
-        epoch = machine.span_version, machine.configuration.version
-        return Stamp(found.replica, found.leading, epoch, machine.size, machine.asked)
+        machine = replica.machine
+        if type(machine) is not RangeStateMachine:
+            return ReplicaStats(replica.replica_id, 0, (0, 0), 0, 0)
+        epoch = machine.range_version, machine.configuration.version
+        return ReplicaStats(replica.replica_id, replica.leader_term, epoch, machine.size, machine.request_count)
 
-    def held(self, group: int) -> Held | None:
+    def describe(self, group_id: int) -> LocalReplica | None:
         """The replica of a group, None if there is none (any more)."""
-        stamp = self.stamp(group)
-        if stamp is None:
+        stats = self.stats(group_id)
+        if stats is None:
             return None
-        machine = self._host.replicas.groups[group].machine
-        if type(machine) is not RangeMachine:
-            return Held(group, stamp, None, 0, None)
-        refusal = machine.refusal(0)  # names the right side of the last split beside the range itself
-        beside = refusal.descriptors[1] if type(refusal) is StaleSpan and len(refusal.descriptors) > 1 else None
-        return Held(group, stamp, machine.descriptor, machine.configuration.next_replica, beside)
+        machine = self._store.replicas.by_group[group_id].machine
+        if type(machine) is not RangeStateMachine:
+            return LocalReplica(group_id, stats, None, 0, None)
+        refusal = machine.routing_error(0)  # names the right side of the last split beside the range itself
+        split_sibling = (
+            refusal.descriptors[1] if type(refusal) is EpochNotMatch and len(refusal.descriptors) > 1 else None
+        )
+        return LocalReplica(group_id, stats, machine.descriptor, machine.configuration.next_replica_id, split_sibling)
 
-    def learn(self, reply: ReportTaken) -> None:
+    def apply_response(self, reply: NodeHeartbeatResponse) -> None:
         """Take in what it says of nodes: who is silent is for the replica of group 0, if there comes to be one here."""
-        self._learn(reply.addresses, reply.routes)
-        self._silent.clear()
-        self._silent.update((node, silent / 1000) for node, silent in reply.silent)
+        self._update_addresses(reply.addresses, reply.pd_nodes)
+        self._silent_seconds.clear()
+        self._silent_seconds.update((node, silent_seconds / 1000) for node, silent_seconds in reply.suspect_nodes)
 
-    def drop(self, group: int, replica: int) -> None:
+    def drop(self, group_id: int, replica_id: int) -> None:
         """Destroy a replica that the catalog confirms as removed, and any with a smaller id; not one that its heir here
         may still absorb (M3)."""
-        if not self._is_awaited(group):
-            self._host.replicas.drop(group, replica)
+        if not self._is_needed_for_merge(group_id):
+            self._store.replicas.remove(group_id, replica_id)
 
-    def leave(self) -> None:
+    def stop_removed(self) -> None:
         """The node was removed from the cluster, which is for ever: end it."""
-        self._host.left = True
-        self._host.stopped = (
-            f"node {self._host.identity.node} was removed from its cluster, which is for ever: all that it held lies "
+        self._store.removed_from_cluster = True
+        self._store.stop_reason = (
+            f"node {self._store.identity.node} was removed from its cluster, which is for ever: all that it held lies "
             "on other nodes. Its directory may be deleted; to come back, start on an empty one with --join"
         )
 
-    def give_way(self, address: str) -> None:
+    def stop_superseded(self, address: str) -> None:
         """Another process runs as this node: end this one, as two of them can lose writes."""
-        self._host.outlived = address
-        self._host.stopped = twice(self._host.identity.node, address)
+        self._store.superseded_by = address
+        self._store.stop_reason = duplicate_node_message(self._store.identity.node, address)
 
-    def _is_awaited(self, group: int) -> bool:
+    def _is_needed_for_merge(self, group_id: int) -> bool:
         """The heir's replica may still come to the entry by which it absorbs this one, and must find it."""
-        groups = self._host.replicas.groups
-        machine = groups[group].machine if group in groups else None
-        if not isinstance(machine, RangeMachine) or not machine.frozen or machine.heir not in groups:
+        groups = self._store.replicas.by_group
+        machine = groups[group_id].machine if group_id in groups else None
+        if (
+            not isinstance(machine, RangeStateMachine)
+            or not machine.frozen_merge_id
+            or machine.merge_target not in groups
+        ):
             return False
-        heir = groups[machine.heir].machine
-        return not isinstance(heir, RangeMachine) or heir.ended < machine.frozen
+        merge_target = groups[machine.merge_target].machine
+        return (
+            not isinstance(merge_target, RangeStateMachine) or merge_target.finished_merge_id < machine.frozen_merge_id
+        )

@@ -8,47 +8,51 @@ what in it. Read next: ranges/placement/picture.py.
 from math import inf
 from typing import NamedTuple
 
-from ranges.placement.cells import Cell
+from ranges.placement.cells import Placement
 
-Place = tuple[tuple[int, ...], tuple[int, ...]]  # nodes of voters, of learners
+MemberNodes = tuple[tuple[int, ...], tuple[int, ...]]  # nodes of voters, of learners
 
 
-class Facts(NamedTuple):
+class RangeStats(NamedTuple):
     """What a range's leader last said: the term and node it leads in, bytes, requests a second, its span version."""
 
     term: int
     leader: int
     size: int
     load: int
-    span: int = 0
+    range_version: int = 0
 
 
-UNKNOWN = Facts(0, 0, 0, 0)
+UNKNOWN_STATS = RangeStats(0, 0, 0, 0)
 
 
-class Known:
+class RangeInfo:
     """One group: `place` is where it is, `cell` how it counts, which an order may have changed already.
 
     `facts` and `since` are this leadership's own. `left`, `right` and `waits` are explained in neighbours.py.
     """
 
-    __slots__ = ("cell", "facts", "group", "left", "place", "right", "since", "waits")
+    __slots__ = ("group_id", "idle_since", "left", "members", "mergeable_since", "placement", "right", "stats")
 
-    def __init__(self, group: int, place: Place) -> None:
-        self.group = group
-        self.place = place
-        self.cell: Cell | None = None
-        self.facts = UNKNOWN
-        self.since = 0.0  # when something last happened to the range
+    def __init__(self, group_id: int, members: MemberNodes) -> None:
+        self.group_id = group_id
+        self.members = members
+        self.placement: Placement | None = None
+        self.stats = UNKNOWN_STATS
+        self.idle_since = 0.0  # when something last happened to the range
         self.left = self.right = 0
-        self.waits = inf
+        self.mergeable_since = inf
 
-    def __lt__(self, other: "Known") -> bool:
+    def __lt__(self, other: "RangeInfo") -> bool:
         """Whose neighbours have been left alone for longer; groups in their order where both have."""
-        return self.group < other.group if self.waits == other.waits else self.waits < other.waits
+        return (
+            self.group_id < other.group_id
+            if self.mergeable_since == other.mergeable_since
+            else self.mergeable_since < other.mergeable_since
+        )
 
-    def alone(self) -> "Known":
+    def copy_without_neighbors(self) -> "RangeInfo":
         """The same group without its neighbours."""
-        made = Known(self.group, self.place)
-        made.cell, made.facts, made.since = self.cell, self.facts, self.since
-        return made
+        result = RangeInfo(self.group_id, self.members)
+        result.placement, result.stats, result.idle_since = self.placement, self.stats, self.idle_since
+        return result

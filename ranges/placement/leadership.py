@@ -7,40 +7,40 @@ departures.py). Read next: ranges/placement/driver.py.
 from dataclasses import dataclass
 from typing import Any
 
-from node.config import CONTROL_GROUP
-from node.flow import HERE, Flow, Send
-from ranges.placement.catalog import Catalog
-from ranges.placement.cells import Cell
-from ranges.placement.config import ORDER_SECONDS
+from node.config import PD_GROUP_ID
+from node.flow import LOCAL_NODE, Coro, Send
+from ranges.placement.catalog import ClusterCatalog
+from ranges.placement.cells import Placement
+from ranges.placement.config import COMMAND_TIMEOUT_SECONDS
 from ranges.router import Router
 
 
 @dataclass(frozen=True, slots=True)
-class Leadership:
+class LeaderContext:
     """A catalog that leads, its term, and the way to the leaders of ranges."""
 
-    catalog: Catalog
+    catalog: ClusterCatalog
     term: int
     router: Router
 
     @property
-    def lasts(self) -> bool:
+    def is_current(self) -> bool:
         """Whether it still leads in that term. To be asked after every wait."""
-        return self.catalog.leads(self.term)
+        return self.catalog.is_leader_in(self.term)
 
-    def cell(self, group: int) -> Cell | None:
+    def placement(self, group_id: int) -> Placement | None:
         """How the group is placed in truth, or None if it is not known."""
-        return self.catalog.picture.cell(group)
+        return self.catalog.cluster_view.placement(group_id)
 
-    def control(self, message: Any) -> Flow[Any]:
+    def call_pd(self, message: Any) -> Coro[Any]:
         """Group 0's own answer; None if there was none in time, or nobody should be asked any more."""
-        return (yield Send(HERE, CONTROL_GROUP, 0, message, ORDER_SECONDS)) if self.lasts else None
+        return (yield Send(LOCAL_NODE, PD_GROUP_ID, 0, message, COMMAND_TIMEOUT_SECONDS)) if self.is_current else None
 
-    def tell(self, group: int, message: Any) -> Flow[Any]:
+    def call_leader(self, group_id: int, message: Any) -> Coro[Any]:
         """The answer of the group's leader; None if nobody answered or nobody should be asked any more."""
-        if group == CONTROL_GROUP:
-            return (yield from self.control(message))
-        placed = self.catalog.routes.of_group(group) if self.lasts else None
-        if placed is None:
+        if group_id == PD_GROUP_ID:
+            return (yield from self.call_pd(message))
+        entry = self.catalog.range_index.get(group_id) if self.is_current else None
+        if entry is None:
             return None
-        return (yield from self.router.call_group(placed.descriptor, message, ORDER_SECONDS))
+        return (yield from self.router.call_group(entry.descriptor, message, COMMAND_TIMEOUT_SECONDS))

@@ -7,25 +7,27 @@ ranges/placement/plans.py.
 """
 
 from node.codec import Message
-from ranges.placement.forms import Query, Service, require, require_positive
+from ranges.placement.forms import PdQuery, PdService, require, require_non_negative
 
-GOALS = {"drain": "draining", "undrain": "up", "decommission": "leaving", "recommission": "up"}
-PLANNED = ("drain", "decommission")  # what is shown before it is done
+TARGET_STATES = {"drain": "draining", "undrain": "up", "decommission": "leaving", "recommission": "up"}
+PLANNED_OPERATIONS = ("drain", "decommission")  # what is shown before it is done
 
 
-class PlanNode(Service, Message, frozen=True, tag=72):
+class GetNodePlan(PdService, Message, frozen=True, tag=72):
     """Service: what `drain` or `decommission` of a node would do. -> PlanIs | Refused"""
 
     node: int
-    order: str
+    operation: str
 
     def check(self) -> None:
         """Its limits."""
-        require_positive(self.node)
-        require(self.order in PLANNED, f"a plan is of one of {PLANNED}, not of {self.order!r}")
+        require_non_negative(self.node)
+        require(
+            self.operation in PLANNED_OPERATIONS, f"a plan is of one of {PLANNED_OPERATIONS}, not of {self.operation!r}"
+        )
 
 
-class PlanIs(Message, frozen=True, tag=73):
+class NodePlanResponse(Message, frozen=True, tag=73):
     """What an order would do now; it cannot be given if `why` says something.
 
     `replicas` lie there, and are to move if it is decommissioned, with `bytes` to be copied; `leaders` are to be handed
@@ -36,41 +38,43 @@ class PlanIs(Message, frozen=True, tag=73):
     """
 
     node: int
-    order: str
+    operation: str
     state: str
     dead: bool
     silent_milliseconds: int
-    replicas: int
-    leaders: int
+    replica_counts: int
+    leader_counts: int
     bytes: int
-    unheard: int
+    unreported_ranges: int
     targets: tuple[tuple[int, int, int], ...]
-    failures: int
-    failures_after: int
-    stuck_ranges: int
-    stuck: tuple[tuple[int, str], ...]
-    why: str
+    fault_tolerance: int
+    fault_tolerance_after: int
+    blocked_count: int
+    blocked: tuple[tuple[int, str], ...]
+    reason: str
 
 
-class OrderNode(Service, Message, frozen=True, tag=74):
+class AdminNodeOperation(PdService, Message, frozen=True, tag=74):
     """Service: drain, undrain, decommission or recommission a node. -> Done, when that is written down | Refused"""
 
     node: int
-    order: str
+    operation: str
 
     def check(self) -> None:
         """Its limits."""
-        require_positive(self.node)
-        require(self.order in GOALS, f"a node's order is one of {tuple(GOALS)}, not {self.order!r}")
+        require_non_negative(self.node)
+        require(
+            self.operation in TARGET_STATES, f"a node's order is one of {tuple(TARGET_STATES)}, not {self.operation!r}"
+        )
 
 
-class AskLeft(Query, Message, frozen=True, tag=75):
+class GetDrainProgress(PdQuery, Message, frozen=True, tag=75):
     """Query: what is left on a node? -> LeftIs | Refused"""
 
     node: int
 
 
-class LeftIs(Message, frozen=True, tag=76):
+class DrainProgressResponse(Message, frozen=True, tag=76):
     """A node's state, the replicas it holds and their bytes, the ranges it leads, and those nobody is known to."""
 
     state: str
@@ -84,13 +88,13 @@ class NodeRemoved(Message, frozen=True, tag=77):
     """To a node that reports: it was removed from the cluster, which is for ever, and holds nothing any more."""
 
 
-class NodeOutlived(Message, frozen=True, tag=68):
+class NodeSuperseded(Message, frozen=True, tag=68):
     """To a process that reports as a node: another one at `address` does so too, in a later life or in the same one."""
 
     address: str
 
 
-def twice(node: int, address: str) -> str:
+def duplicate_node_message(node: int, address: str) -> str:
     """What people are told of two processes that run as one node."""
     return (
         f"node {node} runs at {address} already: one of the two directories is a copy, and only one may be used. "

@@ -12,97 +12,113 @@ before it (driver.py). Read next: ranges/merging.py.
 
 from typing import Any
 
-from node.flow import Flow, Send, Sleep
-from node.messages import AskDurable, Done, DurableIs
-from ranges.descriptor import Descriptor
-from ranges.merging import Absorb, Absorbed, Forgo, Freeze, Frozen, Thaw
-from ranges.messages import StaleSpan
-from ranges.placement.config import DURABLE_SECONDS, FREEZE_ASK_SECONDS, FREEZE_SECONDS, ORDER_SECONDS, ORDER_TRIES
-from ranges.placement.leadership import Leadership
-from ranges.placement.merges import BeginMerge, EndMerge, MergeBegun
+from node.flow import Coro, Send, Sleep
+from node.messages import Done, DurableStateResponse, GetDurableState
+from ranges.descriptor import RangeDescriptor
+from ranges.merging import AbortMerge, CommitMerge, MergeCommitted, PrepareMerge, PrepareMergeResponse, RollbackMerge
+from ranges.messages import EpochNotMatch
+from ranges.placement.config import (
+    COMMAND_ATTEMPTS,
+    COMMAND_TIMEOUT_SECONDS,
+    DURABLE_TIMEOUT_SECONDS,
+    FREEZE_POLL_SECONDS,
+    FREEZE_TIMEOUT_SECONDS,
+)
+from ranges.placement.leadership import LeaderContext
+from ranges.placement.merges import BeginMerge, BeginMergeResponse, EndMerge
 from ranges.placement.messages import PutDescriptors
-from ranges.placement.routes import least_next_replica
-from ranges.placement.rows import Merge
+from ranges.placement.routes import min_next_replica_id
+from ranges.placement.rows import PendingMerge
 
-WHOLE_TRIES = int(FREEZE_SECONDS / FREEZE_ASK_SECONDS)
+FREEZE_POLL_ATTEMPTS = int(FREEZE_TIMEOUT_SECONDS / FREEZE_POLL_SECONDS)
 
 
-def merge(leadership: Leadership, group: int, left: int) -> Flow[bool]:
+def run_merge(context: LeaderContext, group_id: int, left: int) -> Coro[bool]:
     """Let the group's range join its left neighbour on the same nodes; whether it is known to be done."""
-    routes = leadership.catalog.routes
-    for each in (left, group):  # a range is frozen only if all of its nodes are there
-        placed = routes.of_group(each)
-        if placed is None or not (yield from _holds(leadership, placed.descriptor, 0, 1)):
+    range_index = context.catalog.range_index
+    for each in (left, group_id):  # a range is frozen only if all of its nodes are there
+        entry = range_index.get(each)
+        if entry is None or not (yield from _all_replicas_durable(context, entry.descriptor, 0, 1)):
             return False
-    begun = yield from leadership.control(BeginMerge(left, group))
-    if type(begun) is not MergeBegun:
+    begun = yield from context.call_pd(BeginMerge(left, group_id))
+    if type(begun) is not BeginMergeResponse:
         return False
-    under_way = Merge(begun.merge, left, group)
-    said = yield from _try(leadership, under_way)
-    if type(said) is Absorbed:
-        return (yield from _finish(leadership, under_way, said))
-    return (yield from settle(leadership, under_way))
+    pending = PendingMerge(begun.merge_id, left, group_id)
+    response = yield from _prepare_and_commit(context, pending)
+    if type(response) is MergeCommitted:
+        return (yield from _finish(context, pending, response))
+    return (yield from resolve_merge(context, pending))
 
 
-def _try(leadership: Leadership, merge: Merge) -> Flow[Any]:
+def _prepare_and_commit(context: LeaderContext, merge: PendingMerge) -> Coro[Any]:
     """Absorbed, or anything else: then it is for `settle` to see what came of it."""
-    frozen = yield from _tell(leadership, merge.right, Freeze(merge.merge, merge.left))
-    if type(frozen) is not Frozen:
+    prepared = yield from _call_leader(context, merge.right, PrepareMerge(merge.merge_id, merge.left))
+    if type(prepared) is not PrepareMergeResponse:
         return None
-    if not (yield from _holds(leadership, frozen.right, merge.merge, WHOLE_TRIES)):
+    if not (yield from _all_replicas_durable(context, prepared.right, merge.merge_id, FREEZE_POLL_ATTEMPTS)):
         return None
-    placed = leadership.catalog.routes.of_group(merge.left)
-    if placed is None or not (yield from _holds(leadership, placed.descriptor, 0, 1)):
+    entry = context.catalog.range_index.get(merge.left)
+    if entry is None or not (yield from _all_replicas_durable(context, entry.descriptor, 0, 1)):
         return None
-    version = placed.descriptor.configuration_version
-    order = Absorb(merge.merge, frozen.right, frozen.closed, frozen.safe, frozen.size, version)
-    return (yield from _tell(leadership, merge.left, order))
+    version = entry.descriptor.configuration_version
+    command = CommitMerge(
+        merge.merge_id, prepared.right, prepared.min_start_ts, prepared.safe_point, prepared.size, version
+    )
+    return (yield from _call_leader(context, merge.left, command))
 
 
-def _finish(leadership: Leadership, merge: Merge, said: Absorbed) -> Flow[bool]:
+def _finish(context: LeaderContext, merge: PendingMerge, response: MergeCommitted) -> Coro[bool]:
     """It has come about: the catalog takes the longer range in, and knows that the right is no more."""
-    put = PutDescriptors((said.left,), (least_next_replica(said.left),))
-    if type((yield from leadership.control(put))) is not Done:
+    put = PutDescriptors((response.left,), (min_next_replica_id(response.left),))
+    if type((yield from context.call_pd(put))) is not Done:
         return False
-    return type((yield from leadership.control(EndMerge(merge.merge, True)))) is Done
+    return type((yield from context.call_pd(EndMerge(merge.merge_id, True)))) is Done
 
 
-def settle(leadership: Leadership, merge: Merge) -> Flow[bool]:
+def resolve_merge(context: LeaderContext, merge: PendingMerge) -> Coro[bool]:
     """End the merge for ever, by what the left's log says; True if it has come about. Else the right thaws."""
-    said = yield from _tell(leadership, merge.left, Forgo(merge.merge))
-    if type(said) is Absorbed:
-        return (yield from _finish(leadership, merge, said))
-    if type(said) is Done and type((yield from _tell(leadership, merge.right, Thaw(merge.merge)))) is Done:
-        yield from leadership.control(EndMerge(merge.merge, False))
+    response = yield from _call_leader(context, merge.left, AbortMerge(merge.merge_id))
+    if type(response) is MergeCommitted:
+        return (yield from _finish(context, merge, response))
+    if (
+        type(response) is Done
+        and type((yield from _call_leader(context, merge.right, RollbackMerge(merge.merge_id)))) is Done
+    ):
+        yield from context.call_pd(EndMerge(merge.merge_id, False))
     return False
 
 
-def _holds(leadership: Leadership, descriptor: Descriptor, frozen: int, tries: int) -> Flow[bool]:
+def _all_replicas_durable(
+    context: LeaderContext, descriptor: RangeDescriptor, merge_id: int, attempts: int
+) -> Coro[bool]:
     """Does each of its replicas hold rows, and durably the freeze of this merge (0: of none)? All must answer."""
-    for _ in range(tries):
-        held = 0
+    for _ in range(attempts):
+        confirmed = 0
         for each in descriptor.replicas:
-            if not leadership.lasts:
+            if not context.is_current:
                 return False
-            said = yield Send(each.node, descriptor.group, 0, AskDurable(), DURABLE_SECONDS)
-            if type(said) is not DurableIs:
+            response = yield Send(each.node, descriptor.group_id, 0, GetDurableState(), DURABLE_TIMEOUT_SECONDS)
+            if type(response) is not DurableStateResponse:
                 return False
-            held += (said.replica, said.index > 0) == (each.replica, True) and said.frozen == frozen
-        if held == len(descriptor.replicas):
+            confirmed += (response.replica_id, response.index > 0) == (
+                each.replica_id,
+                True,
+            ) and response.merge_id == merge_id
+        if confirmed == len(descriptor.replicas):
             return True
-        yield Sleep(FREEZE_ASK_SECONDS)
+        yield Sleep(FREEZE_POLL_SECONDS)
     return False
 
 
-def _tell(leadership: Leadership, group: int, message: Any) -> Flow[Any]:
+def _call_leader(context: LeaderContext, group_id: int, message: Any) -> Coro[Any]:
     """Send to the group's leader, whatever its span has become; None if nobody answers any more."""
-    placed = leadership.catalog.routes.of_group(group)
-    descriptor = None if placed is None else placed.descriptor
-    for _ in range(ORDER_TRIES):
-        if descriptor is None or not leadership.lasts:
+    entry = context.catalog.range_index.get(group_id)
+    descriptor = None if entry is None else entry.descriptor
+    for _ in range(COMMAND_ATTEMPTS):
+        if descriptor is None or not context.is_current:
             return None
-        reply = yield from leadership.router.call_group(descriptor, message, ORDER_SECONDS)
-        if type(reply) is not StaleSpan:
+        reply = yield from context.router.call_group(descriptor, message, COMMAND_TIMEOUT_SECONDS)
+        if type(reply) is not EpochNotMatch:
             return reply
-        descriptor = next((each for each in reply.descriptors if each.group == group), None)
+        descriptor = next((each for each in reply.descriptors if each.group_id == group_id), None)
     return None

@@ -11,84 +11,86 @@ from dataclasses import replace
 
 from node.codec import Message
 from node.messages import Refused
-from ranges.placement.forms import Command, Service
-from ranges.placement.routes import Routes
-from ranges.placement.rows import Ids, Merge, Rows
+from ranges.placement.forms import PdCommand, PdService
+from ranges.placement.routes import RangeIndex
+from ranges.placement.rows import CatalogStorage, NextIds, PendingMerge
 
 
-class MergeRange(Service, Message, frozen=True, tag=80):
+class AdminMerge(PdService, Message, frozen=True, tag=80):
     """Service: the range that begins at `key` joins its left neighbour. Answered with `Done` or `Refused`."""
 
     key: bytes
 
 
-class BeginMerge(Command, Message, frozen=True, tag=81):
+class BeginMerge(PdCommand, Message, frozen=True, tag=81):
     """Command: `left` is to take over `right`; neither is in a merge. -> MergeBegun | Refused"""
 
     left: int
     right: int
 
 
-class MergeBegun(Message, frozen=True, tag=82):
+class BeginMergeResponse(Message, frozen=True, tag=82):
     """Its id, larger than all before."""
 
-    merge: int
+    merge_id: int
 
 
-class EndMerge(Command, Message, frozen=True, tag=83):
+class EndMerge(PdCommand, Message, frozen=True, tag=83):
     """Command: the merge is over, for ever: it came about (`done`), or its right side was thawed. -> Done"""
 
-    merge: int
-    done: bool
+    merge_id: int
+    committed: bool
 
 
-class Merges:
+class MergeTracker:
     """The merges of a catalog.
 
     1. `under_way` is what the rows hold; no group is in two of them.
     2. `merged` are the groups that are no more.
     """
 
-    def __init__(self, rows: Rows) -> None:
-        self._rows = rows
-        self.under_way: dict[int, Merge] = {each.merge: each for each in rows.merges()}
-        self.merged: set[int] = set(rows.merged())
+    def __init__(self, storage: CatalogStorage) -> None:
+        self._storage = storage
+        self.pending: dict[int, PendingMerge] = {each.merge_id: each for each in storage.merges()}
+        self.merged: set[int] = set(storage.merged_groups())
 
-    def begin(self, message: BeginMerge, routes: Routes, ids: Ids) -> tuple[Ids, MergeBegun | Refused]:
+    def begin(
+        self, message: BeginMerge, range_index: RangeIndex, ids: NextIds
+    ) -> tuple[NextIds, BeginMergeResponse | Refused]:
         """The ids as they are then, and the answer."""
-        right = routes.of_group(message.right)
-        left = None if right is None else routes.left_of(right)
-        if left is None or left.descriptor.group != message.left:
+        right = range_index.get(message.right)
+        left = None if right is None else range_index.left_neighbor(right)
+        if left is None or left.descriptor.group_id != message.left:
             return ids, Refused(f"group {message.left} is not the left neighbour of group {message.right}")
-        for each in self.under_way.values():
+        for each in self.pending.values():
             if {each.left, each.right} & {message.left, message.right}:
                 return ids, Refused(f"group {each.right} is joining group {each.left}: try again when that is over")
-        merge = Merge(ids.merge, message.left, message.right)
-        ids = replace(ids, merge=ids.merge + 1)
-        self._rows.put_ids(ids)
-        self._rows.put_merge(merge)
-        self.under_way[merge.merge] = merge
-        return ids, MergeBegun(merge.merge)
+        merge = PendingMerge(ids.merge_id, message.left, message.right)
+        ids = replace(ids, merge_id=ids.merge_id + 1)
+        self._storage.put_next_ids(ids)
+        self._storage.put_merge(merge)
+        self.pending[merge.merge_id] = merge
+        return ids, BeginMergeResponse(merge.merge_id)
 
-    def end(self, message: EndMerge) -> Merge | None:
+    def end(self, message: EndMerge) -> PendingMerge | None:
         """The merge that is over by this very message, if it is one that was done."""
-        merge = self.under_way.pop(message.merge, None)
+        merge = self.pending.pop(message.merge_id, None)
         if merge is not None:
-            self._rows.delete_merge(merge)
-        if merge is None or not message.done:
+            self._storage.delete_merge(merge)
+        if merge is None or not message.committed:
             return None
-        self._rows.put_merged(merge)
+        self._storage.put_merged(merge)
         self.merged.add(merge.right)
         return merge
 
-    def begin_again(self, merged: Iterable[int], under_way: Iterable[Merge]) -> None:
+    def reset(self, merged: Iterable[int], pending: Iterable[PendingMerge]) -> None:
         """After a recovery: these groups are no more, and no other merges than these have begun and not ended."""
-        for each in self.under_way.values():
-            self._rows.delete_merge(each)
-        self.under_way = {}
-        for group in merged:
-            self._rows.put_merged(Merge(0, 0, group))
-            self.merged.add(group)
-        for each in under_way:
-            self._rows.put_merge(each)
-            self.under_way[each.merge] = each
+        for each in self.pending.values():
+            self._storage.delete_merge(each)
+        self.pending = {}
+        for group_id in merged:
+            self._storage.put_merged(PendingMerge(0, 0, group_id))
+            self.merged.add(group_id)
+        for each in pending:
+            self._storage.put_merge(each)
+            self.pending[each.merge_id] = each

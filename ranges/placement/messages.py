@@ -6,23 +6,23 @@ for merges (merges.py). Does not own how each sort travels (forms.py), nor what 
 
 from node.codec import Message
 from node.messages import DropReplica
-from ranges.descriptor import Descriptor
+from ranges.descriptor import RangeDescriptor
 from ranges.placement.config import (
+    JOIN_TOKEN_BYTES,
     RANGES_PER_LOOKUP_MAX,
     REASON_CHARACTERS_MAX,
-    TICKS_PER_REQUEST_MAX,
-    TOKEN_BYTES,
+    TIMESTAMPS_PER_REQUEST_MAX,
 )
 from ranges.placement.forms import (
-    Command,
-    Query,
-    Service,
+    PdCommand,
+    PdQuery,
+    PdService,
     require,
     require_address,
+    require_batch_size,
     require_count,
-    require_few,
     require_labels,
-    require_positive,
+    require_non_negative,
 )
 
 NODE_STATES = ("up", "draining", "leaving", "removed")
@@ -31,23 +31,23 @@ NODE_STATES = ("up", "draining", "leaving", "removed")
 # -- time and routes -----------------------------------------------------------------------------------------------
 
 
-class Ticks(Query, Message, frozen=True, tag=100):
+class GetTimestamps(PdQuery, Message, frozen=True, tag=100):
     """Query: so many new ticks (O1, O2). A node asks once for all its clients that are waiting (O3)."""
 
     count: int
 
     def check(self) -> None:
         """Its limits."""
-        require_count(self.count, TICKS_PER_REQUEST_MAX)
+        require_count(self.count, TIMESTAMPS_PER_REQUEST_MAX)
 
 
-class TicksAre(Message, frozen=True, tag=101):
+class TimestampsResponse(Message, frozen=True, tag=101):
     """`first` is a timestamp; the k-th tick, counted from 0, is `first + (k << 16)`."""
 
     first: int
 
 
-class Lookup(Query, Message, frozen=True, tag=102):
+class GetRoutes(PdQuery, Message, frozen=True, tag=102):
     """Query: the descriptors of the range that holds `key` and of those after it, up to `count`."""
 
     key: bytes
@@ -58,22 +58,22 @@ class Lookup(Query, Message, frozen=True, tag=102):
         require_count(self.count, RANGES_PER_LOOKUP_MAX)
 
 
-class RoutesAre(Message, frozen=True, tag=103):
+class RoutesResponse(Message, frozen=True, tag=103):
     """Descriptors in key order, the addresses of their nodes, and for each the node that last led it (0: unknown).
 
     `control` are group 0's nodes and their addresses, so that who asks for routes knows where to ask next time.
     """
 
-    descriptors: tuple[Descriptor, ...]
+    descriptors: tuple[RangeDescriptor, ...]
     addresses: tuple[tuple[int, str], ...]
     leaders: tuple[int, ...] = ()
-    control: tuple[tuple[int, str], ...] = ()
+    pd_nodes: tuple[tuple[int, str], ...] = ()
 
 
 # -- nodes ---------------------------------------------------------------------------------------------------------
 
 
-class Join(Command, Message, frozen=True, tag=104):
+class JoinCluster(PdCommand, Message, frozen=True, tag=104):
     """Command: take this process in as a node. The same `token` gets the same node id, however often it asks."""
 
     token: bytes
@@ -82,17 +82,17 @@ class Join(Command, Message, frozen=True, tag=104):
 
     def check(self) -> None:
         """Its limits."""
-        require(len(self.token) == TOKEN_BYTES, f"a token has {TOKEN_BYTES} bytes")
+        require(len(self.token) == JOIN_TOKEN_BYTES, f"a token has {JOIN_TOKEN_BYTES} bytes")
         require_address(self.address)
         require_labels(self.labels)
 
 
-class Joined(Message, frozen=True, tag=105):
+class JoinResponse(Message, frozen=True, tag=105):
     """The cluster's id, the new node's own id, and the nodes of group 0 with their addresses."""
 
     cluster: bytes
     node: int
-    routes: tuple[tuple[int, str], ...]
+    pd_nodes: tuple[tuple[int, str], ...]
 
 
 class RangeReport(Message, frozen=True, tag=108):
@@ -101,18 +101,18 @@ class RangeReport(Message, frozen=True, tag=108):
     `size` is in bytes, `load` in requests a second.
     """
 
-    descriptor: Descriptor
-    next_replica: int
+    descriptor: RangeDescriptor
+    next_replica_id: int
     term: int
     size: int
     load: int
 
     def check(self) -> None:
         """Its limits."""
-        require_positive(self.next_replica, self.term, self.size, self.load)
+        require_non_negative(self.next_replica_id, self.term, self.size, self.load)
 
 
-class Report(Query, Message, frozen=True, tag=106):
+class NodeHeartbeat(PdQuery, Message, frozen=True, tag=106):
     """Query, from every node every half second: it lives, and what changed since the last report that was taken.
 
     `generation` and `seen` are those of the last `ReportTaken`; a `generation` that is not the leader's own is
@@ -126,102 +126,108 @@ class Report(Query, Message, frozen=True, tag=106):
     """
 
     node: int
-    life: int
+    incarnation: int
     address: str
-    generation: int
-    seen: int
-    whole: bool = False
-    leading: tuple[RangeReport, ...] = ()
-    beside: tuple[Descriptor, ...] = ()
-    holding: tuple[tuple[int, int], ...] = ()
-    gone: tuple[int, ...] = ()
-    short: str = ""
+    pd_term: int
+    address_version: int
+    full_sync: bool = False
+    led_ranges: tuple[RangeReport, ...] = ()
+    split_siblings: tuple[RangeDescriptor, ...] = ()
+    replicas: tuple[tuple[int, int], ...] = ()
+    removed_groups: tuple[int, ...] = ()
+    write_stall_reason: str = ""
     labels: tuple[tuple[str, str], ...] = ()
-    number: int = 0
+    sequence: int = 0
     quarantined: tuple[tuple[int, int], ...] = ()
     inconsistent: tuple[int, ...] = ()
     unreachable: tuple[int, ...] = ()
 
     def check(self) -> None:
         """Its limits."""
-        require_positive(self.node, self.life)
+        require_non_negative(self.node, self.incarnation)
         require_address(self.address)
         require_labels(self.labels)
-        require(len(self.short) <= REASON_CHARACTERS_MAX, "a report's reason is too long")
-        require_few(
-            self.leading, self.beside, self.holding, self.gone, self.quarantined, self.inconsistent, self.unreachable
+        require(len(self.write_stall_reason) <= REASON_CHARACTERS_MAX, "a report's reason is too long")
+        require_batch_size(
+            self.led_ranges,
+            self.split_siblings,
+            self.replicas,
+            self.removed_groups,
+            self.quarantined,
+            self.inconsistent,
+            self.unreachable,
         )
-        for each in self.leading:
+        for each in self.led_ranges:
             each.check()
 
 
-class ReportTaken(Message, frozen=True, tag=107):
+class NodeHeartbeatResponse(Message, frozen=True, tag=107):
     """The leader's generation (its term), the version of the address list, and what the node should know.
 
     `addresses` is the whole list if the node's was older, else empty; `routes` are group 0's nodes; `drops` are
     replicas that the catalog confirms as removed; `silent` are nodes that are, and for how long.
     """
 
-    generation: int
-    seen: int
+    pd_term: int
+    address_version: int
     addresses: tuple[tuple[int, str], ...]
-    routes: tuple[tuple[int, str], ...]
+    pd_nodes: tuple[tuple[int, str], ...]
     drops: tuple[DropReplica, ...]
-    silent: tuple[tuple[int, int], ...] = ()  # milliseconds
+    suspect_nodes: tuple[tuple[int, int], ...] = ()  # milliseconds
 
 
 # -- commands within group 0 ---------------------------------------------------------------------------------------
 
 
-class ExtendWindow(Command, Message, frozen=True, tag=109):
+class ExtendWindow(PdCommand, Message, frozen=True, tag=109):
     """Command of the oracle: no tick at or above `ceiling` has been handed out, all below may be (O1)."""
 
-    ceiling: int
+    upper_bound: int
 
     def check(self) -> None:
         """Its limits."""
-        require(0 <= self.ceiling < 1 << 48, "a tick has 48 bits")
+        require(0 <= self.upper_bound < 1 << 48, "a tick has 48 bits")
 
 
-class AllocateGroup(Command, Message, frozen=True, tag=110):
+class AllocateGroup(PdCommand, Message, frozen=True, tag=110):
     """Command: a group id that was never handed out before. A lost reply wastes one."""
 
 
-class Allocated(Message, frozen=True, tag=111):
+class AllocateGroupResponse(Message, frozen=True, tag=111):
     """A fresh group id."""
 
-    group: int
+    group_id: int
 
 
-class PutDescriptors(Command, Message, frozen=True, tag=112):
+class PutDescriptors(PdCommand, Message, frozen=True, tag=112):
     """Command: take each of these whose epoch is larger than what is known; `next_replicas` go with them."""
 
-    descriptors: tuple[Descriptor, ...]
-    next_replicas: tuple[int, ...]
+    descriptors: tuple[RangeDescriptor, ...]
+    next_replica_ids: tuple[int, ...]
 
     def check(self) -> None:
         """Its limits."""
-        require_few(self.descriptors)
-        require_positive(0, *self.next_replicas)
-        require(len(self.descriptors) == len(self.next_replicas), "one next replica id for each descriptor")
+        require_batch_size(self.descriptors)
+        require_non_negative(0, *self.next_replica_ids)
+        require(len(self.descriptors) == len(self.next_replica_ids), "one next replica id for each descriptor")
 
 
-class PutNode(Command, Message, frozen=True, tag=113):
+class PutNode(PdCommand, Message, frozen=True, tag=113):
     """Command: a known node lives its `life` now, at this address. An older life, and no labels, change nothing."""
 
     node: int
-    life: int
+    incarnation: int
     address: str
     labels: tuple[tuple[str, str], ...] = ()
 
     def check(self) -> None:
         """Its limits."""
         require_labels(self.labels)
-        require_positive(self.node, self.life)
+        require_non_negative(self.node, self.incarnation)
         require_address(self.address)
 
 
-class SetNodeState(Command, Message, frozen=True, tag=114):
+class SetNodeState(PdCommand, Message, frozen=True, tag=114):
     """Command: a node is in this state from now on (ranges/placement/leaving.py); `removed` is for ever."""
 
     node: int
@@ -232,7 +238,7 @@ class SetNodeState(Command, Message, frozen=True, tag=114):
         require(self.state in NODE_STATES, f"a node's state is one of {NODE_STATES}, not {self.state!r}")
 
 
-class Rules(Message, frozen=True, tag=116):
+class ClusterSettings(Message, frozen=True, tag=116):
     """What the policy aims at: replicas of each range, the size and load to split at (0: never), a dead node's grace.
 
     No load splits by default: a node is one process for all of its ranges, so a split alone gives a busy range no more
@@ -250,24 +256,24 @@ class Rules(Message, frozen=True, tag=116):
 
     def check(self) -> None:
         """Its limits."""
-        require_positive(self.split_bytes, self.split_load, self.dead_milliseconds, self.merge_bytes)
+        require_non_negative(self.split_bytes, self.split_load, self.dead_milliseconds, self.merge_bytes)
         require(self.replicas in (1, 3, 5, 7), f"a group has 1, 3, 5 or 7 replicas, not {self.replicas}")
 
 
-class SetRules(Command, Message, frozen=True, tag=115):
+class SetSettings(PdCommand, Message, frozen=True, tag=115):
     """Command of people: follow these rules from now on."""
 
-    rules: Rules
+    settings: ClusterSettings
 
     def check(self) -> None:
         """Those of the rules."""
-        self.rules.check()
+        self.settings.check()
 
 
 # -- for people ----------------------------------------------------------------------------------------------------
 
 
-class ListNodes(Query, Message, frozen=True, tag=117):
+class ListNodes(PdQuery, Message, frozen=True, tag=117):
     """Query: every node and how it is."""
 
 
@@ -277,22 +283,22 @@ class NodeStatus(Message, frozen=True, tag=119):
     node: int
     address: str
     labels: tuple[tuple[str, str], ...]
-    life: int
+    incarnation: int
     state: str
     silent_milliseconds: int
     dead: bool
     replicas: int
     leaders: int
-    short: str
+    write_stall_reason: str
 
 
-class NodesAre(Message, frozen=True, tag=118):
+class ListNodesResponse(Message, frozen=True, tag=118):
     """All nodes, by id."""
 
     nodes: tuple[NodeStatus, ...]
 
 
-class ListRanges(Query, Message, frozen=True, tag=120):
+class ListRanges(PdQuery, Message, frozen=True, tag=120):
     """Query: ranges in key order from the one that holds `key` on, up to `count`."""
 
     key: bytes
@@ -306,45 +312,45 @@ class ListRanges(Query, Message, frozen=True, tag=120):
 class RangeStatus(Message, frozen=True, tag=122):
     """A range as last reported; leader 0: nobody has said so to this leader of group 0."""
 
-    descriptor: Descriptor
+    descriptor: RangeDescriptor
     leader: int
     size: int
     load: int
 
 
-class RangesAre(Message, frozen=True, tag=121):
+class ListRangesResponse(Message, frozen=True, tag=121):
     """Ranges in key order; `more` is where to go on, None at the end."""
 
     ranges: tuple[RangeStatus, ...]
-    more: bytes | None
+    resume_key: bytes | None
 
 
-class SplitRange(Service, Message, frozen=True, tag=123):
+class AdminSplit(PdService, Message, frozen=True, tag=123):
     """Service: split the range that holds `key` at that key. Answered with `Done` or `Refused`."""
 
     key: bytes
 
 
-class MoveReplica(Service, Message, frozen=True, tag=124):
+class MoveReplica(PdService, Message, frozen=True, tag=124):
     """Service: the group's replica on node `source` is to live on node `target`."""
 
-    group: int
+    group_id: int
     source: int
     target: int
 
 
-class MoveLeader(Service, Message, frozen=True, tag=125):
+class MoveLeader(PdService, Message, frozen=True, tag=125):
     """Service: the group is to be led from this node, which holds a voter of it."""
 
-    group: int
+    group_id: int
     node: int
 
 
-class ClusterStatus(Query, Message, frozen=True, tag=126):
+class GetClusterStatus(PdQuery, Message, frozen=True, tag=126):
     """Query: is all well, and how many more nodes may die?"""
 
 
-class StatusIs(Message, frozen=True, tag=127):
+class ClusterStatusResponse(Message, frozen=True, tag=127):
     """How the cluster is, as far as reports say.
 
     `failures` is how many more nodes may die, whichever they are, before some range stops; `silent` are nodes not heard
@@ -359,21 +365,21 @@ class StatusIs(Message, frozen=True, tag=127):
     """
 
     healthy: bool
-    failures: int
+    fault_tolerance: int
     nodes: int
     ranges: int
-    silent: tuple[int, ...]
+    suspect_nodes: tuple[int, ...]
     draining: tuple[int, ...]
-    leaving: tuple[tuple[int, int], ...]
-    full: tuple[str, ...]
-    short: int
-    stopped: int
+    decommissioning: tuple[tuple[int, int], ...]
+    write_stall_reasons: tuple[str, ...]
+    under_replicated: int
+    unavailable: int
     leaderless: int
-    moving: int
+    active_operators: int
     splitting: tuple[tuple[int, bool], ...]
     merging: tuple[tuple[int, int], ...]
-    kept_seconds: float
-    rules: Rules
+    retention_seconds: float
+    settings: ClusterSettings
     quarantined: tuple[tuple[int, int], ...] = ()
     replaced: tuple[tuple[int, int], ...] = ()
     inconsistent: tuple[int, ...] = ()

@@ -14,59 +14,61 @@ A new leader has no sample before its own first: then what it names is newer tha
 from collections import deque
 
 from node.codec import Message
-from ranges.keys import SUBSTEP_BITS
-from ranges.placement.forms import Query, require
+from ranges.keys import LOGICAL_BITS
+from ranges.placement.forms import PdQuery, require
 
-SAMPLE_SECONDS = 1.0
+SAMPLE_INTERVAL_SECONDS = 1.0
 SAMPLES_MAX = 4_096  # a little more than an hour of them, as long as versions are usually kept
-AGO_SECONDS_MAX = 1e9
+STALENESS_SECONDS_MAX = 1e9
 
 
-class MomentAgo(Query, Message, frozen=True, tag=78):
+class GetStaleTimestamp(PdQuery, Message, frozen=True, tag=78):
     """Query: a time at which all is seen that was acknowledged more than so many seconds before this was asked."""
 
     seconds: float
 
     def check(self) -> None:
         """Its limits."""
-        require(0.0 <= self.seconds <= AGO_SECONDS_MAX, f"a moment lies 0 to {AGO_SECONDS_MAX:g} seconds back")
+        require(
+            0.0 <= self.seconds <= STALENESS_SECONDS_MAX, f"a moment lies 0 to {STALENESS_SECONDS_MAX:g} seconds back"
+        )
 
 
-class MomentIs(Message, frozen=True, tag=79):
+class StaleTimestampResponse(Message, frozen=True, tag=79):
     """The last sub-step before a tick: everything at or below it has been decided, or is at work.
 
     What stood more than `most` seconds ago may be gone before it is read.
     """
 
-    at: int
-    most: float
+    read_ts: int
+    max_staleness: float
 
 
-class Moments:
+class TimestampSamples:
     """When which tick was the next, about once a second while any are handed out.
 
     1. Both the moments and the ticks ascend; what is forgotten is the oldest.
     """
 
-    __slots__ = ("_samples", "due")
+    __slots__ = ("_samples", "next_sample_at")
 
     def __init__(self) -> None:
         self._samples: deque[tuple[float, int]] = deque(maxlen=SAMPLES_MAX)
-        self.due = float("-inf")
+        self.next_sample_at = float("-inf")
 
-    def note(self, now: float, tick: int) -> None:
+    def record(self, now: float, ts: int) -> None:
         """This tick is about to be handed out."""
-        self._samples.append((now, tick))
-        self.due = now + SAMPLE_SECONDS
+        self._samples.append((now, ts))
+        self.next_sample_at = now + SAMPLE_INTERVAL_SECONDS
 
-    def answer(self, now: float, seconds: float, following: int, most: float) -> MomentIs:
+    def respond(self, now: float, seconds: float, next_ts: int, max_staleness: float) -> StaleTimestampResponse:
         """What `MomentAgo` asks for: a moment that can serve for as long again as it is old."""
-        return MomentIs(self.ago(now, min(seconds, most / 2), following), most)
+        return StaleTimestampResponse(self.timestamp_ago(now, min(seconds, max_staleness / 2), next_ts), max_staleness)
 
-    def ago(self, now: float, seconds: float, following: int) -> int:
+    def timestamp_ago(self, now: float, seconds: float, next_ts: int) -> int:
         """The least tick known to be handed out after that moment; `following` is the one that comes next."""
-        for moment, tick in reversed(self._samples):
-            if moment < now - seconds:
+        for sampled_at, ts in reversed(self._samples):
+            if sampled_at < now - seconds:
                 break
-            following = tick
-        return (following << SUBSTEP_BITS) - 1
+            next_ts = ts
+        return (next_ts << LOGICAL_BITS) - 1

@@ -12,59 +12,59 @@ from ranges.placement.messages import MoveLeader
 class ChangeReplicas:
     """Move: these nodes shall hold the group's voters, and nobody a learner."""
 
-    group: int
+    group_id: int
     voters: tuple[int, ...]
 
     def __str__(self) -> str:
-        return f"g{self.group} on " + " ".join(f"n{node}" for node in self.voters)
+        return f"g{self.group_id} on " + " ".join(f"n{node}" for node in self.voters)
 
 
 @dataclass(frozen=True, slots=True)
 class RemoveDamaged:
     """Move: check the replicas on `voters`, then remove all others. A later move adds their replacements."""
 
-    group: int
+    group_id: int
     voters: tuple[int, ...]
 
     def __str__(self) -> str:
-        return f"g{self.group} keeps only " + " ".join(f"n{node}" for node in self.voters)
+        return f"g{self.group_id} keeps only " + " ".join(f"n{node}" for node in self.voters)
 
 
 @dataclass(frozen=True, slots=True)
-class SplitLarge:
+class SplitBySize:
     """Move: split the group's range about its middle, or at `at`."""
 
-    group: int
-    at: bytes | None = None
+    group_id: int
+    split_key: bytes | None = None
 
     def __str__(self) -> str:
-        return f"g{self.group} split" + ("" if self.at is None else f" at {self.at!r}")
+        return f"g{self.group_id} split" + ("" if self.split_key is None else f" at {self.split_key!r}")
 
 
 @dataclass(frozen=True, slots=True)
-class SplitBusy:
+class SplitByLoad:
     """Move: split the group's range about the middle of what it is asked for, if there is one."""
 
-    group: int
+    group_id: int
 
     def __str__(self) -> str:
-        return f"g{self.group} split by load"
+        return f"g{self.group_id} split by load"
 
 
 @dataclass(frozen=True, slots=True)
 class MergeRanges:
     """Move: the group's range joins its left neighbour, which `left` serves."""
 
-    group: int
+    group_id: int
     left: int
 
     def __str__(self) -> str:
-        return f"g{self.group} joins g{self.left}"
+        return f"g{self.group_id} joins g{self.left}"
 
 
-Move = ChangeReplicas | RemoveDamaged | SplitLarge | SplitBusy | MoveLeader | MergeRanges
+Operator = ChangeReplicas | RemoveDamaged | SplitBySize | SplitByLoad | MoveLeader | MergeRanges
 
 
-def groups_of(move: Move) -> tuple[int, ...]:
+def operator_groups(operator: Operator) -> tuple[int, ...]:
     """Every group that nothing else may be done with meanwhile."""
-    return (move.left, move.group) if isinstance(move, MergeRanges) else (move.group,)
+    return (operator.left, operator.group_id) if isinstance(operator, MergeRanges) else (operator.group_id,)

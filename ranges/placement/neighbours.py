@@ -10,61 +10,63 @@ from math import inf
 
 from sortedcontainers import SortedList
 
-from ranges.placement.known import Known
+from ranges.placement.known import RangeInfo
 
 
-class Neighbours:
+class MergeCandidates:
     """A pair is named by its right side.
 
     1. Each group's `left` has it as its `right`, and the other way round; 0 stands for none.
     2. `_waiting` holds exactly the groups whose `waits` is finite, in order: since then both sides were left alone.
     """
 
-    def __init__(self, known: Mapping[int, Known]) -> None:
-        self._known = known
-        self._waiting: SortedList[Known] = SortedList()
+    def __init__(self, ranges: Mapping[int, RangeInfo]) -> None:
+        self._ranges = ranges
+        self._candidates: SortedList[RangeInfo] = SortedList()
 
-    def left(self, group: int) -> int:
+    def left_neighbor(self, group_id: int) -> int:
         """The left neighbour; 0 if there is none."""
-        known = self._known.get(group)
-        return 0 if known is None else known.left
+        info = self._ranges.get(group_id)
+        return 0 if info is None else info.left
 
-    def adjoin(self, group: int, left: int) -> None:
+    def set_left_neighbor(self, group_id: int, left: int) -> None:
         """The group's left neighbour is this one now; 0 if it has none."""
-        known = self._known[group]
-        before = self._known.get(known.left)
-        if before is not None and before.right == group:
+        info = self._ranges[group_id]
+        before = self._ranges.get(info.left)
+        if before is not None and before.right == group_id:
             before.right = 0
-        known.left = left
+        info.left = left
         if left:
-            self._known[left].right = group
+            self._ranges[left].right = group_id
 
-    def wait(self, right: int, since: float) -> None:
+    def update(self, right: int, idle_since: float) -> None:
         """Both sides are small and have been left alone since then; infinite: they do not merge as they are."""
-        known = self._known[right]
-        if known.waits == since:
+        info = self._ranges[right]
+        if info.mergeable_since == idle_since:
             return
-        if known.waits < inf:
-            self._waiting.remove(known)
-        known.waits = since
-        if since < inf:
-            self._waiting.add(known)
+        if info.mergeable_since < inf:
+            self._candidates.remove(info)
+        info.mergeable_since = idle_since
+        if idle_since < inf:
+            self._candidates.add(info)
 
-    def stop_waiting(self) -> None:
+    def clear(self) -> None:
         """No pair waits."""
-        for known in self._waiting:
-            known.waits = inf
-        self._waiting.clear()
+        for info in self._candidates:
+            info.mergeable_since = inf
+        self._candidates.clear()
 
-    def alone_since(self, until: float) -> Iterator[int]:
+    def idle_pairs(self, cutoff: float) -> Iterator[int]:
         """The pairs that have been left alone since `until` or longer, the longest first."""
-        for known in self._waiting:
-            if known.waits > until:
+        for info in self._candidates:
+            if info.mergeable_since > cutoff:
                 return
-            yield known.group
+            yield info.group_id
 
     def check(self) -> None:
         """Assert the invariants."""
-        lefts = {(known.left, group) for group, known in self._known.items() if known.left}
-        assert lefts == {(group, known.right) for group, known in self._known.items() if known.right}, "both say it"
-        assert list(self._waiting) == sorted(known for known in self._known.values() if known.waits < inf), "each once"
+        lefts = {(info.left, group_id) for group_id, info in self._ranges.items() if info.left}
+        assert lefts == {(group_id, info.right) for group_id, info in self._ranges.items() if info.right}, "both say it"
+        assert list(self._candidates) == sorted(info for info in self._ranges.values() if info.mergeable_since < inf), (
+            "each once"
+        )

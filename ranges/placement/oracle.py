@@ -4,41 +4,41 @@ Owns the arithmetic of rule O1. Does not own the ceiling's way through group 0's
 that O2 asks for (the host reads only under one). Read next: ranges/placement/catalog.py.
 """
 
-from ranges.keys import SUBSTEP_BITS
-from ranges.placement.config import WINDOW_TICKS
+from ranges.keys import LOGICAL_BITS
+from ranges.placement.config import WINDOW_TIMESTAMPS
 
 
-class Window:
+class TimestampWindow:
     """The ticks [next, ceiling) of one leadership.
 
     1. `ceiling` is applied through the log before a tick below it is handed out.
     2. `next` begins at the ceiling that the log held when this leader began: above every older leader's window (O1).
     """
 
-    __slots__ = ("ceiling", "next")
+    __slots__ = ("next", "upper_bound")
 
-    def __init__(self, ceiling: int) -> None:
-        self.next = ceiling
-        self.ceiling = ceiling
+    def __init__(self, upper_bound: int) -> None:
+        self.next = upper_bound
+        self.upper_bound = upper_bound
 
-    def take(self, count: int) -> int | None:
+    def allocate(self, count: int) -> int | None:
         """The first of `count` consecutive ticks, as a timestamp, or None if the window holds fewer."""
         first = self.next
-        if first + count > self.ceiling:
+        if first + count > self.upper_bound:
             return None
         self.next = first + count
-        return first << SUBSTEP_BITS
+        return first << LOGICAL_BITS
 
-    def raise_ceiling(self, ceiling: int) -> None:
+    def raise_upper_bound(self, upper_bound: int) -> None:
         """The log holds this ceiling now; a lower one than before changes nothing."""
-        self.ceiling = max(self.ceiling, ceiling)
+        self.upper_bound = max(self.upper_bound, upper_bound)
 
     @property
     def is_low(self) -> bool:
         """Less than half a window is left: time to extend it, well before it is used up."""
-        return self.ceiling - self.next < WINDOW_TICKS // 2
+        return self.upper_bound - self.next < WINDOW_TIMESTAMPS // 2
 
     @property
-    def wanted_ceiling(self) -> int:
+    def next_upper_bound(self) -> int:
         """The ceiling to propose, so that a whole window lies ahead."""
-        return max(self.next + WINDOW_TICKS, self.ceiling)
+        return max(self.next + WINDOW_TIMESTAMPS, self.upper_bound)

@@ -5,73 +5,77 @@ ranges/placement/driver.py.
 """
 
 from node.messages import Refused
-from ranges.keys import is_key
-from ranges.placement.catalog import Catalog
-from ranges.placement.merges import MergeRange
-from ranges.placement.messages import MoveLeader, MoveReplica, SplitRange
-from ranges.placement.moves import ChangeReplicas, MergeRanges, Move, SplitLarge
+from ranges.keys import is_valid_key
+from ranges.placement.catalog import ClusterCatalog
+from ranges.placement.merges import AdminMerge
+from ranges.placement.messages import AdminSplit, MoveLeader, MoveReplica
+from ranges.placement.moves import ChangeReplicas, MergeRanges, Operator, SplitBySize
 from ranges.placement.status import alive_nodes
 
-Order = SplitRange | MergeRange | MoveReplica | MoveLeader
+AdminRequest = AdminSplit | AdminMerge | MoveReplica | MoveLeader
 
 
-def checked(catalog: Catalog, order: Order) -> Move | Refused | None:
+def to_operator(catalog: ClusterCatalog, request: AdminRequest) -> Operator | Refused | None:
     """The move that an order asks for, None if nothing is left to do, or why it cannot be."""
-    match order:
-        case SplitRange(key):
-            return _checked_split(catalog, key)
-        case MergeRange(key):
-            return _checked_merge(catalog, key)
-        case MoveReplica(group, source, target):
-            return _checked_replica(catalog, group, source, target)
-        case MoveLeader(group, node):
-            return _checked_leader(catalog, group, node)
+    match request:
+        case AdminSplit(key):
+            return _split_operator(catalog, key)
+        case AdminMerge(key):
+            return _merge_operator(catalog, key)
+        case MoveReplica(group_id, source, target):
+            return _move_replica_operator(catalog, group_id, source, target)
+        case MoveLeader(group_id, node):
+            return _move_leader_operator(catalog, group_id, node)
 
 
-def _checked_split(catalog: Catalog, key: bytes) -> Move | Refused | None:
-    found = next(catalog.routes.from_key(key), None)
-    if not is_key(key) or found is None or not found.descriptor.start <= key:
+def _split_operator(catalog: ClusterCatalog, key: bytes) -> Operator | Refused | None:
+    entry = next(catalog.range_index.iter_from(key), None)
+    if not is_valid_key(key) or entry is None or not entry.descriptor.start <= key:
         return Refused(f"{key!r} is not a key that a range holds")
-    if found.descriptor.start == key:
+    if entry.descriptor.start == key:
         return None
-    return SplitLarge(found.descriptor.group, key)
+    return SplitBySize(entry.descriptor.group_id, key)
 
 
-def _checked_merge(catalog: Catalog, key: bytes) -> Move | Refused:
-    found = next(catalog.routes.from_key(key), None) if is_key(key) else None
-    if found is None or found.descriptor.start != key:
+def _merge_operator(catalog: ClusterCatalog, key: bytes) -> Operator | Refused:
+    entry = next(catalog.range_index.iter_from(key), None) if is_valid_key(key) else None
+    if entry is None or entry.descriptor.start != key:
         return Refused(f"no range begins at {key!r}")
-    left = catalog.routes.left_of(found)
+    left = catalog.range_index.left_neighbor(entry)
     if left is None:
         return Refused(f"the range that begins at {key!r} is the first one: nothing lies to its left")
-    holders = {replica.node for each in (found, left) for replica in each.descriptor.replicas}
-    return _silent(catalog, holders) or MergeRanges(found.descriptor.group, left.descriptor.group)
+    holders = {replica.node for each in (entry, left) for replica in each.descriptor.replicas}
+    return _refuse_if_suspect(catalog, holders) or MergeRanges(entry.descriptor.group_id, left.descriptor.group_id)
 
 
-def _checked_replica(catalog: Catalog, group: int, source: int, target: int) -> Move | Refused | None:
-    cell = catalog.picture.cell(group)
-    if cell is None:
-        return Refused(f"there is no group {group}")
+def _move_replica_operator(
+    catalog: ClusterCatalog, group_id: int, source: int, target: int
+) -> Operator | Refused | None:
+    placement = catalog.cluster_view.placement(group_id)
+    if placement is None:
+        return Refused(f"there is no group {group_id}")
     row = catalog.nodes.get(target)
     if row is None or row.state != "up":
         return Refused(f"node {target} takes no replicas: it is unknown, draining, leaving or removed")
-    if source not in cell.voters:
-        return None if target in cell.voters else Refused(f"group {group} has no voter on node {source}")
-    if target in cell.voters:
-        return Refused(f"group {group} has a voter on node {target} already")
-    return _silent(catalog, {target}) or ChangeReplicas(group, tuple(sorted({*cell.voters, target} - {source})))
+    if source not in placement.voters:
+        return None if target in placement.voters else Refused(f"group {group_id} has no voter on node {source}")
+    if target in placement.voters:
+        return Refused(f"group {group_id} has a voter on node {target} already")
+    return _refuse_if_suspect(catalog, {target}) or ChangeReplicas(
+        group_id, tuple(sorted({*placement.voters, target} - {source}))
+    )
 
 
-def _checked_leader(catalog: Catalog, group: int, node: int) -> Move | Refused | None:
-    cell = catalog.picture.cell(group)
-    if cell is None or node not in cell.voters:
-        return Refused(f"group {group} has no voter on node {node}")
+def _move_leader_operator(catalog: ClusterCatalog, group_id: int, node: int) -> Operator | Refused | None:
+    placement = catalog.cluster_view.placement(group_id)
+    if placement is None or node not in placement.voters:
+        return Refused(f"group {group_id} has no voter on node {node}")
     if catalog.nodes[node].state == "draining":
         return Refused(f"node {node} is draining: it leads nothing")
-    return None if cell.leader == node else _silent(catalog, {node}) or MoveLeader(group, node)
+    return None if placement.set_leader == node else _refuse_if_suspect(catalog, {node}) or MoveLeader(group_id, node)
 
 
-def _silent(catalog: Catalog, needed: set[int]) -> Refused | None:
+def _refuse_if_suspect(catalog: ClusterCatalog, needed: set[int]) -> Refused | None:
     """A refusal if one of these nodes does not answer: a leader that tries to hand over to it takes no writes."""
-    away = needed - alive_nodes(catalog.look())
-    return Refused(f"node {min(away)} is silent, and needed for this: start it first") if away else None
+    suspects = needed - alive_nodes(catalog.refresh_view())
+    return Refused(f"node {min(suspects)} is silent, and needed for this: start it first") if suspects else None

@@ -13,27 +13,27 @@ from typing import Any
 
 from sortedcontainers import SortedSet
 
-from node.config import CONTROL_GROUP
-from node.shared import Shared
-from ranges.placement.cells import Cell, Cells
+from node.config import PD_GROUP_ID
+from node.shared import Interner
+from ranges.placement.cells import Placement, PlacementIndex
 from ranges.placement.config import (
-    BLAMELESS_SECONDS,
     CATCH_UP_BYTES_PER_SECOND,
     CATCH_UP_SECONDS,
-    COLD_SECONDS,
-    HEAVY,
-    LATE_SECONDS,
-    LEARNER_SILENT_SECONDS,
-    LIGHT_BYTES,
-    QUICK_SECONDS,
-    SLOW_SECONDS,
-    TARGET_SILENT_SECONDS,
-    WHOLE_SHARE,
+    CATCH_UP_SHORT_SECONDS,
+    FAST_CATCH_UP_SECONDS,
+    FAST_NODE_EXPIRY_SECONDS,
+    HEAVY_RANGE_COST,
+    LEARNER_SUSPECT_SECONDS,
+    LIGHT_RANGE_BYTES,
+    MERGE_IDLE_SECONDS,
+    SLOW_NODE_EXPIRY_SECONDS,
+    SUSPECT_SECONDS,
+    UNSPLITTABLE_RECHECK_FRACTION,
 )
-from ranges.placement.known import UNKNOWN, Facts, Known
-from ranges.placement.messages import Rules
-from ranges.placement.moves import Move
-from ranges.placement.neighbours import Neighbours
+from ranges.placement.known import UNKNOWN_STATS, RangeInfo, RangeStats
+from ranges.placement.messages import ClusterSettings
+from ranges.placement.moves import Operator
+from ranges.placement.neighbours import MergeCandidates
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,12 +46,12 @@ class NodeView:
     node: int
     host: str
     state: str
-    silent: float
-    short: str = ""
-    linked: bool = True
+    silent_seconds: float
+    write_stall_reason: str = ""
+    connected: bool = True
 
 
-class Picture:
+class ClusterView:
     """Every range's cell.
 
     1. Each known group is in exactly one cell: the goal of the order that is under way for it, else the truth.
@@ -60,103 +60,110 @@ class Picture:
     3. A pair of neighbours waits to merge exactly while both are small, and so together.
     """
 
-    def __init__(self, rules: Rules) -> None:
-        self.rules = rules
+    def __init__(self, settings: ClusterSettings) -> None:
+        self.settings = settings
         self.nodes: dict[int, NodeView] = {}
         self.now = 0.0
-        self.cold_seconds = COLD_SECONDS
-        self._index = Cells()
-        self._known: dict[int, Known] = {}
-        self.neighbours = Neighbours(self._known)
-        self.large: SortedSet[int] = SortedSet()
-        self.busy: dict[int, None] = {}  # in the order in which they came to be free: each has its turn
-        self.goals: dict[int, Cell] = {}
-        self.under_way: dict[int, int] = {}  # the groups that are being changed, and their weights
-        self.moves: dict[int, Move] = {}  # what is being done to them, for people
+        self.merge_idle_seconds = MERGE_IDLE_SECONDS
+        self._index = PlacementIndex()
+        self._ranges: dict[int, RangeInfo] = {}
+        self.merge_candidates = MergeCandidates(self._ranges)
+        self.oversized: SortedSet[int] = SortedSet()
+        self.overloaded: dict[int, None] = {}  # in the order in which they came to be free: each has its turn
+        self.target_placements: dict[int, Placement] = {}
+        self.operator_costs: dict[int, int] = {}  # the groups that are being changed, and their weights
+        self.operators: dict[int, Operator] = {}  # what is being done to them, for people
         self.quarantined: dict[int, set[int]] = {}  # the nodes on which a member of each group is damaged
         self.inconsistent: set[int] = set()  # the groups whose replicas differ without a majority
-        self._shared = Shared[Any]()  # places, cells and facts
-        self._whole: dict[int, int] = {}  # the groups that no key divides, and their sizes when that was found
-        self._quick: dict[int, float] = {}  # nodes that took a replica at once, and when
-        self._late: dict[int, float] = {}  # nodes that took too long for a replica, and when; for later leaderships too
+        self._interner = Interner[Any]()  # places, cells and facts
+        self._unsplittable: dict[int, int] = {}  # the groups that no key divides, and their sizes when that was found
+        self._fast_nodes: dict[int, float] = {}  # nodes that took a replica at once, and when
+        # nodes that took too long for a replica, and when; for later leaderships too
+        self._slow_nodes: dict[int, float] = {}
 
     def __len__(self) -> int:
-        return len(self._known)
+        return len(self._ranges)
 
     @property
-    def cells(self) -> Mapping[Cell, set[int]]:
+    def groups_by_placement(self) -> Mapping[Placement, set[int]]:
         """The groups of each placement."""
         return self._index.groups
 
     @property
-    def index(self) -> Cells:
+    def index(self) -> PlacementIndex:
         """The placements, by what is asked of them."""
-        self._index.settle()
+        self._index.refresh()
         return self._index
 
     @property
-    def members(self) -> int:
+    def node_count(self) -> int:
         """How many nodes the cluster has, dead and draining ones too, but none that leaves."""
         return sum(view.state not in ("leaving", "removed") for view in self.nodes.values())
 
-    def facts(self, group: int) -> Facts:
+    def stats(self, group_id: int) -> RangeStats:
         """What the group's leader last said; zeros if it never did."""
-        known = self._known.get(group)
-        return UNKNOWN if known is None else known.facts
+        info = self._ranges.get(group_id)
+        return UNKNOWN_STATS if info is None else info.stats
 
-    def cell(self, group: int) -> Cell | None:
+    def placement(self, group_id: int) -> Placement | None:
         """How the group is placed in truth, or None if it is not known."""
-        known = self._known.get(group)
-        if known is None:
+        info = self._ranges.get(group_id)
+        if info is None:
             return None
-        (voters, learners), leader = known.place, known.facts.leader
-        return Cell(voters, learners, leader if leader in voters else 0)
+        (voters, learners), leader = info.members, info.stats.leader
+        return Placement(voters, learners, leader if leader in voters else 0)
 
-    def sound_cell(self, group: int) -> Cell | None:
+    def effective_placement(self, group_id: int) -> Placement | None:
         """Like `cell`, but a damaged voter is on the negated node id, so it counts as a voter that is never alive."""
-        cell, damaged = self.cell(group), self.quarantined.get(group)
-        if cell is None or not damaged:
-            return cell
-        voters = tuple([-node if node in damaged else node for node in cell.voters])
-        return Cell(voters, cell.learners, 0 if cell.leader in damaged else cell.leader)
+        placement, damaged = self.placement(group_id), self.quarantined.get(group_id)
+        if placement is None or not damaged:
+            return placement
+        voters = tuple([-node if node in damaged else node for node in placement.voters])
+        return Placement(voters, placement.learners, 0 if placement.set_leader in damaged else placement.set_leader)
 
-    def is_small(self, group: int) -> bool:
+    def is_mergeable(self, group_id: int) -> bool:
         """Whether it may merge: it holds little, nobody asks it for anything, and no order holds it."""
-        facts = self.facts(group)
-        return self._is_free(group) and facts.term > 0 and facts.size < self.merge_bytes() and not facts.load
+        stats = self.stats(group_id)
+        return (
+            self._is_schedulable(group_id) and stats.term > 0 and stats.size < self.merge_threshold() and not stats.load
+        )
 
-    def alone_since(self, group: int, facts: Facts, now: float) -> float:
+    def idle_since(self, group_id: int, stats: RangeStats, now: float) -> float:
         """Since when nothing has happened to the range, whose leader now says this, as this leadership knows.
 
         Something has if the range is new here, is asked for anything, was written to, or has another span.
         """
-        known = self._known.get(group)
-        if known is None or not known.facts.term or facts.load:
+        info = self._ranges.get(group_id)
+        if info is None or not info.stats.term or stats.load:
             return now
-        before = known.facts
-        return known.since if (facts.span, facts.size) == (before.span, before.size) else now
+        before = info.stats
+        return info.idle_since if (stats.range_version, stats.size) == (before.range_version, before.size) else now
 
-    def weight(self, group: int) -> int:
+    def operator_cost(self, group_id: int) -> int:
         """How much room a change of the group takes; one whose size is not known counts as heavy."""
-        facts = self.facts(group)
-        return 1 if facts.term and facts.size <= LIGHT_BYTES else HEAVY
+        stats = self.stats(group_id)
+        return 1 if stats.term and stats.size <= LIGHT_RANGE_BYTES else HEAVY_RANGE_COST
 
     def is_slow(self, node: int) -> bool:
         """Whether the node took too long for a replica lately, as with a slow disk: better none is sent there."""
-        return self.now - self._late.get(node, float("-inf")) < SLOW_SECONDS
+        return self.now - self._slow_nodes.get(node, float("-inf")) < SLOW_NODE_EXPIRY_SECONDS
 
-    def patience(self, group: int, nodes: Sequence[int]) -> float:
+    def catch_up_timeout(self, group_id: int, nodes: Sequence[int]) -> float:
         """For how many seconds new members of a small range are waited for: not for long while others may do better.
 
         Who is known to be slow was chosen for want of others. So where all nodes are slow, each is given up only once.
         """
-        cell = self.cell(group) or Cell(())
-        others = self.nodes.keys() - {*cell.voters, *nodes}
-        tried = [view for view in map(self.nodes.__getitem__, others) if view.state == "up" and not view.short]
-        better = any(view.silent < TARGET_SILENT_SECONDS and not self.is_slow(view.node) for view in tried)
-        return LATE_SECONDS if better and not any(map(self.is_slow, nodes)) else CATCH_UP_SECONDS
+        placement = self.placement(group_id) or Placement(())
+        others = self.nodes.keys() - {*placement.voters, *nodes}
+        tried = [
+            view for view in map(self.nodes.__getitem__, others) if view.state == "up" and not view.write_stall_reason
+        ]
+        better = any(view.silent_seconds < SUSPECT_SECONDS and not self.is_slow(view.node) for view in tried)
+        return CATCH_UP_SHORT_SECONDS if better and not any(map(self.is_slow, nodes)) else CATCH_UP_SECONDS
 
-    def may_learn(self, group: int, nodes: Sequence[int], seconds: float, patience: float = CATCH_UP_SECONDS) -> bool:
+    def should_wait_for_learners(
+        self, group_id: int, nodes: Sequence[int], seconds: float, timeout: float = CATCH_UP_SECONDS
+    ) -> bool:
         """Whether new members are still worth waiting for, after so many seconds: longer for a large range, unless one
         of them has no room for it.
 
@@ -164,199 +171,210 @@ class Picture:
         who sends it, and would be so with any other node.
         """
         views = [self.nodes[node] for node in nodes if node in self.nodes]
-        if len(views) < len(nodes) or any(view.silent > LEARNER_SILENT_SECONDS for view in views):
+        if len(views) < len(nodes) or any(view.silent_seconds > LEARNER_SUSPECT_SECONDS for view in views):
             return False
-        if not self.quarantined.get(group, set()).isdisjoint(nodes):
+        if not self.quarantined.get(group_id, set()).isdisjoint(nodes):
             return False
-        size = 0 if any(view.short for view in views) else self.facts(group).size
-        blamed = [node for node in nodes if self.now - self._quick.get(node, float("-inf")) > BLAMELESS_SECONDS]
-        if seconds < (patience if blamed else CATCH_UP_SECONDS) + size / CATCH_UP_BYTES_PER_SECOND:
+        size = 0 if any(view.write_stall_reason for view in views) else self.stats(group_id).size
+        blamed = [
+            node for node in nodes if self.now - self._fast_nodes.get(node, float("-inf")) > FAST_NODE_EXPIRY_SECONDS
+        ]
+        if seconds < (timeout if blamed else CATCH_UP_SECONDS) + size / CATCH_UP_BYTES_PER_SECOND:
             return True
-        self._late.update(dict.fromkeys(blamed, self.now))
+        self._slow_nodes.update(dict.fromkeys(blamed, self.now))
         return False
 
-    def learned(self, nodes: Sequence[int], seconds: float) -> None:
+    def record_catch_up(self, nodes: Sequence[int], seconds: float) -> None:
         """New members on these nodes have caught up, after so many seconds."""
-        if seconds < QUICK_SECONDS:
-            self._quick.update(dict.fromkeys(nodes, self.now))
+        if seconds < FAST_CATCH_UP_SECONDS:
+            self._fast_nodes.update(dict.fromkeys(nodes, self.now))
 
-    def cold(self) -> Iterator[int]:
+    def idle_pairs(self) -> Iterator[int]:
         """The right sides of small neighbours that have both been left alone for long, the longest first."""
-        return self.neighbours.alone_since(self.now - self.cold_seconds)
+        return self.merge_candidates.idle_pairs(self.now - self.merge_idle_seconds)
 
     # -- what is true ----------------------------------------------------------------------------------------------
 
-    def see(self, nodes: dict[int, NodeView], now: float) -> None:
+    def update_nodes(self, nodes: dict[int, NodeView], now: float) -> None:
         """The nodes are like this now."""
         self.nodes = nodes
         self.now = now
-        self._index.see_hosts({node: view.host for node, view in nodes.items() if view.host})
+        self._index.update_hosts({node: view.host for node, view in nodes.items() if view.host})
 
-    def place(self, group: int, voters: Sequence[int], learners: Sequence[int] = ()) -> None:
+    def set_members(self, group_id: int, voters: Sequence[int], learners: Sequence[int] = ()) -> None:
         """The group's members are on these nodes."""
-        place = self._shared.same((tuple(sorted(voters)), tuple(sorted(learners))))
-        known = self._known.get(group)
-        if known is None:
-            self._known[group] = Known(group, place)
+        members = self._interner.intern((tuple(sorted(voters)), tuple(sorted(learners))))
+        info = self._ranges.get(group_id)
+        if info is None:
+            self._ranges[group_id] = RangeInfo(group_id, members)
         else:
-            known.place = place
-        self._refresh(group)
+            info.members = members
+        self._refresh(group_id)
 
-    def adjoin(self, group: int, left: int) -> None:
+    def set_left_neighbor(self, group_id: int, left: int) -> None:
         """The group's left neighbour is this one now; 0 if it has none."""
-        self.neighbours.adjoin(group, left)
-        self._pair(group)
+        self.merge_candidates.set_left_neighbor(group_id, left)
+        self._update_merge_candidate(group_id)
 
-    def forget(self, group: int) -> None:
+    def remove(self, group_id: int) -> None:
         """The group is no more."""
-        known = self._known.get(group)
-        if known is None:
+        info = self._ranges.get(group_id)
+        if info is None:
             return
-        self.adjoin(group, 0)
-        if known.right:
-            self.adjoin(known.right, 0)
-        self._put(group, known, None)
-        del self._known[group]
-        self._whole.pop(group, None)
-        self.large.discard(group)
-        self.busy.pop(group, None)
+        self.set_left_neighbor(group_id, 0)
+        if info.right:
+            self.set_left_neighbor(info.right, 0)
+        self._reindex(group_id, info, None)
+        del self._ranges[group_id]
+        self._unsplittable.pop(group_id, None)
+        self.oversized.discard(group_id)
+        self.overloaded.pop(group_id, None)
 
-    def report(self, group: int, facts: Facts, since: float = 0.0) -> None:
+    def update_stats(self, group_id: int, stats: RangeStats, idle_since: float = 0.0) -> None:
         """The group's leader says so, one of an older term is not believed any more; alone since then."""
-        known = self._known[group]
-        if facts.term >= known.facts.term:
-            known.facts, known.since = self._shared.same(facts), since
-            size = self._whole.get(group, facts.size)
-            if abs(facts.size - size) > min(size, self.rules.split_bytes) * WHOLE_SHARE:
-                del self._whole[group]
-            self._refresh(group)
+        info = self._ranges[group_id]
+        if stats.term >= info.stats.term:
+            info.stats, info.idle_since = self._interner.intern(stats), idle_since
+            size = self._unsplittable.get(group_id, stats.size)
+            if abs(stats.size - size) > min(size, self.settings.split_bytes) * UNSPLITTABLE_RECHECK_FRACTION:
+                del self._unsplittable[group_id]
+            self._refresh(group_id)
 
-    def follow_rules(self, rules: Rules) -> None:
+    def update_settings(self, settings: ClusterSettings) -> None:
         """The rules are others now."""
-        self.rules = rules
-        for group in self._known:
-            self._refresh(group)
+        self.settings = settings
+        for group_id in self._ranges:
+            self._refresh(group_id)
 
-    def forget_leader_memory(self) -> None:
+    def reset_leader_state(self) -> None:
         """Leadership of group 0 is over: reports and orders were this leader's own."""
-        for told in (self._whole, self.goals, self.large, self.busy, self.under_way, self.moves):
-            told.clear()
-        self.neighbours.stop_waiting()
-        for group, known in self._known.items():
-            known.facts, known.since = UNKNOWN, 0.0
-            self._put(group, known, self.cell(group))
+        for table in (
+            self._unsplittable,
+            self.target_placements,
+            self.oversized,
+            self.overloaded,
+            self.operator_costs,
+            self.operators,
+        ):
+            table.clear()
+        self.merge_candidates.clear()
+        for group_id, info in self._ranges.items():
+            info.stats, info.idle_since = UNKNOWN_STATS, 0.0
+            self._reindex(group_id, info, self.placement(group_id))
 
-    def as_if(self, nodes: dict[int, NodeView]) -> "Picture":
+    def hypothetical(self, nodes: dict[int, NodeView]) -> "ClusterView":
         """Another picture: the nodes are these, and each order under way has been carried out.
 
         It knows no neighbours: nothing is to be split or merged in it.
         """
-        made = Picture(self.rules)
-        made._index = self._index.copy()
-        made._known.update({group: known.alone() for group, known in self._known.items()})
-        for group in self.goals.keys() & self._known.keys():
-            known, goal = made._known[group], self.goals[group]
-            known.facts = known.facts._replace(leader=goal.leader)
-            made.place(group, goal.voters, goal.learners)
-        made.see(nodes, self.now)
-        made.quarantined = self.quarantined
-        return made
+        result = ClusterView(self.settings)
+        result._index = self._index.copy()
+        result._ranges.update({group_id: info.copy_without_neighbors() for group_id, info in self._ranges.items()})
+        for group_id in self.target_placements.keys() & self._ranges.keys():
+            info, target = result._ranges[group_id], self.target_placements[group_id]
+            info.stats = info.stats._replace(leader=target.set_leader)
+            result.set_members(group_id, target.voters, target.learners)
+        result.update_nodes(nodes, self.now)
+        result.quarantined = self.quarantined
+        return result
 
     # -- what is under way -----------------------------------------------------------------------------------------
 
-    def begin(self, group: int, goal: Cell | None, move: Move | None = None) -> None:
+    def begin_operator(self, group_id: int, target: Placement | None, operator: Operator | None = None) -> None:
         """An order is under way: count the group as if it were done, and let nobody else touch it."""
-        assert group not in self.goals, f"two orders for group {group} at once (traps 15)"
-        self.goals[group] = goal or self.cell(group) or Cell(())
-        self.under_way[group] = self.weight(group)
-        if move is not None:
-            self.moves[group] = move
-        self._refresh(group)
+        assert group_id not in self.target_placements, f"two orders for group {group_id} at once (traps 15)"
+        self.target_placements[group_id] = target or self.placement(group_id) or Placement(())
+        self.operator_costs[group_id] = self.operator_cost(group_id)
+        if operator is not None:
+            self.operators[group_id] = operator
+        self._refresh(group_id)
 
-    def rest(self, group: int, done: bool) -> None:
+    def end_operator(self, group_id: int, done: bool) -> None:
         """The order has ended; the group is left alone until `release`, so that reports of it have come."""
-        assert group in self.goals, f"no order is under way for group {group}"
-        del self.under_way[group]
-        self.moves.pop(group, None)
+        assert group_id in self.target_placements, f"no order is under way for group {group_id}"
+        del self.operator_costs[group_id]
+        self.operators.pop(group_id, None)
         if not done:
-            self.goals[group] = self.cell(group) or Cell(())
-            self._refresh(group)
+            self.target_placements[group_id] = self.placement(group_id) or Placement(())
+            self._refresh(group_id)
 
-    def release(self, group: int) -> None:
+    def release(self, group_id: int) -> None:
         """The truth counts again, and other orders may come."""
-        self.goals.pop(group, None)
-        self._refresh(group)
+        self.target_placements.pop(group_id, None)
+        self._refresh(group_id)
 
-    def halve(self, group: int) -> None:
+    def record_split(self, group_id: int) -> None:
         """The group's range was split, which the catalog knows: about half of what was said of it counts, at once."""
-        known = self._known.get(group)
-        if known is not None:
-            known.facts = known.facts._replace(size=known.facts.size // 2, load=known.facts.load // 2)
-        self.release(group)
+        info = self._ranges.get(group_id)
+        if info is not None:
+            info.stats = info.stats._replace(size=info.stats.size // 2, load=info.stats.load // 2)
+        self.release(group_id)
 
-    def leave_whole(self, group: int) -> None:
+    def mark_unsplittable(self, group_id: int) -> None:
         """No key divides the group's range: it does not count as large until its size is clearly another one."""
-        self._whole[group] = self.facts(group).size
+        self._unsplittable[group_id] = self.stats(group_id).size
 
     def check(self) -> None:
         """Assert the invariants."""
-        seen: dict[int, Cell] = {}
-        for cell, members in self.cells.items():
-            for group in members:
-                assert group not in seen, "a group is in one cell"
-                seen[group] = cell
-        for group in self._known:
-            assert seen.pop(group) == self.goals.get(group, self.cell(group)), "a group is where it counts"
+        seen: dict[int, Placement] = {}
+        for placement, members in self.groups_by_placement.items():
+            for group_id in members:
+                assert group_id not in seen, "a group is in one cell"
+                seen[group_id] = placement
+        for group_id in self._ranges:
+            assert seen.pop(group_id) == self.target_placements.get(group_id, self.placement(group_id)), (
+                "a group is where it counts"
+            )
         assert not seen, "only known groups are in cells"
         self._index.check()
-        self.neighbours.check()
+        self.merge_candidates.check()
 
-    def merge_bytes(self) -> int:
+    def merge_threshold(self) -> int:
         """Neighbours merge that hold less together: never so much that they would soon be split again."""
-        rules = self.rules
-        return min(rules.merge_bytes, rules.split_bytes // 2) if rules.split_bytes else rules.merge_bytes
+        settings = self.settings
+        return min(settings.merge_bytes, settings.split_bytes // 2) if settings.split_bytes else settings.merge_bytes
 
-    def _refresh(self, group: int) -> None:
-        known = self._known.get(group)
-        if known is None:
+    def _refresh(self, group_id: int) -> None:
+        info = self._ranges.get(group_id)
+        if info is None:
             return
-        self._put(group, known, self.goals.get(group) or self.cell(group))
-        facts, rules = known.facts, self.rules
-        free = self._is_free(group)
-        large = free and 0 < rules.split_bytes < facts.size and group not in self._whole
-        busy = free and not large and 0 < rules.split_load < facts.load
+        self._reindex(group_id, info, self.target_placements.get(group_id) or self.placement(group_id))
+        stats, settings = info.stats, self.settings
+        free = self._is_schedulable(group_id)
+        large = free and 0 < settings.split_bytes < stats.size and group_id not in self._unsplittable
+        busy = free and not large and 0 < settings.split_load < stats.load
         if large:
-            self.large.add(group)
+            self.oversized.add(group_id)
         else:
-            self.large.discard(group)
+            self.oversized.discard(group_id)
         if busy:
-            self.busy.setdefault(group)
+            self.overloaded.setdefault(group_id)
         else:
-            self.busy.pop(group, None)
-        self._pair(group)
-        if known.right:
-            self._pair(known.right)
+            self.overloaded.pop(group_id, None)
+        self._update_merge_candidate(group_id)
+        if info.right:
+            self._update_merge_candidate(info.right)
 
-    def _is_free(self, group: int) -> bool:
+    def _is_schedulable(self, group_id: int) -> bool:
         """Whether an order may begin: the group is known, none holds it, and it is not group 0."""
-        return group in self._known and group not in self.goals and group != CONTROL_GROUP
+        return group_id in self._ranges and group_id not in self.target_placements and group_id != PD_GROUP_ID
 
-    def _put(self, group: int, known: Known, cell: Cell | None) -> None:
-        before = known.cell
-        if before == cell:
+    def _reindex(self, group_id: int, info: RangeInfo, placement: Placement | None) -> None:
+        before = info.placement
+        if before == placement:
             return
         if before is not None:
-            self._index.discard(group, before)
-        known.cell = cell = self._shared.same(cell)
-        if cell is not None:
-            self._index.add(group, cell)
+            self._index.discard(group_id, before)
+        info.placement = placement = self._interner.intern(placement)
+        if placement is not None:
+            self._index.add(group_id, placement)
 
-    def _pair(self, right: int) -> None:
+    def _update_merge_candidate(self, right: int) -> None:
         """Whether this group and its left neighbour wait to merge, and since when."""
-        left = self.neighbours.left(right)
-        since = inf
-        if self.is_small(left) and self.is_small(right):
-            one, other = self._known[left], self._known[right]
-            if one.facts.size + other.facts.size < self.merge_bytes():
-                since = max(one.since, other.since)
-        self.neighbours.wait(right, since)
+        left = self.merge_candidates.left_neighbor(right)
+        idle_since = inf
+        if self.is_mergeable(left) and self.is_mergeable(right):
+            one, other = self._ranges[left], self._ranges[right]
+            if one.stats.size + other.stats.size < self.merge_threshold():
+                idle_since = max(one.idle_since, other.idle_since)
+        self.merge_candidates.update(right, idle_since)

@@ -10,24 +10,24 @@ from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
 
-from node.config import CONTROL_GROUP
+from node.config import PD_GROUP_ID
 from node.messages import Refused
-from ranges.placement.cells import Cell
-from ranges.placement.config import PLAN_MOVES_AT_ONCE, STUCK_SHOWN_MAX, TARGET_SILENT_SECONDS
-from ranges.placement.draft import Draft, is_dead
-from ranges.placement.leaving import GOALS, PlanIs
+from ranges.placement.cells import Placement
+from ranges.placement.config import BLOCKED_SHOWN_MAX, PLAN_OPERATORS_PER_STEP, SUSPECT_SECONDS
+from ranges.placement.draft import ProjectedView, is_dead
+from ranges.placement.leaving import TARGET_STATES, NodePlanResponse
 from ranges.placement.messages import MoveLeader
-from ranges.placement.moves import ChangeReplicas, Move
-from ranges.placement.picture import NodeView, Picture
-from ranges.placement.policy import hand_on, repair
-from ranges.placement.status import alive_nodes, failures, tolerance
+from ranges.placement.moves import ChangeReplicas, Operator
+from ranges.placement.picture import ClusterView, NodeView
+from ranges.placement.policy import drain_leaders, repair
+from ranges.placement.status import alive_nodes, fault_tolerance, spare_voters
 
-DONE = {"drain": "drained", "decommission": "decommissioned"}
+PAST_TENSE = {"drain": "drained", "decommission": "decommissioned"}
 
 
-def refusal(state: str | None, node: int, order: str) -> Refused | None:
+def check_transition(state: str | None, node: int, operation: str) -> Refused | None:
     """Why a node in that state (None: unknown) cannot be given the order, whatever lies on it."""
-    match state, order:
+    match state, operation:
         case None, _:
             return Refused(f"there is no node {node}: `argosy nodes` lists them")
         case "removed", _:
@@ -39,104 +39,112 @@ def refusal(state: str | None, node: int, order: str) -> Refused | None:
     return None
 
 
-def plan(picture: Picture, node: int, order: str) -> Iterator[PlanIs | None]:
+def plan_node_operation(cluster_view: ClusterView, node: int, operation: str) -> Iterator[NodePlanResponse | None]:
     """Nothing, again and again, and at last the plan for a node that the picture knows."""
-    view = picture.nodes[node]
-    made = picture.as_if({**picture.nodes, node: replace(view, state=GOALS[order])})
-    draft, targets, sizes = Draft(made), Counter[int](), Counter[int]()
-    for count, move in enumerate(hand_on(draft) if order == "drain" else repair(draft), 1):
-        for target, size in _given(made, node, move):
+    view = cluster_view.nodes[node]
+    hypothetical = cluster_view.hypothetical(
+        {**cluster_view.nodes, node: replace(view, state=TARGET_STATES[operation])}
+    )
+    projection, targets, sizes = ProjectedView(hypothetical), Counter[int](), Counter[int]()
+    for count, operator in enumerate(drain_leaders(projection) if operation == "drain" else repair(projection), 1):
+        for target, size in _recipients(hypothetical, node, operator):
             targets[target] += 1
             sizes[target] += size
-        if count % PLAN_MOVES_AT_ONCE == 0:
+        if count % PLAN_OPERATORS_PER_STEP == 0:
             yield None
-    stuck = _stuck(draft, node, order)
-    names = sorted((group, why) for why, groups in stuck.items() for group in groups)
-    cells = made.index.on.get(node, set())
-    held = [made.cells[cell] for cell in cells]
-    led = [len(made.cells[cell]) for cell in cells if node == cell.leader]
-    yield PlanIs(
+    blocked = _blocked_groups(projection, node, operation)
+    names = sorted((group_id, reason) for reason, groups in blocked.items() for group_id in groups)
+    placements = hypothetical.index.by_node.get(node, set())
+    held = [hypothetical.groups_by_placement[placement] for placement in placements]
+    led = [len(hypothetical.groups_by_placement[placement]) for placement in placements if node == placement.set_leader]
+    yield NodePlanResponse(
         node,
-        order,
+        operation,
         view.state,
-        is_dead(view, picture),
-        int(view.silent * 1000),
+        is_dead(view, cluster_view),
+        int(view.silent_seconds * 1000),
         sum(map(len, held)),
         sum(led),
         sizes.total(),
-        sum(made.facts(group).term == 0 for members in held for group in members - {CONTROL_GROUP}),
+        sum(hypothetical.stats(group_id).term == 0 for members in held for group_id in members - {PD_GROUP_ID}),
         tuple((each, count, sizes[each]) for each, count in sorted(targets.items())),
-        failures(picture),
-        max(0, tolerance(_cells_after(draft), alive_nodes(made) - {node})),
+        fault_tolerance(cluster_view),
+        max(0, spare_voters(_final_placements(projection), alive_nodes(hypothetical) - {node})),
         len(names),
-        tuple(names[:STUCK_SHOWN_MAX]),
-        _why(draft, view, order, names),
+        tuple(names[:BLOCKED_SHOWN_MAX]),
+        _refusal_reason(projection, view, operation, names),
     )
 
 
-def _given(picture: Picture, node: int, move: Move) -> list[tuple[int, int]]:
+def _recipients(cluster_view: ClusterView, node: int, operator: Operator) -> list[tuple[int, int]]:
     """Who gets a replica or the leadership that this node has, and how many bytes are copied for it."""
-    cell = picture.cell(move.group)
-    assert cell is not None, "what moves is known"
-    match move:
-        case MoveLeader(_, target) if cell.leader == node:
+    placement = cluster_view.placement(operator.group_id)
+    assert placement is not None, "what moves is known"
+    match operator:
+        case MoveLeader(_, target) if placement.set_leader == node:
             return [(target, 0)]
-        case ChangeReplicas(group, voters) if node in cell.nodes:
-            return [(target, picture.facts(group).size) for target in set(voters) - set(cell.voters)]
+        case ChangeReplicas(group_id, voters) if node in placement.nodes:
+            return [(target, cluster_view.stats(group_id).size) for target in set(voters) - set(placement.voters)]
     return []
 
 
-def _cells_after(draft: Draft) -> set[Cell]:
+def _final_placements(projection: ProjectedView) -> set[Placement]:
     """How groups are placed when all moves are done, those that the node holds nothing of, too."""
-    cells = draft.picture.cells.items()
-    return {cell for cell, members in cells if members - draft.goals.keys()} | set(draft.goals.values())
+    placements = projection.cluster_view.groups_by_placement.items()
+    return {placement for placement, members in placements if members - projection.target_placements.keys()} | set(
+        projection.target_placements.values()
+    )
 
 
 # -- what is impossible ----------------------------------------------------------------------------------------------
 
 
-def _stuck(draft: Draft, node: int, order: str) -> dict[str, list[int]]:
+def _blocked_groups(projection: ProjectedView, node: int, operation: str) -> dict[str, list[int]]:
     """The groups that hinder the order, by reason."""
     found: dict[str, list[int]] = {}
-    for cell in draft.index.on.get(node, ()):
-        members = draft.picture.cells[cell]
-        damaged = members & draft.picture.quarantined.keys()
+    for placement in projection.index.by_node.get(node, ()):
+        members = projection.cluster_view.groups_by_placement[placement]
+        damaged = members & projection.cluster_view.quarantined.keys()
         if damaged:
             found.setdefault("it has a damaged replica: wait until `argosy status` shows it replaced", []).extend(
                 damaged
             )
             members = members - damaged
-        left = members - draft.goals.keys()
-        if order == "drain":
-            why = _why_needed(draft, cell, node)
-            hindered = set(members) if why else left if cell.leader == node else set()
-            why = why or "none of the others that hold it may lead it"
+        left = members - projection.target_placements.keys()
+        if operation == "drain":
+            reason = _drain_blocker(projection, placement, node)
+            hindered = set(members) if reason else left if placement.set_leader == node else set()
+            reason = reason or "none of the others that hold it may lead it"
         else:
-            stayed = {group for group in members & draft.goals.keys() if node in draft.goals[group].voters}
+            stayed = {
+                group_id
+                for group_id in members & projection.target_placements.keys()
+                if node in projection.target_placements[group_id].voters
+            }
             hindered = left | stayed
-            why = _why_here(draft, cell)
+            reason = _decommission_blocker(projection, placement)
         if hindered:
-            found.setdefault(why, []).extend(hindered)
+            found.setdefault(reason, []).extend(hindered)
     return found
 
 
-def _why_needed(draft: Draft, cell: Cell, node: int) -> str:
+def _drain_blocker(projection: ProjectedView, placement: Placement, node: int) -> str:
     """Why the group does not go on while this node is stopped, and all that drain already; empty if it does."""
-    rest = [each for each in cell.voters if each != node and draft.is_heard(each)]
-    most = len(cell.voters) // 2
-    if node not in cell.voters or sum(each not in draft.draining for each in rest) > most:
+    rest = [each for each in placement.voters if each != node and projection.is_responsive(each)]
+    most = len(placement.voters) // 2
+    if node not in placement.voters or sum(each not in projection.draining for each in rest) > most:
         return ""
-    if len(cell.voters) == 1:
+    if len(placement.voters) == 1:
         return "it has its only replica there, and stops with it: add nodes, or move it first"
     if len(rest) > most:
         return "too few others that hold it stay up beside those that drain already: start these again, or undrain them"
     return "its other live replicas are no majority, so it stops with this one: start their nodes first"
 
 
-def _why_here(draft: Draft, cell: Cell) -> str:
+def _decommission_blocker(projection: ProjectedView, placement: Placement) -> str:
     """Why the group does not leave."""
-    wanted, places = draft.wanted(cell), len(draft.targets)
-    if not draft.has_majority(cell.voters):
+    wanted, places = projection.desired_voters(placement), len(projection.targets)
+    if not projection.has_majority(placement.voters):
         return "its live replicas are no majority, so nothing about it can change: start the others' nodes first"
     if places < wanted:
         fewer = "add a node, or have fewer replicas by `argosy rules --replicas`"
@@ -144,27 +152,29 @@ def _why_here(draft: Draft, cell: Cell) -> str:
     return "no other members can be agreed on now: try again when all its nodes are up"
 
 
-def _why(draft: Draft, view: NodeView, order: str, stuck: list[tuple[int, str]]) -> str:
+def _refusal_reason(projection: ProjectedView, view: NodeView, operation: str, blocked: list[tuple[int, str]]) -> str:
     """Why the order is impossible, and what to do; empty if it is not."""
-    node, picture = view.node, draft.picture
-    others = [each for each in picture.nodes.values() if each.node != node and each.state != "removed"]
+    node, cluster_view = view.node, projection.cluster_view
+    others = [each for each in cluster_view.nodes.values() if each.node != node and each.state != "removed"]
     if not others:
         return f"node {node} is the only node: add another first"
-    if order == "drain" and not draft.is_heard(node):
-        return f"node {node} has not been heard of for {int(view.silent)} s: there is nothing that it could hand on"
-    if not stuck:
+    if operation == "drain" and not projection.is_responsive(node):
+        return f"node {node} has not been heard of for {int(view.silent_seconds)} s: there is nothing that it could hand on"
+    if not blocked:
         return ""
-    group, why = stuck[0]
-    name = "group 0" if group == CONTROL_GROUP else f"range {group}"
-    which = name if len(stuck) == 1 else f"{len(stuck)} groups, the first is {name}"
-    unable = ", ".join(f"node {each.node} is {text}" for each in others if (text := _unable(picture, each)))
-    return f"node {node} cannot be {DONE[order]} ({which}): {why}{f' ({unable})' if unable else ''}"
+    group_id, reason = blocked[0]
+    name = "group 0" if group_id == PD_GROUP_ID else f"range {group_id}"
+    which = name if len(blocked) == 1 else f"{len(blocked)} groups, the first is {name}"
+    unable = ", ".join(
+        f"node {each.node} is {text}" for each in others if (text := _ineligible_reason(cluster_view, each))
+    )
+    return f"node {node} cannot be {PAST_TENSE[operation]} ({which}): {reason}{f' ({unable})' if unable else ''}"
 
 
-def _unable(picture: Picture, view: NodeView) -> str:
+def _ineligible_reason(cluster_view: ClusterView, view: NodeView) -> str:
     """Why a node takes nothing, empty if it does."""
-    if is_dead(view, picture):
+    if is_dead(view, cluster_view):
         return "dead"
     if view.state != "up":
         return view.state
-    return "" if view.silent < TARGET_SILENT_SECONDS else "silent"
+    return "" if view.silent_seconds < SUSPECT_SECONDS else "silent"

@@ -8,12 +8,12 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from node.codec import Message
-from ranges.placement.forms import Command
-from ranges.placement.merges import Merges
-from ranges.placement.rows import Ids, Merge, NodeRow, Rows
+from ranges.placement.forms import PdCommand
+from ranges.placement.merges import MergeTracker
+from ranges.placement.rows import CatalogStorage, NextIds, NodeRecord, PendingMerge
 
 
-class Recovered(Command, Message, frozen=True, tag=84):
+class UnsafeRecoverCluster(PdCommand, Message, frozen=True, tag=84):
     """Command: the cluster is `cluster` now; `lost` nodes are removed, for ever.
 
     `left` are (node, address) of all others: some may have joined after the log ended that survives.
@@ -23,24 +23,24 @@ class Recovered(Command, Message, frozen=True, tag=84):
 
     cluster: bytes
     lost: tuple[int, ...]
-    left: tuple[tuple[int, str], ...]
-    ceiling: int
-    ids: tuple[int, int, int]
+    survivors: tuple[tuple[int, str], ...]
+    upper_bound: int
+    next_ids: tuple[int, int, int]
     merged: tuple[int, ...]
     merges: tuple[tuple[int, int, int], ...]
 
 
-def take_recovered(message: Recovered, rows: Rows, merges: Merges) -> Ids:
+def apply_recovery(message: UnsafeRecoverCluster, storage: CatalogStorage, merges: MergeTracker) -> NextIds:
     """Act on it, but for the nodes; the ids as they are then."""
-    ids = Ids(*message.ids)
-    rows.put_cluster(message.cluster)
-    rows.put_ceiling(message.ceiling)
-    rows.put_ids(ids)
-    merges.begin_again(message.merged, [Merge(*each) for each in message.merges])
+    ids = NextIds(*message.next_ids)
+    storage.put_cluster_id(message.cluster)
+    storage.put_upper_bound(message.upper_bound)
+    storage.put_next_ids(ids)
+    merges.reset(message.merged, [PendingMerge(*each) for each in message.merges])
     return ids
 
 
-def rows_then(message: Recovered, nodes: Mapping[int, NodeRow]) -> list[NodeRow]:
+def recovered_node_records(message: UnsafeRecoverCluster, nodes: Mapping[int, NodeRecord]) -> list[NodeRecord]:
     """The rows of nodes that are others then. Of a node that was not known its first report says the rest."""
     lost = [replace(nodes[node], state="removed") for node in message.lost if node in nodes]
-    return lost + [NodeRow(node, 0, "up", address, ()) for node, address in message.left if node not in nodes]
+    return lost + [NodeRecord(node, 0, "up", address, ()) for node, address in message.survivors if node not in nodes]

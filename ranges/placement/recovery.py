@@ -39,318 +39,374 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from node.codec import Message, encode
-from node.config import CONTROL_GROUP
+from node.config import PD_GROUP_ID
 from node.errors import NodeError
-from node.raft.membership import encode_configuration, members
-from node.raft.messages import Configuration, Kind, Member
-from node.recovery import Amendment, DirectoryChange
-from ranges.descriptor import Descriptor, Replica
-from ranges.keys import SUBSTEP_BITS, range_key_text
-from ranges.machine import stamp
-from ranges.placement.config import RANGES_PER_REPORT_MAX
-from ranges.placement.held import CatalogHeld, NodeHeld, ReplicaHeld
+from node.raft.membership import all_members, encode_configuration
+from node.raft.messages import Configuration, EntryKind, Member
+from node.recovery import DataDirChange, LogRewrite
+from ranges.descriptor import RangeDescriptor, ReplicaDescriptor
+from ranges.keys import LOGICAL_BITS, format_range_key
+from ranges.machine import pack_entry_header
+from ranges.placement.config import RANGES_PER_HEARTBEAT_MAX
+from ranges.placement.held import RecoveryCatalogInfo, RecoveryNodeInfo, RecoveryReplicaInfo
 from ranges.placement.messages import PutDescriptors
-from ranges.placement.recovered import Recovered
-from ranges.placement.tiles import Tile, lay, uncovered
-from ranges.renewal import Renew
+from ranges.placement.recovered import UnsafeRecoverCluster
+from ranges.placement.tiles import SpanOwner, resolve_overlaps, uncovered_spans
+from ranges.renewal import UnsafeRecoverRange
 
-TICKS_SKIPPED = 1 << 36
-TICK_LIMIT = 1 << 48
-VERSIONS_SKIPPED = 1 << 20  # of terms, replica ids, versions and merges, which nobody types
-GROUPS_SKIPPED = 1_000
+TIMESTAMP_GAP = 1 << 36
+TIMESTAMP_LIMIT = 1 << 48
+VERSION_GAP = 1 << 20  # of terms, replica ids, versions and merges, which nobody types
+GROUP_ID_GAP = 1_000
 
 
-class NoPlan(NodeError):
+class RecoveryPlanError(NodeError):
     """There is no safe way; the text says why, and what to do."""
 
 
-class Choice(Message, frozen=True, tag=88):
+class GroupDecision(Message, frozen=True, tag=88):
     """What becomes of a group: `outcome` is "kept", "anew" or "dropped"; where it is most up to date, and how far.
 
     `others` are (node, index, term) of the other survivors. `outdated`: group 0 knows of newer owners of its keys,
     of which nothing survives. `whole`: nothing of it is lost.
     """
 
-    group: int
+    group_id: int
     outcome: str
     start: bytes
     end: bytes
     node: int
-    replica: int
+    replica_id: int
     index: int
     term: int
     others: tuple[tuple[int, int, int], ...]
     outdated: bool
-    whole: bool
+    has_quorum: bool
 
 
-class Plan(Message, frozen=True, tag=89):
+class RecoveryPlan(Message, frozen=True, tag=89):
     """Everything that is done, and what it comes from. `changes` has one for each surviving node."""
 
     cluster: bytes
-    successor: bytes
+    new_cluster_id: bytes
     lost: tuple[int, ...]
-    choices: tuple[Choice, ...]
-    changes: tuple[DirectoryChange, ...]
+    decisions: tuple[GroupDecision, ...]
+    changes: tuple[DataDirChange, ...]
 
 
 @dataclass(slots=True)
-class _Best:
+class _Survivor:
     """The most up-to-date survivor of a group. `end` is where its range ends from now on, None if it is dropped."""
 
     node: int
-    held: ReplicaHeld
-    kept: bool
-    whole: bool
+    info: RecoveryReplicaInfo
+    unchanged: bool
+    has_quorum: bool
     end: bytes | None
 
 
-def make_plan(nodes: Sequence[NodeHeld], lost: Collection[int], successor: bytes) -> Plan:
+def make_plan(nodes: Sequence[RecoveryNodeInfo], lost: Collection[int], new_cluster_id: bytes) -> RecoveryPlan:
     """The plan for these survivors, all there are, when the `lost` never come back. Raises `NoPlan`."""
-    return _Planner(nodes, lost, successor).plan()
+    return _RecoveryPlanner(nodes, lost, new_cluster_id).plan()
 
 
-class _Planner:
+class _RecoveryPlanner:
     """1. `best` has every group of which a survivor holds rows; its ends are final after `_tile`."""
 
-    def __init__(self, nodes: Sequence[NodeHeld], lost: Collection[int], successor: bytes) -> None:
+    def __init__(self, nodes: Sequence[RecoveryNodeInfo], lost: Collection[int], new_cluster_id: bytes) -> None:
         self._nodes = {each.node: each for each in nodes}
         self._lost = tuple(sorted(lost))
-        self._successor = successor
-        _expect_one_cluster(nodes, self._lost, successor)
-        self._groups: dict[int, list[tuple[int, ReplicaHeld]]] = {}
+        self._new_cluster_id = new_cluster_id
+        _validate_survivors(nodes, self._lost, new_cluster_id)
+        self._groups: dict[int, list[tuple[int, RecoveryReplicaInfo]]] = {}
         for each in sorted(nodes, key=lambda each: each.node):
-            for held in each.replicas:
-                self._groups.setdefault(held.group, []).append((each.node, held))
-        self.best: dict[int, _Best] = {}
-        for group in sorted(self._groups):  # a right side has a larger id than its left
-            self._choose(group)
+            for info in each.replicas:
+                self._groups.setdefault(info.group_id, []).append((each.node, info))
+        self.survivors: dict[int, _Survivor] = {}
+        for group_id in sorted(self._groups):  # a right side has a larger id than its left
+            self._choose_survivor(group_id)
         self._catalogs = [each.catalog for each in nodes if each.catalog is not None]
-        self._catalog = self._expect_catalog()
+        self._catalog = self._require_catalog()
 
     # -- which replica ---------------------------------------------------------------------------------------------
 
-    def _choose(self, group: int) -> None:
-        found = [(node, held) for node, held in self._groups[group] if self._will_be(node, held)]
+    def _choose_survivor(self, group_id: int) -> None:
+        found = [(node, info) for node, info in self._groups[group_id] if self._will_exist(node, info)]
         if not found:
             return
-        node, held = max(found, key=lambda pair: (pair[1].last[::-1], pair[1].applied, _votes(pair[1]), -pair[0]))
-        whole = self._has_majority(held.members)
-        self.best[group] = _Best(node, held, whole and group != CONTROL_GROUP, whole, held.end)
+        node, info = max(found, key=lambda pair: (pair[1].last[::-1], pair[1].applied, _is_voter(pair[1]), -pair[0]))
+        has_quorum = self._has_majority(info.members)
+        self.survivors[group_id] = _Survivor(node, info, has_quorum and group_id != PD_GROUP_ID, has_quorum, info.end)
 
-    def _will_be(self, node: int, held: ReplicaHeld) -> bool:
+    def _will_exist(self, node: int, info: RecoveryReplicaInfo) -> bool:
         """It is there, or its node makes it, since the log that makes it counts."""
-        parent = self.best.get(held.parent)
-        return held.sure or (parent is not None and (parent.kept or parent.node == node))
+        parent = self.survivors.get(info.parent_group_id)
+        return info.is_certain or (parent is not None and (parent.unchanged or parent.node == node))
 
     def _has_majority(self, configuration: Configuration) -> bool:
         halves = [half for half in (configuration.voters, configuration.outgoing) if half]
         return all(2 * sum(each.node in self._nodes for each in half) > len(half) for half in halves)
 
-    def _expect_catalog(self) -> CatalogHeld:
-        best = self.best.get(CONTROL_GROUP)
-        catalog = None if best is None else self._nodes[best.node].catalog
+    def _require_catalog(self) -> RecoveryCatalogInfo:
+        survivor = self.survivors.get(PD_GROUP_ID)
+        catalog = None if survivor is None else self._nodes[survivor.node].catalog
         if catalog is None:
-            raise NoPlan(
+            raise RecoveryPlanError(
                 "no survivor holds a replica of group 0, which knows the nodes and the ranges: "
                 "bring the directory of a node that does"
             )
         removed = {node for node, state, _ in catalog.nodes if state == "removed"}
         known = {node for each in self._catalogs for node, _, _ in each.nodes}
-        named = {each.node for best in self.best.values() for each in members(best.held.members)}
+        named = {each.node for survivor in self.survivors.values() for each in all_members(survivor.info.members)}
         missing = sorted((known | named) - removed - self._nodes.keys() - set(self._lost))
         if missing:
-            raise NoPlan(
-                f"nodes {_list(missing)} are neither lost nor looked at: add their directories, or what "
+            raise RecoveryPlanError(
+                f"nodes {_format_nodes(missing)} are neither lost nor looked at: add their directories, or what "
                 "`argosy recover collect` made of them, or name them as lost, for ever"
             )
-        strangers = sorted(set(self._lost) - known - named)
-        if strangers:
-            raise NoPlan(f"no survivor knows nodes {_list(strangers)}: was --lost mistyped?")
+        unknown_nodes = sorted(set(self._lost) - known - named)
+        if unknown_nodes:
+            raise RecoveryPlanError(f"no survivor knows nodes {_format_nodes(unknown_nodes)}: was --lost mistyped?")
         return catalog
 
     # -- spans -----------------------------------------------------------------------------------------------------
 
-    def _tile(self) -> None:
-        tiles = [
-            Tile(group, best.held.start, best.held.end, best.held.span_version, best.kept)
-            for group, best in self.best.items()
-            if group != CONTROL_GROUP
+    def _assign_spans(self) -> None:
+        owners = [
+            SpanOwner(group_id, survivor.info.start, survivor.info.end, survivor.info.range_version, survivor.unchanged)
+            for group_id, survivor in self.survivors.items()
+            if group_id != PD_GROUP_ID
         ]
         try:
-            ends = lay(tiles)
+            ends = resolve_overlaps(owners)
         except ValueError as error:
-            raise NoPlan(
+            raise RecoveryPlanError(
                 f"{error}: there is no safe way to tell which is right; keep all directories, "
                 "and bring that of another node that holds either"
             ) from error
-        for group, end in ends.items():
-            best = self.best[group]
-            if best.kept and end is None and not best.held.frozen:
-                raise NoPlan(f"group {group} has its majority, and a newer range owns its keys: keep all directories")
-            best.end = best.end if best.kept else end
-        laid = [(best.held.start, end) for group, end in ends.items() if end and (best := self.best[group])]
-        for start, end in uncovered(laid):
+        for group_id, end in ends.items():
+            survivor = self.survivors[group_id]
+            if survivor.unchanged and end is None and not survivor.info.frozen_merge_id:
+                raise RecoveryPlanError(
+                    f"group {group_id} has its majority, and a newer range owns its keys: keep all directories"
+                )
+            survivor.end = survivor.end if survivor.unchanged else end
+        laid = [
+            (survivor.info.start, end)
+            for group_id, end in ends.items()
+            if end and (survivor := self.survivors[group_id])
+        ]
+        for start, end in uncovered_spans(laid):
             holders = [each for each in self._catalog.descriptors if each.start < end and start < each.end]
             said = "; ".join(str(each) for each in holders)
-            raise NoPlan(
-                f"no survivor holds the keys [{range_key_text(start)}, {range_key_text(end)}) "
+            raise RecoveryPlanError(
+                f"no survivor holds the keys [{format_range_key(start)}, {format_range_key(end)}) "
                 f"(group 0 knows: {said or 'nothing'}): bring the directory of a node that does"
             )
 
-    def _is_outdated(self, best: _Best) -> bool:
-        end = best.held.end
+    def _is_outdated(self, survivor: _Survivor) -> bool:
+        end = survivor.info.end
         return any(
-            each.span_version > best.held.span_version and each.start < end and best.held.start < each.end
+            each.range_version > survivor.info.range_version and each.start < end and survivor.info.start < each.end
             for each in self._catalog.descriptors
-            if each.group not in self.best
+            if each.group_id not in self.survivors
         )
 
     # -- numbers ---------------------------------------------------------------------------------------------------
 
-    def _numbers(self) -> None:
+    def _choose_new_ids(self) -> None:
         """All of them above whatever was seen."""
-        replicas = [held for found in self._groups.values() for _, held in found]
+        replicas = [info for found in self._groups.values() for _, info in found]
         descriptors = [each for catalog in self._catalogs for each in catalog.descriptors]
-        spans = [each.span_version for each in replicas] + [each.span_version for each in descriptors]
-        self._span_version = max(spans) + VERSIONS_SKIPPED
-        merges = [each.ids[2] for each in self._catalogs] + [each.frozen + 1 for each in replicas]
-        named = [each.node for held in replicas for each in members(held.members)]
-        nodes = [each.ids[0] for each in self._catalogs] + [node + 1 for node in (*self._nodes, *self._lost, *named)]
-        groups = [each.ids[1] for each in self._catalogs] + [group + 1 for group in self._known_groups()]
-        self._ids = max(nodes), max(groups) + GROUPS_SKIPPED, max(merges) + VERSIONS_SKIPPED
-        newest = max(each.newest for each in replicas) >> SUBSTEP_BITS
-        self._ceiling = max(newest + 1, *(each.ceiling for each in self._catalogs)) + TICKS_SKIPPED
-        if self._ceiling + TICKS_SKIPPED > TICK_LIMIT:
-            raise NoPlan(f"the ticks of 48 bits are used up: {self._ceiling}; dump the data and make a new cluster")
+        spans = [each.range_version for each in replicas] + [each.range_version for each in descriptors]
+        self._range_version = max(spans) + VERSION_GAP
+        merges = [each.next_ids[2] for each in self._catalogs] + [each.frozen_merge_id + 1 for each in replicas]
+        named = [each.node for info in replicas for each in all_members(info.members)]
+        nodes = [each.next_ids[0] for each in self._catalogs] + [
+            node + 1 for node in (*self._nodes, *self._lost, *named)
+        ]
+        groups = [each.next_ids[1] for each in self._catalogs] + [group_id + 1 for group_id in self._known_groups()]
+        self._next_ids = max(nodes), max(groups) + GROUP_ID_GAP, max(merges) + VERSION_GAP
+        newest = max(each.max_ts for each in replicas) >> LOGICAL_BITS
+        self._upper_bound = max(newest + 1, *(each.upper_bound for each in self._catalogs)) + TIMESTAMP_GAP
+        if self._upper_bound + TIMESTAMP_GAP > TIMESTAMP_LIMIT:
+            raise RecoveryPlanError(
+                f"the ticks of 48 bits are used up: {self._upper_bound}; dump the data and make a new cluster"
+            )
 
     def _known_groups(self) -> set[int]:
-        told = {each.group for catalog in self._catalogs for each in catalog.descriptors}
-        gone = {group for each in self._nodes.values() for group in each.gone}
+        told = {each.group_id for catalog in self._catalogs for each in catalog.descriptors}
+        gone = {group_id for each in self._nodes.values() for group_id in each.removed_groups}
         return told | gone | self._groups.keys()
 
-    def _configuration(self, group: int) -> Configuration:
+    def _new_configuration(self, group_id: int) -> Configuration:
         """In which the best votes alone; of a dropped group, one in which nobody who is left votes."""
-        known = [held.members for _, held in self._groups[group]]
+        known = [info.members for _, info in self._groups[group_id]]
         placed = [
             (each.configuration_version, following)
             for catalog in self._catalogs
-            for each, following in zip(catalog.descriptors, catalog.next_replicas, strict=True)
-            if each.group == group
+            for each, following in zip(catalog.descriptors, catalog.next_replica_ids, strict=True)
+            if each.group_id == group_id
         ]
-        version = max([each.version for each in known] + [each for each, _ in placed]) + VERSIONS_SKIPPED
-        following = [each.next_replica for each in known] + [each for _, each in placed]
-        free = max(following + [held.replica + 1 for _, held in self._groups[group]]) + VERSIONS_SKIPPED
-        best = self.best[group]
-        alone = Member(free - 1, self._lost[0]) if best.end is None else Member(best.held.replica, best.node)
+        version = max([each.version for each in known] + [each for each, _ in placed]) + VERSION_GAP
+        following = [each.next_replica_id for each in known] + [each for _, each in placed]
+        free = max(following + [info.replica_id + 1 for _, info in self._groups[group_id]]) + VERSION_GAP
+        survivor = self.survivors[group_id]
+        alone = (
+            Member(free - 1, self._lost[0]) if survivor.end is None else Member(survivor.info.replica_id, survivor.node)
+        )
         return Configuration(version, free, (alone,))
 
     # -- what is written -------------------------------------------------------------------------------------------
 
-    def plan(self) -> Plan:
-        self._tile()
-        if all(each.whole for each in self.best.values()):
-            raise NoPlan("no group has lost its majority: start the nodes")
-        self._numbers()
-        anew = {group: self._configuration(group) for group, best in self.best.items() if not best.kept}
-        for group, best in self.best.items():
-            parent = self.best.get(best.held.parent)
-            if group in anew and best.end is not None and not best.held.sure and (parent is None or parent.end is None):
-                raise NoPlan(f"group {group} is made by the log of group {best.held.parent}, which is dropped")
-        written: dict[int, list[Amendment]] = {node: [] for node in self._nodes}
-        for group, configuration in sorted(anew.items()):
-            for node, held in self._groups[group]:
-                if self._will_be(node, held):
-                    written[node].append(self._amended(node, held, configuration, anew))
-        control = self.best[CONTROL_GROUP].node
+    def plan(self) -> RecoveryPlan:
+        self._assign_spans()
+        if all(each.has_quorum for each in self.survivors.values()):
+            raise RecoveryPlanError("no group has lost its majority: start the nodes")
+        self._choose_new_ids()
+        new_configurations = {
+            group_id: self._new_configuration(group_id)
+            for group_id, survivor in self.survivors.items()
+            if not survivor.unchanged
+        }
+        for group_id, survivor in self.survivors.items():
+            parent = self.survivors.get(survivor.info.parent_group_id)
+            if (
+                group_id in new_configurations
+                and survivor.end is not None
+                and not survivor.info.is_certain
+                and (parent is None or parent.end is None)
+            ):
+                raise RecoveryPlanError(
+                    f"group {group_id} is made by the log of group {survivor.info.parent_group_id}, which is dropped"
+                )
+        written: dict[int, list[LogRewrite]] = {node: [] for node in self._nodes}
+        for group_id, configuration in sorted(new_configurations.items()):
+            for node, info in self._groups[group_id]:
+                if self._will_exist(node, info):
+                    written[node].append(self._log_rewrite(node, info, configuration, new_configurations))
+        control = self.survivors[PD_GROUP_ID].node
         routes = ((control, self._nodes[control].address),)
         changes = tuple(
-            DirectoryChange(node, held.life, held.cluster, self._successor, routes, tuple(written[node]))
-            for node, held in sorted(self._nodes.items())
+            DataDirChange(node, info.incarnation, info.cluster, self._new_cluster_id, routes, tuple(written[node]))
+            for node, info in sorted(self._nodes.items())
         )
-        choices = tuple(self._told(group) for group in sorted(self.best))
-        return Plan(self._nodes[control].cluster, self._successor, self._lost, choices, changes)
+        choices = tuple(self._decision(group_id) for group_id in sorted(self.survivors))
+        return RecoveryPlan(self._nodes[control].cluster, self._new_cluster_id, self._lost, choices, changes)
 
-    def _amended(
-        self, node: int, held: ReplicaHeld, configuration: Configuration, anew: dict[int, Configuration]
-    ) -> Amendment:
-        best = self.best[held.group]
-        chosen = best.node == node and best.end is not None
-        term = max(each.journal_term for _, each in self._groups[held.group]) + VERSIONS_SKIPPED
-        bodies = [] if not chosen else self._control(anew) if held.group == CONTROL_GROUP else [self._renewed(best)]
-        entries = [(term, int(Kind.CONFIGURATION), encode_configuration(configuration))]
-        entries += [(term, int(Kind.COMMAND), body) for body in bodies]
-        upto = held.last[0] if chosen else held.settled  # what was never settled is not to be there for ever
-        return Amendment(
-            held.group,
-            held.journal,
-            held.journal_term,
-            (term, held.replica if chosen else 0, held.settled),
-            held.base if held.anew else (0, 0),
+    def _log_rewrite(
+        self,
+        node: int,
+        info: RecoveryReplicaInfo,
+        configuration: Configuration,
+        new_configurations: dict[int, Configuration],
+    ) -> LogRewrite:
+        survivor = self.survivors[info.group_id]
+        chosen = survivor.node == node and survivor.end is not None
+        term = max(each.stored_term for _, each in self._groups[info.group_id]) + VERSION_GAP
+        bodies = (
+            []
+            if not chosen
+            else self._pd_commands(new_configurations)
+            if info.group_id == PD_GROUP_ID
+            else [self._range_command(survivor)]
+        )
+        entries = [(term, int(EntryKind.CONFIGURATION), encode_configuration(configuration))]
+        entries += [(term, int(EntryKind.COMMAND), body) for body in bodies]
+        upto = info.last[0] if chosen else info.committed  # what was never settled is not to be there for ever
+        return LogRewrite(
+            info.group_id,
+            info.stored_last,
+            info.stored_term,
+            (term, info.replica_id if chosen else 0, info.committed),
+            info.log_base if info.log_reset else (0, 0),
             upto + 1,
             tuple(entries),
         )
 
-    def _renewed(self, best: _Best) -> bytes:
-        assert best.end is not None, "a dropped range is not renewed"
-        return stamp(best.held.span_version) + encode(Renew(self._span_version, best.end, self._ids[2] - 1))
-
-    def _control(self, anew: dict[int, Configuration]) -> list[bytes]:
-        """What group 0 is told."""
-        stays = {group for group, best in self.best.items() if best.end is not None}
-        merged = tuple(sorted(self._known_groups() - stays - {CONTROL_GROUP}))
-        merges = tuple(
-            (best.held.frozen, best.held.heir, group)
-            for group, best in sorted(self.best.items())
-            if best.kept and best.held.frozen and best.held.heir in stays and group not in self._catalog.merged
+    def _range_command(self, survivor: _Survivor) -> bytes:
+        assert survivor.end is not None, "a dropped range is not renewed"
+        return pack_entry_header(survivor.info.range_version) + encode(
+            UnsafeRecoverRange(self._range_version, survivor.end, self._next_ids[2] - 1)
         )
-        left = tuple((node, held.address) for node, held in sorted(self._nodes.items()))
-        bodies = [encode(Recovered(self._successor, self._lost, left, self._ceiling, self._ids, merged, merges))]
-        told = [group for group in sorted(stays & anew.keys()) if group != CONTROL_GROUP]
-        for first in range(0, len(told), RANGES_PER_REPORT_MAX):
-            some = told[first : first + RANGES_PER_REPORT_MAX]
-            descriptors = tuple(self._descriptor(group, anew[group]) for group in some)
-            bodies.append(encode(PutDescriptors(descriptors, tuple(anew[group].next_replica for group in some))))
+
+    def _pd_commands(self, new_configurations: dict[int, Configuration]) -> list[bytes]:
+        """What group 0 is told."""
+        stays = {group_id for group_id, survivor in self.survivors.items() if survivor.end is not None}
+        merged = tuple(sorted(self._known_groups() - stays - {PD_GROUP_ID}))
+        merges = tuple(
+            (survivor.info.frozen_merge_id, survivor.info.merge_target, group_id)
+            for group_id, survivor in sorted(self.survivors.items())
+            if survivor.unchanged
+            and survivor.info.frozen_merge_id
+            and survivor.info.merge_target in stays
+            and group_id not in self._catalog.merged
+        )
+        left = tuple((node, info.address) for node, info in sorted(self._nodes.items()))
+        bodies = [
+            encode(
+                UnsafeRecoverCluster(
+                    self._new_cluster_id, self._lost, left, self._upper_bound, self._next_ids, merged, merges
+                )
+            )
+        ]
+        told = [group_id for group_id in sorted(stays & new_configurations.keys()) if group_id != PD_GROUP_ID]
+        for first in range(0, len(told), RANGES_PER_HEARTBEAT_MAX):
+            some = told[first : first + RANGES_PER_HEARTBEAT_MAX]
+            descriptors = tuple(self._descriptor(group_id, new_configurations[group_id]) for group_id in some)
+            bodies.append(
+                encode(
+                    PutDescriptors(
+                        descriptors, tuple(new_configurations[group_id].next_replica_id for group_id in some)
+                    )
+                )
+            )
         return bodies
 
-    def _descriptor(self, group: int, configuration: Configuration) -> Descriptor:
-        best = self.best[group]
-        assert best.end is not None, "a dropped range is not placed"
-        replicas = (Replica(best.node, best.held.replica, True),)
-        return Descriptor(group, best.held.start, best.end, self._span_version, configuration.version, replicas)
+    def _descriptor(self, group_id: int, configuration: Configuration) -> RangeDescriptor:
+        survivor = self.survivors[group_id]
+        assert survivor.end is not None, "a dropped range is not placed"
+        replicas = (ReplicaDescriptor(survivor.node, survivor.info.replica_id, True),)
+        return RangeDescriptor(
+            group_id, survivor.info.start, survivor.end, self._range_version, configuration.version, replicas
+        )
 
-    def _told(self, group: int) -> Choice:
-        best = self.best[group]
-        held = best.held
-        outcome = "kept" if best.kept else "dropped" if best.end is None else "anew"
-        others = tuple((node, *each.last) for node, each in self._groups[group] if node != best.node)
-        outdated = outcome == "anew" and self._is_outdated(best)
-        end = held.end if best.end is None else best.end
-        return Choice(
-            group, outcome, held.start, end, best.node, held.replica, *held.last, others, outdated, best.whole
+    def _decision(self, group_id: int) -> GroupDecision:
+        survivor = self.survivors[group_id]
+        info = survivor.info
+        outcome = "kept" if survivor.unchanged else "dropped" if survivor.end is None else "anew"
+        others = tuple((node, *each.last) for node, each in self._groups[group_id] if node != survivor.node)
+        outdated = outcome == "anew" and self._is_outdated(survivor)
+        end = info.end if survivor.end is None else survivor.end
+        return GroupDecision(
+            group_id, outcome, info.start, end, survivor.node, info.replica_id, *info.last, others, outdated, survivor.has_quorum
         )  # fmt: skip
 
 
-def _expect_one_cluster(nodes: Sequence[NodeHeld], lost: Sequence[int], successor: bytes) -> None:
+def _validate_survivors(nodes: Sequence[RecoveryNodeInfo], lost: Sequence[int], new_cluster_id: bytes) -> None:
     if not lost:
-        raise NoPlan("name the nodes that are lost for ever")
+        raise RecoveryPlanError("name the nodes that are lost for ever")
     if not nodes:
-        raise NoPlan("name the directories of all nodes that are left: --data, or --collected")
+        raise RecoveryPlanError("name the directories of all nodes that are left: --data, or --collected")
     ids = sorted({each.cluster for each in nodes})
     if len(ids) != 1:
-        raise NoPlan(f"these directories belong to several clusters: {', '.join(each.hex() for each in ids)}")
-    assert successor != ids[0], "the new cluster has another id"
-    twice = sorted({each.node for each in nodes if sum(other.node == each.node for other in nodes) > 1})
-    if twice:
-        raise NoPlan(f"there are several directories of nodes {_list(twice)}: which one is right?")
+        raise RecoveryPlanError(
+            f"these directories belong to several clusters: {', '.join(each.hex() for each in ids)}"
+        )
+    assert new_cluster_id != ids[0], "the new cluster has another id"
+    duplicates = sorted({each.node for each in nodes if sum(other.node == each.node for other in nodes) > 1})
+    if duplicates:
+        raise RecoveryPlanError(
+            f"there are several directories of nodes {_format_nodes(duplicates)}: which one is right?"
+        )
     both = sorted({each.node for each in nodes} & set(lost))
     if both:
-        raise NoPlan(f"nodes {_list(both)} are named as lost, and here are their directories")
+        raise RecoveryPlanError(f"nodes {_format_nodes(both)} are named as lost, and here are their directories")
 
 
-def _votes(held: ReplicaHeld) -> bool:
-    return any(each.replica == held.replica for each in held.members.voters + held.members.outgoing)
+def _is_voter(info: RecoveryReplicaInfo) -> bool:
+    return any(each.replica_id == info.replica_id for each in info.members.voters + info.members.outgoing)
 
 
-def _list(nodes: Sequence[int]) -> str:
+def _format_nodes(nodes: Sequence[int]) -> str:
     return ", ".join(map(str, nodes))

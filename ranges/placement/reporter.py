@@ -9,35 +9,35 @@ from collections.abc import Callable
 from math import exp
 from typing import Any, NamedTuple
 
-from node.flow import Flow, Sleep
-from ranges.descriptor import Descriptor
+from node.flow import Coro, Sleep
+from ranges.descriptor import RangeDescriptor
 from ranges.placement.config import (
-    LOAD_SECONDS,
-    RANGES_PER_REPORT_MAX,
+    LOAD_AVERAGE_SECONDS,
+    NODE_HEARTBEAT_SECONDS,
+    NODE_HEARTBEAT_TIMEOUT_SECONDS,
+    RANGES_PER_HEARTBEAT_MAX,
     REASON_CHARACTERS_MAX,
-    REPORT_SECONDS,
-    REPORT_WAIT_SECONDS,
-    TOLD_LOAD_LEAST,
-    TOLD_SHARE,
+    REPORT_CHANGE_FRACTION,
+    REPORTED_LOAD_MIN,
 )
-from ranges.placement.holdings import Held, Holdings, Stamp
-from ranges.placement.leaving import NodeOutlived, NodeRemoved
-from ranges.placement.messages import RangeReport, Report, ReportTaken
+from ranges.placement.holdings import LocalReplica, LocalReplicas, ReplicaStats
+from ranges.placement.leaving import NodeRemoved, NodeSuperseded
+from ranges.placement.messages import NodeHeartbeat, NodeHeartbeatResponse, RangeReport
 
-Control = Callable[[Any, float], Flow[Any]]  # (message, seconds) -> the reply of group 0's leader, or None
+CallPd = Callable[[Any, float], Coro[Any]]  # (message, seconds) -> the reply of group 0's leader, or None
 
 
-class _Told(NamedTuple):
+class _Reported(NamedTuple):
     """What was last said of a group, of its leadership only if `term` is not 0."""
 
-    replica: int
+    replica_id: int
     term: int
     epoch: tuple[int, int]
     size: int
     load: int
 
 
-class Reporter:
+class HeartbeatSender:
     """One node's reports.
 
     1. `_told` is what the leader of `_generation` has taken; a leader of another generation is told everything.
@@ -45,164 +45,165 @@ class Reporter:
     3. A group that was not stirred costs nothing, and one of which nothing is to be told is not described.
     """
 
-    def __init__(self, holdings: Holdings, control: Control) -> None:
-        self._holdings = holdings
-        self._control = control
-        self._generation = 0
-        self._seen = self._number = 0
-        self._whole = True
-        self._told: dict[int, _Told] = {}
-        self._followers: dict[int, _Told] = {}  # what is said of most, by replica id
+    def __init__(self, replicas: LocalReplicas, call_pd: CallPd) -> None:
+        self._replicas = replicas
+        self._call_pd = call_pd
+        self._pd_term = 0
+        self._address_version = self._sequence = 0
+        self._full_sync = True
+        self._reported: dict[int, _Reported] = {}
+        self._follower_reports: dict[int, _Reported] = {}  # what is said of most, by replica id
         self._dirty: set[int] = set()
-        self._asked: dict[int, tuple[int, int]] = {}  # requests, and the span version; of who was asked for any
+        # requests, and the span version; of who was asked for any
+        self._request_counts: dict[int, tuple[int, int]] = {}
         self._loads: dict[int, float] = {}
-        self._looked = 0.0
+        self._sampled_at = 0.0
 
-    def run(self) -> Flow[None]:
+    def run(self) -> Coro[None]:
         """Report for as long as the node lives."""
         while True:
-            yield from self.report()
-            yield Sleep(REPORT_SECONDS)
+            yield from self.send_heartbeat()
+            yield Sleep(NODE_HEARTBEAT_SECONDS)
 
-    def report(self) -> Flow[None]:
+    def send_heartbeat(self) -> Coro[None]:
         """Tell what there is to tell, in as many messages as it takes; stop at the first that is not taken."""
-        self._look()
-        news = self._news()
+        self._sample()
+        changes = self._collect_changes()
         while True:
-            batch = dict(list(news.items())[:RANGES_PER_REPORT_MAX])
-            reply = yield from self._control(self._message(batch), REPORT_WAIT_SECONDS)
+            batch = dict(list(changes.items())[:RANGES_PER_HEARTBEAT_MAX])
+            reply = yield from self._call_pd(self._build_heartbeat(batch), NODE_HEARTBEAT_TIMEOUT_SECONDS)
             if type(reply) is NodeRemoved:
-                self._holdings.leave()
-            if type(reply) is NodeOutlived:
-                self._holdings.give_way(reply.address)
-            if type(reply) is not ReportTaken:
+                self._replicas.stop_removed()
+            if type(reply) is NodeSuperseded:
+                self._replicas.stop_superseded(reply.address)
+            if type(reply) is not NodeHeartbeatResponse:
                 return
-            if not self._take(reply, batch):
-                news = self._news()  # another leader: everything
+            if not self._handle_response(reply, batch):
+                changes = self._collect_changes()  # another leader: everything
                 continue
-            for group in batch:
-                del news[group]
-            if not news:
+            for group_id in batch:
+                del changes[group_id]
+            if not changes:
                 return
 
-    def _look(self) -> None:
+    def _sample(self) -> None:
         """Once for each report: who may have changed, and how much each was asked for meanwhile."""
-        now = self._holdings.now()
-        passed, self._looked = now - self._looked, now
-        weight = 1 - exp(-passed / LOAD_SECONDS)
-        for group in sorted({*self._holdings.changed(), *self._loads}):
-            stamp = self._holdings.stamp(group)
-            load = self._loads.pop(group, 0.0)
-            if stamp is None:
-                self._asked.pop(group, None)
+        now = self._replicas.now()
+        elapsed, self._sampled_at = now - self._sampled_at, now
+        weight = 1 - exp(-elapsed / LOAD_AVERAGE_SECONDS)
+        for group_id in sorted({*self._replicas.take_changed(), *self._loads}):
+            stats = self._replicas.stats(group_id)
+            load = self._loads.pop(group_id, 0.0)
+            if stats is None:
+                self._request_counts.pop(group_id, None)
             else:
-                asked, span = self._asked.get(group, (0, stamp.epoch[0]))
-                if stamp.asked:
-                    self._asked[group] = stamp.asked, stamp.epoch[0]
-                if span < stamp.epoch[0]:
+                request_count, range_version = self._request_counts.get(group_id, (0, stats.epoch[0]))
+                if stats.request_count:
+                    self._request_counts[group_id] = stats.request_count, stats.epoch[0]
+                if range_version < stats.epoch[0]:
                     load /= 2  # it was split: the other half of what was asked for is not asked for here any more
-                if passed > 0:
-                    load += ((stamp.asked - asked) / passed - load) * weight
+                if elapsed > 0:
+                    load += ((stats.request_count - request_count) / elapsed - load) * weight
                 if load >= 1:
-                    self._loads[group] = load
-            if self._differs(group, stamp):
-                self._dirty.add(group)
+                    self._loads[group_id] = load
+            if self._has_changed(group_id, stats):
+                self._dirty.add(group_id)
 
-    def _news(self) -> dict[int, Held | None]:
+    def _collect_changes(self) -> dict[int, LocalReplica | None]:
         """Groups whose present differs from what was told."""
-        news: dict[int, Held | None] = {}
-        for group in sorted(self._dirty):
-            if self._differs(group, self._holdings.stamp(group)):
-                news[group] = self._holdings.held(group)
+        changes: dict[int, LocalReplica | None] = {}
+        for group_id in sorted(self._dirty):
+            if self._has_changed(group_id, self._replicas.stats(group_id)):
+                changes[group_id] = self._replicas.describe(group_id)
             else:
-                self._dirty.discard(group)
-        return news
+                self._dirty.discard(group_id)
+        return changes
 
-    def _message(self, batch: dict[int, Held | None]) -> Report:
-        who = self._holdings.who()
+    def _build_heartbeat(self, batch: dict[int, LocalReplica | None]) -> NodeHeartbeat:
+        identity = self._replicas.identity()
         leading: list[RangeReport] = []
         holding: list[tuple[int, int]] = []
-        beside: list[Descriptor] = []
-        for held in batch.values():
-            if held is None:
+        split_siblings: list[RangeDescriptor] = []
+        for local in batch.values():
+            if local is None:
                 continue
-            holding.append((held.group, held.stamp.replica))
-            report = self._range_report(held)
+            holding.append((local.group_id, local.stats.replica_id))
+            report = self._range_report(local)
             if report is not None:
                 leading.append(report)
-                if held.beside is not None:
-                    beside.append(held.beside)
-        gone = tuple(group for group, held in batch.items() if held is None)
-        self._number += 1
-        return Report(
-            who.node,
-            who.life,
-            who.address,
-            self._generation,
-            self._seen,
-            self._whole,
+                if local.split_sibling is not None:
+                    split_siblings.append(local.split_sibling)
+        gone = tuple(group_id for group_id, local in batch.items() if local is None)
+        self._sequence += 1
+        return NodeHeartbeat(
+            identity.node,
+            identity.incarnation,
+            identity.address,
+            self._pd_term,
+            self._address_version,
+            self._full_sync,
             tuple(leading),
-            tuple(beside),
+            tuple(split_siblings),
             tuple(holding),
             gone,
-            self._holdings.short()[:REASON_CHARACTERS_MAX],
-            who.labels,
-            self._number,
-            tuple(self._holdings.quarantined()[:RANGES_PER_REPORT_MAX]),
-            tuple(self._holdings.inconsistent()[:RANGES_PER_REPORT_MAX]),
-            self._holdings.unreachable()[:RANGES_PER_REPORT_MAX],
+            self._replicas.write_stall_reason()[:REASON_CHARACTERS_MAX],
+            identity.labels,
+            self._sequence,
+            tuple(self._replicas.quarantined()[:RANGES_PER_HEARTBEAT_MAX]),
+            tuple(self._replicas.inconsistent()[:RANGES_PER_HEARTBEAT_MAX]),
+            self._replicas.unreachable()[:RANGES_PER_HEARTBEAT_MAX],
         )
 
-    def _take(self, reply: ReportTaken, batch: dict[int, Held | None]) -> bool:
+    def _handle_response(self, reply: NodeHeartbeatResponse, batch: dict[int, LocalReplica | None]) -> bool:
         """Whether the changes were taken: not by a leader of another generation."""
-        self._holdings.learn(reply)
-        self._seen = reply.seen
+        self._replicas.apply_response(reply)
+        self._address_version = reply.address_version
         for drop in reply.drops:
-            self._holdings.drop(drop.group, drop.replica)
-        if reply.generation != self._generation:
-            self._generation = reply.generation
-            self._whole = True
-            self._dirty.update(self._told)
-            self._told.clear()
+            self._replicas.drop(drop.group_id, drop.replica_id)
+        if reply.pd_term != self._pd_term:
+            self._pd_term = reply.pd_term
+            self._full_sync = True
+            self._dirty.update(self._reported)
+            self._reported.clear()
             return False
-        self._whole = False
-        for group, held in batch.items():
-            if held is None:
-                self._told.pop(group, None)
+        self._full_sync = False
+        for group_id, local in batch.items():
+            if local is None:
+                self._reported.pop(group_id, None)
             else:
-                self._told[group] = self._as_told(held)
-            self._dirty.discard(group)
+                self._reported[group_id] = self._as_reported(local)
+            self._dirty.discard(group_id)
         return True
 
-    def _range_report(self, held: Held) -> RangeReport | None:
-        stamp = held.stamp
-        if not stamp.term or held.descriptor is None:
+    def _range_report(self, local: LocalReplica) -> RangeReport | None:
+        stats = local.stats
+        if not stats.term or local.descriptor is None:
             return None
-        return RangeReport(held.descriptor, held.next_replica, stamp.term, stamp.size, self._load(held.group))
+        return RangeReport(local.descriptor, local.next_replica_id, stats.term, stats.size, self._load(local.group_id))
 
-    def _load(self, group: int) -> int:
-        load = int(self._loads.get(group, 0.0))
-        return load if load > TOLD_LOAD_LEAST else 0  # so that it is always told when a range becomes idle
+    def _load(self, group_id: int) -> int:
+        load = int(self._loads.get(group_id, 0.0))
+        return load if load > REPORTED_LOAD_MIN else 0  # so that it is always told when a range becomes idle
 
-    def _as_told(self, held: Held) -> _Told:
-        said, replica = self._range_report(held), held.stamp.replica
-        if said is None:
-            return self._followers.setdefault(replica, _Told(replica, 0, (0, 0), 0, 0))
-        return _Told(replica, said.term, said.descriptor.epoch, said.size, said.load)
+    def _as_reported(self, local: LocalReplica) -> _Reported:
+        report, replica_id = self._range_report(local), local.stats.replica_id
+        if report is None:
+            return self._follower_reports.setdefault(replica_id, _Reported(replica_id, 0, (0, 0), 0, 0))
+        return _Reported(replica_id, report.term, report.descriptor.epoch, report.size, report.load)
 
-    def _differs(self, group: int, stamp: Stamp | None) -> bool:
-        told = self._told.get(group)
-        if stamp is None or told is None:
-            return (stamp is None) != (told is None)
-        if (stamp.replica, stamp.term) != (told.replica, told.term):
+    def _has_changed(self, group_id: int, stats: ReplicaStats | None) -> bool:
+        reported = self._reported.get(group_id)
+        if stats is None or reported is None:
+            return (stats is None) != (reported is None)
+        if (stats.replica_id, stats.term) != (reported.replica_id, reported.term):
             return True
-        if not stamp.term:
+        if not stats.term:
             return False
-        load = self._load(group)
-        moved = _moved(stamp.size, told.size, 0) or _moved(load, told.load, TOLD_LOAD_LEAST)
-        return stamp.epoch != told.epoch or moved
+        load = self._load(group_id)
+        moved = _changed_enough(stats.size, reported.size, 0) or _changed_enough(load, reported.load, REPORTED_LOAD_MIN)
+        return stats.epoch != reported.epoch or moved
 
 
-def _moved(now: int, before: int, least: int) -> bool:
+def _changed_enough(current: int, previous: int, min_delta: int) -> bool:
     """A number is worth telling again when it moved by more than a share of itself."""
-    return abs(now - before) > max(least, before * TOLD_SHARE)
+    return abs(current - previous) > max(min_delta, previous * REPORT_CHANGE_FRACTION)

@@ -4,41 +4,43 @@ Owns how a report is read, by the leader of group 0 only. Does not own when one 
 what else the node holds (holdings.py). Read next: ranges/placement/picture.py.
 """
 
-from node.config import CONTROL_GROUP
-from node.flow import HERE, Flow, Send, Sleep
+from node.config import PD_GROUP_ID
+from node.flow import LOCAL_NODE, Coro, Send, Sleep
 from node.messages import Done
-from ranges.placement.config import ASK_SECONDS, ORDER_SECONDS, RANGES_PER_REPORT_MAX
-from ranges.placement.known import Facts
-from ranges.placement.messages import PutDescriptors, PutNode, Report
-from ranges.placement.picture import Picture
-from ranges.placement.routes import Placed, Routes, least_next_replica
+from ranges.placement.config import COMMAND_TIMEOUT_SECONDS, POLL_SECONDS, RANGES_PER_HEARTBEAT_MAX
+from ranges.placement.known import RangeStats
+from ranges.placement.messages import NodeHeartbeat, PutDescriptors, PutNode
+from ranges.placement.picture import ClusterView
+from ranges.placement.routes import RangeEntry, RangeIndex, min_next_replica_id
 
 
-def news_of(routes: Routes, report: Report) -> PutDescriptors:
+def new_descriptors(range_index: RangeIndex, heartbeat: NodeHeartbeat) -> PutDescriptors:
     """What the catalog does not know yet: left and right of a split together, so that no key is without one."""
-    told = [Placed(each.descriptor, each.next_replica) for each in report.leading]
-    told += [Placed(each, least_next_replica(each)) for each in report.beside]
-    fresh = [placed for placed in told if routes.is_news(placed.descriptor)][:RANGES_PER_REPORT_MAX]
-    return PutDescriptors(tuple(placed.descriptor for placed in fresh), tuple(placed.next_replica for placed in fresh))
+    reported = [RangeEntry(each.descriptor, each.next_replica_id) for each in heartbeat.led_ranges]
+    reported += [RangeEntry(each, min_next_replica_id(each)) for each in heartbeat.split_siblings]
+    fresh = [entry for entry in reported if range_index.is_newer(entry.descriptor)][:RANGES_PER_HEARTBEAT_MAX]
+    return PutDescriptors(tuple(entry.descriptor for entry in fresh), tuple(entry.next_replica_id for entry in fresh))
 
 
-def propose(command: PutNode | PutDescriptors) -> Flow[None]:
+def propose_update(command: PutNode | PutDescriptors) -> Coro[None]:
     """Propose what a report tells anew; the report then begins again, and finds it known."""
-    reply = yield Send(HERE, CONTROL_GROUP, 0, command, ORDER_SECONDS)
+    reply = yield Send(LOCAL_NODE, PD_GROUP_ID, 0, command, COMMAND_TIMEOUT_SECONDS)
     if type(reply) is not Done:
-        yield Sleep(ASK_SECONDS)
+        yield Sleep(POLL_SECONDS)
 
 
-def take_report(report: Report, routes: Routes, picture: Picture, now: float) -> None:
+def record_range_stats(
+    heartbeat: NodeHeartbeat, range_index: RangeIndex, cluster_view: ClusterView, now: float
+) -> None:
     """Terms, sizes and loads of the groups that a node leads."""
-    for each in report.leading:
-        group = each.descriptor.group
-        placed = routes.of_group(group)
-        if placed is None:
+    for each in heartbeat.led_ranges:
+        group_id = each.descriptor.group_id
+        entry = range_index.get(group_id)
+        if entry is None:
             continue
-        span = each.descriptor.span_version
-        facts = Facts(each.term, report.node, each.size, each.load, span)
-        if span < placed.descriptor.span_version:
-            known = picture.facts(group)  # it was split since: size and load are those of both sides
-            facts = facts._replace(size=known.size, load=known.load)
-        picture.report(group, facts, picture.alone_since(group, facts, now))
+        range_version = each.descriptor.range_version
+        stats = RangeStats(each.term, heartbeat.node, each.size, each.load, range_version)
+        if range_version < entry.descriptor.range_version:
+            previous = cluster_view.stats(group_id)  # it was split since: size and load are those of both sides
+            stats = stats._replace(size=previous.size, load=previous.load)
+        cluster_view.update_stats(group_id, stats, cluster_view.idle_since(group_id, stats, now))

@@ -10,27 +10,27 @@ from dataclasses import dataclass, replace
 
 from sortedcontainers import SortedDict
 
-from node.shared import Shared
-from ranges.descriptor import Descriptor, Replica
+from node.shared import Interner
+from ranges.descriptor import RangeDescriptor, ReplicaDescriptor
 
 
 @dataclass(frozen=True, slots=True)
-class Placed:
+class RangeEntry:
     """A descriptor and the next free replica id of its group when it was current."""
 
-    descriptor: Descriptor
-    next_replica: int
+    descriptor: RangeDescriptor
+    next_replica_id: int
 
 
 @dataclass(frozen=True, slots=True)
-class Taken:
+class IndexUpdate:
     """What taking a descriptor did: rows by start key to remove, and rows to write."""
 
-    removed: tuple[Placed, ...]
-    written: tuple[Placed, ...]
+    removed: tuple[RangeEntry, ...]
+    written: tuple[RangeEntry, ...]
 
 
-class Routes:
+class RangeIndex:
     """Descriptors by start key and by group.
 
     1. They never overlap.
@@ -39,120 +39,120 @@ class Routes:
     """
 
     def __init__(self) -> None:
-        self._by_start: SortedDict[bytes, Placed] = SortedDict()
-        self._by_group: dict[int, Placed] = {}
-        self._shared = Shared[tuple[Replica, ...]]()
+        self._by_start: SortedDict[bytes, RangeEntry] = SortedDict()
+        self._by_group: dict[int, RangeEntry] = {}
+        self._interner = Interner[tuple[ReplicaDescriptor, ...]]()
 
     def __len__(self) -> int:
         return len(self._by_group)
 
-    def load(self, placed: Placed) -> None:
+    def load(self, entry: RangeEntry) -> None:
         """Take a row in as it is."""
-        replicas = self._shared.same(placed.descriptor.replicas)
-        start, end = self._borders(placed.descriptor)
-        placed = replace(placed, descriptor=placed.descriptor.but(start=start, end=end, replicas=replicas))
-        self._by_start[start] = placed
-        self._by_group[placed.descriptor.group] = placed
+        replicas = self._interner.intern(entry.descriptor.replicas)
+        start, end = self._intern_bounds(entry.descriptor)
+        entry = replace(entry, descriptor=entry.descriptor.replace(start=start, end=end, replicas=replicas))
+        self._by_start[start] = entry
+        self._by_group[entry.descriptor.group_id] = entry
 
-    def groups(self) -> list[int]:
+    def group_ids(self) -> list[int]:
         """Every group, by id."""
         return sorted(self._by_group)
 
-    def of_group(self, group: int) -> Placed | None:
+    def get(self, group_id: int) -> RangeEntry | None:
         """The group's descriptor, if there is one."""
-        return self._by_group.get(group)
+        return self._by_group.get(group_id)
 
-    def from_key(self, key: bytes) -> Iterator[Placed]:
+    def iter_from(self, key: bytes) -> Iterator[RangeEntry]:
         """The range that holds `key`, or the first one after it, and all that follow."""
         for start in self._by_start.irange(self._first_start(key)):
             yield self._by_start[start]
 
-    def lead_to(self, node: int) -> bool:
+    def has_replica_on(self, node: int) -> bool:
         """Whether a range has a replica on this node."""
-        return any(node == each.node for placed in self._by_group.values() for each in placed.descriptor.replicas)
+        return any(node == each.node for entry in self._by_group.values() for each in entry.descriptor.replicas)
 
-    def left_of(self, placed: Placed) -> Placed | None:
+    def left_neighbor(self, entry: RangeEntry) -> RangeEntry | None:
         """The range that ends where this one begins, if it is known."""
-        start = placed.descriptor.start
-        place = self._by_start.bisect_left(start)
-        found: Placed | None = self._by_start.peekitem(place - 1)[1] if place else None
+        start = entry.descriptor.start
+        index = self._by_start.bisect_left(start)
+        found: RangeEntry | None = self._by_start.peekitem(index - 1)[1] if index else None
         return found if found is not None and found.descriptor.end == start else None
 
-    def is_news(self, descriptor: Descriptor) -> bool:
+    def is_newer(self, descriptor: RangeDescriptor) -> bool:
         """Whether `take` would take it."""
-        return self._beaten(descriptor) is not None
+        return self._superseded_by(descriptor) is not None
 
-    def take(self, placed: Placed) -> Taken | None:
+    def update(self, entry: RangeEntry) -> IndexUpdate | None:
         """Take a descriptor if it is news. What it overlaps is older: clipped if it begins before, else dropped."""
-        descriptor = placed.descriptor
-        beaten = self._beaten(descriptor)
-        if beaten is None:
+        descriptor = entry.descriptor
+        superseded = self._superseded_by(descriptor)
+        if superseded is None:
             return None
-        known = self._by_group.get(descriptor.group)
-        removed = beaten
-        if known is not None:
-            removed = [known, *beaten]
-            placed = replace(placed, next_replica=max(known.next_replica, placed.next_replica))
+        existing = self._by_group.get(descriptor.group_id)
+        removed = superseded
+        if existing is not None:
+            removed = [existing, *superseded]
+            entry = replace(entry, next_replica_id=max(existing.next_replica_id, entry.next_replica_id))
         written = [
-            replace(older, descriptor=older.descriptor.but(end=descriptor.start))
-            for older in beaten
+            replace(older, descriptor=older.descriptor.replace(end=descriptor.start))
+            for older in superseded
             if older.descriptor.start < descriptor.start  # a split leaves the left side where it was
         ]
-        written.append(placed)
-        stay = {(each.descriptor.start, each.descriptor.group) for each in written}
+        written.append(entry)
+        stay = {(each.descriptor.start, each.descriptor.group_id) for each in written}
         for each in removed:
-            if (each.descriptor.start, each.descriptor.group) not in stay:  # else it is replaced where it is
+            if (each.descriptor.start, each.descriptor.group_id) not in stay:  # else it is replaced where it is
                 self._remove(each)
         for each in written:
             self.load(each)
-        return Taken(tuple(removed), tuple(written))
+        return IndexUpdate(tuple(removed), tuple(written))
 
     def check(self) -> None:
         """Assert the invariants."""
         end = b""
-        for start, placed in self._by_start.items():
-            assert start == placed.descriptor.start, "rows lie at their start key"
-            assert end <= start < placed.descriptor.end, "descriptors never overlap"
-            assert self._by_group[placed.descriptor.group] is placed, "a group has one descriptor"
-            end = placed.descriptor.end
+        for start, entry in self._by_start.items():
+            assert start == entry.descriptor.start, "rows lie at their start key"
+            assert end <= start < entry.descriptor.end, "descriptors never overlap"
+            assert self._by_group[entry.descriptor.group_id] is entry, "a group has one descriptor"
+            end = entry.descriptor.end
         assert len(self._by_start) == len(self._by_group), "both maps hold the same descriptors"
 
     def _first_start(self, key: bytes) -> bytes:
-        place = self._by_start.bisect_right(key)
-        if place:
-            start, placed = self._by_start.peekitem(place - 1)
-            if placed.descriptor.end > key:
+        index = self._by_start.bisect_right(key)
+        if index:
+            start, entry = self._by_start.peekitem(index - 1)
+            if entry.descriptor.end > key:
                 return bytes(start)
         return key
 
-    def _beaten(self, descriptor: Descriptor) -> list[Placed] | None:
+    def _superseded_by(self, descriptor: RangeDescriptor) -> list[RangeEntry] | None:
         """Those of other groups that share a key with a newer descriptor; None if it is not newer than all it meets."""
-        known = self._by_group.get(descriptor.group)
-        if known is not None and descriptor.epoch <= known.descriptor.epoch:
+        existing = self._by_group.get(descriptor.group_id)
+        if existing is not None and descriptor.epoch <= existing.descriptor.epoch:
             return None
         first = self._first_start(descriptor.start)
         starts = self._by_start.irange(first, descriptor.end, inclusive=(True, False))
-        beaten = [self._by_start[start] for start in starts if self._by_start[start] is not known]
-        if any(each.descriptor.span_version >= descriptor.span_version for each in beaten):
+        superseded = [self._by_start[start] for start in starts if self._by_start[start] is not existing]
+        if any(each.descriptor.range_version >= descriptor.range_version for each in superseded):
             return None
-        return beaten
+        return superseded
 
-    def _borders(self, descriptor: Descriptor) -> tuple[bytes, bytes]:
+    def _intern_bounds(self, descriptor: RangeDescriptor) -> tuple[bytes, bytes]:
         """Start and end, as the same objects that the neighbours hold: each key is in memory once."""
         start, end = descriptor.start, descriptor.end
-        place = self._by_start.bisect_left(start)
-        if place:
-            before = self._by_start.peekitem(place - 1)[1].descriptor.end
+        index = self._by_start.bisect_left(start)
+        if index:
+            before = self._by_start.peekitem(index - 1)[1].descriptor.end
             start = before if before == start else start
-        for after in self._by_start.keys()[place : place + 2]:  # the first may be this one, as it was
+        for after in self._by_start.keys()[index : index + 2]:  # the first may be this one, as it was
             end = after if after == end else end
         return start, end
 
-    def _remove(self, placed: Placed) -> None:
-        del self._by_start[placed.descriptor.start]
-        del self._by_group[placed.descriptor.group]
+    def _remove(self, entry: RangeEntry) -> None:
+        del self._by_start[entry.descriptor.start]
+        del self._by_group[entry.descriptor.group_id]
 
 
-def least_next_replica(descriptor: Descriptor) -> int:
+def min_next_replica_id(descriptor: RangeDescriptor) -> int:
     """The next free replica id, as far as a descriptor shows it."""
-    return max((each.replica for each in descriptor.replicas), default=0) + 1
+    return max((each.replica_id for each in descriptor.replicas), default=0) + 1

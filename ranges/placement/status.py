@@ -7,189 +7,213 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Set
 from itertools import chain, islice
 
-from node.config import CONTROL_GROUP
-from ranges.placement.cells import Cell
-from ranges.placement.config import REPORT_SECONDS, TARGET_SILENT_SECONDS
-from ranges.placement.draft import is_dead, wanted_voters
-from ranges.placement.leaving import LeftIs
+from node.config import PD_GROUP_ID
+from ranges.placement.cells import Placement
+from ranges.placement.config import NODE_HEARTBEAT_SECONDS, SUSPECT_SECONDS
+from ranges.placement.draft import desired_voter_count, is_dead
+from ranges.placement.leaving import DrainProgressResponse
 from ranges.placement.messages import (
+    ClusterStatusResponse,
+    GetRoutes,
+    ListNodesResponse,
     ListRanges,
-    Lookup,
-    NodesAre,
+    ListRangesResponse,
     NodeStatus,
-    RangesAre,
     RangeStatus,
-    RoutesAre,
-    StatusIs,
+    RoutesResponse,
 )
-from ranges.placement.moves import SplitBusy, SplitLarge
-from ranges.placement.picture import NodeView, Picture
-from ranges.placement.routes import Routes
-from ranges.placement.rows import Merge, NodeRow
+from ranges.placement.moves import SplitByLoad, SplitBySize
+from ranges.placement.picture import ClusterView, NodeView
+from ranges.placement.routes import RangeIndex
+from ranges.placement.rows import NodeRecord, PendingMerge
 
 
-def placements(picture: Picture) -> list[tuple[Cell, set[int]]]:
+def actual_placements(cluster_view: ClusterView) -> list[tuple[Placement, set[int]]]:
     """How groups are placed in truth, and which: an order that is under way has moved nothing yet."""
-    apart = {*picture.goals, *picture.quarantined}
-    found = [(cell, members - apart) for cell, members in picture.cells.items()]
-    found += [(truth, {group}) for group in sorted(apart) if (truth := picture.sound_cell(group)) is not None]
-    return [(cell, members) for cell, members in found if members]
+    apart = {*cluster_view.target_placements, *cluster_view.quarantined}
+    found = [(placement, members - apart) for placement, members in cluster_view.groups_by_placement.items()]
+    found += [
+        (actual, {group_id})
+        for group_id in sorted(apart)
+        if (actual := cluster_view.effective_placement(group_id)) is not None
+    ]
+    return [(placement, members) for placement, members in found if members]
 
 
-def nodes_are(picture: Picture, rows: Mapping[int, NodeRow]) -> NodesAre:
+def list_nodes(cluster_view: ClusterView, rows: Mapping[int, NodeRecord]) -> ListNodesResponse:
     """Every node, with what it holds and leads."""
     replicas: Counter[int] = Counter()
     leaders: Counter[int] = Counter()
-    for cell, members in placements(picture):
-        for node in cell.nodes:
+    for placement, members in actual_placements(cluster_view):
+        for node in placement.nodes:
             replicas[node] += len(members)
-        leaders[cell.leader] += len(members)
-    return NodesAre(
+        leaders[placement.set_leader] += len(members)
+    return ListNodesResponse(
         tuple(
             NodeStatus(
                 node,
                 row.address,
                 row.labels,
-                row.life,
+                row.incarnation,
                 row.state,
-                int(silence(picture.nodes[node]) * 1000),
-                is_dead(picture.nodes[node], picture),
+                int(effective_silence(cluster_view.nodes[node]) * 1000),
+                is_dead(cluster_view.nodes[node], cluster_view),
                 replicas[node],
                 leaders[node],
-                picture.nodes[node].short,
+                cluster_view.nodes[node].write_stall_reason,
             )
             for node, row in sorted(rows.items())
         )
     )
 
 
-def ranges_are(picture: Picture, routes: Routes, asked: ListRanges) -> RangesAre:
+def list_ranges(cluster_view: ClusterView, range_index: RangeIndex, request: ListRanges) -> ListRangesResponse:
     """Ranges in key order from a key on."""
     found: list[RangeStatus] = []
-    for placed in routes.from_key(asked.key):
-        descriptor = placed.descriptor
-        if len(found) == asked.count:
-            return RangesAre(tuple(found), descriptor.start)
-        facts = picture.facts(descriptor.group)
-        found.append(RangeStatus(descriptor, facts.leader, facts.size, facts.load))
-    return RangesAre(tuple(found), None)
+    for entry in range_index.iter_from(request.key):
+        descriptor = entry.descriptor
+        if len(found) == request.count:
+            return ListRangesResponse(tuple(found), descriptor.start)
+        stats = cluster_view.stats(descriptor.group_id)
+        found.append(RangeStatus(descriptor, stats.leader, stats.size, stats.load))
+    return ListRangesResponse(tuple(found), None)
 
 
-def left_on(picture: Picture, row: NodeRow | NodeView) -> LeftIs:
+def drain_progress(cluster_view: ClusterView, row: NodeRecord | NodeView) -> DrainProgressResponse:
     """What is on a node in truth: an order that is under way has moved nothing yet."""
     replicas = size = leaders = leaderless = 0
-    settled = [picture.cells[cell] - picture.goals.keys() for cell in picture.index.on.get(row.node, ())]
-    for group in chain(*settled, picture.goals):
-        truth = picture.cell(group)
-        if truth is None or row.node not in truth.nodes:
+    settled = [
+        cluster_view.groups_by_placement[placement] - cluster_view.target_placements.keys()
+        for placement in cluster_view.index.by_node.get(row.node, ())
+    ]
+    for group_id in chain(*settled, cluster_view.target_placements):
+        actual = cluster_view.placement(group_id)
+        if actual is None or row.node not in actual.nodes:
             continue
         replicas += 1
-        size += picture.facts(group).size
-        leaders += truth.leader == row.node
-        leaderless += truth.leader == 0
-    return LeftIs(row.state, replicas, size, leaders, leaderless)
+        size += cluster_view.stats(group_id).size
+        leaders += actual.set_leader == row.node
+        leaderless += actual.set_leader == 0
+    return DrainProgressResponse(row.state, replicas, size, leaders, leaderless)
 
 
-def alive_nodes(picture: Picture) -> set[int]:
+def alive_nodes(cluster_view: ClusterView) -> set[int]:
     """Who can be counted on: not who has been silent for some seconds."""
-    views = [view for view in picture.nodes.values() if view.state != "removed" and not is_dead(view, picture)]
-    return {view.node for view in views if silence(view) <= TARGET_SILENT_SECONDS}
+    views = [
+        view for view in cluster_view.nodes.values() if view.state != "removed" and not is_dead(view, cluster_view)
+    ]
+    return {view.node for view in views if effective_silence(view) <= SUSPECT_SECONDS}
 
 
-def silence(view: NodeView) -> float:
+def effective_silence(view: NodeView) -> float:
     """For how many seconds a node has been silent; without a link to it, for too long to count on it."""
-    return view.silent if view.linked else max(view.silent, TARGET_SILENT_SECONDS + REPORT_SECONDS)
+    return view.silent_seconds if view.connected else max(view.silent_seconds, SUSPECT_SECONDS + NODE_HEARTBEAT_SECONDS)
 
 
-def tolerance(cells: Iterable[Cell], alive: Set[int]) -> int:
+def spare_voters(placements: Iterable[Placement], alive: Set[int]) -> int:
     """How many of those alive may die, whichever they are, before a group stops; less than 0 if one has."""
-    return min((cell.spare(alive) for cell in cells), default=0)
+    return min((placement.spare_voters(alive) for placement in placements), default=0)
 
 
-def failures(picture: Picture) -> int:
+def fault_tolerance(cluster_view: ClusterView) -> int:
     """How many more nodes may die now, whichever they are, before some group stops."""
-    return max(0, tolerance((cell for cell, _ in placements(picture)), alive_nodes(picture)))
+    return max(
+        0, spare_voters((placement for placement, _ in actual_placements(cluster_view)), alive_nodes(cluster_view))
+    )
 
 
-def _failures_despite(picture: Picture, broken_links: Iterable[tuple[int, int]]) -> int:
+def _fault_tolerance_with_links(cluster_view: ClusterView, broken_links: Iterable[tuple[int, int]]) -> int:
     """Return `failures`, given that the two ends of a broken link may not both count towards a quorum."""
-    alive, cells = alive_nodes(picture), [cell for cell, _ in placements(picture)]
+    alive, placements = alive_nodes(cluster_view), [placement for placement, _ in actual_placements(cluster_view)]
     for one, other in broken_links:
-        if one in alive and any(one in cell.voters and other in cell.voters for cell in cells):
+        if one in alive and any(one in placement.voters and other in placement.voters for placement in placements):
             alive.discard(other)
-    return max(0, tolerance(cells, alive))
+    return max(0, spare_voters(placements, alive))
 
 
 def cluster_status(
-    picture: Picture, merges: Iterable[Merge], kept_seconds: float, broken_links: tuple[tuple[int, int], ...] = ()
-) -> StatusIs:
+    cluster_view: ClusterView,
+    merges: Iterable[PendingMerge],
+    retention_seconds: float,
+    broken_links: tuple[tuple[int, int], ...] = (),
+) -> ClusterStatusResponse:
     """Counts over all placements; `failures` is that of the weakest range.
 
     Who has been silent for some seconds cannot be counted on: people hear of it long before the policy replaces it.
     """
-    alive = alive_nodes(picture)
-    short = stopped = leaderless = 0
-    leaving = [picture.nodes[node] for node in sorted(picture.nodes) if picture.nodes[node].state == "leaving"]
-    for cell, members in placements(picture):
-        live = sum(node in alive for node in cell.voters)
-        wanted = wanted_voters(picture.rules.replicas, picture.members, len(cell.voters))
-        short += len(members) if live < wanted else 0
-        stopped += len(members) if cell.spare(alive) < 0 else 0
-        leaderless += _leaderless(cell, members, alive)
+    alive = alive_nodes(cluster_view)
+    under_replicated = unavailable = leaderless = 0
+    decommissioning = [
+        cluster_view.nodes[node] for node in sorted(cluster_view.nodes) if cluster_view.nodes[node].state == "leaving"
+    ]
+    for placement, members in actual_placements(cluster_view):
+        live = sum(node in alive for node in placement.voters)
+        wanted = desired_voter_count(cluster_view.settings.replicas, cluster_view.node_count, len(placement.voters))
+        under_replicated += len(members) if live < wanted else 0
+        unavailable += len(members) if placement.spare_voters(alive) < 0 else 0
+        leaderless += _count_leaderless(placement, members, alive)
     silent = tuple(
-        sorted(node for node, view in picture.nodes.items() if view.state != "removed" and node not in alive)
+        sorted(node for node, view in cluster_view.nodes.items() if view.state != "removed" and node not in alive)
     )
-    full = tuple(view.short for _, view in sorted(picture.nodes.items()) if view.short and view.node in alive)
-    damaged = picture.quarantined or picture.inconsistent
-    splits = [move for move in picture.moves.values() if isinstance(move, SplitLarge | SplitBusy)]
-    return StatusIs(
-        healthy=not (silent or full or short or stopped or leaderless or broken_links or damaged),
-        failures=_failures_despite(picture, broken_links),
+    full = tuple(
+        view.write_stall_reason
+        for _, view in sorted(cluster_view.nodes.items())
+        if view.write_stall_reason and view.node in alive
+    )
+    damaged = cluster_view.quarantined or cluster_view.inconsistent
+    splits = [
+        operator for operator in cluster_view.operators.values() if isinstance(operator, SplitBySize | SplitByLoad)
+    ]
+    return ClusterStatusResponse(
+        healthy=not (silent or full or under_replicated or unavailable or leaderless or broken_links or damaged),
+        fault_tolerance=_fault_tolerance_with_links(cluster_view, broken_links),
         nodes=len(alive) + len(silent),
-        ranges=len(picture) - 1,
-        silent=silent,
-        draining=tuple(sorted(node for node, view in picture.nodes.items() if view.state == "draining")),
-        leaving=tuple((view.node, left_on(picture, view).replicas) for view in leaving),
-        full=full,
-        short=short,
-        stopped=stopped,
+        ranges=len(cluster_view) - 1,
+        suspect_nodes=silent,
+        draining=tuple(sorted(node for node, view in cluster_view.nodes.items() if view.state == "draining")),
+        decommissioning=tuple((view.node, drain_progress(cluster_view, view).replicas) for view in decommissioning),
+        write_stall_reasons=full,
+        under_replicated=under_replicated,
+        unavailable=unavailable,
         leaderless=leaderless,
-        moving=len(picture.under_way),
-        splitting=tuple(sorted((move.group, isinstance(move, SplitBusy)) for move in splits)),
+        active_operators=len(cluster_view.operator_costs),
+        splitting=tuple(sorted((operator.group_id, isinstance(operator, SplitByLoad)) for operator in splits)),
         merging=tuple(sorted((merge.left, merge.right) for merge in merges)),
-        kept_seconds=kept_seconds,
-        rules=picture.rules,
-        quarantined=tuple(sorted((group, node) for group, nodes in picture.quarantined.items() for node in nodes)),
-        inconsistent=tuple(sorted(picture.inconsistent)),
+        retention_seconds=retention_seconds,
+        settings=cluster_view.settings,
+        quarantined=tuple(
+            sorted((group_id, node) for group_id, nodes in cluster_view.quarantined.items() for node in nodes)
+        ),
+        inconsistent=tuple(sorted(cluster_view.inconsistent)),
         broken_links=broken_links,
     )
 
 
-def _leaderless(cell: Cell, members: set[int], alive: set[int]) -> int:
+def _count_leaderless(placement: Placement, members: set[int], alive: set[int]) -> int:
     """Ranges whose leader is dead or unknown; group 0 leads, else nobody would ask."""
-    return 0 if cell.leader in alive else len(members - {CONTROL_GROUP})
+    return 0 if placement.set_leader in alive else len(members - {PD_GROUP_ID})
 
 
-def routes_are(
-    picture: Picture,
-    routes: Routes,
-    rows: Mapping[int, NodeRow],
-    message: Lookup,
-    control: tuple[tuple[int, str], ...],
-) -> RoutesAre:
+def lookup_routes(
+    cluster_view: ClusterView,
+    range_index: RangeIndex,
+    rows: Mapping[int, NodeRecord],
+    message: GetRoutes,
+    pd_nodes: tuple[tuple[int, str], ...],
+) -> RoutesResponse:
     """The ranges from a key on, with who leads them and where their nodes are."""
-    found = tuple(placed.descriptor for placed in islice(routes.from_key(message.key), message.count))
+    found = tuple(entry.descriptor for entry in islice(range_index.iter_from(message.key), message.count))
     nodes = sorted({replica.node for descriptor in found for replica in descriptor.replicas})
     addresses = tuple((node, rows[node].address) for node in nodes if node in rows)
-    leaders = tuple(picture.facts(each.group).leader for each in found)
-    return RoutesAre(found, addresses, leaders, control)
+    leaders = tuple(cluster_view.stats(each.group_id).leader for each in found)
+    return RoutesResponse(found, addresses, leaders, pd_nodes)
 
 
-def condition(node: NodeStatus) -> str:
+def format_node_state(node: NodeStatus) -> str:
     """A node's state for people: silent, dead or without room, too."""
     if node.state == "removed":
         return "removed"
-    if node.dead or node.silent_milliseconds > TARGET_SILENT_SECONDS * 1000:
+    if node.dead or node.silent_milliseconds > SUSPECT_SECONDS * 1000:
         silence = "dead" if node.dead else "silent"
         return silence if node.state == "up" else f"{node.state}, {silence}"
-    return f"{node.state}, no writes" if node.short else node.state
+    return f"{node.state}, no writes" if node.write_stall_reason else node.state

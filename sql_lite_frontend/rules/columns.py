@@ -8,41 +8,48 @@ from typing import Any
 
 from sql_lite_frontend import bound, plan
 from sql_lite_frontend.bound import Field
-from sql_lite_frontend.rules.walking import below
+from sql_lite_frontend.rules.walking import map_children
 
 
-def choose_columns(root: Any) -> Any:
+def prune_columns(root: Any) -> Any:
     """A scan takes only those columns out of a row that somebody above it needs."""
-    return _needing(root, dict.fromkeys(root.fields) if hasattr(root, "fields") else {})
+    return _prune(root, dict.fromkeys(root.fields) if hasattr(root, "fields") else {})
 
 
-def _needing(node: Any, needed: dict[Field, None]) -> Any:
+def _prune(node: Any, needed: dict[Field, None]) -> Any:
     match node:
         case plan.Scan():
             return replace(node, fields=tuple(each for each in node.fields if each in needed))
         case plan.Filter():
-            inner = needed | bound.fields(node.condition)
+            inner = needed | bound.referenced_fields(node.condition)
         case plan.Join():
-            inner = needed | bound.fields(node.condition, *node.left_keys, *node.right_keys)
-            made = below(node, lambda each: _needing(each, inner))
-            few = node.few and replace(node.few, fields=made.right.fields)  # its rows stand for those of that side
-            return replace(made, few=few, turned=node.turned and replace(node.turned, fields=made.left.fields))
+            inner = needed | bound.referenced_fields(node.condition, *node.left_keys, *node.right_keys)
+            made = map_children(node, lambda each: _prune(each, inner))
+            # its rows stand for those of that side
+            right_lookup = node.right_lookup and replace(node.right_lookup, fields=made.right.fields)
+            return replace(
+                made,
+                right_lookup=right_lookup,
+                left_lookup=node.left_lookup and replace(node.left_lookup, fields=made.left.fields),
+            )
         case plan.Project():
-            inner = bound.fields(*node.expressions)
-        case plan.Group():
-            inner = bound.fields(*node.keys, *(each.argument for each in node.aggregates))
-        case plan.Kept():
-            inner = needed | bound.fields(*node.keys)
+            inner = bound.referenced_fields(*node.expressions)
+        case plan.GroupBy():
+            inner = bound.referenced_fields(*node.keys, *(each.argument for each in node.aggregates))
+        case plan.Materialize():
+            inner = needed | bound.referenced_fields(*node.keys)
         case plan.Sort():
             inner = needed | dict.fromkeys(key.field for key in node.keys)
         case plan.Limit():
             inner = needed
         case plan.Apply():
-            outer = {each: None for each in needed if each is not node.answer} | bound.fields(*node.arguments)
-            query = _needing(node.query, dict.fromkeys(node.query.fields))
-            return replace(node, source=_needing(node.source, outer), query=query)
-        case plan.Combine():
-            return below(node, lambda each: _needing(each, dict.fromkeys(each.fields)))
+            outer = {each: None for each in needed if each is not node.result_field} | bound.referenced_fields(
+                *node.arguments
+            )
+            query = _prune(node.query, dict.fromkeys(node.query.fields))
+            return replace(node, source=_prune(node.source, outer), query=query)
+        case plan.SetOperation():
+            return map_children(node, lambda each: _prune(each, dict.fromkeys(each.fields)))
         case _:
             inner = dict.fromkeys(node.source.fields) if hasattr(node, "source") else {}
-    return below(node, lambda each: _needing(each, inner))
+    return map_children(node, lambda each: _prune(each, inner))

@@ -8,32 +8,32 @@ from dataclasses import replace
 from typing import Any
 
 from sql_lite_frontend import bound, plan
-from sql_lite_frontend.bound import Constant, Expression, Operation, join_and, parts_of_and
+from sql_lite_frontend.bound import Constant, Expression, Operation, conjoin, split_conjuncts
 from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.expressions import single
-from sql_lite_frontend.rules.projections import picked
-from sql_lite_frontend.rules.walking import is_of, upwards
+from sql_lite_frontend.expressions import compile_scalar
+from sql_lite_frontend.rules.projections import trivial_outputs
+from sql_lite_frontend.rules.walking import is_bound_by, transform_up
 
 
 def fold_constants(root: Any) -> Any:
     """Compute what depends on nothing. What would fail is left, to fail only if it is reached."""
-    return upwards(root, lambda node: _with_expressions(node, _fold))
+    return transform_up(root, lambda node: _map_expressions(node, _fold))
 
 
-def _with_expressions(node: Any, change: Callable[[Expression], Expression]) -> Any:
+def _map_expressions(node: Any, transform: Callable[[Expression], Expression]) -> Any:
     match node:
         case plan.Filter() | plan.Join() if node.condition is not None:
-            return replace(node, condition=change(node.condition))
+            return replace(node, condition=transform(node.condition))
         case plan.Project():
-            return replace(node, expressions=tuple(map(change, node.expressions)))
-        case plan.Listed():
-            return replace(node, rows=tuple(tuple(map(change, row)) for row in node.rows))
-        case plan.Group():
+            return replace(node, expressions=tuple(map(transform, node.expressions)))
+        case plan.Values():
+            return replace(node, rows=tuple(tuple(map(transform, row)) for row in node.rows))
+        case plan.GroupBy():
             aggregates = (
-                each if each.argument is None else replace(each, argument=change(each.argument))
+                each if each.argument is None else replace(each, argument=transform(each.argument))
                 for each in node.aggregates
             )
-            return replace(node, keys=tuple(map(change, node.keys)), aggregates=tuple(aggregates))
+            return replace(node, keys=tuple(map(transform, node.keys)), aggregates=tuple(aggregates))
     return node
 
 
@@ -44,7 +44,7 @@ def _fold(expression: Expression) -> Expression:
     if not all(isinstance(each, Constant) for each in made.arguments):
         return made
     try:
-        return Constant(single(made)(()), made.type)
+        return Constant(compile_scalar(made)(()), made.type)
     except SqlError:
         return made
 
@@ -54,77 +54,84 @@ def push_filters(root: Any) -> Any:
 
     Not to the right of an outer join from above: there it would hide that a left row has no partner.
     """
-    return upwards(root, _push_filter)
+    return transform_up(root, _push_filter)
 
 
 def _push_filter(node: Any) -> Any:
     if isinstance(node, plan.Filter):
-        return _push(node.source, parts_of_and(node.condition))
+        return _push(node.source, split_conjuncts(node.condition))
     if isinstance(node, plan.Join) and node.condition is not None:
-        left, right, rest = _sides(node, parts_of_and(node.condition))
+        left, right, rest = _partition_conjuncts(node, split_conjuncts(node.condition))
         if node.outer:
             left, rest = (), (*left, *rest)
-        return replace(node, left=_push(node.left, left), right=_push(node.right, right), condition=join_and(*rest))
+        return replace(node, left=_push(node.left, left), right=_push(node.right, right), condition=conjoin(*rest))
     return node
 
 
-def _sides(node: plan.Join, parts: Iterable[Expression]) -> tuple[Any, Any, Any]:
+def _partition_conjuncts(node: plan.Join, conjuncts: Iterable[Expression]) -> tuple[Any, Any, Any]:
     """Of these parts: those of the left side alone, of the right side alone, and the rest."""
     left: list[Expression] = []
     right: list[Expression] = []
     rest: list[Expression] = []
-    for part in parts:
-        if is_of(part, node.left):
-            left.append(part)
-        elif is_of(part, node.right):
-            right.append(part)
+    for conjunct in conjuncts:
+        if is_bound_by(conjunct, node.left):
+            left.append(conjunct)
+        elif is_bound_by(conjunct, node.right):
+            right.append(conjunct)
         else:
-            rest.append(part)
+            rest.append(conjunct)
     return tuple(left), tuple(right), tuple(rest)
 
 
-def _push(node: Any, parts: tuple[Expression, ...]) -> Any:
-    if not parts:
+def _push(node: Any, conjuncts: tuple[Expression, ...]) -> Any:
+    if not conjuncts:
         return node
     match node:
         case plan.Scan():
-            return replace(node, condition=join_and(node.condition, *parts))
+            return replace(node, condition=conjoin(node.condition, *conjuncts))
         case plan.Join():
-            left, right, rest = _sides(node, parts)
+            left, right, rest = _partition_conjuncts(node, conjuncts)
             if node.outer:
                 right, rest = (), (*right, *rest)
             made: Any = replace(node, left=_push(node.left, left), right=_push(node.right, right))
             if node.outer:
-                return plan.filtered(made, join_and(*rest))
-            return replace(made, condition=join_and(made.condition, *rest))
+                return plan.with_filter(made, conjoin(*rest))
+            return replace(made, condition=conjoin(made.condition, *rest))
         case plan.Filter():
-            return _push(node.source, (*parts_of_and(node.condition), *parts))
+            return _push(node.source, (*split_conjuncts(node.condition), *conjuncts))
         case plan.Distinct() | plan.Sort():
-            return replace(node, source=_push(node.source, parts))
+            return replace(node, source=_push(node.source, conjuncts))
         case plan.Project():
-            return _through(node, parts, picked(node))
-        case plan.Group() if node.keys:
-            return _through(node, parts, dict(zip(node.fields, node.keys, strict=False)))
+            return _push_through(node, conjuncts, trivial_outputs(node))
+        case plan.GroupBy() if node.keys:
+            return _push_through(node, conjuncts, dict(zip(node.fields, node.keys, strict=False)))
         case plan.Apply():
-            rest = tuple(part for part in parts if node.answer in bound.fields(part))
-            made = replace(node, source=_push(node.source, tuple(part for part in parts if part not in rest)))
-            return plan.filtered(made, join_and(*rest))
-        case plan.Combine():
-            left = _push(node.left, _renamed(parts, node.fields, node.left.fields))
-            if node.way != "union":  # less on the right is not needed, and its fields may be NULL where ours are not
+            rest = tuple(conjunct for conjunct in conjuncts if node.result_field in bound.referenced_fields(conjunct))
+            made = replace(
+                node, source=_push(node.source, tuple(conjunct for conjunct in conjuncts if conjunct not in rest))
+            )
+            return plan.with_filter(made, conjoin(*rest))
+        case plan.SetOperation():
+            left = _push(node.left, _remap_fields(conjuncts, node.fields, node.left.fields))
+            # less on the right is not needed, and its fields may be NULL where ours are not
+            if node.operator != "union":
                 return replace(node, left=left)
-            return replace(node, left=left, right=_push(node.right, _renamed(parts, node.fields, node.right.fields)))
-    return plan.filtered(node, join_and(*parts))
+            return replace(
+                node, left=left, right=_push(node.right, _remap_fields(conjuncts, node.fields, node.right.fields))
+            )
+    return plan.with_filter(node, conjoin(*conjuncts))
 
 
-def _renamed(parts: tuple[Expression, ...], fields: Any, others: Any) -> tuple[Expression, ...]:
-    known = dict(zip(fields, others, strict=True))
-    return tuple(bound.exchange(part, known.get) for part in parts)
+def _remap_fields(conjuncts: tuple[Expression, ...], fields: Any, targets: Any) -> tuple[Expression, ...]:
+    mapping = dict(zip(fields, targets, strict=True))
+    return tuple(bound.substitute(conjunct, mapping.get) for conjunct in conjuncts)
 
 
-def _through(node: Any, parts: tuple[Expression, ...], known: dict[Any, Expression]) -> Any:
+def _push_through(node: Any, conjuncts: tuple[Expression, ...], mapping: dict[Any, Expression]) -> Any:
     """Parts go through a projection where it only picks what they need, and through a group where they say of keys."""
-    below = tuple(part for part in parts if all(each in known for each in bound.fields(part)))
-    rest = tuple(part for part in parts if part not in below)
-    made = replace(node, source=_push(node.source, tuple(bound.exchange(each, known.get) for each in below)))
-    return plan.filtered(made, join_and(*rest))
+    pushable = tuple(
+        conjunct for conjunct in conjuncts if all(each in mapping for each in bound.referenced_fields(conjunct))
+    )
+    rest = tuple(conjunct for conjunct in conjuncts if conjunct not in pushable)
+    made = replace(node, source=_push(node.source, tuple(bound.substitute(each, mapping.get) for each in pushable)))
+    return plan.with_filter(made, conjoin(*rest))

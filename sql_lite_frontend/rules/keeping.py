@@ -8,73 +8,86 @@ from dataclasses import replace
 from typing import Any
 
 from sql_lite_frontend import bound, plan
-from sql_lite_frontend.bound import Expression, Parameter, join_and, parts_of_and
-from sql_lite_frontend.rules.walking import below, sides
+from sql_lite_frontend.bound import Expression, Parameter, conjoin, split_conjuncts
+from sql_lite_frontend.rules.walking import equality_operands, map_children
 
-Places = frozenset[int]  # of the parameters that a row around the subquery gives
+OuterParams = frozenset[int]  # of the parameters that a row around the subquery gives
 
 
-def keep_tables(root: Any) -> Any:
+def materialize_scans(root: Any) -> Any:
     """In a subquery for many rows, a scan whose span is the same for all of them keeps its rows.
 
     Where the rows around give the span, they are read by a key, and where there is one row around, they are read once.
     """
-    return _keeping(root, frozenset())
+    return _materialize(root, frozenset())
 
 
-def _keeping(node: Any, outside: Places) -> Any:
+def _materialize(node: Any, outer_params: OuterParams) -> Any:
     match node:
-        case plan.Scan() if outside and not node.point and not _needs(_bounds(node.span), outside):
-            return _kept(node, outside)
+        case plan.Scan() if (
+            outer_params and not node.is_point and not _is_correlated(_span_expressions(node.span), outer_params)
+        ):
+            return _materialize_scan(node, outer_params)
         case plan.Join() if node.lookup:
-            return replace(node, left=_keeping(node.left, outside))
+            return replace(node, left=_materialize(node.left, outer_params))
         case plan.Apply():
-            source = _keeping(node.source, outside)
-            once = not outside and _is_one_row(source)  # one row here is another one for each row further out
-            inside = outside if once else outside | frozenset(node.places)
-            return replace(node, source=source, query=_keeping(node.query, inside))
-    return below(node, lambda each: _keeping(each, outside))
+            source = _materialize(node.source, outer_params)
+            once = not outer_params and _is_one_row(source)  # one row here is another one for each row further out
+            inner_params = outer_params if once else outer_params | frozenset(node.positions)
+            return replace(node, source=source, query=_materialize(node.query, inner_params))
+    return map_children(node, lambda each: _materialize(each, outer_params))
 
 
-def _kept(scan: plan.Scan, outside: Places) -> Any:
-    same: list[Expression] = []
+def _materialize_scan(scan: plan.Scan, outer_params: OuterParams) -> Any:
+    uncorrelated: list[Expression] = []
     pairs: list[tuple[Expression, Expression]] = []
-    rest: list[Expression] = []
-    for part in parts_of_and(scan.condition):
-        pair = _pair(part, outside)
-        if not _needs((part,), outside):
-            same.append(part)
+    residual: list[Expression] = []
+    for part in split_conjuncts(scan.condition):
+        pair = _correlated_equality(part, outer_params)
+        if not _is_correlated((part,), outer_params):
+            uncorrelated.append(part)
         elif pair is not None:
             pairs.append(pair)
         else:
-            rest.append(part)
+            residual.append(part)
     keys, values = (tuple(each) for each in zip(*pairs, strict=True)) if pairs else ((), ())
-    said = join_and(*(part for part in parts_of_and(scan.said) if not _needs((part,), outside)))
-    kept = plan.Kept(replace(scan, condition=join_and(*same), said=said), keys, values, scan.condition)
-    return plan.filtered(kept, join_and(*rest))
+    original_condition = conjoin(
+        *(part for part in split_conjuncts(scan.original_condition) if not _is_correlated((part,), outer_params))
+    )
+    materialized = plan.Materialize(
+        replace(scan, condition=conjoin(*uncorrelated), original_condition=original_condition),
+        keys,
+        values,
+        scan.condition,
+    )
+    return plan.with_filter(materialized, conjoin(*residual))
 
 
-def _pair(part: Expression, outside: Places) -> tuple[Expression, Expression] | None:
+def _correlated_equality(part: Expression, outer_params: OuterParams) -> tuple[Expression, Expression] | None:
     """Of `key = value`: the key is the table's alone, the value has nothing of it."""
-    for key, value in sides(part):
-        if bound.fields(key) and not _needs((key,), outside) and not bound.fields(value):
+    for key, value in equality_operands(part):
+        if (
+            bound.referenced_fields(key)
+            and not _is_correlated((key,), outer_params)
+            and not bound.referenced_fields(value)
+        ):
             return key, value
     return None
 
 
-def _bounds(span: plan.Span) -> Iterable[Expression]:
+def _span_expressions(span: plan.Span) -> Iterable[Expression]:
     ends = (each.value for each in (span.low, span.high) if each is not None)
     return (*(value for values in span.equal for value in values), *ends)
 
 
-def _needs(expressions: Iterable[Expression], outside: Places) -> bool:
+def _is_correlated(expressions: Iterable[Expression], outer_params: OuterParams) -> bool:
     parts = (part for each in expressions for part in bound.walk(each))
-    return any(isinstance(part, Parameter) and part.place in outside for part in parts)
+    return any(isinstance(part, Parameter) and part.position in outer_params for part in parts)
 
 
 def _is_one_row(node: Any) -> bool:
     while isinstance(node, plan.Filter | plan.Project | plan.Apply):
         node = node.source
     if isinstance(node, plan.Scan):
-        return node.point and node.span.single
-    return isinstance(node, plan.Listed) and len(node.rows) == 1
+        return node.is_point and node.span.is_single
+    return isinstance(node, plan.Values) and len(node.rows) == 1

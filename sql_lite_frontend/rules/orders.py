@@ -7,113 +7,127 @@ from dataclasses import replace
 from typing import Any
 
 from sql_lite_frontend import plan
-from sql_lite_frontend.bound import Constant, Expression, Field, Operation, Parameter, join_and
-from sql_lite_frontend.rules.walking import upwards
+from sql_lite_frontend.bound import Constant, Expression, Field, Operation, Parameter, conjoin
+from sql_lite_frontend.rules.walking import transform_up
 from sql_lite_frontend.types import Type
 
-ENDS = 2  # of a key
+FILTERED_MIN_MAX_LIMIT = 2  # of a key
 
 
-def find_extremes(root: Any) -> Any:
+def optimize_min_max(root: Any) -> Any:
     """MIN or MAX of the first column of a key is that of the first row, from one end or the other.
 
     Of several such, each is that of its own first row: they are aggregates of these few.
     """
-    return upwards(root, lambda node: _extremes(node) if isinstance(node, plan.Group) else node)
+    return transform_up(root, lambda node: _rewrite_min_max(node) if isinstance(node, plan.GroupBy) else node)
 
 
-def _extremes(group: plan.Group) -> plan.Group:
+def _rewrite_min_max(group: plan.GroupBy) -> plan.GroupBy:
     scan, aggregates = group.source, group.aggregates
     if group.keys or not aggregates or not isinstance(scan, plan.Scan):
         return group
-    if scan.condition is not None and len(aggregates) > ENDS:  # each may read all, if the condition never holds
+    # each may read all, if the condition never holds
+    if scan.condition is not None and len(aggregates) > FILTERED_MIN_MAX_LIMIT:
         return group
     some = [each.argument for each in aggregates if each.name in ("min", "max")]
-    fields = [each for each in some if isinstance(each, Field) and _begins_a_key(each, scan)]
+    fields = [each for each in some if isinstance(each, Field) and _is_leading_key_column(each, scan)]
     if len(fields) < len(aggregates):
         return group
-    own = tuple(replace(each, nullable=True) for each in fields)
-    source, *others = (_first(scan, fields[at], aggregates[at].name == "max", own, at) for at in range(len(own)))
+    output_fields = tuple(replace(each, nullable=True) for each in fields)
+    source, *others = (
+        _first_row_plan(scan, fields[i], aggregates[i].name == "max", output_fields, i)
+        for i in range(len(output_fields))
+    )
     for other in others:
-        source = plan.Combine("union", True, source, other, own)
-    changed = tuple(replace(each, argument=field) for each, field in zip(aggregates, own, strict=True))
+        source = plan.SetOperation("union", True, source, other, output_fields)
+    changed = tuple(replace(each, argument=field) for each, field in zip(aggregates, output_fields, strict=True))
     return replace(group, source=source, aggregates=changed)
 
 
-def _begins_a_key(field: Field, scan: plan.Scan) -> bool:
+def _is_leading_key_column(field: Field, scan: plan.Scan) -> bool:
     """Is it the first column of the primary key, or of an index where all rows count?"""
-    indexes = scan.table.readable if scan.condition is None else (scan.table.primary,)
-    return any(each.columns[0] == field.place for each in indexes)
+    indexes = scan.table.readable_indexes if scan.condition is None else (scan.table.primary_index,)
+    return any(each.columns[0] == field.position for each in indexes)
 
 
-def _first(scan: plan.Scan, field: Field, descending: bool, own: tuple[Field, ...], place: int) -> Any:
+def _first_row_plan(
+    scan: plan.Scan, field: Field, descending: bool, output_fields: tuple[Field, ...], position: int
+) -> Any:
     """The first row by a field, which stands in this place; in the others there is NULL."""
     if field.nullable and not descending:  # NULL comes first
-        there = Operation("not", (Operation("is_null", (field,), Type.BOOLEAN, False),), Type.BOOLEAN, False)
-        scan = replace(scan, condition=join_and(scan.condition, there))
-    values = tuple(field if each == place else Constant(None, one.type) for each, one in enumerate(own))
-    rows = plan.Sort(plan.Project(scan, values, own), (plan.Key(own[place], descending, not descending),))
+        not_null = Operation("not", (Operation("is_null", (field,), Type.BOOLEAN, False),), Type.BOOLEAN, False)
+        scan = replace(scan, condition=conjoin(scan.condition, not_null))
+    values = tuple(field if each == position else Constant(None, one.type) for each, one in enumerate(output_fields))
+    rows = plan.Sort(
+        plan.Project(scan, values, output_fields), (plan.SortKey(output_fields[position], descending, not descending),)
+    )
     return plan.Limit(rows, Constant(1, Type.INTEGER), None)
 
 
-def drop_sorts(root: Any) -> Any:
+def eliminate_sorts(root: Any) -> Any:
     """Rows that come in the wanted order from a scan, forwards or backwards, are not sorted again."""
-    return upwards(root, lambda node: _sorted(node) if isinstance(node, plan.Sort) else node)
+    return transform_up(root, lambda node: _eliminate_sort(node) if isinstance(node, plan.Sort) else node)
 
 
-def _sorted(sort: plan.Sort) -> Any:
+def _eliminate_sort(sort: plan.Sort) -> Any:
     source = sort.source
     if not isinstance(source, plan.Project) or not isinstance(source.source, plan.Scan):
         return sort
     scan = source.source
-    if scan.point and scan.span.single:
+    if scan.is_point and scan.span.is_single:
         return source
-    reverse = sorted_by(scan, wanted_of(sort, source))
+    reverse = scan_direction(scan, required_ordering(sort, source))
     return sort if reverse is None else replace(source, source=replace(scan, reverse=reverse))
 
 
-Wanted = tuple[tuple[Expression, plan.Key], ...]
+Ordering = tuple[tuple[Expression, plan.SortKey], ...]
 
 
-def wanted_of(sort: plan.Sort, project: plan.Project) -> Wanted:
+def required_ordering(sort: plan.Sort, project: plan.Project) -> Ordering:
     """What a sort sorts by, as expressions over what is under the projection."""
     values = dict(zip(project.fields, project.expressions, strict=True))
     return tuple((values[key.field], key) for key in sort.keys)
 
 
-def sorted_by(scan: plan.Scan, wanted: Wanted) -> bool | None:
+def scan_direction(scan: plan.Scan, ordering: Ordering) -> bool | None:
     """Must the scan go backwards to bring rows in this order? None: it cannot. A column with one value is in order."""
-    fixed = {place for place, values in zip(scan.index.entry, scan.span.equal, strict=False) if plan.is_single(values)}
-    places = [place for place in scan.index.entry if place not in fixed]
-    left = [(each, key) for each, key in wanted if not any(each is scan.fields[place] for place in fixed)]
-    if len(left) > len(places) or len({key.descending for _, key in left}) > 1:
+    fixed = {
+        position
+        for position, values in zip(scan.index.entry_columns, scan.span.equal, strict=False)
+        if plan.is_single(values)
+    }
+    positions = [position for position in scan.index.entry_columns if position not in fixed]
+    left = [(each, key) for each, key in ordering if not any(each is scan.fields[position] for position in fixed)]
+    if len(left) > len(positions) or len({key.descending for _, key in left}) > 1:
         return None
-    for (each, key), place in zip(left, places, strict=False):
-        if each is not scan.fields[place] or (each.nullable and key.nulls_first is key.descending):
+    for (each, key), position in zip(left, positions, strict=False):
+        if each is not scan.fields[position] or (each.nullable and key.nulls_first is key.descending):
             return None
     return bool(left) and left[0][1].descending
 
 
 def push_limits(root: Any) -> Any:
     """A limit tells a sort to keep no more rows than that, and a scan to read no more at once."""
-    return upwards(root, lambda node: _limit(node) if isinstance(node, plan.Limit) else node)
+    return transform_up(root, lambda node: _push_limit(node) if isinstance(node, plan.Limit) else node)
 
 
-def _limit(node: plan.Limit) -> Any:
+def _push_limit(node: plan.Limit) -> Any:
     if node.limit is None or node.limit.nullable:
         return node
-    few = node.limit
+    limit_hint = node.limit
     if node.offset is not None:
         if node.offset.nullable or not isinstance(node.offset, Constant | Parameter):
             return node
-        few = Operation("+", (few, node.offset), Type.INTEGER, False, lambda limit, offset: limit + max(0, offset))
-    return replace(node, source=_few(node.source, few))
+        limit_hint = Operation(
+            "+", (limit_hint, node.offset), Type.INTEGER, False, lambda limit, offset: limit + max(0, offset)
+        )
+    return replace(node, source=_set_limit_hint(node.source, limit_hint))
 
 
-def _few(node: Any, few: Expression) -> Any:
+def _set_limit_hint(node: Any, limit_hint: Expression) -> Any:
     match node:
         case plan.Sort() | plan.Scan():
-            return replace(node, few=few)
+            return replace(node, limit_hint=limit_hint)
         case plan.Project() | plan.Apply():
-            return replace(node, source=_few(node.source, few))
+            return replace(node, source=_set_limit_hint(node.source, limit_hint))
     return node

@@ -8,26 +8,28 @@ from typing import Any
 
 from sql_lite_frontend import bound, plan
 from sql_lite_frontend.bound import Constant, Expression, Field, Parameter
-from sql_lite_frontend.rules.walking import upwards
+from sql_lite_frontend.rules.walking import transform_up
 
 
 def merge_projections(root: Any) -> Any:
     """What a query of FROM picks is picked by the query around it; so rules see the scan."""
-    return upwards(root, _merge)
+    return transform_up(root, _merge)
 
 
 def _merge(node: Any) -> Any:
     if not isinstance(node, plan.Project) or not isinstance(node.source, plan.Project):
         return node
-    known = picked(node.source)
-    if len(known) < len(node.source.fields):
+    mapping = trivial_outputs(node.source)
+    if len(mapping) < len(node.source.fields):
         return node
     return replace(
-        node, source=node.source.source, expressions=tuple(bound.exchange(each, known.get) for each in node.expressions)
+        node,
+        source=node.source.source,
+        expressions=tuple(bound.substitute(each, mapping.get) for each in node.expressions),
     )
 
 
-def picked(node: plan.Project) -> dict[Expression, Expression]:
+def trivial_outputs(node: plan.Project) -> dict[Expression, Expression]:
     """Of a projection's fields those that stand for what costs nothing to have twice."""
     return {
         field: each

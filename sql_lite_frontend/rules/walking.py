@@ -13,23 +13,27 @@ from sql_lite_frontend.bound import Expression, Operation
 Rule = Callable[[Any], Any]
 
 
-def upwards(node: Any, change: Rule) -> Any:
+def transform_up(node: Any, rule: Rule) -> Any:
     """The plan, with `change` applied to every node, sources first."""
-    return change(below(node, lambda each: upwards(each, change)))
+    return rule(map_children(node, lambda each: transform_up(each, rule)))
 
 
-def below(node: Any, change: Rule) -> Any:
+def map_children(node: Any, rule: Rule) -> Any:
     """The node, with its sources changed."""
-    news = {name: change(getattr(node, name)) for name in plan.SOURCES if hasattr(node, name)}
-    return replace(node, **news) if news else node
+    children = {name: rule(getattr(node, name)) for name in plan.CHILD_ATTRIBUTES if hasattr(node, name)}
+    return replace(node, **children) if children else node
 
 
-def is_of(expression: Expression, node: Any) -> bool:
+def is_bound_by(expression: Expression, node: Any) -> bool:
     """Does it need fields of this node, and no others?"""
-    used = bound.fields(expression)
+    used = bound.referenced_fields(expression)
     return bool(used) and all(each in node.fields for each in used)
 
 
-def sides(part: Expression) -> tuple[Any, ...]:
+def equality_operands(conjunct: Expression) -> tuple[Any, ...]:
     """The pair of `one = other`, in both orders, as either may be written first; nothing of another expression."""
-    return (part.arguments, part.arguments[::-1]) if isinstance(part, Operation) and part.name == "=" else ()
+    return (
+        (conjunct.arguments, conjunct.arguments[::-1])
+        if isinstance(conjunct, Operation) and conjunct.name == "="
+        else ()
+    )

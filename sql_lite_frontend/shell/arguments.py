@@ -7,13 +7,13 @@ import re
 
 from sql_lite_frontend.shell.complaints import ShellError
 
-WORD = re.compile(r"""'((?:[^']|'')*)'(?!\S)|"((?:[^"]|"")*)"(?!\S)|(\S+)""")
-NAME = re.compile(r'\s*(?:"((?:[^"]|"")+)"|([^\W\d]\w*))\s*')
+WORD_PATTERN = re.compile(r"""'((?:[^']|'')*)'(?!\S)|"((?:[^"]|"")*)"(?!\S)|(\S+)""")
+NAME_PATTERN = re.compile(r'\s*(?:"((?:[^"]|"")+)"|([^\W\d]\w*))\s*')
 
 
-def word(text: str) -> tuple[str, str]:
+def split_word(text: str) -> tuple[str, str]:
     """The first word, which may stand in quotes, and what follows it; nothing of nothing."""
-    match = WORD.match(text)
+    match = WORD_PATTERN.match(text)
     if match is None:
         return "", ""
     if match[1] is not None:
@@ -25,19 +25,19 @@ def word(text: str) -> tuple[str, str]:
     return found, text[match.end() :].strip()
 
 
-def name(text: str) -> str:
+def parse_name(text: str) -> str:
     """A name as SQL reads it. Raises ShellError."""
-    match = NAME.fullmatch(text)
+    match = NAME_PATTERN.fullmatch(text)
     if match is None:
         raise ShellError(f"{text.strip()[:80]} is no name", 'a name with other signs than letters stands in "quotes"')
     return match[1].replace('""', '"') if match[1] is not None else match[2].lower()
 
 
-def quoted(text: str) -> str:
+def quote_name(text: str) -> str:
     """A name as a statement may hold it."""
     return '"' + text.replace('"', '""') + '"'
 
 
-def names(text: str) -> list[str]:
+def parse_names(text: str) -> list[str]:
     """Names with commas between them. Raises ShellError."""
-    return [name(each) for each in text.split(",")]
+    return [parse_name(each) for each in text.split(",")]

@@ -17,116 +17,116 @@ from functools import partial
 from types import FrameType
 from typing import Any, Protocol, TypeVar
 
-from node.flow import Flow
+from node.flow import Coro
 from sql_lite_frontend.errors import SqlError
-from txn.database import Database
+from txn.database import KvDatabase
 
 T = TypeVar("T")
-FLOORS = ("argosy", "sql_lite_frontend", "txn", "ranges", "node")
-PATIENT = b"\nThe commit is under way and will be known in some seconds; Ctrl-C again gives it up.\n"
-SURE = 3  # interrupts, until one is raised wherever it comes
+LAYERS = ("argosy", "sql_lite_frontend", "txn", "ranges", "node")
+COMMIT_IN_PROGRESS_MESSAGE = b"\nThe commit is under way and will be known in some seconds; Ctrl-C again gives it up.\n"
+FORCE_INTERRUPT_COUNT = 3  # interrupts, until one is raised wherever it comes
 
 
 class Runner(Protocol):
     """Carries flows to their end in the calling thread."""
 
-    def run(self, flow: Flow[T]) -> T:
+    def run(self, coroutine: Coro[T]) -> T:
         """The flow's result, or its exception."""
         ...
 
 
-class Cancelling:
+class Canceller:
     """Runs flows that Ctrl-C ends.
 
     1. `asked` counts the interrupts since the outermost block of `listening` began; outside of it nothing is caught.
     2. `_committing`: this flow has waited for a commit. What it computes behind that is not given up: it has happened.
     """
 
-    def __init__(self, runner: Runner, database: Database) -> None:
+    def __init__(self, runner: Runner, database: KvDatabase) -> None:
         self._runner = runner
         self._database = database  # whose commits are looked for
-        self._runs = False
-        self._listens = False
+        self._running = False
+        self._installed = False
         self._committing = False
-        self.asked = 0
+        self.interrupts = 0
 
     @contextmanager
-    def listening(self) -> Iterator[None]:
+    def catch_interrupts(self) -> Iterator[None]:
         """In this block Ctrl-C is for the flows; in other threads than the main one it comes to nobody."""
-        if self._listens or threading.current_thread() is not threading.main_thread():
+        if self._installed or threading.current_thread() is not threading.main_thread():
             yield
             return
-        self.asked, self._listens = 0, True
+        self.interrupts, self._installed = 0, True
         # A partial is called where the interrupt comes, and so ends what computes (node/drivers/interrupts.py).
-        before = signal.signal(signal.SIGINT, partial(self._on_interrupt))
+        previous_handler = signal.signal(signal.SIGINT, partial(self._on_interrupt))
         try:
             yield
         finally:
-            signal.signal(signal.SIGINT, before)
-            self._listens = False
+            signal.signal(signal.SIGINT, previous_handler)
+            self._installed = False
 
-    def run(self, flow: Flow[T]) -> T:
+    def run(self, coroutine: Coro[T]) -> T:
         """The flow's result. Raises 57014 if it was cancelled, 40003 if that was in the middle of a commit."""
-        return self._runner.run(self._watched(flow))
+        return self._runner.run(self._cancellable(coroutine))
 
-    def look(self) -> None:
+    def raise_if_cancelled(self) -> None:
         """Raises 57014 if Ctrl-C was pressed: for work between flows."""
-        if self.asked:
-            raise cancelled()
+        if self.interrupts:
+            raise cancelled_error()
 
-    def _watched(self, flow: Flow[T]) -> Flow[T]:
+    def _cancellable(self, coroutine: Coro[T]) -> Coro[T]:
         reply: Any = None
         error: BaseException | None = None
-        self._runs, self._committing = True, False
+        self._running, self._committing = True, False
         try:
             while True:
-                self._look()
+                self._check_interrupts()
                 try:
-                    wish = flow.send(reply) if error is None else flow.throw(error)
+                    instruction = coroutine.send(reply) if error is None else coroutine.throw(error)
                 except StopIteration as end:
                     result: T = end.value
                     return result
                 reply = error = None
-                self._committing = self._committing or self._database.commits
+                self._committing = self._committing or self._database.is_committing
                 try:
-                    reply = yield wish
+                    reply = yield instruction
                 except Exception as raised:
                     error = raised
         finally:
-            self._runs = False
-            flow.close()
+            self._running = False
+            coroutine.close()
 
-    def _look(self) -> None:
-        if not self.asked:
+    def _check_interrupts(self) -> None:
+        if not self.interrupts:
             return
-        if not self._database.commits:
-            raise cancelled()
-        if self.asked > 1:
+        if not self._database.is_committing:
+            raise cancelled_error()
+        if self.interrupts > 1:
             raise SqlError("40003", "given up in the middle of its commit", hint="look before you try again")
 
     def _on_interrupt(self, _: int, frame: FrameType | None) -> None:
-        self.asked += 1
-        if not self._runs:
+        self.interrupts += 1
+        if not self._running:
             return
-        if self.asked >= SURE:
+        if self.interrupts >= FORCE_INTERRUPT_COUNT:
             raise KeyboardInterrupt
-        if self._database.commits:
-            if self.asked == 1:
-                os.write(sys.__stderr__.fileno() if sys.__stderr__ else 2, PATIENT)
-        elif not self._committing and _computes(frame):
-            raise cancelled()
+        if self._database.is_committing:
+            if self.interrupts == 1:
+                os.write(sys.__stderr__.fileno() if sys.__stderr__ else 2, COMMIT_IN_PROGRESS_MESSAGE)
+        elif not self._committing and _is_in_sql_code(frame):
+            raise cancelled_error()
 
 
-def cancelled() -> SqlError:
+def cancelled_error() -> SqlError:
     """What a statement fails with that was given up."""
     return SqlError("57014", "cancelled, as you asked")
 
 
-def _computes(frame: FrameType | None) -> bool:
+def _is_in_sql_code(frame: FrameType | None) -> bool:
     """Is this within code of SQL, and in nothing that it calls in the floors below?"""
     while frame is not None:
-        floor = str(frame.f_globals.get("__name__", "")).split(".")[0]
-        if floor in FLOORS:
-            return floor == "sql_lite_frontend" and frame.f_code is not Cancelling._watched.__code__
+        layer = str(frame.f_globals.get("__name__", "")).split(".")[0]
+        if layer in LAYERS:
+            return layer == "sql_lite_frontend" and frame.f_code is not Canceller._cancellable.__code__
         frame = frame.f_back
     return False

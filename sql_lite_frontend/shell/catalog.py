@@ -7,26 +7,26 @@ Owns a copy of all descriptors, fetched anew when the catalog's version is anoth
 from collections.abc import Callable
 from typing import Any
 
-from node.flow import Flow
-from ranges.keys import SQL
+from node.flow import Coro
+from ranges.keys import SQL_SPACE
 from sql_lite_frontend.keys import VERSION_KEY
 from sql_lite_frontend.schema import Table, all_tables
-from sql_lite_frontend.session import Engine
-from txn.database import Database
+from sql_lite_frontend.session import SqlEngine
+from txn.database import KvDatabase
 from txn.errors import ArgosyError
-from txn.transaction import Transaction
+from txn.transaction import KvTransaction
 
-PATIENCE_SECONDS = 1.0  # for what only helps to type
+REFRESH_TIMEOUT_SECONDS = 1.0  # for what only helps to type
 
 
-class Catalog:
+class CatalogCache:
     """All tables by name.
 
     1. `version` is that of `tables`; a version is never written twice, so the same version is the same catalog.
     """
 
-    def __init__(self, engine: Engine, run: Callable[[Flow[Any]], Any]) -> None:
-        self._database = Database(engine.database.router, SQL, PATIENCE_SECONDS)
+    def __init__(self, engine: SqlEngine, run: Callable[[Coro[Any]], Any]) -> None:
+        self._database = KvDatabase(engine.database.router, SQL_SPACE, REFRESH_TIMEOUT_SECONDS)
         self._engine = engine
         self._run = run
         self._version: bytes | None = b"unknown"
@@ -35,16 +35,16 @@ class Catalog:
     def refresh(self) -> None:
         """Look for a new version; whoever types is not kept waiting for long where nobody answers."""
         try:
-            self._run(self._look(self._database.begin()))
+            self._run(self._reload(self._database.begin()))
         except ArgosyError:
             pass
 
-    def now(self, transaction: Transaction | None) -> dict[str, Table]:
+    def current_tables(self, transaction: KvTransaction | None) -> dict[str, Table]:
         """The tables, surely as they are, or as an open transaction sees them. Raises ArgosyError."""
-        self._run(self._look(transaction or self._engine.database.begin()))
+        self._run(self._reload(transaction or self._engine.database.begin()))
         return self.tables
 
-    def _look(self, transaction: Transaction) -> Flow[None]:
+    def _reload(self, transaction: KvTransaction) -> Coro[None]:
         version = yield from transaction.get(VERSION_KEY)
         if version != self._version:
             tables = yield from all_tables(transaction)

@@ -13,16 +13,16 @@ from textwrap import wrap
 from typing import TYPE_CHECKING
 
 from sql_lite_frontend.shell import describing, exporting, importing, script
-from sql_lite_frontend.shell.arguments import word
+from sql_lite_frontend.shell.arguments import split_word
 from sql_lite_frontend.shell.complaints import ShellError
-from sql_lite_frontend.shell.forms import FORMS
+from sql_lite_frontend.shell.forms import FORMATTERS
 
 if TYPE_CHECKING:
     from sql_lite_frontend.shell.shell import Shell
 
-SCRIPTS_DEEP = 8  # files that are carried out within each other
+SCRIPT_DEPTH_MAX = 8  # files that are carried out within each other
 USAGE_WIDTH = 42
-ELSEWHERE = {
+FOREIGN_COMMANDS = {
     ".tables": "\\dt",
     ".indexes": "\\di",
     ".schema": "\\d TABLE",
@@ -36,37 +36,37 @@ ELSEWHERE = {
     "\\d+": "\\d",
     "\\l": "\\dt",
 }  # what other shells call it -> what it is here
-SWITCHES = {"": None, "on": True, "off": False}
+TOGGLE_VALUES = {"": None, "on": True, "off": False}
 
 
 @dataclass(frozen=True, slots=True)
-class Command:
+class MetaCommand:
     """A command: what may follow its name, what it does in a line, and how."""
 
     usage: str
     help: str
-    carry_out: "Callable[[Shell, str], None]"
+    handler: "Callable[[Shell, str], None]"
 
 
-def carry_out(shell: "Shell", line: str) -> None:
+def run_command(shell: "Shell", line: str) -> None:
     """Carry one out. Raises ShellError, ArgosyError or OSError."""
     name, _, rest = line.rstrip("; \t").partition(" ")
-    found = COMMANDS.get(name)
-    if found is None:
-        raise ShellError(f"there is no command {name}", _meant(name))
-    if not found.usage and rest.strip():
+    command = COMMANDS.get(name)
+    if command is None:
+        raise ShellError(f"there is no command {name}", _suggest_command(name))
+    if not command.usage and rest.strip():
         raise ShellError(f"nothing follows {name}", "a command is a line of its own")
-    found.carry_out(shell, rest.strip())
+    command.handler(shell, rest.strip())
 
 
-def _meant(name: str) -> str:
+def _suggest_command(name: str) -> str:
     """A hint at the command that was meant."""
     near = get_close_matches("\\" + name[1:], COMMANDS, 1) or get_close_matches("." + name[1:], COMMANDS, 1)
-    return ELSEWHERE.get(name, near[0] if near else "\\? lists all commands")
+    return FOREIGN_COMMANDS.get(name, near[0] if near else "\\? lists all commands")
 
 
 def _quit(shell: "Shell", _: str) -> None:
-    shell.over = True
+    shell.quit_requested = True
 
 
 def _help(shell: "Shell", _: str) -> None:
@@ -74,64 +74,64 @@ def _help(shell: "Shell", _: str) -> None:
     width = get_terminal_size().columns  # a pager cuts what is longer
     shell.screen.show(
         f"{part}\n"
-        for line in (HELP_BEFORE, *lines, *HELP_AFTER.splitlines())
+        for line in (HELP_HEADER, *lines, *HELP_FOOTER.splitlines())
         for part in wrap(line, width, subsequent_indent=" " * (USAGE_WIDTH + 4 if line in lines else 4))
     )
 
 
-def _timing(shell: "Shell", given: str) -> None:
-    shell.timing = _switched(given, shell.timing)
-    shell.screen.say(f"time is {'told' if shell.timing else 'not told'}")
+def _timing(shell: "Shell", argument: str) -> None:
+    shell.timing = _parse_toggle(argument, shell.timing)
+    shell.screen.print_status(f"time is {'told' if shell.timing else 'not told'}")
 
 
-def _lines(shell: "Shell", given: str) -> None:
-    on = _switched(given, shell.mode == "line")
-    shell.set_mode("line" if on else shell.rows_mode)
-    shell.screen.say(f"results are in the form {shell.mode}")
+def _expanded(shell: "Shell", argument: str) -> None:
+    on = _parse_toggle(argument, shell.mode == "line")
+    shell.set_mode("line" if on else shell.unexpanded_mode)
+    shell.screen.print_status(f"results are in the form {shell.mode}")
 
 
-def _switched(given: str, now: bool) -> bool:
-    if given not in SWITCHES:
-        raise ShellError(f"{given} is neither on nor off")
-    told = SWITCHES[given]
-    return not now if told is None else told
+def _parse_toggle(argument: str, current: bool) -> bool:
+    if argument not in TOGGLE_VALUES:
+        raise ShellError(f"{argument} is neither on nor off")
+    value = TOGGLE_VALUES[argument]
+    return not current if value is None else value
 
 
-def _mode(shell: "Shell", given: str) -> None:
-    if given and given not in FORMS:
-        raise ShellError(f"there is no form {given}", f"there are: {', '.join(FORMS)}")
-    shell.set_mode(given or shell.mode)
-    shell.screen.say(f"results are in the form {shell.mode}")
+def _mode(shell: "Shell", argument: str) -> None:
+    if argument and argument not in FORMATTERS:
+        raise ShellError(f"there is no form {argument}", f"there are: {', '.join(FORMATTERS)}")
+    shell.set_mode(argument or shell.mode)
+    shell.screen.print_status(f"results are in the form {shell.mode}")
 
 
 def _nodes(shell: "Shell", _: str) -> None:
     shell.execute("SHOW NODES")
 
 
-def _ranges(shell: "Shell", given: str) -> None:
-    shell.execute(f"SHOW RANGES FROM TABLE {given}" if given else "SHOW RANGES")
+def _ranges(shell: "Shell", argument: str) -> None:
+    shell.execute(f"SHOW RANGES FROM TABLE {argument}" if argument else "SHOW RANGES")
 
 
-def _file(shell: "Shell", given: str) -> None:
-    name, rest = word(given)
+def _include(shell: "Shell", argument: str) -> None:
+    name, rest = split_word(argument)
     if not name or rest:
         raise ShellError("\\i takes one file")
-    if shell.scripts_deep >= SCRIPTS_DEEP:
-        raise ShellError(f"more than {SCRIPTS_DEEP} files within each other")
-    shell.scripts_deep += 1
+    if shell.script_depth >= SCRIPT_DEPTH_MAX:
+        raise ShellError(f"more than {SCRIPT_DEPTH_MAX} files within each other")
+    shell.script_depth += 1
     try:
         with Path(name).expanduser().open(encoding="utf-8-sig", newline="\n") as lines:
-            well = script.carry_out(shell, lines, name)
+            succeeded = script.run_script(shell, lines, name)
     except UnicodeDecodeError as error:
         raise ShellError(f"{name} is not UTF-8: {error}") from None
     finally:
-        shell.scripts_deep -= 1
-    if not well:
+        shell.script_depth -= 1
+    if not succeeded:
         raise ShellError("")
 
 
-HELP_BEFORE = "A statement ends with ; and may have many lines. A command is one line:"
-HELP_AFTER = f"""\
+HELP_HEADER = "A statement ends with ; and may have many lines. A command is one line:"
+HELP_FOOTER = f"""\
 .import takes .csv and .tsv, and .jsonl, .ndjson or .json with an object a line; .export the same and .md.
   OPTIONS are {importing.OPTIONS}, in this order.
   The first line of .csv and .tsv names columns, or is a row if it names none of a table that is there; it is told.
@@ -142,19 +142,19 @@ The prompt is => between statements, -> within one, *=> in an open transaction, 
 Ctrl-C ends a statement, Ctrl-D the shell. FILE and TABLE may stand in quotes.
 """
 
-COMMANDS: dict[str, Command] = {
-    "\\d": Command("[TABLE]", "all tables; or a table's columns, key and indexes", describing.describe),
-    "\\dt": Command("", "all tables", describing.list_tables),
-    "\\di": Command("", "all indexes", describing.list_indexes),
-    "\\df": Command("", "all functions", describing.list_functions),
-    ".import": Command(importing.USAGE, "rows of a file into a table", importing.import_rows),
-    ".export": Command(exporting.USAGE, "rows of a table or query into a file", exporting.export_rows),
-    "\\nodes": Command("", "the cluster's nodes", _nodes),
-    "\\ranges": Command("[TABLE]", "the ranges of the cluster, or of a table", _ranges),
-    ".mode": Command(f"[{'|'.join(FORMS)}]", "the form of results", _mode),
-    "\\x": Command("[on|off]", "a line for each value, or not", _lines),
-    "\\timing": Command("[on|off]", "tell how long each statement takes, or not", _timing),
-    "\\i": Command("FILE", "carry out a file of statements; its first error ends it", _file),
-    "\\?": Command("", "this help", _help),
-    "\\q": Command("", "leave", _quit),
+COMMANDS: dict[str, MetaCommand] = {
+    "\\d": MetaCommand("[TABLE]", "all tables; or a table's columns, key and indexes", describing.describe),
+    "\\dt": MetaCommand("", "all tables", describing.list_tables),
+    "\\di": MetaCommand("", "all indexes", describing.list_indexes),
+    "\\df": MetaCommand("", "all functions", describing.list_functions),
+    ".import": MetaCommand(importing.USAGE, "rows of a file into a table", importing.import_rows),
+    ".export": MetaCommand(exporting.USAGE, "rows of a table or query into a file", exporting.export_rows),
+    "\\nodes": MetaCommand("", "the cluster's nodes", _nodes),
+    "\\ranges": MetaCommand("[TABLE]", "the ranges of the cluster, or of a table", _ranges),
+    ".mode": MetaCommand(f"[{'|'.join(FORMATTERS)}]", "the form of results", _mode),
+    "\\x": MetaCommand("[on|off]", "a line for each value, or not", _expanded),
+    "\\timing": MetaCommand("[on|off]", "tell how long each statement takes, or not", _timing),
+    "\\i": MetaCommand("FILE", "carry out a file of statements; its first error ends it", _include),
+    "\\?": MetaCommand("", "this help", _help),
+    "\\q": MetaCommand("", "leave", _quit),
 }

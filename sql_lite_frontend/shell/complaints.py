@@ -6,11 +6,11 @@ Read next: sql_lite_frontend/shell/shell.py.
 
 from rich.cells import cell_len
 
-from node.terminal import harmless
-from sql_lite_frontend.errors import STATES, SqlError
+from node.terminal import escape_control_chars
+from sql_lite_frontend.errors import SQLSTATE_NAMES, SqlError
 from sql_lite_frontend.shell.scanning import is_command
 
-SHOWN = 100  # characters of the line with the place
+CONTEXT_CHARS_MAX = 100  # characters of the line with the place
 
 
 class ShellError(Exception):
@@ -21,42 +21,42 @@ class ShellError(Exception):
         self.hint = hint
 
 
-def complaint(error: Exception, source: str = "", first_line: int = 1) -> str:
+def format_error(error: Exception, source: str = "", first_line: int = 1) -> str:
     """The lines that tell of an error. `source`: the script; `first_line`: where in it the text begins."""
     if not isinstance(error, SqlError):
         where = f"{source}:{first_line}: " if source else ""
         hint = error.hint if isinstance(error, ShellError) else ""
         if not str(error):
-            return _hint(hint)
-        return harmless(f"{where}ERROR: {_plain(error)}") + "\n" + _hint(hint)
-    place = error.position
-    line = first_line + (place[0] - 1 if place else 0)
+            return _format_hint(hint)
+        return escape_control_chars(f"{where}ERROR: {_error_message(error)}") + "\n" + _format_hint(hint)
+    position = error.position
+    line = first_line + (position[0] - 1 if position else 0)
     where = f"{source}:{line}: " if source else ""
-    told = harmless(f"{where}ERROR {error.state} {STATES[error.state]}: {error.message}") + "\n"
+    output = escape_control_chars(f"{where}ERROR {error.state} {SQLSTATE_NAMES[error.state]}: {error.message}") + "\n"
     hint = error.hint
-    if place is not None:
-        text = error.text.split("\n")[place[0] - 1]
-        told += _marked(text, place[1] - 1, f"LINE {line}: ")
+    if position is not None:
+        text = error.text.split("\n")[position[0] - 1]
+        output += _format_caret(text, position[1] - 1, f"LINE {line}: ")
         if error.state == "42601" and is_command(text.strip()):
             hint = "a command stands between statements: Ctrl-C gives up one that is begun, ; ends it"
-    return told + _hint(hint)
+    return output + _format_hint(hint)
 
 
-def _plain(error: Exception) -> str:
+def _error_message(error: Exception) -> str:
     """An error of the system without its number."""
     if not isinstance(error, OSError) or not error.strerror:
         return str(error)
     return f"{error.filename}: {error.strerror}" if error.filename else error.strerror
 
 
-def _hint(hint: str) -> str:
-    return f"HINT: {harmless(hint)}\n" if hint else ""
+def _format_hint(hint: str) -> str:
+    return f"HINT: {escape_control_chars(hint)}\n" if hint else ""
 
 
-def _marked(line: str, at: int, title: str) -> str:
+def _format_caret(line: str, column: int, prefix: str) -> str:
     """The line, or of a long one what is near the place, and the caret."""
-    start = max(0, at - SHOWN // 2) if len(line) > SHOWN else 0
-    cut = line[start : start + SHOWN].rstrip()
-    before = title + ("…" if start else "") + harmless(line[start:at])
-    rest = harmless(cut[at - start :]) + ("…" if len(line) > start + SHOWN else "")
+    start = max(0, column - CONTEXT_CHARS_MAX // 2) if len(line) > CONTEXT_CHARS_MAX else 0
+    cut = line[start : start + CONTEXT_CHARS_MAX].rstrip()
+    before = prefix + ("…" if start else "") + escape_control_chars(line[start:column])
+    rest = escape_control_chars(cut[column - start :]) + ("…" if len(line) > start + CONTEXT_CHARS_MAX else "")
     return f"{before}{rest}\n{' ' * cell_len(before)}^\n"

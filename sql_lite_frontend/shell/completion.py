@@ -14,14 +14,14 @@ from prompt_toolkit.document import Document
 from sql_lite_frontend.aggregates import AGGREGATES
 from sql_lite_frontend.functions import FUNCTIONS
 from sql_lite_frontend.schema import Table
-from sql_lite_frontend.shell.catalog import Catalog
+from sql_lite_frontend.shell.catalog import CatalogCache
 from sql_lite_frontend.shell.commands import COMMANDS
 from sql_lite_frontend.shell.exporting import OVERWRITE
-from sql_lite_frontend.shell.forms import FORMS
+from sql_lite_frontend.shell.forms import FORMATTERS
 from sql_lite_frontend.shell.scanning import is_command
 
 FILE_COMMANDS = ("\\i", ".import", ".export")
-IMPORTED = ("PRIMARY KEY (", "NULL '", "FROM LINE ")
+IMPORT_OPTIONS = ("PRIMARY KEY (", "NULL '", "FROM LINE ")
 WORD = re.compile(r"(?:([^\W\d]\w*)\.)?([^\W\d]\w*)?$")
 KEYWORDS = re.findall(
     r"\w+",
@@ -35,10 +35,10 @@ KEYWORDS = re.findall(
 )
 
 
-class Words(Completer):
+class SqlCompleter(Completer):
     """Completes what is typed in the shell."""
 
-    def __init__(self, catalog: Catalog) -> None:
+    def __init__(self, catalog: CatalogCache) -> None:
         self._catalog = catalog
         self._files = PathCompleter(expanduser=True)
 
@@ -46,39 +46,39 @@ class Words(Completer):
         """What the word at the cursor may become."""
         before = document.text_before_cursor.lstrip()
         if not is_command(before) and before not in ("\\", "."):
-            yield from self._in_statement(document)
+            yield from self._complete_statement(document)
             return
         name, space, rest = before.partition(" ")
         if not space:
-            yield from _fitting(name, COMMANDS)
+            yield from _complete_prefix(name, COMMANDS)
         elif name in FILE_COMMANDS and " " not in (file := OVERWRITE.sub("", rest, count=1)):
             yield from self._files.get_completions(Document(file), event)
         elif name == ".mode":
-            yield from _fitting(rest, FORMS)
+            yield from _complete_prefix(rest, FORMATTERS)
         elif name == "\\d":
-            yield from _fitting(rest, self._catalog.tables)
+            yield from _complete_prefix(rest, self._catalog.tables)
         elif name == ".import":
-            yield from _fitting(rest.rpartition(" ")[2], (*self._catalog.tables, *IMPORTED))
+            yield from _complete_prefix(rest.rpartition(" ")[2], (*self._catalog.tables, *IMPORT_OPTIONS))
         elif name == ".export":
-            yield from self._in_statement(document)
+            yield from self._complete_statement(document)
 
-    def _in_statement(self, document: Document) -> Iterator[Completion]:
+    def _complete_statement(self, document: Document) -> Iterator[Completion]:
         match = WORD.search(document.text_before_cursor)
         assert match is not None, "the pattern fits nothing, too"
-        table, typed = match[1], match[2] or ""
+        table, prefix = match[1], match[2] or ""
         tables = self._catalog.tables
         if table is not None:
-            found = tables.get(table.lower()) or self._aliased(table.lower(), document.text.lower())
-            yield from _fitting(typed, [each.name for each in found.columns] if found else [])
-        elif typed:
-            yield from _fitting(typed, self._words(document.text.lower(), typed.isupper()))
+            found = tables.get(table.lower()) or self._resolve_alias(table.lower(), document.text.lower())
+            yield from _complete_prefix(prefix, [each.name for each in found.columns] if found else [])
+        elif prefix:
+            yield from _complete_prefix(prefix, self._candidates(document.text.lower(), prefix.isupper()))
 
-    def _aliased(self, alias: str, text: str) -> Table | None:
+    def _resolve_alias(self, alias: str, text: str) -> Table | None:
         """The table that a text calls so."""
         named = re.findall(rf"(\w+)\s+(?:as\s+)?{re.escape(alias)}\b", text)
         return next((self._catalog.tables[each] for each in named if each in self._catalog.tables), None)
 
-    def _words(self, text: str, upper: bool) -> Iterator[str]:
+    def _candidates(self, text: str, upper: bool) -> Iterator[str]:
         """Columns of the tables that are named, tables, keywords, functions; then the columns of other tables."""
         named = set(re.findall(r"\w+", text))
         tables = self._catalog.tables.values()
@@ -90,8 +90,8 @@ class Words(Completer):
         yield from (column.name for each in tables if each.name not in named for column in each.columns)
 
 
-def _fitting(typed: str, words: Iterable[str]) -> Iterator[Completion]:
-    start = typed.lower()
+def _complete_prefix(prefix: str, words: Iterable[str]) -> Iterator[Completion]:
+    start = prefix.lower()
     for word in dict.fromkeys(words):
-        if word.lower().startswith(start) and word != typed:
-            yield Completion(word, -len(typed))
+        if word.lower().startswith(start) and word != prefix:
+            yield Completion(word, -len(prefix))

@@ -17,80 +17,87 @@ from typing import TYPE_CHECKING, TextIO
 from node.durability import sync_file
 from sql_lite_frontend import tree
 from sql_lite_frontend.results import Result
-from sql_lite_frontend.shell.arguments import NAME, name, quoted, word
+from sql_lite_frontend.shell.arguments import NAME_PATTERN, parse_name, quote_name, split_word
 from sql_lite_frontend.shell.complaints import ShellError
-from sql_lite_frontend.shell.forms import Form, Rows, csv, json_lines, markdown, rows_text
-from sql_lite_frontend.shell.progress import bar
+from sql_lite_frontend.shell.forms import (
+    Formatter,
+    Rows,
+    format_csv,
+    format_json_lines,
+    format_markdown,
+    format_row_count,
+)
+from sql_lite_frontend.shell.progress import progress_bar
 
 if TYPE_CHECKING:
     from sql_lite_frontend.shell.shell import Shell
 
 USAGE = "[OVERWRITE] FILE TABLE|SELECT …"
 OVERWRITE = re.compile(r"^OVERWRITE\s+", re.IGNORECASE)
-ENDINGS: dict[str, Form] = {
-    ".csv": csv,
-    ".tsv": partial(csv, between="\t"),
-    ".jsonl": json_lines,
-    ".ndjson": json_lines,
-    ".json": json_lines,
-    ".md": markdown,
+FORMATTERS_BY_SUFFIX: dict[str, Formatter] = {
+    ".csv": format_csv,
+    ".tsv": partial(format_csv, delimiter="\t"),
+    ".jsonl": format_json_lines,
+    ".ndjson": format_json_lines,
+    ".json": format_json_lines,
+    ".md": format_markdown,
 }
 
 
-def export_rows(shell: "Shell", given: str) -> None:
+def export_rows(shell: "Shell", argument: str) -> None:
     """Carry the command out. Raises ShellError, ArgosyError or OSError; then there is no new file."""
-    overwrite = OVERWRITE.match(given)
-    file, what = word(given[overwrite.end() :] if overwrite else given)
-    if not what:
+    overwrite = OVERWRITE.match(argument)
+    file, source = split_word(argument[overwrite.end() :] if overwrite else argument)
+    if not source:
         raise ShellError("what is to be exported, and where to?", f".export {USAGE}")
     path = Path(file).expanduser()
-    form = ENDINGS.get(path.suffix.lower())
-    if form is None:
-        raise ShellError(f"{path} ends with none of {', '.join(ENDINGS)}")
+    formatter = FORMATTERS_BY_SUFFIX.get(path.suffix.lower())
+    if formatter is None:
+        raise ShellError(f"{path} ends with none of {', '.join(FORMATTERS_BY_SUFFIX)}")
     if not path.parent.is_dir():
         raise ShellError(f"there is no directory {path.parent}")
     if path.exists() and not path.is_file():
         raise ShellError(f"{path} is {'a directory' if path.is_dir() else 'no file'}")
     if path.exists() and not overwrite:
-        raise ShellError(f"{path} is there already", f".export OVERWRITE {given[:60]}")
-    text = f"SELECT * FROM {quoted(name(what))}" if NAME.fullmatch(what) else what
-    if not isinstance(shell.engine.parsed(text).statement, tree.Query):
+        raise ShellError(f"{path} is there already", f".export OVERWRITE {argument[:60]}")
+    text = f"SELECT * FROM {quote_name(parse_name(source))}" if NAME_PATTERN.fullmatch(source) else source
+    if not isinstance(shell.engine.parse(text).statement, tree.Query):
         raise ShellError("only the rows of a table or a query can be exported")
     result = shell.run(shell.session.execute(text))
-    if twice := [each for each in result.columns if result.columns.count(each) > 1]:
-        raise ShellError(f"two columns are called {twice[0]}", "SELECT … AS … names them apart")
-    with _replaced(path) as lines:
-        count = _write(shell, lines, form, result)
-    shell.screen.say(f"{rows_text(count)} in {path}")
+    if duplicates := [each for each in result.columns if result.columns.count(each) > 1]:
+        raise ShellError(f"two columns are called {duplicates[0]}", "SELECT … AS … names them apart")
+    with _atomic_write(path) as output:
+        count = _write(shell, output, formatter, result)
+    shell.screen.print_status(f"{format_row_count(count)} in {path}")
 
 
-def _write(shell: "Shell", lines: TextIO, form: Form, result: Result) -> int:
+def _write(shell: "Shell", output: TextIO, formatter: Formatter, result: Result) -> int:
     count = 0
-    with bar(shell.screen, "writing", None) as told:
+    with progress_bar(shell.screen, "writing", None) as progress:
 
         def counted() -> Iterator[Rows]:
             nonlocal count
             for rows in shell.batches(result):
                 count += len(rows)
-                told.at(count, rows_text(count))
+                progress.update(count, format_row_count(count))
                 yield rows
 
-        lines.writelines(form(result.columns, counted(), False))
+        output.writelines(formatter(result.columns, counted(), False))
     return count
 
 
 @contextmanager
-def _replaced(path: Path) -> Iterator[TextIO]:
+def _atomic_write(path: Path) -> Iterator[TextIO]:
     """A file that takes this name once all is written; without that nothing is left of it."""
     target = path.resolve()
-    beside = target.with_name(f".{target.name}.{os.getpid()}")
+    temporary = target.with_name(f".{target.name}.{os.getpid()}")
     try:
-        with beside.open("x", encoding="utf-8", newline="") as lines:
-            yield lines
-            lines.flush()
-            sync_file(lines.fileno())
+        with temporary.open("x", encoding="utf-8", newline="") as output:
+            yield output
+            output.flush()
+            sync_file(output.fileno())
         if target.exists():
-            shutil.copymode(target, beside)
-        beside.replace(target)
+            shutil.copymode(target, temporary)
+        temporary.replace(target)
     finally:
-        beside.unlink(missing_ok=True)
+        temporary.unlink(missing_ok=True)

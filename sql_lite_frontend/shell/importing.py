@@ -11,126 +11,147 @@ from collections.abc import Container, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from node.terminal import harmless
+from node.terminal import escape_control_chars
 from sql_lite_frontend.schema import Table
-from sql_lite_frontend.shell.arguments import name, names, quoted, word
+from sql_lite_frontend.shell.arguments import parse_name, parse_names, quote_name, split_word
 from sql_lite_frontend.shell.complaints import ShellError
-from sql_lite_frontend.shell.forms import rows_text
-from sql_lite_frontend.shell.guessing import LINE, Guess, is_line, is_value, plain_name
-from sql_lite_frontend.shell.progress import bar
-from sql_lite_frontend.shell.records import CsvFile, RowsFile, opened
-from sql_lite_frontend.shell.taking import Taking
+from sql_lite_frontend.shell.forms import format_row_count
+from sql_lite_frontend.shell.guessing import (
+    LINE_COLUMN,
+    SchemaInference,
+    is_line_column,
+    looks_like_value,
+    normalize_name,
+)
+from sql_lite_frontend.shell.progress import progress_bar
+from sql_lite_frontend.shell.records import CsvReader, RowReader, open_reader
+from sql_lite_frontend.shell.taking import Loader
 
 if TYPE_CHECKING:
     from sql_lite_frontend.shell.shell import Shell
 
 USAGE = "FILE TABLE [OPTIONS]"
 OPTIONS = "[PRIMARY KEY (COLUMN, …)] [NULL 'TEXT'] [HEADER|NO HEADER] [FROM LINE N]"
-REST = re.compile(
+ARGUMENTS_PATTERN = re.compile(
     r"""(?P<table>"(?:[^"]|"")+"|\S+)(?:\s+PRIMARY\s+KEY\s*\((?P<key>[^)]*)\))?"""
     r"""(?:\s+NULL\s+'(?P<null>(?:[^']|'')*)')?(?:\s+(?P<header>(?:NO\s+)?HEADER))?(?:\s+FROM\s+LINE\s+(?P<line>[0-9]{1,12}))?""",
     re.IGNORECASE,
 )
 
 
-def import_rows(shell: "Shell", given: str) -> None:
+def import_rows(shell: "Shell", argument: str) -> None:
     """Carry the command out. Raises ShellError also if rows were refused, after that has been told."""
-    file, rest = word(given)
-    match = REST.fullmatch(rest)
+    file, rest = split_word(argument)
+    match = ARGUMENTS_PATTERN.fullmatch(rest)
     if match is None:
         raise ShellError("what is to be imported, and where to?", f".import FILE TABLE {OPTIONS}")
     if shell.session.transaction is not None:
         raise ShellError("an import commits batch by batch, and a transaction is open", "COMMIT or ROLLBACK first")
     path, null = Path(file).expanduser(), (match["null"] or "").replace("''", "'")
-    wanted, key = name(match["table"]), None if match["key"] is None else names(match["key"])
-    rows = opened(path)
-    table = shell.catalog.now(None).get(wanted)
-    if isinstance(rows, CsvFile):
-        _look_at_first_line(shell, path, rows, table, (match["header"] or "").upper())
+    table_name, key = parse_name(match["table"]), None if match["key"] is None else parse_names(match["key"])
+    reader = open_reader(path)
+    table = shell.catalog.current_tables(None).get(table_name)
+    if isinstance(reader, CsvReader):
+        _detect_header(shell, path, reader, table, (match["header"] or "").upper())
     elif match["null"] or match["header"]:
         raise ShellError("NULL 'TEXT' and HEADER are for CSV and TSV", "JSON has null, and names in each line")
     if table is None:
-        table = _made(shell, path, rows, wanted, key, null)
-    elif key is not None and key != [table.columns[place].name for place in table.key]:
-        raise ShellError(f"table {wanted} is there and has the primary key ({table.names(table.key)})")
-    with bar(shell.screen, f"{path.name} → {wanted}", path.stat().st_size) as told:
-        Taking(shell, path, rows, table, null, told).carry_out(int(match["line"] or 0))
+        table = _create_table(shell, path, reader, table_name, key, null)
+    elif key is not None and key != [table.columns[position].name for position in table.primary_key]:
+        raise ShellError(
+            f"table {table_name} is there and has the primary key ({table.column_names(table.primary_key)})"
+        )
+    with progress_bar(shell.screen, f"{path.name} → {table_name}", path.stat().st_size) as progress:
+        Loader(shell, path, reader, table, null, progress).run(int(match["line"] or 0))
 
 
-def _look_at_first_line(shell: "Shell", path: Path, rows: CsvFile, table: Table | None, said: str) -> None:
+def _detect_header(shell: "Shell", path: Path, reader: CsvReader, table: Table | None, header_option: str) -> None:
     """Is it a header or a row? What is not `said` is told. Raises ShellError where either would be a guess."""
-    first, headed = rows.columns, said == "HEADER"
-    if not said and table is None:
-        if value := next(filter(is_value, first), ""):
+    first, has_header = reader.columns, header_option == "HEADER"
+    if not header_option and table is None:
+        if value := next(filter(looks_like_value, first), ""):
             hint = "HEADER behind TABLE says that it names the columns, NO HEADER that it is a row"
             raise ShellError(f"the first line of {path} may be a row: {value} is hardly a column's name", hint)
         if len(first) > 2 and len(list(filter(str.strip, first))) == 1:
             hint = "take it out of the file; or HEADER behind TABLE says that it names the columns"
             raise ShellError(f"the first line of {path} may be a title: it names one of {len(first)} columns", hint)
-        headed = True
-    elif not said and table is not None:
+        has_header = True
+    elif not header_option and table is not None:
         known = {each.name for each in table.columns}
-        headed = any(each in known or plain_name(each) in known for each in first)
-        what = "columns of {}" if headed else "no column of {}, so it is a row"
-        shell.screen.complain(harmless(f"{path.name}: the first line names {what.format(table.name)}.") + "\n")
-    if not headed:
-        rows.without_header(_in_order(path, len(first), table))
+        has_header = any(each in known or normalize_name(each) in known for each in first)
+        what = "columns of {}" if has_header else "no column of {}, so it is a row"
+        shell.screen.write_error(
+            escape_control_chars(f"{path.name}: the first line names {what.format(table.name)}.") + "\n"
+        )
+    if not has_header:
+        reader.set_headerless(_positional_columns(path, len(first), table))
 
 
-def _in_order(path: Path, count: int, table: Table | None) -> list[str]:
+def _positional_columns(path: Path, count: int, table: Table | None) -> list[str]:
     """The names of so many columns without a header: those of the table, but for a key that is the line."""
     if table is None:
         return [f"column{number}" for number in range(1, count + 1)]
     names = [each.name for each in table.columns]
-    if count == len(names) - 1 and is_line(table, names[0]):
+    if count == len(names) - 1 and is_line_column(table, names[0]):
         return names[1:]
     if count != len(names):
-        said = f"{path} has {count} fields in its first line, and table {table.name} {len(names)} columns"
-        raise ShellError(said, f"a header would name some of: {', '.join(names)}")
+        message = f"{path} has {count} fields in its first line, and table {table.name} {len(names)} columns"
+        raise ShellError(message, f"a header would name some of: {', '.join(names)}")
     return names
 
 
-def _made(shell: "Shell", path: Path, rows: RowsFile, table: str, key: Sequence[str] | None, null: str) -> Table:
+def _create_table(
+    shell: "Shell", path: Path, reader: RowReader, table: str, key: Sequence[str] | None, null: str
+) -> Table:
     """Make a table as the file demands it, and say what it is."""
-    guess = _guessed(shell, path, rows, null)
-    columns = dict(zip(guess.names, map(str, guess.types()), strict=True))
+    inference = _infer_schema(shell, path, reader, null)
+    columns = dict(zip(inference.names, map(str, inference.types()), strict=True))
     note = ""
     if key is None:
-        place = guess.key()
-        if place is None:
-            key, note = [_free(LINE, columns)], "No column differs in each row, so the key is the line in the file."
+        position = inference.key_column()
+        if position is None:
+            key, note = (
+                [_unused_name(LINE_COLUMN, columns)],
+                "No column differs in each row, so the key is the line in the file.",
+            )
             columns = {key[0]: "INTEGER"} | columns
         else:
-            key, note = [guess.names[place]], "The primary key is a guess."
+            key, note = [inference.names[position]], "The primary key is a guess."
     if unknown := [each for each in key if each not in columns]:
         raise ShellError(f"{path} has no column {', '.join(unknown)}", f"it has: {', '.join(columns)}")
-    listed = "".join(f"  {quoted(each)} {kind},\n" for each, kind in columns.items())
-    text = f"CREATE TABLE {quoted(table)} (\n{listed}  PRIMARY KEY ({', '.join(map(quoted, key))})\n)"
+    listed = "".join(f"  {quote_name(each)} {kind},\n" for each, kind in columns.items())
+    text = f"CREATE TABLE {quote_name(table)} (\n{listed}  PRIMARY KEY ({', '.join(map(quote_name, key))})\n)"
     shell.run(shell.session.execute(text))
-    shell.screen.complain("\n".join(map(harmless, text.split("\n"))) + ";\n")
+    shell.screen.write_error("\n".join(map(escape_control_chars, text.split("\n"))) + ";\n")
     if note:
-        shell.screen.complain(f"{note} PRIMARY KEY (COLUMN, …) behind TABLE names another one.\n")
-    if missing := guess.missing():
-        told = f"TEXT for words like NA beside other values: {', '.join(missing)}."
-        shell.screen.complain(harmless(told) + " If these are NULL: DROP TABLE, and import with NULL 'NA'.\n")
-    return shell.catalog.now(None)[table]
+        shell.screen.write_error(f"{note} PRIMARY KEY (COLUMN, …) behind TABLE names another one.\n")
+    if missing := inference.null_marker_columns():
+        message = f"TEXT for words like NA beside other values: {', '.join(missing)}."
+        shell.screen.write_error(
+            escape_control_chars(message) + " If these are NULL: DROP TABLE, and import with NULL 'NA'.\n"
+        )
+    return shell.catalog.current_tables(None)[table]
 
 
-def _guessed(shell: "Shell", path: Path, rows: RowsFile, null: str) -> Guess:
+def _infer_schema(shell: "Shell", path: Path, reader: RowReader, null: str) -> SchemaInference:
     """What all rows of the file say of its columns."""
-    guess, count, refused = Guess(rows.columns, rows.typed, null, rows.grouped), 0, list[tuple[int, str]]()
-    with bar(shell.screen, f"reading {path.name}", path.stat().st_size) as told:
-        for batch in rows.batches():
-            shell.cancelling.look()
-            guess.take(batch)
+    inference, count, rejected = (
+        SchemaInference(reader.columns, reader.typed, null, reader.dot_groups_digits),
+        0,
+        list[tuple[int, str]](),
+    )
+    with progress_bar(shell.screen, f"reading {path.name}", path.stat().st_size) as progress:
+        for batch in reader.batches():
+            shell.canceller.raise_if_cancelled()
+            inference.observe(batch)
             count += len(batch.rows)
-            refused = refused or batch.refused
-            told.at(batch.bytes_read, rows_text(count))
+            rejected = rejected or batch.rejected
+            progress.update(batch.bytes_read, format_row_count(count))
     if not count:
-        hint = "line {:,}: {}".format(*refused[0]) if refused else ""
+        hint = "line {:,}: {}".format(*rejected[0]) if rejected else ""
         raise ShellError(f"{path} has no row to guess the columns of a table from", hint)
-    return guess
+    return inference
 
 
-def _free(wanted: str, taken: Container[str]) -> str:
-    return wanted if wanted not in taken else _free(f"{wanted}_", taken)
+def _unused_name(preferred: str, taken: Container[str]) -> str:
+    return preferred if preferred not in taken else _unused_name(f"{preferred}_", taken)

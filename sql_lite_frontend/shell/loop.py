@@ -12,7 +12,7 @@ from io import StringIO
 from pathlib import Path
 from typing import Any
 
-from sql_lite_frontend.shell.scanning import Statement, finished, scanned
+from sql_lite_frontend.shell.scanning import Statement, is_complete, split_statements
 from sql_lite_frontend.shell.shell import Shell
 
 try:
@@ -24,72 +24,72 @@ try:
     from prompt_toolkit.lexers import PygmentsLexer
     from prompt_toolkit.output import ColorDepth
 
-    from sql_lite_frontend.shell.completion import Words
+    from sql_lite_frontend.shell.completion import SqlCompleter
 except ImportError as error:
     raise ImportError("the shell needs prompt_toolkit and pygments: pip install 'argosy[sql]'") from error
 
-HISTORY = "argosy/sql-history"  # below the user's folder of state
-PRIVATE = 0o600
-WORDS = {"quit": "\\q", "exit": "\\q", "help": "\\?"}  # without a sign, as every shell knows them
+HISTORY_PATH = "argosy/sql-history"  # below the user's folder of state
+HISTORY_MODE = 0o600
+COMMAND_ALIASES = {"quit": "\\q", "exit": "\\q", "help": "\\?"}  # without a sign, as every shell knows them
 
 
-def run(shell: Shell, welcome: str, **ports: Any) -> None:
+def run(shell: Shell, welcome: str, **prompt_options: Any) -> None:
     """Read and carry out, until the person leaves. `ports`: another input and output than the terminal."""
-    shell.screen.say(welcome)
+    shell.screen.print_status(welcome)
     session: PromptSession[str] = PromptSession(
-        history=_history(shell),
-        completer=Words(shell.catalog),
+        history=_open_history(shell),
+        completer=SqlCompleter(shell.catalog),
         complete_while_typing=True,
         lexer=PygmentsLexer.from_filename("statement.sql"),
         multiline=True,
-        key_bindings=_keys(),
+        key_bindings=_key_bindings(),
         prompt_continuation=lambda width, _, wrapped: " " * width if wrapped else "-> ".rjust(width),
         enable_history_search=False,
         color_depth=ColorDepth.MONOCHROME if os.environ.get("NO_COLOR") else None,
-        **ports,
+        **prompt_options,
     )
-    while not shell.over:
-        with shell.cancelling.listening():
+    while not shell.quit_requested:
+        with shell.canceller.catch_interrupts():
             shell.catalog.refresh()
         try:
-            text = session.prompt(f"{_mark(shell)}=> ")
+            text = session.prompt(f"{_transaction_marker(shell)}=> ")
         except KeyboardInterrupt:
             continue
         except EOFError:
             break
-        _carry_out(shell, statements(text))
-    shell.leave()
+        _run_statements(shell, split_input(text))
+    shell.close()
 
 
-def _carry_out(shell: Shell, some: Sequence[Statement]) -> None:
+def _run_statements(shell: Shell, batch: Sequence[Statement]) -> None:
     """One after another, up to the first that fails."""
-    for place, statement in enumerate(some, 1):
-        if not shell.attempt(statement):
-            if place < len(some):
-                shell.screen.complain("What stands behind it is not carried out.\n")
+    for number, statement in enumerate(batch, 1):
+        if not shell.try_execute(statement):
+            if number < len(batch):
+                shell.screen.write_error("What stands behind it is not carried out.\n")
             break
-        if shell.over:
+        if shell.quit_requested:
             break
 
 
-def statements(text: str) -> Sequence[Statement]:
+def split_input(text: str) -> Sequence[Statement]:
     """What was typed or pasted: statements, the last of which needs no end, and commands between them."""
-    return list(scanned(StringIO(_word(text) or text)))
+    return list(split_statements(StringIO(_resolve_alias(text) or text)))
 
 
-def _word(text: str) -> str:
+def _resolve_alias(text: str) -> str:
     """The command that a word stands for; empty if it is none of those."""
-    return WORDS.get(text.strip().rstrip("; ").lower(), "")
+    return COMMAND_ALIASES.get(text.strip().rstrip("; ").lower(), "")
 
 
-def _mark(shell: Shell) -> str:
+def _transaction_marker(shell: Shell) -> str:
     """Before the prompt: `*` in an open transaction, `!` in one that has failed."""
     if shell.session.transaction is None:
         return ""
     return "!" if shell.session.failed else "*"
 
 
-class Kept(FileHistory):
+class BestEffortHistory(FileHistory):
     """What was typed, in a file; a disk that is full by now ends nothing."""
 
     def store_string(self, string: str) -> None:
@@ -100,26 +100,26 @@ class Kept(FileHistory):
             pass
 
 
-def _history(shell: Shell) -> History:
+def _open_history(shell: Shell) -> History:
     """Kept for the next time, for this user only; where that cannot be, until the end."""
     state = os.environ.get("XDG_STATE_HOME")
-    path = (Path(state) if state else Path.home() / ".local/state") / HISTORY
+    path = (Path(state) if state else Path.home() / ".local/state") / HISTORY_PATH
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        os.close(os.open(path, os.O_RDWR | os.O_CREAT, PRIVATE))
+        os.close(os.open(path, os.O_RDWR | os.O_CREAT, HISTORY_MODE))
     except OSError as error:
-        shell.screen.complain(f"What you type is not kept: {error}\n")
+        shell.screen.write_error(f"What you type is not kept: {error}\n")
         return InMemoryHistory()
-    return Kept(path)
+    return BestEffortHistory(path)
 
 
-def _keys() -> KeyBindings:
+def _key_bindings() -> KeyBindings:
     keys = KeyBindings()
 
     @Condition
     def complete() -> bool:
         text = get_app().current_buffer.text
-        return not text.strip() or bool(_word(text)) or finished(text)
+        return not text.strip() or bool(_resolve_alias(text)) or is_complete(text)
 
     @keys.add("enter", filter=complete)
     def _(event: KeyPressEvent) -> None:

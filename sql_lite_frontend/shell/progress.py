@@ -10,12 +10,12 @@ from rich.console import Console
 from rich.progress import BarColumn, Progress, TaskID, TaskProgressColumn, TextColumn, TimeRemainingColumn
 from rich.text import Text
 
-from node.terminal import harmless
-from sql_lite_frontend.shell.forms import rows_text
+from node.terminal import escape_control_chars
+from sql_lite_frontend.shell.forms import format_row_count
 from sql_lite_frontend.shell.screen import Screen
 
 
-class Bar:
+class ProgressBar:
     """What is said while a command goes on, all of it on standard error."""
 
     def __init__(self, screen: Screen, progress: Progress | None, task: TaskID) -> None:
@@ -23,41 +23,41 @@ class Bar:
         self._progress = progress
         self._task = task
 
-    def at(self, done: int, what: str) -> None:
+    def update(self, done: int, label: str) -> None:
         """So much of the whole is done."""
         if self._progress is not None:
-            self._progress.update(self._task, completed=done, what=what)
+            self._progress.update(self._task, completed=done, what=label)
 
-    def say(self, line: str) -> None:
+    def log(self, line: str) -> None:
         """A line that stays."""
         if self._progress is None:
-            self._screen.complain(harmless(line) + "\n")
+            self._screen.write_error(escape_control_chars(line) + "\n")
         else:
-            self._progress.console.print(Text(harmless(line)), soft_wrap=True)
+            self._progress.console.print(Text(escape_control_chars(line)), soft_wrap=True)
 
 
 @contextmanager
-def bar(screen: Screen, title: str, whole: int | None) -> Iterator[Bar]:
+def progress_bar(screen: Screen, title: str, total: int | None) -> Iterator[ProgressBar]:
     """A bar while the block goes on; `whole` None: nobody knows how much there is."""
     if not screen.err.isatty():
-        yield Bar(screen, None, TaskID(0))
+        yield ProgressBar(screen, None, TaskID(0))
         return
-    ends = (TaskProgressColumn(), TimeRemainingColumn()) if whole else ()
+    ends = (TaskProgressColumn(), TimeRemainingColumn()) if total else ()
     columns = (TextColumn("{task.description}"), BarColumn(), TextColumn("{task.fields[what]}"), *ends)
     with Progress(*columns, console=Console(file=screen.err, highlight=False), transient=True) as progress:
-        yield Bar(screen, progress, progress.add_task(title, total=whole, what=""))
+        yield ProgressBar(screen, progress, progress.add_task(title, total=total, what=""))
 
 
 @contextmanager
-def following(screen: Screen, title: str) -> Iterator[Callable[[int, int | None], None]]:
+def lazy_progress(screen: Screen, title: str) -> Iterator[Callable[[int, int | None], None]]:
     """What a session tells how many rows are done; from the first time on there is a bar until the block ends."""
     with ExitStack() as stack:
-        told: Bar | None = None
+        active_bar: ProgressBar | None = None
 
-        def follow(done: int, whole: int | None) -> None:
-            nonlocal told
-            if told is None:
-                told = stack.enter_context(bar(screen, title, whole))
-            told.at(done, rows_text(done))
+        def follow(done: int, total: int | None) -> None:
+            nonlocal active_bar
+            if active_bar is None:
+                active_bar = stack.enter_context(progress_bar(screen, title, total))
+            active_bar.update(done, format_row_count(done))
 
         yield follow

@@ -10,9 +10,9 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from io import StringIO
 
-PLAIN = re.compile(r"['\"]|--[^\n]*|/\*|;|\\g(?!\w)")
-COMMAND = re.compile(r"\\\S|\.[a-z]")
-COMMENT = re.compile(r"/\*|\*/")
+TOKEN_PATTERN = re.compile(r"['\"]|--[^\n]*|/\*|;|\\g(?!\w)")
+COMMAND_PATTERN = re.compile(r"\\\S|\.[a-z]")
+COMMENT_DELIMITER = re.compile(r"/\*|\*/")
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,7 +23,7 @@ class Statement:
     line: int
 
 
-class Scanner:
+class StatementSplitter:
     """Takes lines, each with its line break.
 
     1. `_inside` is the quote that is open, `*` in a comment, else empty; `_depth` counts comments in each other.
@@ -32,95 +32,95 @@ class Scanner:
 
     def __init__(self) -> None:
         self._parts: list[str] = []
-        self._inside = ""
-        self._depth = 0
-        self._filled = False
-        self._line = self._first = 1
+        self._open_delimiter = ""
+        self._comment_depth = 0
+        self._has_content = False
+        self._line = self._first_line = 1
 
     @property
-    def between(self) -> bool:
+    def is_idle(self) -> bool:
         """Is nothing begun?"""
-        return not self._filled and not self._inside
+        return not self._has_content and not self._open_delimiter
 
     def feed(self, line: str) -> list[Statement]:
         """The statements that end in this line; or, where none is begun, the command that it is."""
-        if self.between and is_command(line.strip()):
+        if self.is_idle and is_command(line.strip()):
             self._parts.clear()
             self._line += 1
             return [Statement(line.strip(), self._line - 1)]
-        found: list[Statement] = []
-        at = start = 0
-        while at < len(line):
-            if self._inside:
-                at = self._closed(line, at)
+        statements: list[Statement] = []
+        position = start = 0
+        while position < len(line):
+            if self._open_delimiter:
+                position = self._skip_delimited(line, position)
                 continue
-            match = PLAIN.search(line, at)
-            if line[at : match.start() if match else None].strip():
-                self._fill()
+            match = TOKEN_PATTERN.search(line, position)
+            if line[position : match.start() if match else None].strip():
+                self._mark_content()
             if match is None:
                 break
-            at = match.end()
-            sign = match[0]
-            if sign in (";", "\\g"):
+            position = match.end()
+            token = match[0]
+            if token in (";", "\\g"):
                 self._parts.append(line[start : match.start()])
-                found += self._ended()
-                start = at
-            elif sign == "/*":
-                self._inside, self._depth = "*", 1
-            elif sign in ("'", '"'):
-                self._inside = sign
-                self._fill()
+                statements += self._end_statement()
+                start = position
+            elif token == "/*":
+                self._open_delimiter, self._comment_depth = "*", 1
+            elif token in ("'", '"'):
+                self._open_delimiter = token
+                self._mark_content()
         self._parts.append(line[start:])
         self._line += line.count("\n")
-        return found
+        return statements
 
-    def rest(self) -> list[Statement]:
+    def flush(self) -> list[Statement]:
         """The statement that has no end."""
-        return self._ended()
+        return self._end_statement()
 
-    def _fill(self) -> None:
-        if not self._filled:
-            self._filled, self._first = True, self._line - "".join(self._parts).lstrip().count("\n")
+    def _mark_content(self) -> None:
+        if not self._has_content:
+            self._has_content, self._first_line = True, self._line - "".join(self._parts).lstrip().count("\n")
 
-    def _closed(self, line: str, at: int) -> int:
+    def _skip_delimited(self, line: str, position: int) -> int:
         """Where what is open ends, or the line."""
-        if self._inside != "*":
-            end = line.find(self._inside, at)
+        if self._open_delimiter != "*":
+            end = line.find(self._open_delimiter, position)
             if end < 0:
                 return len(line)
-            self._inside = ""
+            self._open_delimiter = ""
             return end + 1
-        match = COMMENT.search(line, at)
+        match = COMMENT_DELIMITER.search(line, position)
         if match is None:
             return len(line)
-        self._depth += 1 if match[0] == "/*" else -1
-        if not self._depth:
-            self._inside = ""
+        self._comment_depth += 1 if match[0] == "/*" else -1
+        if not self._comment_depth:
+            self._open_delimiter = ""
         return match.end()
 
-    def _ended(self) -> list[Statement]:
-        text, filled, first = "".join(self._parts).lstrip(), self._filled, self._first
+    def _end_statement(self) -> list[Statement]:
+        text, has_content, first = "".join(self._parts).lstrip(), self._has_content, self._first_line
         self._parts.clear()
-        self._filled, self._inside, self._depth = False, "", 0
-        return [Statement(text, first)] if filled else []
+        self._has_content, self._open_delimiter, self._comment_depth = False, "", 0
+        return [Statement(text, first)] if has_content else []
 
 
-def scanned(lines: Iterable[str]) -> Iterator[Statement]:
+def split_statements(lines: Iterable[str]) -> Iterator[Statement]:
     """All statements and commands of some lines, the last one maybe without its end."""
-    scanner = Scanner()
+    splitter = StatementSplitter()
     for line in lines:
-        yield from scanner.feed(line)
-    yield from scanner.rest()
+        yield from splitter.feed(line)
+    yield from splitter.flush()
 
 
-def finished(text: str) -> bool:
+def is_complete(text: str) -> bool:
     """Does the last statement in a text have its end?"""
-    scanner = Scanner()
+    splitter = StatementSplitter()
     for line in StringIO(text):
-        scanner.feed(line)
-    return scanner.between
+        splitter.feed(line)
+    return splitter.is_idle
 
 
 def is_command(text: str) -> bool:
     """Does a text begin as the shell's own commands do?"""
-    return COMMAND.match(text) is not None
+    return COMMAND_PATTERN.match(text) is not None

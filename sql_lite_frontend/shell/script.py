@@ -6,20 +6,20 @@ Read next: sql_lite_frontend/shell/scanning.py.
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from sql_lite_frontend.shell.scanning import scanned
+from sql_lite_frontend.shell.scanning import split_statements
 
 if TYPE_CHECKING:
     from sql_lite_frontend.shell.shell import Shell
 
 
-def carry_out(shell: "Shell", lines: Iterable[str], source: str = "", keep_going: bool = False) -> bool:
+def run_script(shell: "Shell", lines: Iterable[str], source: str = "", keep_going: bool = False) -> bool:
     """Lines with their line breaks; True if all was carried out. A command is a line of its own. Ctrl-C ends it."""
-    well = True
-    for statement in scanned(lines):
-        if not shell.attempt(statement, source):
-            well = False
-            if not keep_going or shell.cancelling.asked:
+    succeeded = True
+    for statement in split_statements(lines):
+        if not shell.try_execute(statement, source):
+            succeeded = False
+            if not keep_going or shell.canceller.interrupts:
                 return False
-        if shell.over:
+        if shell.quit_requested:
             break
-    return well
+    return succeeded

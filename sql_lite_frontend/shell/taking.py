@@ -11,94 +11,105 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from node.errors import NodeError
-from sql_lite_frontend.entries import key_said, too_long
-from sql_lite_frontend.errors import STATES, SqlError
+from sql_lite_frontend.entries import format_key, is_key_too_long
+from sql_lite_frontend.errors import SQLSTATE_NAMES, SqlError
 from sql_lite_frontend.keys import encode_tuple
 from sql_lite_frontend.schema import Column, Table
-from sql_lite_frontend.shell.arguments import quoted
+from sql_lite_frontend.shell.arguments import quote_name
 from sql_lite_frontend.shell.complaints import ShellError
-from sql_lite_frontend.shell.converting import Converter, Rows
-from sql_lite_frontend.shell.forms import rows_text
-from sql_lite_frontend.shell.guessing import is_line, plain_name
-from sql_lite_frontend.shell.progress import Bar
-from sql_lite_frontend.shell.records import Batch, RowsFile
+from sql_lite_frontend.shell.converting import RowConverter, Rows
+from sql_lite_frontend.shell.forms import format_row_count
+from sql_lite_frontend.shell.guessing import is_line_column, normalize_name
+from sql_lite_frontend.shell.progress import ProgressBar
+from sql_lite_frontend.shell.records import RowBatch, RowReader
 from sql_lite_frontend.types import Type
 from txn.errors import ArgosyError
 
 if TYPE_CHECKING:
     from sql_lite_frontend.shell.shell import Shell
 
-OF_A_ROW = ("21", "22", "23", "54")  # classes of errors that a row is to blame for
-LISTED_MAX = 20  # refused rows; more are counted
+ROW_ERROR_CLASSES = ("21", "22", "23", "54")  # classes of errors that a row is to blame for
+REPORTED_REJECTS_MAX = 20  # refused rows; more are counted
 
 
-class Taking:
+class Loader:
     """One import at work.
 
     1. All rows that begin in line `last` or before are in, or were refused. Those of `doubtful` are perhaps in.
     """
 
-    def __init__(self, shell: "Shell", path: Path, rows: RowsFile, table: Table, null: str, told: Bar) -> None:
+    def __init__(
+        self, shell: "Shell", path: Path, reader: RowReader, table: Table, null: str, progress: ProgressBar
+    ) -> None:
         """Raises ShellError if the file's columns are not those of the table."""
         self._shell = shell
         self._path = path
-        self._rows = rows
+        self._reader = reader
         self._table = table
-        self._told = told
-        columns, self._numbered = _matched(rows.columns, table)
-        self._converter = Converter(columns, rows.typed, null)
-        listed = [*self._numbered, *(each.name for each in columns)]
-        places = [each.name for each in table.columns]
-        self._key = [listed.index(places[place]) if places[place] in listed else -1 for place in table.key]
+        self._progress = progress
+        columns, self._line_columns = _match_columns(reader.columns, table)
+        self._converter = RowConverter(columns, reader.typed, null)
+        listed = [*self._line_columns, *(each.name for each in columns)]
+        column_names = [each.name for each in table.columns]
+        self._key_positions = [
+            listed.index(column_names[position]) if column_names[position] in listed else -1
+            for position in table.primary_key
+        ]
         marks = ", ".join("?" * len(listed))
-        self._text = f"INSERT INTO {quoted(table.name)} ({', '.join(map(quoted, listed))}) VALUES ({marks})"
-        self.taken = self.last = 0
-        self.doubtful: tuple[int, int] | None = None
-        self.refused: Counter[str] = Counter()
+        self._insert_sql = (
+            f"INSERT INTO {quote_name(table.name)} ({', '.join(map(quote_name, listed))}) VALUES ({marks})"
+        )
+        self.imported = self.last_line = 0
+        self.ambiguous_lines: tuple[int, int] | None = None
+        self.rejected: Counter[str] = Counter()
 
-    def carry_out(self, first_line: int) -> None:
+    def run(self, first_line: int) -> None:
         """All of the file from a line on. Raises ShellError if rows were refused, and whatever ends it before."""
         clock = self._shell.clock
-        began = clock.now()
-        self.last = max(first_line - 1, 0)
+        started = clock.now()
+        self.last_line = max(first_line - 1, 0)
         exact = any(each.type is Type.NUMERIC for each in self._table.columns)
         try:
-            for batch in self._rows.batches(first_line, exact):
-                self._take(batch)
-                self._told.at(batch.bytes_read, rows_text(self.taken))
+            for batch in self._reader.batches(first_line, exact):
+                self._load_batch(batch)
+                self._progress.update(batch.bytes_read, format_row_count(self.imported))
         except (ArgosyError, NodeError, OSError, ShellError, KeyboardInterrupt):
-            self._tell_end()
+            self._report_interruption()
             raise
-        seconds = max(clock.now() - began, 1e-9)
-        if self._shell.screen.err.isatty() or self.refused:
-            self._told.say(f"{rows_text(self.taken)} taken in {seconds:.1f} s ({self.taken / seconds:,.0f} rows/s)")
-        if self.refused:
-            reasons = ", ".join(f"{count:,} {what}" for what, count in self.refused.most_common())
-            raise ShellError(f"{self._path}: {rows_text(self.refused.total())} refused: {reasons}")
+        seconds = max(clock.now() - started, 1e-9)
+        if self._shell.screen.err.isatty() or self.rejected:
+            self._progress.log(
+                f"{format_row_count(self.imported)} taken in {seconds:.1f} s ({self.imported / seconds:,.0f} rows/s)"
+            )
+        if self.rejected:
+            reasons = ", ".join(f"{count:,} {category}" for category, count in self.rejected.most_common())
+            raise ShellError(f"{self._path}: {format_row_count(self.rejected.total())} refused: {reasons}")
 
-    def _tell_end(self) -> None:
+    def _report_interruption(self) -> None:
         """How far it came, and how to go on."""
-        self._told.say(f"{self._path}: not all was read. {rows_text(self.taken)} came in, up to line {self.last:,}.")
-        if self.refused:
-            self._told.say(f"{rows_text(self.refused.total())} up to there: refused.")
-        if self.doubtful is not None:
-            first, last = self.doubtful
-            self._told.say(f"The rows of the lines {first:,} to {last:,} may be in, too: those are refused then.")
-        self._told.say(f"The same command with FROM LINE {self.last + 1} goes on.")
+        self._progress.log(
+            f"{self._path}: not all was read. {format_row_count(self.imported)} came in, up to line {self.last_line:,}."
+        )
+        if self.rejected:
+            self._progress.log(f"{format_row_count(self.rejected.total())} up to there: refused.")
+        if self.ambiguous_lines is not None:
+            first, last = self.ambiguous_lines
+            self._progress.log(f"The rows of the lines {first:,} to {last:,} may be in, too: those are refused then.")
+        self._progress.log(f"The same command with FROM LINE {self.last_line + 1} goes on.")
 
-    def _refuse(self, line: int, why: str, what: str = "not a value of its column") -> None:
-        self.refused[what] += 1
-        count = self.refused.total()
-        if count <= LISTED_MAX:
-            self._told.say(f"{self._path}:{line}: refused: {why}")
-        elif count == LISTED_MAX + 1:
-            self._told.say("More refused rows are only counted.")
+    def _reject(self, line: int, reason: str, category: str = "not a value of its column") -> None:
+        self.rejected[category] += 1
+        count = self.rejected.total()
+        if count <= REPORTED_REJECTS_MAX:
+            self._progress.log(f"{self._path}:{line}: refused: {reason}")
+        elif count == REPORTED_REJECTS_MAX + 1:
+            self._progress.log("More refused rows are only counted.")
 
-    def _take(self, batch: Batch) -> None:
-        for line, why in batch.refused:
-            self._refuse(line, why, "not a row of the file")
-        lines, rows = self._converter.rows(batch, self._refuse)
-        if self._numbered:
+    def _load_batch(self, batch: RowBatch) -> None:
+        for line, reason in batch.rejected:
+            self._reject(line, reason, "not a row of the file")
+        lines, rows = self._converter.convert(batch, self._reject)
+        if self._line_columns:
             rows = [(line, *row) for line, row in zip(lines, rows, strict=True)]
         self._write(lines, rows)
 
@@ -106,54 +117,56 @@ class Taking:
         """In the order of the lines. Raises what is no row's fault."""
         if not rows:
             return
-        self.doubtful = lines[0], lines[-1]
+        self.ambiguous_lines = lines[0], lines[-1]
         try:
-            self.taken += self._shell.run(self._shell.session.execute_many(self._text, rows))
+            self.imported += self._shell.run(self._shell.session.execute_many(self._insert_sql, rows))
         except SqlError as error:
             if error.state != "40003":
-                self.doubtful = None
-            if error.state[:2] not in OF_A_ROW:
+                self.ambiguous_lines = None
+            if error.state[:2] not in ROW_ERROR_CLASSES:
                 raise
-            self._sort_out(lines, rows, error)
+            self._isolate_bad_rows(lines, rows, error)
         else:
-            self.last, self.doubtful = lines[-1], None
+            self.last_line, self.ambiguous_lines = lines[-1], None
 
-    def _sort_out(self, lines: Sequence[int], rows: Rows, error: SqlError) -> None:
+    def _isolate_bad_rows(self, lines: Sequence[int], rows: Rows, error: SqlError) -> None:
         """Rows of which one at least is to blame: the others go in."""
         if error.state == "23505":
-            left = self._without_repeated(lines, rows)
-            if len(left) < len(rows):
-                self._write([lines[each] for each in left], [rows[each] for each in left])
-                self.last = lines[-1]
+            remaining = self._reject_duplicates(lines, rows)
+            if len(remaining) < len(rows):
+                self._write([lines[each] for each in remaining], [rows[each] for each in remaining])
+                self.last_line = lines[-1]
                 return
         if len(rows) == 1:
-            self._refuse(lines[0], error.message, STATES[error.state])
-            self.last = lines[0]
+            self._reject(lines[0], error.message, SQLSTATE_NAMES[error.state])
+            self.last_line = lines[0]
             return
         half = len(rows) // 2
         self._write(lines[:half], rows[:half])
         self._write(lines[half:], rows[half:])
 
-    def _without_repeated(self, lines: Sequence[int], rows: Rows) -> list[int]:
+    def _reject_duplicates(self, lines: Sequence[int], rows: Rows) -> list[int]:
         """The places of rows whose primary key is new; the others are refused."""
-        if min(self._key) < 0:
+        if min(self._key_positions) < 0:
             return list(range(len(rows)))
-        keys = [self._table.prefix + encode_tuple([row[each] for each in self._key]) for row in rows]
-        asked = [each for each in dict.fromkeys(keys) if not too_long(each)]
+        keys = [self._table.prefix + encode_tuple([row[each] for each in self._key_positions]) for row in rows]
+        asked = [each for each in dict.fromkeys(keys) if not is_key_too_long(each)]
         values = self._shell.run(self._shell.engine.database.begin().get_many(asked))
-        there = {key for key, value in zip(asked, values, strict=True) if value is not None}
-        left = []
-        for place, key in enumerate(keys):
-            if key in there:
-                said = key_said(self._table, self._table.key, tuple(rows[place][each] for each in self._key))
-                self._refuse(lines[place], f"there is a row with {said}", STATES["23505"])
+        existing = {key for key, value in zip(asked, values, strict=True) if value is not None}
+        remaining = []
+        for position, key in enumerate(keys):
+            if key in existing:
+                key_text = format_key(
+                    self._table, self._table.primary_key, tuple(rows[position][each] for each in self._key_positions)
+                )
+                self._reject(lines[position], f"there is a row with {key_text}", SQLSTATE_NAMES["23505"])
             else:
-                left.append(place)
-                there.add(key)
-        return left
+                remaining.append(position)
+                existing.add(key)
+        return remaining
 
 
-def _matched(header: Sequence[str], table: Table) -> tuple[list[Column], list[str]]:
+def _match_columns(header: Sequence[str], table: Table) -> tuple[list[Column], list[str]]:
     """The table's columns that a file has, in its order; and the one, if any, that the line's number is for.
 
     Raises ShellError.
@@ -161,7 +174,7 @@ def _matched(header: Sequence[str], table: Table) -> tuple[list[Column], list[st
     known = {each.name: each for each in table.columns}
     found: list[Column] = []
     for number, own in enumerate(header, 1):
-        plain = plain_name(own) or f"column{number}"
+        plain = normalize_name(own) or f"column{number}"
         column = known.get(own) or known.get(plain)
         if column is None:
             hint = f"it has: {', '.join(known)}; NO HEADER behind TABLE takes the first line of CSV for a row"
@@ -169,9 +182,9 @@ def _matched(header: Sequence[str], table: Table) -> tuple[list[Column], list[st
         found.append(column)
     if len(set(map(id, found))) < len(found):
         raise ShellError(f"two columns of the file are the same one of table {table.name}")
-    lacking = [each.name for each in table.columns if each not in found and each.not_null and not each.default]
-    if len(lacking) == 1 and is_line(table, lacking[0]):
-        return found, lacking
-    if lacking:
-        raise ShellError(f"column {lacking[0]} is NOT NULL, and the file has no such column")
+    missing = [each.name for each in table.columns if each not in found and each.not_null and not each.default]
+    if len(missing) == 1 and is_line_column(table, missing[0]):
+        return found, missing
+    if missing:
+        raise ShellError(f"column {missing[0]} is NOT NULL, and the file has no such column")
     return found, []

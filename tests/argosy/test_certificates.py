@@ -10,10 +10,10 @@ from cryptography.hazmat.primitives import hashes, serialization
 
 import argosy
 from argosy.cli import main
-from argosy.cli.renewal import Renewal
-from node.certificates import make_authority, make_certificate
+from argosy.cli.renewal import CertificateMonitor
+from node.certificates import create_ca, create_certificate
 from node.errors import Malformed
-from node.tls import Tls, TlsPipe
+from node.tls import TlsContexts, TlsPipe
 from tests.argosy.test_remote import address_of
 from tests.argosy.test_renewal import Log
 
@@ -23,9 +23,9 @@ REFUSAL = "node.crt is not a node certificate"
 @pytest.fixture(autouse=True)
 def folders(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    make_authority("ca")
-    make_certificate("ca", "node")
-    make_certificate("ca", "client", "client", node=False)
+    create_ca("ca")
+    create_certificate("ca", "node")
+    create_certificate("ca", "client", "client", is_node=False)
 
 
 def read(path):
@@ -49,10 +49,10 @@ def reissue(path, kept, *added):
 
 
 def shake_hands(server, client, strict=False):
-    contexts = server.serving, client.dialling
+    contexts = server.server_context, client.client_context
     for context in contexts:
         context.verify_flags |= ssl.VERIFY_X509_STRICT if strict else 0
-    serving, dialling = TlsPipe(contexts[0], serving=True), TlsPipe(contexts[1], serving=False)
+    serving, dialling = TlsPipe(contexts[0], server_side=True), TlsPipe(contexts[1], server_side=False)
     for _ in range(3):
         dialling.receive(serving.outgoing())
         serving.receive(dialling.outgoing())
@@ -65,24 +65,24 @@ def test_new_certificates_pass_strict_verification():
     for name in ("node", "client"):
         named = read(f"{name}/{name}.crt").extensions.get_extension_for_class(x509.AuthorityKeyIdentifier).value
         assert named.key_identifier == authority.digest
-        shake_hands(Tls("node"), Tls(name, name), strict=True)
+        shake_hands(TlsContexts("node"), TlsContexts(name, name), strict=True)
 
 
 def test_an_authority_and_certificates_without_key_identifiers_work_beside_new_ones():
     reissue("ca/ca.crt", x509.BasicConstraints)
     for folder in ("old", "new"):
-        make_certificate("ca", folder)
+        create_certificate("ca", folder)
     reissue("old/node.crt", x509.ExtendedKeyUsage)
-    shake_hands(Tls("old", serves=True), Tls("new"))
-    shake_hands(Tls("new", serves=True), Tls("old"))
+    shake_hands(TlsContexts("old", is_node=True), TlsContexts("new"))
+    shake_hands(TlsContexts("new", is_node=True), TlsContexts("old"))
     with pytest.raises(Malformed, match="Missing Authority Key Identifier"):
-        shake_hands(Tls("old"), Tls("old"), strict=True)
+        shake_hands(TlsContexts("old"), TlsContexts("old"), strict=True)
 
 
 def test_the_key_identifier_of_an_authority_is_copied_and_not_derived():
     reissue("ca/ca.crt", x509.BasicConstraints, x509.SubjectKeyIdentifier(b"chosen by another tool"))
-    make_certificate("ca", "new")
-    shake_hands(Tls("new"), Tls("new"))
+    create_certificate("ca", "new")
+    shake_hands(TlsContexts("new"), TlsContexts("new"))
 
 
 def give_the_client_files_to_the_node():
@@ -104,9 +104,9 @@ def test_a_node_does_not_start_with_a_client_certificate(tmp_path):
 def test_a_running_node_keeps_its_certificate_when_it_is_replaced_by_a_client_certificate(caplog):
     log = Log()
     with argosy.open("data", listen="127.0.0.1:0", tls_dir="node") as node:
-        renewal = Renewal("node", log)
+        renewal = CertificateMonitor("node", log)
         give_the_client_files_to_the_node()
-        renewal.look()
+        renewal.poll()
         with argosy.connect(address_of(node), tls_dir="client") as db:
             db["key"] = b"value"
     assert REFUSAL in caplog.text

@@ -13,13 +13,13 @@ import argosy
 from argosy.cli import main
 from argosy.cli.check import check_directory
 from node.errors import NodeError
-from node.layout import DIGESTS, TREES
-from ranges.keys import USER
-from ranges.placement.messages import SplitRange
+from node.layout import DIGESTS_TREE, TREES
+from ranges.keys import USER_SPACE
+from ranges.placement.messages import AdminSplit
 from tests.node import damage
 
 ROWS = {b"key%04d" % number: b"%d" % number * (2000 if number % 97 == 0 else 5) for number in range(600)}
-VICTIM = USER + b"key0300"  # the first key of range 2
+VICTIM = USER_SPACE + b"key0300"  # the first key of range 2
 
 
 @pytest.fixture(scope="module")
@@ -27,7 +27,7 @@ def template(tmp_path_factory) -> Path:
     folder = tmp_path_factory.mktemp("template") / "data"
     with argosy.open(folder) as db:
         db.batch(ROWS.items())
-        db._runner.run(db._core.router.control(SplitRange(VICTIM), 10.0))
+        db._runner.run(db._core.router.call_pd(AdminSplit(VICTIM), 10.0))
     for number in range(3):  # Later commits leave free pages and older versions behind.
         with argosy.open(folder) as db:
             db[b"key%04d" % number] = ROWS[b"key%04d" % number]
@@ -67,7 +67,7 @@ def test_the_damaged_range_is_named_and_nothing_is_changed(data):
 
 
 def test_a_lone_node_gives_one_clear_error_and_can_be_salvaged(data, tmp_path):
-    damage.flip_key(data / "state", USER + b"key0450")
+    damage.flip_key(data / "state", USER_SPACE + b"key0450")
     with argosy.open(data) as db, pytest.raises(NodeError, match=r"^\S+ is corrupt: .*`argosy check --data"):
         db.get(b"key0450")
     with pytest.raises(NodeError, match=r"range 2 lost data .* only copy. Nothing was changed. .* --salvage-to"):
@@ -80,7 +80,7 @@ def test_a_lone_node_gives_one_clear_error_and_can_be_salvaged(data, tmp_path):
 
 
 def test_damage_that_loses_no_row_is_repaired_even_on_a_lone_node(data):
-    damage.flip_value(data / "state", b"s", DIGESTS)
+    damage.flip_value(data / "state", b"s", DIGESTS_TREE)
     assert "no range has lost data" in check(data).output
     assert content(data) == ROWS
     assert check(data).exit_code == 0
@@ -119,7 +119,7 @@ def test_each_flipped_bit_is_harmless_or_reported(template, data, seed):
         flipped = bytearray(original)
         flipped[offset] ^= 1 << rng.randrange(8)
         file.write_bytes(flipped)
-        if not check_directory(data).sound:
+        if not check_directory(data).ok:
             reported += 1
         elif stored(data / "state") != expected:  # LMDB chose the previous commit, and the log makes up for it.
             assert content(data) == ROWS, offset

@@ -12,15 +12,15 @@ from rich.console import Console
 
 import argosy
 from argosy.cli import main, orders, shown
-from argosy.cli.orders import Session
-from argosy.remote import Connection
+from argosy.cli.orders import AdminSession
+from argosy.remote import ClusterConnection
 from bench.processes import free_ports
-from node.certificates import make_authority, make_certificate
+from node.certificates import create_ca, create_certificate
 from node.errors import AddressError
 from node.messages import Done, Refused
-from node.terminal import harmless
-from ranges.keys import key_text, range_key_text
-from ranges.placement.messages import Rules, StatusIs
+from node.terminal import escape_control_chars
+from ranges.keys import format_key, format_range_key
+from ranges.placement.messages import ClusterSettings, ClusterStatusResponse
 
 
 def run(*arguments: str):
@@ -123,8 +123,8 @@ def test_an_address_that_is_none_is_told(tmp_path, listen):
 
 
 def test_a_node_warns_of_its_certificate_and_goes_on(tmp_path):
-    make_authority(tmp_path / "authority")
-    make_certificate(tmp_path / "authority", tmp_path / "tls", days=0)
+    create_ca(tmp_path / "authority")
+    create_certificate(tmp_path / "authority", tmp_path / "tls", days=0)
     address = f"127.0.0.1:{free_ports(1)[0]}"
     arguments = ("--data", str(tmp_path / "n"), "--listen", address, "--tls-dir", str(tmp_path / "tls"))
     result = run("start", *arguments, "--join", address)
@@ -142,15 +142,15 @@ def test_a_node_cannot_join_itself(tmp_path):
 
 
 def test_text_from_data_is_made_harmless():
-    assert harmless("a\x1b[31mb\x07") == "a\\x1b[31mb\\x07"
-    assert key_text(b"\xff\x00") == "0xff00"
-    assert range_key_text(b"\x10") == "·"
-    assert range_key_text(b"\x10FR/\x1b") == "FR/\\x1b"
-    assert range_key_text(b"\x01") == "system:"
+    assert escape_control_chars("a\x1b[31mb\x07") == "a\\x1b[31mb\\x07"
+    assert format_key(b"\xff\x00") == "0xff00"
+    assert format_range_key(b"\x10") == "·"
+    assert format_range_key(b"\x10FR/\x1b") == "FR/\\x1b"
+    assert format_range_key(b"\x01") == "system:"
 
 
 def test_sizes_have_units_that_fit():
-    assert [shown.size_text(size) for size in (0, 1023, 1024, 5 << 20, 1 << 50)] == [
+    assert [shown.format_size(size) for size in (0, 1023, 1024, 5 << 20, 1 << 50)] == [
         "0 B", "1023 B", "1.0 KiB", "5.0 MiB", "1024.0 TiB",
     ]  # fmt: skip
 
@@ -164,12 +164,12 @@ def test_json_is_json(capsys):
 def address(tmp_path_factory):
     with argosy.open(tmp_path_factory.mktemp("node") / "data", listen="127.0.0.1:0") as db:
         db["a\x1b[31m"] = b"1"
-        yield db._runner.engine.links._listener.address
+        yield db._runner.engine.transport._listener.address
 
 
 def asked(address, *command):
     result = run(*command, "--at", address, "--json")
-    assert result.exit_code == 0, result.output
+    assert result.exit_code == 0, result.uncommon_ready
     return json.loads(result.output)
 
 
@@ -183,14 +183,16 @@ def test_status(address):
 def test_the_status_says_how_far_back_snapshots_reach_where_that_is_not_as_usual(address, tmp_path):
     assert asked(address, "status")["kept_seconds"] == 3_600
     with argosy.open(tmp_path / "data", listen="127.0.0.1:0", retention_seconds=90) as db:
-        told = run("status", "--at", db._runner.engine.links._listener.address).output
+        told = run("status", "--at", db._runner.engine.transport._listener.address).output
     assert told.splitlines()[-1] == "snapshots, at any replica, surely reach 90 s back"
 
 
 def test_the_status_names_splits_and_merges(monkeypatch):
     splitting = ((2, False), (3, True), (4, False))
-    found = StatusIs(True, 1, 3, 9, (), (), (), (), 0, 0, 0, 5, splitting, ((7, 5),), 3_600.0, Rules())
-    monkeypatch.setattr(Session, "ask", lambda session, message: found)
+    found = ClusterStatusResponse(
+        True, 1, 3, 9, (), (), (), (), 0, 0, 0, 5, splitting, ((7, 5),), 3_600.0, ClusterSettings()
+    )
+    monkeypatch.setattr(AdminSession, "request", lambda session, message: found)
     assert run("status").output.splitlines()[2:] == [
         "5 groups being changed",
         "being split: ranges 2, 4",
@@ -202,8 +204,10 @@ def test_the_status_names_splits_and_merges(monkeypatch):
 
 
 def test_the_status_says_what_is_wrong_and_what_helps(monkeypatch):
-    found = StatusIs(False, 0, 3, 1, (2, 3), (1,), ((3, 1),), (), 0, 2, 1, 0, (), (), 3_600.0, Rules())
-    monkeypatch.setattr(Session, "ask", lambda session, message: found)
+    found = ClusterStatusResponse(
+        False, 0, 3, 1, (2, 3), (1,), ((3, 1),), (), 0, 2, 1, 0, (), (), 3_600.0, ClusterSettings()
+    )
+    monkeypatch.setattr(AdminSession, "request", lambda session, message: found)
     result = run("status")
     assert (result.exit_code, result.output.splitlines()) == (
         1,
@@ -222,7 +226,7 @@ def test_the_status_says_what_is_wrong_and_what_helps(monkeypatch):
 
 def test_a_narrow_table_has_all_that_a_wide_one_has(capsys):
     console = Console(width=30)
-    console.print(shown.table("", ("node", "address", "state"), [(1, "192.168.100.1:24480", "decommissioned")]))
+    console.print(shown.make_table("", ("node", "address", "state"), [(1, "192.168.100.1:24480", "decommissioned")]))
     cells = [line.split("│") for line in capsys.readouterr().out.splitlines() if "│" in line]
     assert ["".join(row[column].strip() for row in cells) for column in (2, 3)] == [
         "192.168.100.1:24480",
@@ -283,7 +287,7 @@ def test_rules_are_shown_and_each_option_changes_one(address):
 def test_a_split_shows_in_ranges(address):
     before = len(asked(address, "ranges"))
     result = run("split", "b\x1b", "--at", address)
-    assert result.exit_code == 0, result.output
+    assert result.exit_code == 0, result.uncommon_ready
     assert "\x1b" not in result.output
     after = asked(address, "ranges")
     assert len(after) == before + 1
@@ -316,16 +320,16 @@ def test_a_merge_undoes_a_split(address):
 
 @pytest.mark.parametrize("patience", [60.0, 0.0])
 def test_an_order_waits_until_another_change_is_over(monkeypatch, patience):
-    early = Refused("range 1 is being changed", soon=True)
+    early = Refused("range 1 is being changed", retryable=True)
     replies = [early, early, early, Done()]
 
     def control(*_):
         yield from ()
         return replies.pop(0)
 
-    monkeypatch.setattr(Connection, "control", control)
-    monkeypatch.setattr(orders, "AGAIN_SECONDS", 0.0)
-    monkeypatch.setattr(orders, "PATIENCE_SECONDS", patience)
+    monkeypatch.setattr(ClusterConnection, "admin_request", control)
+    monkeypatch.setattr(orders, "RETRY_INTERVAL_SECONDS", 0.0)
+    monkeypatch.setattr(orders, "RETRY_TIMEOUT_SECONDS", patience)
     result = run("split", "m")
     told = (0, "split at m\n") if patience else (1, "Error: range 1 is being changed\n")
     assert (result.exit_code, result.output) == told

@@ -7,18 +7,20 @@ import pytest
 from click.testing import CliRunner
 
 from argosy.cli import leaving, main
-from argosy.cli.leaving import SHOWN, Wish, is_over, plan_lines
-from argosy.cli.orders import Session
+from argosy.cli.leaving import EXIT_NOT_CONFIRMED, DecommissionOptions, format_plan, is_done
+from argosy.cli.orders import AdminSession
 from node.messages import Done, Refused
-from ranges.placement.leaving import LeftIs, OrderNode, PlanIs, PlanNode
+from ranges.placement.leaving import AdminNodeOperation, DrainProgressResponse, GetNodePlan, NodePlanResponse
 from txn.errors import Unavailable
 
-POSSIBLE = PlanIs(
+POSSIBLE = NodePlanResponse(
     3, "decommission", "up", False, 100, 12, 4, 3 << 20, 0, ((1, 5, 1 << 20), (4, 7, 2 << 20)), 1, 1, 0, (), ""
 )
 STUCK = ((0, "no place"), (7, "no place"), (9, "no majority"))
-IMPOSSIBLE = PlanIs(3, "decommission", "up", False, 100, 12, 4, 0, 0, (), 1, 0, 5, STUCK, "node 3 cannot: no place")
-DRAIN = PlanIs(3, "drain", "up", False, 100, 12, 4, 0, 1, ((1, 4, 0),), 1, 0, 0, (), "")
+IMPOSSIBLE = NodePlanResponse(
+    3, "decommission", "up", False, 100, 12, 4, 0, 0, (), 1, 0, 5, STUCK, "node 3 cannot: no place"
+)
+DRAIN = NodePlanResponse(3, "drain", "up", False, 100, 12, 4, 0, 1, ((1, 4, 0),), 1, 0, 0, (), "")
 
 
 class Told:
@@ -29,10 +31,10 @@ class Told:
 
         def ask(session, message):
             self.asked.append(message)
-            return plan if isinstance(message, PlanNode) else Done()
+            return plan if isinstance(message, GetNodePlan) else Done()
 
-        monkeypatch.setattr(Session, "ask", ask)
-        monkeypatch.setattr(leaving, "_wait", lambda session, wish: self.asked.append("wait"))
+        monkeypatch.setattr(AdminSession, "request", ask)
+        monkeypatch.setattr(leaving, "_wait_with_progress", lambda session, wish: self.asked.append("wait"))
 
     def run(self, *arguments):
         return CliRunner().invoke(main, arguments)
@@ -42,7 +44,7 @@ def test_a_plan_is_only_shown(monkeypatch):
     told = Told(monkeypatch, POSSIBLE)
     result = told.run("decommission", "3", "--plan")
     assert result.exit_code == 0
-    assert told.asked == [PlanNode(3, "decommission")]
+    assert told.asked == [GetNodePlan(3, "decommission")]
     assert result.output.splitlines() == [
         "decommission node 3, which is up:",
         "  12 replicas to move, 3.0 MiB to copy",
@@ -57,8 +59,8 @@ def test_a_plan_is_only_shown(monkeypatch):
 def test_without_a_terminal_nothing_is_done_before_a_yes(monkeypatch):
     told = Told(monkeypatch, POSSIBLE)
     result = told.run("decommission", "3")
-    assert result.exit_code == SHOWN == 3
-    assert told.asked == [PlanNode(3, "decommission")]
+    assert result.exit_code == EXIT_NOT_CONFIRMED == 3
+    assert told.asked == [GetNodePlan(3, "decommission")]
     assert result.output.endswith("nothing was done: --yes goes on without asking\n")
     assert json.loads(told.run("decommission", "3", "--json").stdout)["replicas"] == 12
 
@@ -67,11 +69,11 @@ def test_a_yes_orders_and_waits(monkeypatch):
     told = Told(monkeypatch, POSSIBLE)
     result = told.run("decommission", "3", "--yes")
     assert result.exit_code == 0
-    assert told.asked == [PlanNode(3, "decommission"), OrderNode(3, "decommission"), "wait"]
+    assert told.asked == [GetNodePlan(3, "decommission"), AdminNodeOperation(3, "decommission"), "wait"]
     assert "node 3 is removed" in result.output.splitlines()[-1]
     told.asked.clear()
     result = told.run("decommission", "3", "--yes", "--no-wait", "--json")
-    assert told.asked == [PlanNode(3, "decommission"), OrderNode(3, "decommission")]
+    assert told.asked == [GetNodePlan(3, "decommission"), AdminNodeOperation(3, "decommission")]
     assert "node 3 is leaving" in json.loads(result.stdout)["done"]
 
 
@@ -79,7 +81,7 @@ def test_what_is_impossible_is_told_and_not_ordered(monkeypatch):
     told = Told(monkeypatch, IMPOSSIBLE)
     result = told.run("decommission", "3", "--yes")
     assert result.exit_code == 1
-    assert told.asked == [PlanNode(3, "decommission")]
+    assert told.asked == [GetNodePlan(3, "decommission")]
     assert result.output.splitlines() == [
         "decommission node 3, which is up:",
         "  4 leaders and 12 replicas there",
@@ -107,13 +109,13 @@ def test_a_drain_tells_what_may_die_while_the_node_is_stopped(monkeypatch):
 
 
 def test_a_dead_node_is_called_dead():
-    dead = PlanIs(3, "decommission", "up", True, 400_000, 1, 0, 5, 0, (), 0, 1, 0, (), "")
-    assert plan_lines(dead)[0] == "decommission node 3, which is dead, and was last heard 6 min ago:"
-    assert any("made anew from the others'" in line for line in plan_lines(dead))
+    dead = NodePlanResponse(3, "decommission", "up", True, 400_000, 1, 0, 5, 0, (), 0, 1, 0, (), "")
+    assert format_plan(dead)[0] == "decommission node 3, which is dead, and was last heard 6 min ago:"
+    assert any("made anew from the others'" in line for line in format_plan(dead))
 
 
 def test_who_leaves_already_is_watched_without_a_question(monkeypatch):
-    told = Told(monkeypatch, PlanIs(3, "decommission", "leaving", False, 0, 2, 0, 5, 0, (), 1, 1, 0, (), ""))
+    told = Told(monkeypatch, NodePlanResponse(3, "decommission", "leaving", False, 0, 2, 0, 5, 0, (), 1, 1, 0, (), ""))
     assert told.run("decommission", "3").exit_code == 0
     assert told.asked[-1] == "wait"
 
@@ -124,7 +126,7 @@ def test_an_interrupt_says_that_it_goes_on(monkeypatch):
     def interrupt(session, wish):
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(leaving, "_wait", interrupt)
+    monkeypatch.setattr(leaving, "_wait_with_progress", interrupt)
     result = told.run("decommission", "3", "--yes")
     assert result.exit_code == 130
     assert "it goes on in the cluster: `argosy recommission 3` takes it back" in result.output
@@ -134,14 +136,14 @@ def test_an_interrupt_says_that_it_goes_on(monkeypatch):
 def test_a_node_is_taken_back(monkeypatch, order):
     told = Told(monkeypatch, None)
     assert told.run(order, "3").output == "node 3 is up\n"
-    assert told.asked == [OrderNode(3, order)]
+    assert told.asked == [AdminNodeOperation(3, order)]
 
 
 # -- waiting ---------------------------------------------------------------------------------------------------------
 
 
 def wish(order):
-    return Wish(3, order, only_plan=False, yes=True, waits=True)
+    return DecommissionOptions(3, order, plan_only=False, assume_yes=True, wait=True)
 
 
 class Answers:
@@ -151,39 +153,48 @@ class Answers:
         self.answers = list(answers)
         self.core = self.router = self
 
-    def control(self, message, seconds):
+    def call_pd(self, message, timeout):
         return self.answers.pop(0)
         yield
 
-    def no_answer(self):
+    def no_response_error(self):
         return Unavailable("nobody")
 
 
 def followed(order, *answers):
     told = []
-    for _ in leaving._follow(Answers(*answers), wish(order), lambda count, text: told.append(text)):
+    for _ in leaving._poll_until_done(Answers(*answers), wish(order), lambda count, text: told.append(text)):
         pass
     return told
 
 
 def test_a_decommission_is_over_when_the_node_is_removed():
-    answers = (LeftIs("leaving", 2, 2048, 1, 0), None, LeftIs("leaving", 0, 0, 0, 0), LeftIs("removed", 0, 0, 0, 0))
+    answers = (
+        DrainProgressResponse("leaving", 2, 2048, 1, 0),
+        None,
+        DrainProgressResponse("leaving", 0, 0, 0, 0),
+        DrainProgressResponse("removed", 0, 0, 0, 0),
+    )
     assert followed("decommission", *answers) == ["2 replicas left, 2.0 KiB", *["0 replicas left, 0 B"] * 2]
 
 
 def test_a_drain_is_over_when_all_is_known_to_be_led_elsewhere():
-    answers = (LeftIs("draining", 2, 9, 1, 0), LeftIs("draining", 2, 9, 0, 2), LeftIs("draining", 2, 9, 0, 0))
+    answers = (
+        DrainProgressResponse("draining", 2, 9, 1, 0),
+        DrainProgressResponse("draining", 2, 9, 0, 2),
+        DrainProgressResponse("draining", 2, 9, 0, 0),
+    )
     assert len(followed("drain", *answers)) == 3
 
 
 def test_another_order_ends_the_wait():
     with pytest.raises(click.ClickException, match="it is up"):
-        followed("decommission", LeftIs("leaving", 2, 9, 1, 0), LeftIs("up", 2, 9, 1, 0))
+        followed("decommission", DrainProgressResponse("leaving", 2, 9, 1, 0), DrainProgressResponse("up", 2, 9, 1, 0))
     with pytest.raises(click.ClickException, match="gone"):
         followed("drain", Refused("gone"))
-    assert is_over(wish("decommission"), LeftIs("removed", 0, 0, 0, 0), lambda count, text: None)
+    assert is_done(wish("decommission"), DrainProgressResponse("removed", 0, 0, 0, 0), lambda count, text: None)
 
 
 def test_a_long_silence_ends_the_wait():
     with pytest.raises(Unavailable):
-        followed("drain", *[None] * (leaving.SILENCES_MAX + 1))
+        followed("drain", *[None] * (leaving.TIMEOUTS_MAX + 1))

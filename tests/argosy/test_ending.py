@@ -7,18 +7,18 @@ from click.testing import CliRunner
 
 import argosy
 from argosy.cli import main
-from argosy.cli.cert import NEW_CERTIFICATE
-from argosy.cli.ending import Seen, see
-from node.certificates import Certificate, make_authority, make_certificate
+from argosy.cli.cert import RENEW_CERTIFICATE_HINT
+from argosy.cli.ending import CertificateReport, fetch_certificates
+from node.certificates import CertificateInfo, create_ca, create_certificate
 
 
 @pytest.fixture
 def address(tmp_path):
-    make_authority(tmp_path / "authority")
-    make_certificate(tmp_path / "authority", tmp_path / "node")
-    make_certificate(tmp_path / "authority", tmp_path / "client", "client", node=False)
+    create_ca(tmp_path / "authority")
+    create_certificate(tmp_path / "authority", tmp_path / "node")
+    create_certificate(tmp_path / "authority", tmp_path / "client", "client", is_node=False)
     with argosy.open(tmp_path / "data", listen="127.0.0.1:0", tls_dir=tmp_path / "node") as db:
-        yield db._runner.engine.links._listener.address
+        yield db._runner.engine.transport._listener.address
 
 
 def status(address, tmp_path, *options):
@@ -28,11 +28,11 @@ def status(address, tmp_path, *options):
 def test_a_certificate_shows_from_when_its_end_is_near(address, tmp_path):
     told = status(address, tmp_path)
     assert "1 node, 1 range" in told and "crt" not in told and "certificate" not in told
-    make_certificate(tmp_path / "authority", tmp_path / "node", days=1)
-    make_certificate(tmp_path / "authority", tmp_path / "client", "client", node=False, days=9)
+    create_certificate(tmp_path / "authority", tmp_path / "node", days=1)
+    create_certificate(tmp_path / "authority", tmp_path / "client", "client", is_node=False, days=9)
     assert status(address, tmp_path).splitlines()[-2:] == [
-        f"client.crt ends in 8 days: {NEW_CERTIFICATE}",
-        f"node.crt of node 1 ends in 0 days: {NEW_CERTIFICATE}",
+        f"client.crt ends in 8 days: {RENEW_CERTIFICATE_HINT}",
+        f"node.crt of node 1 ends in 0 days: {RENEW_CERTIFICATE_HINT}",
     ]
     rows = json.loads(status(address, tmp_path, "--json"))["certificates"]
     assert [(row["node"], row["file"], row["days_left"]) for row in rows] == [
@@ -43,16 +43,18 @@ def test_a_certificate_shows_from_when_its_end_is_near(address, tmp_path):
 
 
 def test_a_node_whose_certificate_has_ended_is_not_passed_over(address, tmp_path):
-    make_certificate(tmp_path / "authority", tmp_path / "node", days=0)
-    seen = see(str(tmp_path / "client"), {1: address})
-    assert seen.lines() == ["no certificate seen of node 1: `argosy status --at ADDRESS` tells why"]
-    assert seen.rows()[-1] == {"node": 1, "file": "node.crt", "ends": None, "days_left": None}
+    create_certificate(tmp_path / "authority", tmp_path / "node", days=0)
+    seen = fetch_certificates(str(tmp_path / "client"), {1: address})
+    assert seen.warnings() == ["no certificate seen of node 1: `argosy status --at ADDRESS` tells why"]
+    assert seen.to_json()[-1] == {"node": 1, "file": "node.crt", "ends": None, "days_left": None}
 
 
 def test_nodes_whose_certificates_end_together_share_a_line():
     days = {1: 5, 2: 400, 3: 5, 4: 6}
-    seen = Seen([], {node: Certificate("node.crt", "a node", "", left, "") for node, left in days.items()})
-    assert [line.partition(":")[0] for line in seen.lines()] == [
+    seen = CertificateReport(
+        [], {node: CertificateInfo("node.crt", "a node", "", left, "") for node, left in days.items()}
+    )
+    assert [line.partition(":")[0] for line in seen.warnings()] == [
         "node.crt of nodes 1, 3 ends in 5 days",
         "node.crt of node 4 ends in 6 days",
     ]

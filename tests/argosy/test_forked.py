@@ -6,7 +6,7 @@ import sys
 import warnings
 
 import argosy
-from node.state import State
+from node.state import StateStore
 
 ALARM_SECONDS = 30  # at the latest then a child ends
 
@@ -36,7 +36,7 @@ def end(child):
 
 def test_a_child_that_lives_on_keeps_neither_port_nor_links(tmp_path):
     with argosy.open(tmp_path, listen="127.0.0.1:0") as db:
-        address = db.runner.engine.links._listener.address
+        address = db.runner.engine.transport._listener.address
         child = forked(signal.pause)
     with argosy.open(tmp_path, listen=address) as db:
         db["a"] = b"1"
@@ -44,13 +44,13 @@ def test_a_child_that_lives_on_keeps_neither_port_nor_links(tmp_path):
 
 
 def test_a_database_is_closed_though_a_child_lives_that_was_forked_while_it_opened(tmp_path, monkeypatch):
-    children, greet = [], State._greet
+    children, greet = [], StateStore._await_writer_hello
 
     def forking(state):
         children.append(forked(signal.pause))
         return greet(state)
 
-    monkeypatch.setattr(State, "_greet", forking)
+    monkeypatch.setattr(StateStore, "_await_writer_hello", forking)
     with argosy.open(tmp_path) as db:
         db["a"] = b"1"
     assert end(*children), "closing has waited for its end"

@@ -13,7 +13,7 @@ import argosy
 from argosy import join
 from argosy.join import JoinPending, JoinRetries
 from bench.processes import free_ports
-from node.certificates import make_authority, make_certificate
+from node.certificates import create_ca, create_certificate
 from tests.argosy.test_remote import address_of
 
 ANY_PORT = "127.0.0.1:0"
@@ -90,8 +90,8 @@ def test_a_reason_is_logged_when_it_is_new_and_then_once_a_minute(monkeypatch, c
 
 def test_a_certificate_of_another_authority_fails_at_once(tmp_path, no_retry):
     for name in ("ours", "theirs"):
-        make_authority(tmp_path / f"{name}-ca")
-        make_certificate(tmp_path / f"{name}-ca", tmp_path / name)
+        create_ca(tmp_path / f"{name}-ca")
+        create_certificate(tmp_path / f"{name}-ca", tmp_path / name)
     with (
         argosy.open(tmp_path / "first", listen=ANY_PORT, tls_dir=tmp_path / "theirs") as first,
         pytest.raises(argosy.AddressError, match="certificate does not hold here"),
@@ -105,8 +105,8 @@ def test_a_certificate_of_another_authority_fails_at_once(tmp_path, no_retry):
 def test_tls_on_only_one_side_fails_at_once(tmp_path, no_retry, monkeypatch, theirs, ours, hint):
     monkeypatch.setattr(join, "DIAGNOSIS_SECONDS", 60.0)
     monkeypatch.chdir(tmp_path)
-    make_authority("ca")
-    make_certificate("ca", "tls")
+    create_ca("ca")
+    create_certificate("ca", "tls")
     with argosy.open("first", listen=ANY_PORT, tls_dir=theirs) as first, pytest.raises(argosy.AddressError, match=hint):
         enter(argosy.open("new", listen=ANY_PORT, join=address_of(first), tls_dir=ours), "plain")
 

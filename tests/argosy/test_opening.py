@@ -7,7 +7,7 @@ import pytest
 
 import argosy
 from argosy.local import LocalNode
-from node.drivers.interrupts import PYTHONS
+from node.drivers.interrupts import DEFAULT_INT_HANDLER
 from node.errors import AddressError, DirectoryError, NodeError
 
 
@@ -67,7 +67,7 @@ def test_ctrl_c_waits_until_it_is_open_or_closed(tmp_path, monkeypatch, middle):
         threading.Event().wait(60)
     with argosy.open(tmp_path / "data") as db:
         assert db.get("a") is None
-    assert signal.getsignal(signal.SIGINT) is PYTHONS
+    assert signal.getsignal(signal.SIGINT) is DEFAULT_INT_HANDLER
 
 
 def test_an_opening_is_entered_once(tmp_path):
@@ -86,7 +86,7 @@ def test_an_address_that_is_none_is_told():
 def test_an_embedded_node_may_listen(tmp_path):
     with argosy.open(tmp_path / "data", listen="127.0.0.1:0") as db:
         db["a"] = b"1"
-        address = db._runner.engine.links._listener.address  # the port was chosen by the system
+        address = db._runner.engine.transport._listener.address  # the port was chosen by the system
         with argosy.connect(address) as client:
             assert client["a"] == b"1"
             client["b"] = b"2"

@@ -1,6 +1,6 @@
 """What the log of a node says of other nodes: what lasts, once, and that it is over."""
 
-from argosy.cli.reach import Reach
+from argosy.cli.reach import PeerMonitor
 
 
 class Log:
@@ -20,41 +20,41 @@ class Log:
         return lines
 
 
-def missed(reach: Reach, why: str, looks: int) -> None:
+def missed(reach: PeerMonitor, why: str, looks: int) -> None:
     for _ in range(looks):
         for _ in range(5):
-            reach.note("link closed", link=1, node=2, up=False, why=why)
-            reach.note("link closed", link=2, node=0, up=False, why="a client's trouble")
-        reach.look({3})
+            reach.on_transport_event("link closed", link=1, node=2, up=False, why=why)
+            reach.on_transport_event("link closed", link=2, node=0, up=False, why="a client's trouble")
+        reach.poll({3})
 
 
 def test_a_restart_is_not_told():
     log = Log()
-    reach = Reach(log)
+    reach = PeerMonitor(log)
     for _ in range(3):
-        reach.note("link closed", link=1, node=2, up=True, why="the other side closed it")
+        reach.on_transport_event("link closed", link=1, node=2, up=True, why="the other side closed it")
         missed(reach, "refused", 2)
-        reach.look({2, 3})
+        reach.poll({2, 3})
     assert log.take() == []
 
 
 def test_a_dial_that_was_not_made_again_is_not_told():
     log = Log()
-    reach = Reach(log)
+    reach = PeerMonitor(log)
     missed(reach, "refused", 1)
     for _ in range(10):
-        reach.look({3})
+        reach.poll({3})
     assert log.take() == []
 
 
 def test_each_reason_is_told_once_until_the_node_is_reached_again():
     log = Log()
-    reach = Reach(log)
+    reach = PeerMonitor(log)
     for why in ("refused", "late\x1b", "refused"):
         missed(reach, why, 5)
     assert log.take() == [("node 2 cannot be reached", "refused"), ("node 2 cannot be reached", "late\\x1b")]
-    reach.look({2, 3})
-    reach.look({2, 3})
+    reach.poll({2, 3})
+    reach.poll({2, 3})
     assert log.take() == [("node 2 is reached again", "")]
     missed(reach, "refused", 5)
     assert log.take() == [("node 2 cannot be reached", "refused")]
@@ -62,8 +62,8 @@ def test_each_reason_is_told_once_until_the_node_is_reached_again():
 
 def test_links_that_this_side_gives_up_are_told():
     log = Log()
-    reach = Reach(log)
+    reach = PeerMonitor(log)
     for _ in range(2):
-        reach.note("link closed", link=1, node=2, up=True, why="its outbox is full")
-    reach.note("no link accepted", why="too many")
+        reach.on_transport_event("link closed", link=1, node=2, up=True, why="its outbox is full")
+    reach.on_transport_event("no link accepted", why="too many")
     assert log.take() == [("the link to node 2 breaks", "its outbox is full"), ("no link accepted", "too many")]

@@ -16,16 +16,16 @@ from click.testing import CliRunner, Result
 import argosy
 from argosy.cli import main
 from node.codec import encode
-from node.directory import Directory, open_directory
+from node.directory import DataDir, open_data_dir
 from node.errors import DirectoryError
-from node.journal import Journal
-from node.ports import GroupRecord, Record, Recovered
+from node.journal import LogStore
+from node.ports import GroupRecord, LogRecord, RecoveredLog
 from node.raft.membership import encode_configuration
-from node.raft.messages import Configuration, Entry, Kind, Member
-from node.recovery import last_of
+from node.raft.messages import Configuration, Entry, EntryKind, Member
+from node.recovery import last_entry_id
 from ranges.admin import Split
-from ranges.keys import USER
-from ranges.machine import stamp
+from ranges.keys import USER_SPACE
+from ranges.machine import pack_entry_header
 
 THREE = Configuration(2, 4, (Member(1, 1), Member(2, 2), Member(3, 3)))
 ROWS = {b"%03d" % number: b"value %d" % number for number in range(100)}
@@ -57,11 +57,11 @@ def data(stranded: Path, tmp_path: Path) -> Path:
 
 
 def configuration() -> Entry:
-    return Entry(TERM, Kind.CONFIGURATION, encode_configuration(THREE))
+    return Entry(TERM, EntryKind.CONFIGURATION, encode_configuration(THREE))
 
 
-def logs_of(data: Path) -> dict[int, Recovered]:
-    journal = Journal(data / "journal", print)
+def logs_of(data: Path) -> dict[int, RecoveredLog]:
+    journal = LogStore(data / "journal", print)
     try:
         return journal.recover()
     finally:
@@ -69,13 +69,13 @@ def logs_of(data: Path) -> dict[int, Recovered]:
 
 
 def append(data: Path, added: dict[int, Sequence[Entry]]) -> None:
-    journal = Journal(data / "journal", lambda _: None)
+    journal = LogStore(data / "journal", lambda _: None)
     logs = journal.recover()
     records = [
-        GroupRecord(group, (TERM, 0, logs[group].hard[2]), last_of(logs[group]).index + 1, entries)
+        GroupRecord(group, (TERM, 0, logs[group].hard_state[2]), last_entry_id(logs[group]).index + 1, entries)
         for group, entries in added.items()
     ]
-    journal.submit(Record(1, records))
+    journal.submit(LogRecord(1, records))
     journal.close()
 
 
@@ -103,14 +103,14 @@ def rows_of(data: Path) -> dict[bytes, bytes]:
 
 
 def test_the_survivor_serves_everything_that_it_held(data: Path) -> None:
-    before = open_directory(data)
+    before = open_data_dir(data)
     assert before.identity is not None
     old = before.identity.cluster
     before.close()
     file = plan(data)
     assert apply(data, file).exit_code == 0
     assert rows_of(data) == ROWS
-    directory = open_directory(data)
+    directory = open_data_dir(data)
     assert directory.identity is not None and directory.identity.cluster not in (b"", old)
     directory.close()
     assert rows_of(data) == ROWS  # and starts again
@@ -136,7 +136,7 @@ def test_collected_files_stand_for_directories(data: Path) -> None:
 
 
 def test_a_copy_of_what_was_changed_is_kept(data: Path) -> None:
-    last = last_of(logs_of(data)[1])
+    last = last_entry_id(logs_of(data)[1])
     apply(data, plan(data))
     (kept,) = data.glob("recovered-*.json")
     found = json.loads(kept.read_text())
@@ -164,9 +164,9 @@ def test_done_twice_it_changes_nothing(data: Path) -> None:
 
 
 def test_a_split_that_was_never_applied_is_made(data: Path) -> None:
-    split = stamp(1) + encode(Split(USER + b"050", 2))
+    split = pack_entry_header(1) + encode(Split(USER_SPACE + b"050", 2))
     alone = Configuration(3, 4, (Member(1, 1), Member(3, 3)))
-    entries = [Entry(TERM, Kind.COMMAND, split), Entry(TERM, Kind.CONFIGURATION, encode_configuration(alone))]
+    entries = [Entry(TERM, EntryKind.COMMAND, split), Entry(TERM, EntryKind.CONFIGURATION, encode_configuration(alone))]
     append(data, {1: entries})
     file = plan(data)
     said = json.loads(file.read_text())["says"]
@@ -184,12 +184,12 @@ def pull(*_: Any, **__: Any) -> Any:
 
 
 STEPS: dict[str, tuple[type, str, bool]] = {
-    "before anything": (Directory, "begin_recovery", False),
-    "before the logs": (Directory, "begin_recovery", True),
-    "within the logs": (Journal, "submit", False),
-    "before the identity": (Directory, "enter_cluster", False),
-    "after the identity": (Directory, "enter_cluster", True),
-    "before the end": (Directory, "end_recovery", False),
+    "before anything": (DataDir, "begin_recovery", False),
+    "before the logs": (DataDir, "begin_recovery", True),
+    "within the logs": (LogStore, "submit", False),
+    "before the identity": (DataDir, "enter_cluster", False),
+    "after the identity": (DataDir, "enter_cluster", True),
+    "before the end": (DataDir, "end_recovery", False),
 }
 
 
@@ -211,11 +211,11 @@ def test_cut_short_anywhere_it_goes_on(data: Path, monkeypatch: pytest.MonkeyPat
         assert isinstance(apply(data, file).exception, Cut)
     if step == "before anything":
         assert logs_of(data) == before
-        open_directory(data).close()
+        open_data_dir(data).close()
         return
     for _ in range(2):
         with pytest.raises(DirectoryError, match=r"cut short.*again"):
-            open_directory(data)
+            open_data_dir(data)
     with pytest.raises(DirectoryError, match="cut short"), argosy.open(data):
         pass
     assert "cut short" in recover("collect", "--data", data, "--output", data.parent / "again.json").output
@@ -227,7 +227,7 @@ def test_cut_short_anywhere_it_goes_on(data: Path, monkeypatch: pytest.MonkeyPat
 def test_another_plan_does_not_go_on_with_the_first(data: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     first, second = plan(data), plan(data, "second.json")
     with monkeypatch.context() as within:
-        cut(within, Directory, "enter_cluster", after=False)
+        cut(within, DataDir, "enter_cluster", after=False)
         apply(data, first)
     assert "another plan was begun" in apply(data, second).output
     assert apply(data, first).exit_code == 0
@@ -238,20 +238,20 @@ def test_another_plan_does_not_go_on_with_the_first(data: Path, monkeypatch: pyt
 
 def test_a_directory_that_has_changed_since_is_refused(data: Path) -> None:
     file = plan(data)
-    open_directory(data).close()  # a life more
+    open_data_dir(data).close()  # a life more
     assert "has changed since" in apply(data, file).output
     assert not (data / "recovering").exists()
 
 
 def test_a_log_that_has_changed_since_is_refused(data: Path) -> None:
     file = plan(data)
-    append(data, {1: [Entry(TERM, Kind.COMMAND, b"")]})
+    append(data, {1: [Entry(TERM, EntryKind.COMMAND, b"")]})
     assert "has changed since" in apply(data, file).output
 
 
 def test_a_node_that_runs_is_refused(data: Path) -> None:
     file = plan(data)
-    directory = open_directory(data)
+    directory = open_data_dir(data)
     for done in (
         recover("collect", "--data", data, "--output", data.parent / "x.json"),
         recover("plan", "--data", data, "--lost", "2,3", "--output", data.parent / "y.json"),

@@ -8,14 +8,14 @@ import warnings
 import pytest
 
 import argosy
-from argosy.remote import Connection
+from argosy.remote import ClusterConnection
 from bench.processes import free_ports
-from node.certificates import make_authority, make_certificate
+from node.certificates import create_ca, create_certificate
 from node.drivers.blocking import BlockingDriver
 from node.errors import AddressError, NodeError
 from node.flow import Sleep
-from node.ports import Hello, LinkUp, Role
-from ranges.placement.messages import Ticks, TicksAre
+from node.ports import Connected, Hello, PeerRole
+from ranges.placement.messages import GetTimestamps, TimestampsResponse
 
 
 @pytest.fixture
@@ -25,7 +25,7 @@ def node(tmp_path):
 
 
 def address_of(db):
-    return db._runner.engine.links._listener.address
+    return db._runner.loop.transport._listener.address
 
 
 def test_one_living_seed_is_enough(node):
@@ -42,32 +42,32 @@ def test_all_seeds_dead_is_told_at_once():
 
 
 def test_who_is_missing_for_a_majority_is_named():
-    connection = Connection("127.0.0.1:4480", None)
+    connection = ClusterConnection("127.0.0.1:4480", None)
     routes = ((1, "one:1"), (2, "two:1"), (3, "three:1"))
-    connection.step([LinkUp(7, Hello(Role.NODE, b"c", 1, 1, "one:1", routes))])
-    assert "Not reached: node 2 at two:1, node 3 at three:1. " in str(connection.no_answer())
+    connection.step([Connected(7, Hello(PeerRole.NODE, b"c", 1, 1, "one:1", routes))])
+    assert "Not reached: node 2 at two:1, node 3 at three:1. " in str(connection.no_response_error())
     connection.close()
 
 
 def test_a_renewed_certificate_is_taken_for_the_next_link(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    make_authority("authority")
-    make_certificate("authority", "node")
-    make_certificate("authority", "mine", "client", node=False, days=0)  # it has ended
+    create_ca("authority")
+    create_certificate("authority", "node")
+    create_certificate("authority", "mine", "client", is_node=False, days=0)  # it has ended
     with argosy.open("data", listen="127.0.0.1:0", tls_dir="node") as node:
-        connection = Connection(address_of(node), "mine")
+        connection = ClusterConnection(address_of(node), "mine")
         monkeypatch.chdir("/")
-        make_certificate(tmp_path / "authority", tmp_path / "mine", "client", node=False)
+        create_certificate(tmp_path / "authority", tmp_path / "mine", "client", is_node=False)
         driver = BlockingDriver(connection)
-        assert type(driver.run(connection.control(Ticks(1), 60.0))) is TicksAre
+        assert type(driver.run(connection.admin_request(GetTimestamps(1), 60.0))) is TimestampsResponse
         driver.close(connection.close)
 
 
 def test_a_node_inside_a_program_takes_a_renewed_certificate(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    make_authority("authority")
-    make_certificate("authority", "node", days=0)  # it has ended
-    make_certificate("authority", "mine", "client", node=False)
+    create_ca("authority")
+    create_certificate("authority", "node", days=0)  # it has ended
+    create_certificate("authority", "mine", "client", is_node=False)
     with argosy.open("data", listen="127.0.0.1:0", tls_dir="node") as node:
         with (
             pytest.raises(AddressError, match="certificate has expired"),
@@ -75,7 +75,7 @@ def test_a_node_inside_a_program_takes_a_renewed_certificate(tmp_path, monkeypat
         ):
             pass
         monkeypatch.chdir("/")
-        make_certificate(tmp_path / "authority", tmp_path / "node")
+        create_certificate(tmp_path / "authority", tmp_path / "node")
         with argosy.connect(address_of(node), tls_dir=tmp_path / "mine") as db:
             db["a"] = b"1"
 
@@ -97,7 +97,7 @@ def test_a_connection_outlives_an_interrupt_but_not_a_step_that_fails(node, monk
         assert ended
         db["a"] = b"1"
         with monkeypatch.context() as patched:
-            patched.setattr(db.runner.engine.links, "poll", lambda *_: 1 / 0)
+            patched.setattr(db.runner.engine.transport, "poll", lambda *_: 1 / 0)
             with pytest.raises(ZeroDivisionError):
                 db.get("a")
         with pytest.raises(NodeError, match=r"ZeroDivisionError.*connect again"):

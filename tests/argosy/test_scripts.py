@@ -15,16 +15,16 @@ from click.testing import CliRunner
 
 import argosy
 from argosy.cli import main
-from argosy.cli.orders import Session
-from argosy.cli.recover import PROMISES, _write
+from argosy.cli.orders import AdminSession
+from argosy.cli.recover import DATA_LOSS_WARNING, _write_file
 from node import clock
 from node.codec import encode
 from node.errors import Malformed
 from node.messages import Refused
-from node.tls import Tls, TlsPipe
-from ranges.keys import USER
-from ranges.placement.held import ReplicaHeld
-from ranges.placement.messages import Rules
+from node.tls import TlsContexts, TlsPipe
+from ranges.keys import USER_SPACE
+from ranges.placement.held import RecoveryReplicaInfo
+from ranges.placement.messages import ClusterSettings
 from tests.argosy.test_recover import strand
 from tests.golden import Command, Verb, run_script, scripts
 from tests.ranges.placement.test_driver import Cluster, served
@@ -63,17 +63,17 @@ class Orders(Terminal):
 
     def on_cluster(self, command: Command) -> None:
         """`cluster 4 on=1,2,3 size=2048`: so many nodes; group 0 and range 1 lie on those, and the first leads."""
-        self.cluster = Cluster(command.number(0), *command.numbers("on"), rules=Rules())
-        self.cluster.catalog.kept = RETENTION_SECONDS
+        self.cluster = Cluster(command.number(0), *command.numbers("on"), rules=ClusterSettings())
+        self.cluster.catalog.retention_seconds = RETENTION_SECONDS
         self.cluster.sizes[1] = int(command.options.get("size", 0))
         self.cluster.report_all()
-        self.monkeypatch.setattr(Session, "ask", lambda _, message: self._ask(message))
+        self.monkeypatch.setattr(AdminSession, "request", lambda _, message: self._ask(message))
 
     def _ask(self, message: Any) -> Any:
         cluster = self.cluster
-        reply = served(cluster, message, 0) if type(message) in cluster.driver.services else cluster.ask(message)
+        reply = served(cluster, message, 0) if type(message) in cluster.driver.services else cluster.call(message)
         if isinstance(reply, Refused):
-            raise click.ClickException(reply.why)
+            raise click.ClickException(reply.reason)
         return reply
 
     def on_live(self, command: Command) -> Iterator[str]:
@@ -82,7 +82,7 @@ class Orders(Terminal):
         for number, group in sorted(self.cluster.groups.items()):
             if told := self.cluster.told(number):
                 yield f"g{number} ← {', '.join(told)}"
-            group.seen.clear()
+            group.received.clear()
 
     def on_down(self, command: Command) -> None:
         """Just these nodes report nothing from now on: `down n2 n3`."""
@@ -95,12 +95,12 @@ class Orders(Terminal):
     def on_busy(self, command: Command) -> None:
         """Range 1 has so many requests a second: `busy 1500 middle=k`; without a middle no key divides them."""
         group, middle = self.cluster.groups[1], command.options.get("middle")
-        group.load, group.watched = command.number(0), 0
-        group.middle = None if middle is None else USER + middle.encode()
+        group.load, group.load_polls = command.number(0), 0
+        group.load_split_key = None if middle is None else USER_SPACE + middle.encode()
 
     def on_report(self, command: Command) -> Iterator[str]:
         """A node reports: what it is told."""
-        reply = self.cluster.report(command.number(0))
+        reply = self.cluster.heartbeat(command.number(0))
         yield f"{command.words[0]} ← {type(reply).__name__}"
 
 
@@ -121,39 +121,41 @@ class Certificates(Terminal):
 
     def on_dial(self, command: Command) -> Iterator[str]:
         """`dial mine/client one/node`: the handshake of these certificates. OpenSSL goes by the true date."""
-        dialling, serving = (Tls(*word.split("/")) for word in command.words)
-        pipes = TlsPipe(dialling.dialling, serving=False), TlsPipe(serving.serving, serving=True)
+        dialling, serving = (TlsContexts(*word.split("/")) for word in command.words)
+        pipes = TlsPipe(dialling.client_context, server_side=False), TlsPipe(serving.server_context, server_side=True)
         for side in (0, 1, 0, 1):
             try:
                 pipes[side].receive(pipes[1 - side].outgoing())
             except Malformed:
                 yield f"{command.words[side]} refuses the other side"
                 return
-        yield f"{command.words[1]} takes it for {'a node' if pipes[1].proves_node() else 'a client'}"
+        yield f"{command.words[1]} takes it for {'a node' if pipes[1].peer_is_node() else 'a client'}"
 
 
 class Survivors(Terminal):
     """What is left after a majority was lost: as `collect` writes it down, or in a real directory."""
 
     unsteady = (
-        (re.escape(PROMISES), "(what this gives up)"),
+        (re.escape(DATA_LOSS_WARNING), "(what this gives up)"),
         (r"cluster [0-9a-f]{8}\b", "cluster ········"),
         (r"ends at \d+ of term 50\b", "ends at … of term 50"),  # in a real directory
     )
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         super().__init__(monkeypatch)
-        self.replicas: dict[int, list[ReplicaHeld]] = {}
+        self.replicas: dict[int, list[RecoveryReplicaInfo]] = {}
 
     def on_holds(self, command: Command) -> None:
         """`holds n1 2 on=1,2,3 last=30,4 start=m end=t`: n1.json has a replica of group 2, up to entry 30 of term 4."""
         number, group, (index, term) = command.number(0), command.number(1), command.numbers("last")
-        span = {name: USER + command.options[name].encode() for name in ("start", "end") if name in command.options}
+        span = {
+            name: USER_SPACE + command.options[name].encode() for name in ("start", "end") if name in command.options
+        }
         replicas = self.replicas.setdefault(number, [])
         replicas.append(held(group, (index, term), three(*command.numbers("on")), number, **span))
-        known = catalog(nodes=(1, 2, 3, 4, 5)) if any(each.group == 0 for each in replicas) else None
+        known = catalog(nodes=(1, 2, 3, 4, 5)) if any(each.group_id == 0 for each in replicas) else None
         Path(f"n{number}.json").unlink(missing_ok=True)
-        _write(f"n{number}.json", "recover collect", encode(node(number, *replicas, known=known)), [], {})
+        _write_file(f"n{number}.json", "recover collect", encode(node(number, *replicas, known=known)), [], {})
 
     def on_strand(self, command: Command) -> None:
         """`strand data`: the directory of node 1, with 100 rows, whose groups are to have nodes 2 and 3, too."""

@@ -12,7 +12,7 @@ from argosy import dbapi, remote, seeds
 from argosy.cli import main
 from argosy.seeds import GRACE_SECONDS, SeedCheck
 from bench.processes import free_ports
-from node.ports import Frame, Hello, Kind, LinkDown, LinkUp, Role
+from node.ports import Connected, Disconnected, Frame, FrameKind, Hello, PeerRole
 from tests.argosy.test_remote import address_of
 
 
@@ -58,7 +58,7 @@ def test_every_client_names_both_clusters(clusters, patient, error_of):
     first, second = clusters
     error = error_of(f"{first},127.0.0.1:{free_ports(1)[0]},{second}")
     for address in clusters:
-        assert f"cluster {remote.who_answers(address, None, 60.0).cluster.hex()[:8]} at {address}" in error
+        assert f"cluster {remote.probe_node(address, None, 60.0).cluster.hex()[:8]} at {address}" in error
 
 
 def test_two_names_of_one_node_and_a_refused_address_are_no_conflict(clusters, patient):
@@ -83,7 +83,7 @@ class FakeLinks:
 
     def __init__(self):
         self.dialled, self.hung_up = [], []
-        self.hang_up = self.hung_up.append
+        self.disconnect = self.hung_up.append
 
     def dial(self, node, address, now):
         self.dialled.append(node)
@@ -91,17 +91,17 @@ class FakeLinks:
 
 
 def answer(link, cluster=b"\xaa"):
-    return LinkUp(link, Hello(Role.NODE, cluster, link, 1, "", ()))
+    return Connected(link, Hello(PeerRole.NODE, cluster, link, 1, "", ()))
 
 
 def test_the_first_address_that_answers_is_used_as_soon_as_all_are_known():
     links = FakeLinks()
     check = SeedCheck(["a:1", "b:1", "c:1"], links, 0.0)
     assert check.filter([answer(3), answer(2)], 0.001) == []
-    assert check.filter([LinkDown(-1, links.dialled[0])], 0.002) == [answer(2)]
+    assert check.filter([Disconnected(-1, links.dialled[0])], 0.002) == [answer(2)]
     assert links.hung_up == [3]
-    frame = Frame(2, Kind.REPLIES, ())
-    assert check.filter([LinkDown(3, 3), frame], 0.003) == [frame]
+    frame = Frame(2, FrameKind.REPLIES, ())
+    assert check.filter([Disconnected(3, 3), frame], 0.003) == [frame]
     assert check.finished
 
 

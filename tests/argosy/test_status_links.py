@@ -5,13 +5,15 @@ import json
 from click.testing import CliRunner
 
 from argosy.cli import main
-from argosy.cli.orders import Session
-from ranges.placement.messages import Rules, StatusIs
+from argosy.cli.orders import AdminSession
+from ranges.placement.messages import ClusterSettings, ClusterStatusResponse
 
 
 def test_status_names_a_broken_link(monkeypatch):
-    found = StatusIs(False, 0, 3, 1, (), (), (), (), 0, 0, 0, 0, (), (), 3_600.0, Rules(), broken_links=((2, 3),))
-    monkeypatch.setattr(Session, "ask", lambda session, message: found)
+    found = ClusterStatusResponse(
+        False, 0, 3, 1, (), (), (), (), 0, 0, 0, 0, (), (), 3_600.0, ClusterSettings(), broken_links=((2, 3),)
+    )
+    monkeypatch.setattr(AdminSession, "request", lambda session, message: found)
     result = CliRunner().invoke(main, ["status"])
     assert result.exit_code == 1
     assert result.output.splitlines()[2].startswith(

@@ -8,8 +8,8 @@ import pytest
 import argosy
 import argosy.testing
 from node.flow import Sleep
-from ranges.keys import USER
-from ranges.placement.messages import ClusterStatus, ListRanges
+from ranges.keys import USER_SPACE
+from ranges.placement.messages import GetClusterStatus, ListRanges
 
 
 @pytest.fixture
@@ -70,10 +70,10 @@ def test_it_begins_with_every_node_in_use(c):
 
 
 def test_it_waits_until_its_ranges_are_spread_however_long_that_takes(monkeypatch):
-    monkeypatch.setattr("argosy.testing.formed.REST_SECONDS", 0.0)
+    monkeypatch.setattr("argosy.testing.formed.COOLDOWN_SECONDS", 0.0)
     with argosy.testing.cluster(nodes=5, seed=7) as c:
-        status = c._formed.run(c._formed.core.router.control(ClusterStatus(), 5.0))
-    assert (status.healthy, status.failures, status.nodes) == (True, 1, 5)
+        status = c._ready_cluster.run(c._ready_cluster.core.router.call_pd(GetClusterStatus(), 5.0))
+    assert (status.healthy, status.fault_tolerance, status.nodes) == (True, 1, 5)
 
 
 @pytest.mark.parametrize("nodes", [1, 2, 5])
@@ -147,8 +147,8 @@ def test_a_silent_crash_is_noticed_later_than_a_kill(c, silent):
     node = c.leader("k")
     c.crash(node, silent=silent)
     c.run_for(0.4)
-    peers = [each.host for each in c._formed.cluster.nodes if each.up]
-    assert [node in host.outbox.link_of for host in peers] == [silent, silent]
+    peers = [each.store for each in c._ready_cluster.cluster.nodes if each.up]
+    assert [node in host.outbox.connection_by_node for host in peers] == [silent, silent]
     before = c.now
     c.database["k"] = "2"
     assert c.now - before < 2.0
@@ -166,7 +166,7 @@ def test_a_paused_leader_is_replaced_and_goes_on_afterwards(c):
 
 
 def test_a_clock_goes_on_at_its_new_rate(c):
-    clock = c._formed.cluster.nodes[2]
+    clock = c._ready_cluster.cluster.nodes[2]
     begin = clock.clock
     c.drift(3, 1.0003)
     assert clock.clock == pytest.approx(begin, abs=1e-6)
@@ -189,7 +189,7 @@ def test_full_disks_take_no_writes_until_they_have_room(c):
 
 
 def ranges(c):
-    found = c._formed.run(c._formed.core.router.control(ListRanges(USER, 10), 5.0))
+    found = c._ready_cluster.run(c._ready_cluster.core.router.call_pd(ListRanges(USER_SPACE, 10), 5.0))
     return [each.descriptor.start for each in found.ranges[1:]]
 
 
@@ -197,7 +197,7 @@ def test_a_range_is_split_at_a_key_and_each_side_has_a_leader(c):
     c.database["a"], c.database["z"] = "1", "2"
     c.split("m")
     c.split("m")
-    assert ranges(c) == [USER + b"m"]
+    assert ranges(c) == [USER_SPACE + b"m"]
     assert dict(c.database.scan()) == {b"a": b"1", b"z": b"2"}
     assert None not in (c.leader("a"), c.leader("z"))
 
@@ -277,7 +277,7 @@ def test_a_cluster_is_entered_once():
 
 def spoil(c):
     """A row that only one replica has."""
-    c._formed.cluster.nodes[0].state.put(USER + b"k", b"wrong", b"wrong")
+    c._ready_cluster.cluster.nodes[0].state_store.put(USER_SPACE + b"k", b"wrong", b"wrong")
 
 
 def test_a_broken_promise_is_raised_at_the_end():
@@ -297,7 +297,7 @@ def test_a_broken_promise_that_was_swallowed_is_raised_again():
         raise argosy.testing.Violation("broken")
 
     with pytest.raises(argosy.testing.Violation, match="broken"), argosy.testing.cluster(seed=1) as c:
-        c._formed.world.after(0.1, breaks)
+        c._ready_cluster.world.call_later(0.1, breaks)
         with suppress(Exception):
             c.run_for(1.0)
         with pytest.raises(RuntimeError, match="has come to its end: Violation"):
@@ -312,7 +312,7 @@ def test_a_call_without_an_end_is_a_broken_promise(c, monkeypatch):
             yield Sleep(1.0)
 
     with pytest.raises(argosy.testing.Violation, match="has not come to its end within 30 simulated seconds"):
-        c._formed.run(sleeps())
+        c._ready_cluster.run(sleeps())
 
 
 def test_an_interrupt_in_the_middle_of_a_call_ends_the_cluster():
@@ -321,7 +321,7 @@ def test_an_interrupt_in_the_middle_of_a_call_ends_the_cluster():
         raise KeyboardInterrupt
 
     with pytest.raises(KeyboardInterrupt), argosy.testing.cluster(seed=1) as c:
-        c._formed.run(interrupted())
+        c._ready_cluster.run(interrupted())
     with pytest.raises(RuntimeError, match="has ended"):
         c.database["k"]
 
@@ -332,7 +332,7 @@ def test_calls_within_calls_are_refused(c):
         c.database["other"] = "v"
 
     with pytest.raises(RuntimeError, match="for one thread"):
-        c._formed.run(calls())
+        c._ready_cluster.run(calls())
 
 
 def test_a_lost_disk_is_a_lost_node_and_another_one_joins():

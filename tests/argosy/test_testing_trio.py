@@ -94,7 +94,7 @@ async def test_what_breaks_in_the_world_ends_the_block():
 
     with pytest.raises(argosy.testing.Violation, match="broken"):
         async with argosy.testing.cluster(seed=1) as c:
-            c._formed.world.after(0.1, breaks)
+            c._ready_cluster.world.call_later(0.1, breaks)
             await c.run_for(1.0)
 
 
@@ -107,7 +107,7 @@ async def test_a_call_without_an_end_is_a_broken_promise(monkeypatch):
 
     with pytest.raises(argosy.testing.Violation, match="has not come to its end"):
         async with argosy.testing.cluster(seed=1) as c:
-            await c._mover.run(sleeps())
+            await c._driver.run(sleeps())
 
 
 async def test_a_task_that_outlives_the_block_is_told():
@@ -152,7 +152,7 @@ def test_a_signal_ends_a_program_that_waits_for_the_cluster():
 
     async def main():
         async with argosy.testing.cluster(seed=1) as c:
-            c._formed.world.after(0.5, lambda: signal.raise_signal(signal.SIGINT))
+            c._ready_cluster.world.call_later(0.5, lambda: signal.raise_signal(signal.SIGINT))
             begin = c.now
             try:
                 await c.run_for(1000.0)

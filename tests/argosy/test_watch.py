@@ -1,10 +1,10 @@
 """What the log of a node says of a full disk and of lost majorities: one line when it begins, one when it is over."""
 
-from argosy.cli.watch import LOOKS_LOST, Watch
-from node.liveness import Stranded
-from node.ports import Hello, Role
+from argosy.cli.watch import QUORUM_LOST_AFTER_POLLS, HealthMonitor
+from node.liveness import UnavailableGroups
+from node.ports import Hello, PeerRole
 
-FINE = Stranded((), ())
+FINE = UnavailableGroups((), ())
 
 
 class Node:
@@ -15,7 +15,7 @@ class Node:
         self.stranded = FINE
         self.lines: list[tuple[str, str]] = []
         self.stranger: Hello | None = None
-        self._watch = Watch(self, lambda: self.full, lambda: self.stranded, lambda: self.stranger)
+        self._watch = HealthMonitor(self, lambda: self.full, lambda: self.stranded, lambda: self.stranger)
 
     def error(self, text: str) -> None:
         self.lines.append(("error", text))
@@ -26,7 +26,7 @@ class Node:
     def look(self, times: int = 1) -> list[tuple[str, str]]:
         self.lines.clear()
         for _ in range(times):
-            self._watch.look()
+            self._watch.poll()
         return list(self.lines)
 
 
@@ -43,7 +43,7 @@ def test_a_full_disk_is_told_once_and_so_is_its_end():
 
 def test_ten_thousand_groups_without_a_majority_are_one_line():
     node = Node()
-    node.stranded = Stranded(tuple(range(10_000)), (2, 3))
+    node.stranded = UnavailableGroups(tuple(range(10_000)), (2, 3))
     assert node.look(5) == [
         (
             "error",
@@ -51,7 +51,7 @@ def test_ten_thousand_groups_without_a_majority_are_one_line():
             "out of reach: nodes 2, 3",
         )
     ]
-    node.stranded = Stranded((7,), (3,))
+    node.stranded = UnavailableGroups((7,), (3,))
     assert node.look(5) == [
         ("error", "1 group of this node (7) cannot reach a majority and stands still; out of reach: node 3")
     ]
@@ -62,7 +62,7 @@ def test_ten_thousand_groups_without_a_majority_are_one_line():
 def test_a_cluster_that_takes_this_node_for_its_own_is_told_once():
     node = Node()
     for caller in (2, 3):
-        node.stranger = Hello(Role.NODE, b"\xab" * 16, caller, 1, f"n{caller}:1", (), wanted=1)
+        node.stranger = Hello(PeerRole.NODE, b"\xab" * 16, caller, 1, f"n{caller}:1", (), expected_node=1)
         told = node.look(2)
         assert len(told) == (caller == 2)
         assert all("node 2 of cluster abababab looks for its node 1 at this address" in text for _, text in told)
@@ -71,7 +71,7 @@ def test_a_cluster_that_takes_this_node_for_its_own_is_told_once():
 def test_what_is_over_in_a_moment_is_not_told():
     node = Node()
     for _ in range(3):
-        node.stranded = Stranded((1,), (2,))
-        assert node.look(LOOKS_LOST - 1) == []
+        node.stranded = UnavailableGroups((1,), (2,))
+        assert node.look(QUORUM_LOST_AFTER_POLLS - 1) == []
         node.stranded = FINE
         assert node.look() == []

@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from bench.bank import part_leaders
-from ranges.keys import USER
+from bench.bank import spread_leaders
+from ranges.keys import USER_SPACE
 from ranges.placement.messages import MoveLeader, MoveReplica
 
 
@@ -24,14 +24,14 @@ class Nodes:
     def ranges(self):
         for group, held in enumerate(self.holders):
             replicas = [SimpleNamespace(node=node) for node in held]
-            descriptor = SimpleNamespace(group=group, end=USER + b"k", replicas=replicas)
+            descriptor = SimpleNamespace(group_id=group, end=USER_SPACE + b"k", replicas=replicas)
             yield SimpleNamespace(leader=self.leading[group], descriptor=descriptor)
 
-    def order(self, message):
+    def request(self, message):
         self.orders.append(type(message))
-        self.leading[message.group] = message.node if type(message) is MoveLeader else message.target
+        self.leading[message.group_id] = message.node if type(message) is MoveLeader else message.target
 
-    def place_of(self, node):
+    def slot_of(self, node):
         return node
 
 
@@ -41,5 +41,5 @@ class Nodes:
 )
 def test_ranges_are_led_apart_also_where_each_has_one_replica(count, holders, orders):
     cluster = Nodes(count, holders)
-    assert len(set(part_leaders(cluster, min(count, 2)))) == min(count, 2)
+    assert len(set(spread_leaders(cluster, min(count, 2)))) == min(count, 2)
     assert cluster.orders == orders

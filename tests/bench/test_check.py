@@ -8,24 +8,24 @@ from click.testing import CliRunner
 import bench.check
 from argosy.testing.linear import Violation
 from bench.__main__ import main
-from bench.check import Progress, Shape
+from bench.check import CheckParams, RunProgress
 
 
 def test_a_run_by_operations_does_what_is_due_before_the_next_one():
     seen = []
-    progress = Progress(
-        Shape("bank", operations=6),
+    progress = RunProgress(
+        CheckParams("bank", operations=6),
         [(1 / 3, lambda: seen.append(progress.steps)), (2 / 3, lambda: seen.append(progress.steps))],
     )
-    assert [progress.goes_on() for _ in range(8)] == [True] * 6 + [False] * 2
+    assert [progress.next_step() for _ in range(8)] == [True] * 6 + [False] * 2
     assert progress.steps == 6
     assert seen == [2, 4]
 
 
 def test_what_is_planned_is_done_even_if_a_run_by_time_is_over():
     seen = []
-    progress = Progress(Shape("bank", seconds=1e-9), [(0.5, lambda: seen.append("kill"))])
-    while progress.goes_on():
+    progress = RunProgress(CheckParams("bank", seconds=1e-9), [(0.5, lambda: seen.append("kill"))])
+    while progress.next_step():
         pass
     assert seen == ["kill"]
 

@@ -7,12 +7,12 @@ from click.testing import CliRunner
 
 from bench.__main__ import main
 from bench.cluster import BenchFailed
-from bench.compare import Change, compare, machines, read
-from bench.figures import identity
+from bench.compare import MetricChange, compare_results, machine_mismatch_warning, read_results
+from bench.figures import row_key
 
 
 def verdict(old, new, figure="per_second"):
-    return Change("argosy put", figure, old, new).verdict
+    return MetricChange("argosy put", figure, old, new).verdict
 
 
 def test_ranges_that_overlap_are_the_same():
@@ -47,7 +47,7 @@ def row(values, operation="put", **shape):
 def test_rows_meet_by_peer_operation_and_shape_and_their_runs_are_taken_together():
     old = [row([1], nodes=3), row([2], nodes=3), row([3], nodes=3), row([9, 9, 9], nodes=5)]
     new = [{"about": {}}, row([10, 11, 12], nodes=3), row([5], "get", nodes=5)]
-    changes, alone = compare(old, new)
+    changes, alone = compare_results(old, new)
     assert [(each.old, each.new, each.verdict) for each in changes] == [([1, 2, 3], [10, 11, 12], "better")]
     assert alone == [
         "only in the old file: argosy put nodes=5",
@@ -56,7 +56,7 @@ def test_rows_meet_by_peer_operation_and_shape_and_their_runs_are_taken_together
 
 
 def test_a_ratio_has_an_identity_of_its_own():
-    assert identity({"ratio": "argosy/etcd", "operation": "put", "shape": {"nodes": 3}}) == "argosy/etcd put nodes=3"
+    assert row_key({"ratio": "argosy/etcd", "operation": "put", "shape": {"nodes": 3}}) == "argosy/etcd put nodes=3"
 
 
 def write(path, rows):
@@ -81,17 +81,17 @@ def test_the_command_fails_if_asked_to_and_something_is_worse(tmp_path):
 def test_a_file_may_be_one_document_or_lines(tmp_path):
     one = tmp_path / "one.json"
     one.write_text(json.dumps([row([1]), row([2])], indent=1))
-    assert read(one) == [row([1]), row([2])]
+    assert read_results(one) == [row([1]), row([2])]
     one.write_text(json.dumps(row([1])))
-    assert read(one) == [row([1])]
+    assert read_results(one) == [row([1])]
     for text in ("nonsense", '{"a": 1}\n{"b"', "[1]"):
         one.write_text(text)
         with pytest.raises(BenchFailed, match=r"one\.json"):
-            read(one)
+            read_results(one)
 
 
 def test_other_machines_are_told():
     here, there = ([{"about": {"machine": {"cores": cores}}}] for cores in (2, 4))
-    assert machines(here, here) == ""
-    assert machines(here, []) == ""
-    assert "differ" in machines(here, there)
+    assert machine_mismatch_warning(here, here) == ""
+    assert machine_mismatch_warning(here, []) == ""
+    assert "differ" in machine_mismatch_warning(here, there)

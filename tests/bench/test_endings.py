@@ -7,7 +7,7 @@ import trio
 from click.testing import CliRunner
 
 from bench import processes
-from bench.__main__ import Group
+from bench.__main__ import BenchGroup
 
 
 def test_sigterm_is_taken_where_ctrl_c_would_be():
@@ -22,7 +22,7 @@ def test_sigterm_is_taken_where_ctrl_c_would_be():
         step()
         await trio.sleep_forever()
 
-    group = Group()
+    group = BenchGroup()
     group.command("work")(lambda: trio.run(work))
     assert CliRunner().invoke(group, ["work"]).exit_code == 130
     assert whole == [True]
@@ -37,7 +37,7 @@ def test_ctrl_c_once_more_leaves_no_process_and_no_folder(tmp_path):
     folder = tmp_path / "nodes"
     folder.mkdir()
     started = [Impatient(["sleep", "600"]) for _ in range(2)]
-    processes.remove(started, folder)
+    processes.kill_and_clean_up(started, folder)
     assert [each.returncode for each in started] == [-signal.SIGKILL] * 2
     assert not folder.exists()
     assert signal.getsignal(signal.SIGINT) is signal.default_int_handler

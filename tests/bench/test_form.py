@@ -16,21 +16,21 @@ def clone(tmp_path, monkeypatch):
     begun = []
     monkeypatch.setattr(os, "execve", lambda program, command, environment: begun.append((command, environment)))
     monkeypatch.setattr(sys, "argv", ["bench", "kv", "--read"])
-    monkeypatch.delenv(form.PLAIN, raising=False)
-    for home in (tmp_path, tmp_path / form.BUILT):
+    monkeypatch.delenv(form.INTERPRETED_ENV_VAR, raising=False)
+    for home in (tmp_path, tmp_path / form.COMPILED_BUILD_DIR):
         (home / "node").mkdir(parents=True)
         (home / "node/__init__.py").write_text("")
         (home / "node/host.py").write_text("one")
-    (tmp_path / form.BUILT / f"node/host{EXTENSION_SUFFIXES[0]}").write_text("")
+    (tmp_path / form.COMPILED_BUILD_DIR / f"node/host{EXTENSION_SUFFIXES[0]}").write_text("")
     return tmp_path, begun
 
 
 def test_the_command_begins_anew_in_the_compiled_form(clone):
     home, begun = clone
-    form.take_compiled(home)
+    form.exec_compiled_build(home)
     ((command, environment),) = begun
     assert command[1:] == ["-m", "bench", "kv", "--read"]
-    assert environment["PYTHONPATH"].split(os.pathsep)[0] == str(home / form.BUILT)
+    assert environment["PYTHONPATH"].split(os.pathsep)[0] == str(home / form.COMPILED_BUILD_DIR)
     assert environment["PYTHONSAFEPATH"] == "1", "else the clone's own modules come first"
 
 
@@ -38,18 +38,18 @@ def test_the_command_begins_anew_in_the_compiled_form(clone):
 def test_a_form_of_other_sources_is_not_measured_and_that_is_said(clone, capsys, source):
     home, begun = clone
     (home / "node" / source).write_text("another")
-    form.take_compiled(home)
+    form.exec_compiled_build(home)
     assert not begun
     assert "make compiled" in capsys.readouterr().err
 
 
 def test_plain_python_is_measured_where_that_is_wanted_or_nothing_else_is_there(clone, capsys, monkeypatch):
     home, begun = clone
-    monkeypatch.setenv(form.PLAIN, "1")
-    form.take_compiled(home)
-    monkeypatch.delenv(form.PLAIN)
-    next((home / form.BUILT / "node").glob(f"host{EXTENSION_SUFFIXES[0]}")).unlink()  # of another Python
-    form.take_compiled(home)
-    form.take_compiled(Path(home / "elsewhere"))
+    monkeypatch.setenv(form.INTERPRETED_ENV_VAR, "1")
+    form.exec_compiled_build(home)
+    monkeypatch.delenv(form.INTERPRETED_ENV_VAR)
+    next((home / form.COMPILED_BUILD_DIR / "node").glob(f"host{EXTENSION_SUFFIXES[0]}")).unlink()  # of another Python
+    form.exec_compiled_build(home)
+    form.exec_compiled_build(Path(home / "elsewhere"))
     assert not begun
     assert not capsys.readouterr().err

@@ -4,7 +4,7 @@ import pytest
 from click.testing import CliRunner
 
 from bench.__main__ import main
-from bench.cluster import Cluster
+from bench.cluster import ProcessCluster
 
 
 def told(*words: str) -> tuple[int, str]:
@@ -14,7 +14,7 @@ def told(*words: str) -> tuple[int, str]:
 
 @pytest.fixture
 def unstarted(monkeypatch):
-    monkeypatch.setattr(Cluster, "__init__", lambda cluster: pytest.fail("nodes are started"))
+    monkeypatch.setattr(ProcessCluster, "__init__", lambda cluster: pytest.fail("nodes are started"))
 
 
 @pytest.mark.parametrize(

@@ -13,23 +13,24 @@ from click.testing import CliRunner
 import bench.__main__
 import bench.suite
 from bench import page, plots, timeline
-from bench.__main__ import PART_NAMES, main
-from bench.about import about
+from bench.__main__ import SECTION_NAMES, main
+from bench.about import environment_row
 from bench.cluster import BenchFailed
-from bench.embedded import STORES
-from bench.figures import Run, ratios, summary
-from bench.parts import PARTS, Part
-from bench.scale import ratio
-from bench.sql import BURSTS, CONNECTS
+from bench.embedded import BACKENDS
+from bench.figures import RunResult, ratio_row, summary_row
+from bench.parts import SECTIONS, Section
+from bench.scale import scaling_ratio
+from bench.sql import CONNECTORS, OPS_PER_CLOCK_CHECK
 from bench.suite import Suite
-from bench.timeline import Event
+from bench.timeline import ClusterEvent
 from bench.workloads.ycsb import MIXES
 
 
-def runs(factor: float = 1.0, **more) -> list[Run]:
+def runs(factor: float = 1.0, **more) -> list[RunResult]:
     latencies = [each * 10 / factor for each in range(1, 101)]
     return [
-        Run(1_000, each / factor, latencies, [50.0 / factor, 20.0, 20.0], 0.4, 0.1, **more) for each in (0.5, 0.6, 0.7)
+        RunResult(1_000, each / factor, latencies, [50.0 / factor, 20.0, 20.0], 0.4, 0.1, **more)
+        for each in (0.5, 0.6, 0.7)
     ]
 
 
@@ -41,39 +42,45 @@ def canned() -> list[dict]:
 
     for operation, width, depth in (("put", 64, 1), ("put", 8, 32), ("get", 64, 1)):
         shape = {"nodes": 3, "connections": width, "inflight": depth, "ranges": 1}
-        ours, theirs = summary("argosy", operation, shape, runs(2)), summary("etcd", operation, shape, runs())
-        part("kv", ours, theirs, ratios(ours, theirs))
+        ours, theirs = summary_row("argosy", operation, shape, runs(2)), summary_row("etcd", operation, shape, runs())
+        part("kv", ours, theirs, ratio_row(ours, theirs))
     ours, theirs = (
-        summary("argosy", "transfer", {"clients": 64}, runs()),
-        summary("etcd", "compare-and-put", {}, runs()),
+        summary_row("argosy", "transfer", {"clients": 64}, runs()),
+        summary_row("etcd", "compare-and-put", {}, runs()),
     )
-    part("bank", ours, theirs, ratios(ours, theirs))
+    part("bank", ours, theirs, ratio_row(ours, theirs))
     for name, mix in MIXES.items():
-        apart = {operation: [1_000.0, 2_000.0] for operation, _ in mix.parts}
-        part("ycsb", summary("argosy", f"ycsb-{name}", {"nodes": 3}, runs(by_operation=apart), mix=mix.what))
+        apart = {operation: [1_000.0, 2_000.0] for operation, _ in mix.weights}
+        part("ycsb", summary_row("argosy", f"ycsb-{name}", {"nodes": 3}, runs(by_operation=apart), mix=mix.description))
     sized = []
     for nodes in (1, 3, 5, 7, 9):
         more = {"cores_of_nodes": 1.5, "cores_of_load": 0.2, "cores_of_others": 0.1, "cores": 2, "limit": "cores"}
-        row = summary("argosy", "scale-put", {"nodes": nodes}, runs(), per_cpu_second=11_000 - nodes * 100, **more)
+        row = summary_row("argosy", "scale-put", {"nodes": nodes}, runs(), per_cpu_second=11_000 - nodes * 100, **more)
         row["runs"]["per_cpu_second"] = [row["per_cpu_second"] - 100, row["per_cpu_second"] + 100]
         sized.append(row)
-    part("scale", *sized, ratio(sized[-1], sized[1]))
+    part("scale", *sized, scaling_ratio(sized[-1], sized[1]))
     samples = [(each / 50, 0.001 + (each == 90) * 0.8) for each in range(200)]
     marks = [{"name": name, "begin": at, "end": at + 0.4} for at, name in enumerate(("calm", "split", "move", "kill"))]
-    whole = {"timeline": timeline.buckets(samples, 0.0), "events": marks, "failed": [{"at": 3.1, "outcome": "unknown"}]}
-    for event, spread in timeline.spans(samples, [Event("calm", 0.0, 0.0), Event("kill", 3.0, 3.4)]):
+    whole = {
+        "timeline": timeline.latency_timeline(samples, 0.0),
+        "events": marks,
+        "failed": [{"at": 3.1, "outcome": "unknown"}],
+    }
+    for event, spread in timeline.latencies_by_event(
+        samples, [ClusterEvent("calm", 0.0, 0.0), ClusterEvent("kill", 3.0, 3.4)]
+    ):
         part("events", {"operation": f"event-{event.name}", "shape": {"nodes": 4}, "seconds": 0.4, **spread})
     part("events", {"operation": "events", "shape": {"nodes": 4}, **whole})
     for operation in ("get", "put"):
         shape = {"keys": 10}
-        stores = [summary(name, f"embedded-{operation}", shape, runs()) for name in STORES]
-        part("embedded", *stores, *(ratios(stores[0], each) for each in stores[1:]))
-    for operation in BURSTS:
-        ours, theirs = (summary(name, f"sql-{operation}", {"rows": 10}, runs()) for name in CONNECTS)
-        part("sql", ours, theirs, ratios(ours, theirs))
+        stores = [summary_row(name, f"embedded-{operation}", shape, runs()) for name in BACKENDS]
+        part("embedded", *stores, *(ratio_row(stores[0], each) for each in stores[1:]))
+    for operation in OPS_PER_CLOCK_CHECK:
+        ours, theirs = (summary_row(name, f"sql-{operation}", {"rows": 10}, runs()) for name in CONNECTORS)
+        part("sql", ours, theirs, ratio_row(ours, theirs))
     part("idle", {"peer": "argosy", "operation": "idle", "shape": {"ranges": 300}, "cpu_share_per_node": [0.01, 0.02]})
     return [
-        about("suite", {"seed": 1}),
+        environment_row("suite", {"seed": 1}),
         *rows,
         {"part": "failover", "note": 'Not measured: <time> & "again" were over'},
     ]
@@ -86,7 +93,7 @@ def rows():
 
 @pytest.fixture(scope="module")
 def written(tmp_path_factory, rows):
-    return page.write(tmp_path_factory.mktemp("report"), rows)
+    return page.write_report(tmp_path_factory.mktemp("report"), rows)
 
 
 def test_the_report_is_well_formed_and_stands_alone(written):
@@ -107,13 +114,13 @@ def test_pictures_stand_beside_it_too(written):
 def test_requests_that_failed_are_one_mark_in_the_legend():
     rows = [row for row in canned() if row.get("part") == "events"]
     rows[-1]["failed"] *= 3
-    figure = plots.events(rows)
+    figure = plots.plot_events(rows)
     assert [text.get_text() for text in figure.legends[0].get_texts()] == ["max", "p99", "p50", "failed"]
 
 
 def test_the_report_says_what_a_reader_must_know(written):
     text = written.read_text()
-    for part in PARTS:
+    for part in SECTIONS:
         assert f">{escape(part.title)}</h2>" in text
     for each in ("cores", "GiB of memory", "Goal: at least 0.5", "Goal: at least 0.8", "argosy/etcd", "9/3 nodes"):
         assert each in text
@@ -124,8 +131,8 @@ def test_the_report_says_what_a_reader_must_know(written):
 
 def test_a_goal_that_was_missed_or_not_measured_says_so():
     row = {"part": "bank", "ratio": "argosy/etcd", "operation": "transfer", "shape": {}, "per_second": 0.49}
-    assert "0.49: missed." in page.page([row], {})
-    assert "Not measured." in page.page([{"part": "bank", "note": "none"}], {})
+    assert "0.49: missed." in page.render_page([row], {})
+    assert "Not measured." in page.render_page([{"part": "bank", "note": "none"}], {})
 
 
 def test_the_report_can_be_made_anew_from_the_results(tmp_path, rows, written):
@@ -136,19 +143,19 @@ def test_the_report_can_be_made_anew_from_the_results(tmp_path, rows, written):
     assert (tmp_path / "out" / "report.html").read_text() == written.read_text()
 
 
-def fake(name: str, *rows, error: BaseException | None = None, seconds: float = 0.0) -> Part:
+def fake(name: str, *rows, error: BaseException | None = None, seconds: float = 0.0) -> Section:
     def run(seed, tell):
         yield from ([{"peer": "argosy", "operation": name, "shape": {"seed": seed}, "value": row}] for row in rows)
         if error is not None:
             raise error
 
-    real = next(part for part in PARTS if part.name == name)
-    return Part(name, real.title, real.text, real.columns, seconds, run)
+    real = next(part for part in SECTIONS if part.name == name)
+    return Section(name, real.title, real.text, real.columns, seconds, run)
 
 
-def measured(tmp_path, *parts: Part, minutes: float = 1.0) -> tuple[Suite, list, str]:
+def measured(tmp_path, *parts: Section, minutes: float = 1.0) -> tuple[Suite, list, str]:
     suite = Suite(tmp_path, minutes, 7, lambda text: None)
-    text = suite.run(about("suite", {"seed": 7}), parts).read_text()
+    text = suite.run(environment_row("suite", {"seed": 7}), parts).read_text()
     rows = [json.loads(line) for line in (tmp_path / "results.json").read_text().splitlines()]
     assert rows == suite.rows
     return suite, [row.get("value", row.get("note")) for row in rows[1:]], text
@@ -166,7 +173,7 @@ def test_earlier_results_stay_until_something_is_measured(tmp_path):
     measured(tmp_path, fake("idle", 1))
     earlier = (tmp_path / "results.json").read_text()
     stopped = fake("idle", error=BaseExceptionGroup("tasks", [KeyboardInterrupt()]))
-    Suite(tmp_path, 1.0, 8, lambda text: None).run(about("suite", {"seed": 8}), [stopped, fake("events", 3)])
+    Suite(tmp_path, 1.0, 8, lambda text: None).run(environment_row("suite", {"seed": 8}), [stopped, fake("events", 3)])
     assert (tmp_path / "results.json").read_text() == earlier
     _, found, _ = measured(tmp_path, fake("idle", error=BenchFailed("no leader")), fake("failover", 2))
     assert found == ["Failed: no leader", 2]
@@ -195,7 +202,7 @@ def test_a_part_is_left_when_the_time_is_over_and_ends_what_it_started(tmp_path)
         finally:
             ended.append(True)
 
-    part = Part("idle", "", (), {}, -1.0, run)
+    part = Section("idle", "", (), {}, -1.0, run)
     _, found, _ = measured(tmp_path, part, minutes=0.0)
     assert found == [1, "The 0 minutes of this run were over: it ended here."]
     assert ended == [True]
@@ -204,7 +211,7 @@ def test_a_part_is_left_when_the_time_is_over_and_ends_what_it_started(tmp_path)
 def test_a_part_that_took_too_long_is_reported_with_all_that_it_measured(tmp_path, monkeypatch):
     rows = [row for row in canned() if row.get("part") == "events"]
     monkeypatch.setattr("bench.events.run", lambda shape, tell: rows)
-    part = replace(next(part for part in PARTS if part.name == "events"), seconds=-1.0)
+    part = replace(next(part for part in SECTIONS if part.name == "events"), estimated_seconds=-1.0)
     suite, _, text = measured(tmp_path, part, minutes=0.0)
     assert suite.rows[1:-1] == rows
     assert "data:image/png" in text
@@ -212,7 +219,7 @@ def test_a_part_that_took_too_long_is_reported_with_all_that_it_measured(tmp_pat
 
 def test_a_peer_that_is_not_installed_is_named(tmp_path, monkeypatch):
     monkeypatch.setattr("shutil.which", lambda program: None)
-    part = next(part for part in PARTS if part.name == "bank")
+    part = next(part for part in SECTIONS if part.name == "bank")
     monkeypatch.setattr(bench.suite.Suite, "_measure", lambda suite, part: None)
     _, found, text = measured(tmp_path, part)
     assert found == ["Not compared with etcd, which is not installed here."]
@@ -220,7 +227,7 @@ def test_a_peer_that_is_not_installed_is_named(tmp_path, monkeypatch):
 
 
 def test_the_command_line_knows_every_part():
-    assert tuple(part.name for part in PARTS) == PART_NAMES
+    assert tuple(part.name for part in SECTIONS) == SECTION_NAMES
 
 
 @pytest.mark.parametrize("command", [["suite"], ["report", __file__]])

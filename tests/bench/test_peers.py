@@ -34,9 +34,9 @@ def test_a_start_that_is_interrupted_leaves_no_member_and_no_folder(monkeypatch,
         raise KeyboardInterrupt
 
     monkeypatch.setenv("ARGOSY_BENCH_DIR", str(tmp_path))
-    monkeypatch.setattr(peers.Etcd, "_start", lambda self, place: subprocess.Popen(["sleep", "600"]))
-    monkeypatch.setattr(peers.Etcd, "_load", interrupted)
-    etcd = peers.Etcd()
+    monkeypatch.setattr(peers.EtcdCluster, "_start_member", lambda self, place: subprocess.Popen(["sleep", "600"]))
+    monkeypatch.setattr(peers.EtcdCluster, "_run_h2load", interrupted)
+    etcd = peers.EtcdCluster()
     with pytest.raises(KeyboardInterrupt), etcd:
         pass
     assert len(etcd._processes) == peers.MEMBERS

@@ -7,21 +7,21 @@ import pytest
 
 from argosy.testing.linear import Violation
 from argosy.testing.simulation import Simulation
-from bench.keys import borders, key_of
+from bench.keys import numeric_key, split_keys
 from bench.workloads import ycsb
-from bench.workloads.choosers import CHOOSERS, THETA
-from bench.workloads.transfers import BALANCE, Transfers, account
-from bench.workloads.ycsb import MIXES, Records, Ycsb, value_of
+from bench.workloads.choosers import DISTRIBUTIONS, THETA
+from bench.workloads.transfers import INITIAL_BALANCE, TransferWorkload, account_key
+from bench.workloads.ycsb import MIXES, RecordTracker, YcsbWorkload, record_value
 
 DRAWS = 20_000
 
 
 def drawn(name: str, count: int) -> Counter[int]:
-    choose = CHOOSERS[name](Random(7))
+    choose = DISTRIBUTIONS[name](Random(7))
     return Counter(choose(count) for _ in range(DRAWS))
 
 
-@pytest.mark.parametrize("name", CHOOSERS)
+@pytest.mark.parametrize("name", DISTRIBUTIONS)
 @pytest.mark.parametrize("count", [1, 2, 3, 10])
 def test_a_chooser_stays_below_its_count_and_leaves_none_out(name, count):
     assert set(drawn(name, count)) == set(range(count))
@@ -41,7 +41,7 @@ def test_zipfian_falls_with_the_rank_by_its_exponent():
 
 
 def test_zipfian_goes_on_when_there_are_more_records():
-    grown, fresh = CHOOSERS["zipfian"](Random(3)), CHOOSERS["zipfian"](Random(3))
+    grown, fresh = DISTRIBUTIONS["zipfian"](Random(3)), DISTRIBUTIONS["zipfian"](Random(3))
     Counter(grown(count) for count in range(1, 1_000))
     for _ in range(999):
         fresh(1)
@@ -54,7 +54,7 @@ def test_latest_is_zipfian_from_the_end():
 
 
 def test_borders_share_the_numbers_evenly():
-    assert borders(4) == [key_of(25 * 10**14), key_of(50 * 10**14), key_of(75 * 10**14)]
+    assert split_keys(4) == [numeric_key(25 * 10**14), numeric_key(50 * 10**14), numeric_key(75 * 10**14)]
 
 
 class Fake(dict):
@@ -98,9 +98,9 @@ def done(flow):
     assert list(flow) == []
 
 
-def mixed(name: str, database: Fake, records: Records, steps: int = 600) -> Ycsb:
+def mixed(name: str, database: Fake, records: RecordTracker, steps: int = 600) -> YcsbWorkload:
     chance = Random(5)
-    workload = Ycsb(chance, lambda: 0.0, MIXES[name], records, CHOOSERS[MIXES[name].keys](chance))
+    workload = YcsbWorkload(chance, lambda: 0.0, MIXES[name], records, DISTRIBUTIONS[MIXES[name].distribution](chance))
     done(workload.prepare(database))
     for _ in range(steps):
         done(workload.step(1, database))
@@ -110,20 +110,20 @@ def mixed(name: str, database: Fake, records: Records, steps: int = 600) -> Ycsb
 @pytest.mark.parametrize("name", MIXES)
 def test_a_mix_has_its_operations_in_their_parts(name):
     chance, counted = Random(9), Counter()
-    workload = Ycsb(chance, lambda: 0.0, MIXES[name], Records(50, 100), CHOOSERS["uniform"](chance))
+    workload = YcsbWorkload(chance, lambda: 0.0, MIXES[name], RecordTracker(50, 100), DISTRIBUTIONS["uniform"](chance))
     database = Fake()
     done(workload.prepare(database))
     for _ in range(2_000):
         done(workload.step(1, database))
-        counted[workload.doing[1]] += 1
-    for operation, part in MIXES[name].parts:
+        counted[workload.current_operations[1]] += 1
+    for operation, part in MIXES[name].weights:
         assert counted[operation] / 2_000 == pytest.approx(part, abs=0.03)
     assert counted.total() == 2_000
     workload.check()
 
 
 def test_the_mixes_are_those_of_ycsb():
-    assert {name: dict(mix.parts) for name, mix in MIXES.items()} == {
+    assert {name: dict(mix.weights) for name, mix in MIXES.items()} == {
         "A": {"read": 0.5, "update": 0.5},
         "B": {"read": 0.95, "update": 0.05},
         "C": {"read": 1.0},
@@ -131,16 +131,16 @@ def test_the_mixes_are_those_of_ycsb():
         "E": {"scan": 0.95, "insert": 0.05},
         "F": {"read": 0.5, "modify": 0.5},
     }
-    assert [MIXES[name].keys for name in "ABCDEF"] == ["zipfian"] * 3 + ["latest"] + ["zipfian"] * 2
+    assert [MIXES[name].distribution for name in "ABCDEF"] == ["zipfian"] * 3 + ["latest"] + ["zipfian"] * 2
 
 
 def test_mixes_in_turn_share_their_records():
-    database, records = Fake(), Records(50, 100)
+    database, records = Fake(), RecordTracker(50, 100)
     for name in MIXES:
         workload = mixed(name, database, records)
         done(workload.finish(database))
         workload.check()
-    assert len(records.standing) == len(database) > 50
+    assert len(records.acked_keys) == len(database) > 50
 
 
 @pytest.mark.parametrize("name", ["A", "C", "E", "F"])
@@ -149,26 +149,26 @@ def test_mixes_in_turn_share_their_records():
     [
         (lambda key, value: None, "absent|missed"),
         (lambda key, value: value[:-1] + b"?", "never written"),
-        (lambda key, value: value_of(ycsb_number(key), 10_000, 100), "never written"),
-        (lambda key, value: value_of(ycsb_number(key) + 1, 0, 100), "never written"),
+        (lambda key, value: record_value(ycsb_number(key), 10_000, 100), "never written"),
+        (lambda key, value: record_value(ycsb_number(key) + 1, 0, 100), "never written"),
     ],
 )
 def test_a_value_that_was_not_written_for_its_key_is_found(name, wrong, text):
-    database, records = Fake(), Records(50, 100)
-    bad = ycsb.key_of(3)
+    database, records = Fake(), RecordTracker(50, 100)
+    bad = ycsb.record_key(3)
     database.spoil = lambda key, value: wrong(key, value) if key == bad else value
     with pytest.raises(Violation, match=text):
         mixed(name, database, records).check()
 
 
 def ycsb_number(key: bytes) -> int:
-    return next(number for number in range(50) if ycsb.key_of(number) == key)
+    return next(number for number in range(50) if ycsb.record_key(number) == key)
 
 
 def test_a_record_that_is_gone_at_the_end_is_found():
-    database, records = Fake(), Records(50, 100)
+    database, records = Fake(), RecordTracker(50, 100)
     workload = mixed("A", database, records)
-    del database[ycsb.key_of(7)]
+    del database[ycsb.record_key(7)]
     done(workload.finish(database))
     with pytest.raises(Violation, match="50 records were written, 49 are there"):
         workload.check()
@@ -177,7 +177,9 @@ def test_a_record_that_is_gone_at_the_end_is_found():
 @pytest.mark.parametrize("name", MIXES)
 def test_a_mix_holds_on_a_simulated_cluster(name):
     def make(chance, clock):
-        return Ycsb(chance, clock, MIXES[name], Records(40, 100), CHOOSERS[MIXES[name].keys](chance))
+        return YcsbWorkload(
+            chance, clock, MIXES[name], RecordTracker(40, 100), DISTRIBUTIONS[MIXES[name].distribution](chance)
+        )
 
     simulation = Simulation(11, make, 1.0, nodes=3, faults=()).run()
     assert simulation.workload.outcomes["committed"] > 10
@@ -185,15 +187,15 @@ def test_a_mix_holds_on_a_simulated_cluster(name):
 
 def test_transfers_keep_the_sum_on_a_simulated_cluster_and_a_lost_coin_is_found():
     def make(chance, clock):
-        return Transfers(chance, clock, banks=3, accounts=10)
+        return TransferWorkload(chance, clock, banks=3, accounts=10)
 
     workload = Simulation(12, make, 2.0, nodes=3, faults=()).run().workload
-    assert len(workload._sums) == 6
-    assert set(workload._sums) == {30 * BALANCE}
-    workload._sums[2] -= 1
+    assert len(workload._totals) == 6
+    assert set(workload._totals) == {30 * INITIAL_BALANCE}
+    workload._totals[2] -= 1
     with pytest.raises(Violation, match="held 29999, not 30000"):
         workload.check()
 
 
 def test_accounts_lie_in_their_banks_ranges():
-    assert account(0, 99_999_999) < b"bank-001/" < account(1, 0)
+    assert account_key(0, 99_999_999) < b"bank-001/" < account_key(1, 0)

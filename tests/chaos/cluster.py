@@ -10,13 +10,13 @@ from typing import Any
 
 import argosy
 from argosy import remote
-from argosy.cli.orders import all_ranges
+from argosy.cli.orders import list_ranges
 from bench.processes import free_ports
-from node.children import own_environment
-from node.config import CONTROL_GROUP
+from node.children import child_environment
+from node.config import PD_GROUP_ID
 from node.messages import Done
-from ranges.keys import USER
-from ranges.placement.messages import ClusterStatus, MoveLeader, Rules, SetRules, SplitRange
+from ranges.keys import USER_SPACE
+from ranges.placement.messages import AdminSplit, ClusterSettings, GetClusterStatus, MoveLeader, SetSettings
 from tests.chaos import client, system
 from tests.chaos.disks import Disk
 from tests.chaos.history import HistoryReader, Record
@@ -26,7 +26,7 @@ from tests.chaos.outage import Probe, stalled
 WAIT_SECONDS = 90.0  # for any condition that a cluster without faults must reach
 POLL_SECONDS = 0.1
 LOG_LINES = 15
-RULES = Rules(split_bytes=0, merge_bytes=0)  # The ranges stay as the run creates them.
+RULES = ClusterSettings(split_bytes=0, merge_bytes=0)  # The ranges stay as the run creates them.
 
 
 class RunFailed(Exception):
@@ -73,7 +73,7 @@ class Cluster:
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
-                env=own_environment(),
+                env=child_environment(),
                 start_new_session=True,
                 preexec_fn=system.die_with_parent,
             )
@@ -166,37 +166,44 @@ class Cluster:
 
     def wait_until_healthy(self) -> None:
         def obstacle() -> str:
-            status = self._ask(ClusterStatus())
-            ready = status.healthy and status.nodes == len(self.nodes) and status.failures and not status.moving
-            return "" if ready and not status.silent else f"the cluster is not healthy: {status}"
+            status = self._ask(GetClusterStatus())
+            ready = (
+                status.healthy
+                and status.nodes == len(self.nodes)
+                and status.fault_tolerance
+                and not status.active_operators
+            )
+            return "" if ready and not status.suspect_nodes else f"the cluster is not healthy: {status}"
 
         self._wait(obstacle)
 
     # -- administration ----------------------------------------------------------------------------------------------
 
     def _ask(self, message: Any) -> Any:
-        with remote.control(",".join(self._addresses[node - 1] for node in self.processes)) as control:
+        with remote.admin_client(",".join(self._addresses[node - 1] for node in self.processes)) as control:
             return control(message)
 
     def form(self) -> None:
         """Start the nodes one by one, so that node ids match their numbers here, and create the ranges."""
         for node in self.nodes:
             self.start_node(node, *(["--join", self._addresses[0]] if node > 1 else []))
-            self._wait(lambda node=node: "" if self._ask(ClusterStatus()).nodes == node else f"node {node} is missing")
+            self._wait(
+                lambda node=node: "" if self._ask(GetClusterStatus()).nodes == node else f"node {node} is missing"
+            )
             if node == 1:
-                self._ask(SetRules(RULES.but(replicas=len(self.nodes))))
+                self._ask(SetSettings(RULES.replace(replicas=len(self.nodes))))
         self.wait_until_healthy()
         self._wait(self._split)
 
     def _ranges(self) -> dict[int, Any]:
         """Return the status of each existing range of the workload by its number."""
-        by_start = {each.descriptor.start: each for each in all_ranges(self._ask)}
+        by_start = {each.descriptor.start: each for each in list_ranges(self._ask)}
         starts = {number: _first_key(number) for number in self.nodes}
         return {number: by_start[start] for number, start in starts.items() if start in by_start}
 
     def _split(self) -> str:
         missing = sorted(set(self.nodes) - set(self._ranges()))
-        return f"r{missing[0]} is not split off: {self._ask(SplitRange(_first_key(missing[0])))}" if missing else ""
+        return f"r{missing[0]} is not split off: {self._ask(AdminSplit(_first_key(missing[0])))}" if missing else ""
 
     def place_leaders(self, control_leader: int) -> None:
         """Have node k lead range rk, and `control_leader` lead the placement driver."""
@@ -209,7 +216,7 @@ class Cluster:
             ]
             if replies:
                 return "; ".join(replies)
-            reply = self._ask(MoveLeader(CONTROL_GROUP, control_leader))
+            reply = self._ask(MoveLeader(PD_GROUP_ID, control_leader))
             return "" if isinstance(reply, Done) else f"the placement driver does not move: {reply}"
 
         self._wait(obstacle)
@@ -229,4 +236,4 @@ class Cluster:
 
 
 def _first_key(number: int) -> bytes:
-    return USER + client.range_prefix(number).encode()
+    return USER_SPACE + client.range_prefix(number).encode()

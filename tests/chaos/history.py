@@ -11,8 +11,8 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from argosy.testing.history import Outcome
-from argosy.testing.linear import Call, Linear
-from argosy.testing.serial import Append, Attempt, Read, Scan, Serial, Step
+from argosy.testing.linear import LinearizabilityChecker, RegisterOp
+from argosy.testing.serial import ListAppend, ListRead, ListScan, SerializabilityChecker, TxnAttempt, TxnStep
 
 
 @dataclass(frozen=True)
@@ -61,24 +61,24 @@ def final_records(records: Iterable[Record]) -> list[Record]:
 
 def check(records: Iterable[Record]) -> None:
     """Raise `Violation` unless registers are linearizable and transactions are strictly serializable."""
-    registers, transactions = Linear(), Serial()
+    registers, transactions = LinearizabilityChecker(), SerializabilityChecker()
     for record in final_records(records):
         common = (record.begin, record.end, Outcome(record.outcome), record.caller)
         if record.register is not None:
             fields = {name: None if text is None else text.encode() for name, text in record.register.items()}
-            registers.note(Call(*common, **fields))
+            registers.record(RegisterOp(*common, **fields))
         elif record.steps:
-            transactions.note(Attempt(*common, tuple(map(_step, record.steps))))
+            transactions.record(TxnAttempt(*common, tuple(map(_step, record.steps))))
     registers.check()
     transactions.check()
 
 
-def _step(step: list) -> Step:
+def _step(step: list) -> TxnStep:
     match step:
         case ["read", key, items]:
-            return Read(key.encode(), tuple(items))
+            return ListRead(key.encode(), tuple(items))
         case ["append", key, item]:
-            return Append(key.encode(), item)
+            return ListAppend(key.encode(), item)
         case ["scan", start, end, rows]:
-            return Scan(start.encode(), end.encode(), tuple((key.encode(), tuple(items)) for key, items in rows))
+            return ListScan(start.encode(), end.encode(), tuple((key.encode(), tuple(items)) for key, items in rows))
     raise ValueError(f"unknown transaction step in the history: {step!r}")

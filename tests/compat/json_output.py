@@ -10,10 +10,10 @@ from typing import Any
 from unittest.mock import patch
 
 import argosy
-from argosy.cli.orders import Session
+from argosy.cli.orders import AdminSession
 from bench.cluster import wait_for
-from ranges.placement.leaving import PlanIs
-from ranges.placement.messages import StatusIs
+from ranges.placement.leaving import NodePlanResponse
+from ranges.placement.messages import ClusterStatusResponse
 from tests.compat.cluster import NODES, Cluster, cli
 from tests.compat.contract import Contract
 
@@ -80,7 +80,7 @@ def describe_cli(folder: Path) -> Contract:
 def _admin_outputs(cluster: Cluster) -> dict[str, Any]:
     cluster.retry("rules", "--merge-bytes", 0)
     outputs = {command: cluster.retry(command) for command in ("nodes", "ranges", "rules")}
-    with patch.object(Session, "ask", _with_transient_lists(Session.ask)):
+    with patch.object(AdminSession, "ask", _with_transient_lists(AdminSession.request)):
         outputs["status"] = cluster.ask("status", status=None)
         for command in ("drain", "decommission"):
             outputs[f"{command} --plan"] = cluster.ask(command, 3, "--plan", status=None)
@@ -100,12 +100,18 @@ def _admin_outputs(cluster: Cluster) -> dict[str, Any]:
 def _with_transient_lists(ask: Any) -> Any:
     """Wrap `ask` to fill the lists that a real cluster fills only for a moment, so that their items are printed."""
 
-    def ask_and_fill(session: Session, request: Any) -> Any:
+    def ask_and_fill(session: AdminSession, request: Any) -> Any:
         reply = ask(session, request)
-        if isinstance(reply, StatusIs):
-            return reply.but(leaving=((3, 1),), splitting=((1, True),), merging=((1, 2),), draining=(2,), full=("x",))
-        if isinstance(reply, PlanIs):
-            return reply.but(targets=((1, 1, 1),), stuck=((1, "x"),))
+        if isinstance(reply, ClusterStatusResponse):
+            return reply.replace(
+                decommissioning=((3, 1),),
+                splitting=((1, True),),
+                merging=((1, 2),),
+                draining=(2,),
+                write_stall_reasons=("x",),
+            )
+        if isinstance(reply, NodePlanResponse):
+            return reply.replace(targets=((1, 1, 1),), blocked=((1, "x"),))
         return reply
 
     return ask_and_fill

@@ -24,8 +24,8 @@ INTERNAL = {"router", "runner", "require_open", "carry_out", "known", "fetch"}
 
 def describe() -> Contract:
     exported = {f"{module.__name__}.{name}": getattr(module, name) for module in MODULES for name in module.__all__}
-    contract = dict(describe_class("argosy_cluster", argosy.plugin.Clusters))
-    contract.update(describe_function("argosy_cluster()", argosy.plugin.Clusters.__call__, skip=1))
+    contract = dict(describe_class("argosy_cluster", argosy.plugin.ClusterFactory))
+    contract.update(describe_function("argosy_cluster()", argosy.plugin.ClusterFactory.__call__, skip=1))
     for name, value in exported.items():
         if inspect.isclass(value) and issubclass(value, BaseException):
             public = [other for other, base in exported.items() if other != name and base in value.__mro__]

@@ -150,7 +150,7 @@ def assert_usable(folder: Path, rng: Random, snapshots: list[Contents]) -> None:
         for _ in range(6):
             history.commit()
         assert read_contents(environment, names) == history.contents, "a write damaged other rows"
-    check_pages(folder / "data.mdb", leaves=True)
+    check_pages(folder / "data.mdb", check_leaves=True)
 
 
 def _differs_in_one_row(found: Contents, expected: Contents) -> bool:

@@ -20,19 +20,19 @@ from msgspec import inspect
 
 import argosy.assembly  # noqa: F401 - importing it defines every message class
 from node import codec, frame, handshake, wire
-from node.changes import Changes, encode_changes
+from node.changes import LogBatch, encode_group_records
 from node.errors import DiskError, Malformed
-from node.front import PAGE_BYTES, Front
-from node.journal_rows import Header, decode_record, encode_record, make_piece, record_key
-from node.pages import BRANCH, HEADER_BYTES, LEAF, META_BYTES, Torn, check_pages
-from node.ports import GroupRecord, Hello, Kind, Role
+from node.front import PAGE_BYTES, WriteAheadLog
+from node.journal_rows import GroupHeader, decode_record, encode_record, make_entry_run, record_key
+from node.pages import BRANCH, HEADER_BYTES, LEAF, META_BYTES, CorruptPageError, check_pages
+from node.ports import FrameKind, GroupRecord, Hello, PeerRole
 from node.raft import messages as raft
 from node.writer import decode_chunk, encode_chunk
 from ranges import keys
 from sql_lite_frontend.bound import Field
-from sql_lite_frontend.keys import encode_tuple, past
-from sql_lite_frontend.rows import layout
-from sql_lite_frontend.scans import scanned
+from sql_lite_frontend.keys import encode_tuple, prefix_end
+from sql_lite_frontend.rows import row_layout
+from sql_lite_frontend.scans import compile_decoder
 from sql_lite_frontend.types import Type
 from tests.fuzz import lmdb_files
 from tests.fuzz.inputs import blob, mutate, mutate_tree, natural, plain, several, text, typed
@@ -40,7 +40,7 @@ from tests.fuzz.inputs import blob, mutate, mutate_tree, natural, plain, several
 # A target takes the case's random source and a scratch folder that all cases of a run share.
 Target = Callable[[Random, Path], None]
 type_info = cache(inspect.type_info)
-read_any = codec.reader(Any)
+read_any = codec.typed_decoder(Any)
 
 
 def with_checksum(body: bytes) -> bytes:
@@ -49,7 +49,7 @@ def with_checksum(body: bytes) -> bytes:
 
 def entries(rng: Random, least: int = 0) -> list[raft.Entry]:
     terms = sorted(natural(rng) for _ in range(rng.randint(least, 4)))
-    return [raft.Entry(term, int(rng.choice(list(raft.Kind))), blob(rng)) for term in terms]
+    return [raft.Entry(term, int(rng.choice(list(raft.EntryKind))), blob(rng)) for term in terms]
 
 
 def plain_values(rng: Random, _: Path) -> None:
@@ -67,14 +67,20 @@ def _as_lists(value: Any) -> Any:
 
 
 def frames(rng: Random, _: Path) -> None:
-    kinds = rng.choices(list(Kind), k=rng.randint(1, 3))
-    sent = [(kind, typed(rng, type_info(frame.FORMS[kind])) if kind in frame.FORMS else plain(rng)) for kind in kinds]
+    kinds = rng.choices(list(FrameKind), k=rng.randint(1, 3))
+    sent = [
+        (kind, typed(rng, type_info(frame.PAYLOAD_SCHEMAS[kind])) if kind in frame.PAYLOAD_SCHEMAS else plain(rng))
+        for kind in kinds
+    ]
     stream = b"".join(frame.encode_frame(kind, payload) for kind, payload in sent)
     assert _feed_in_pieces(rng, stream) == sent
     with suppress(Malformed):
         assert all(each in sent for each in _feed_in_pieces(rng, mutate(rng, stream)))
     kind, payload = sent[0]
-    for body in (mutate(rng, frame.packed(kind, payload)), frame.packed(kind, mutate_tree(rng, payload))):
+    for body in (
+        mutate(rng, frame.encode_payload(kind, payload)),
+        frame.encode_payload(kind, mutate_tree(rng, payload)),
+    ):
         with suppress(Malformed):
             _feed_in_pieces(rng, frame.HEADER.pack(frame.VERSION, kind, len(body), crc32(body, kind)) + body)
 
@@ -99,9 +105,9 @@ def _message_classes() -> list[type]:
 def messages(rng: Random, _: Path) -> None:
     message = typed(rng, type_info(rng.choice(_message_classes())))
     body = codec.encode(message)
-    assert repr(codec.decode_own(body)) == repr(message)  # NaN is not equal to itself
+    assert repr(codec.decode_trusted(body)) == repr(message)  # NaN is not equal to itself
     for damaged in (body, mutate(rng, body), codec.encode(mutate_tree(rng, read_any(body)))):
-        for decode in (codec.decode, codec.decode_own):
+        for decode in (codec.decode, codec.decode_trusted):
             with suppress(Malformed):
                 assert isinstance(decode(damaged), codec.Message)
 
@@ -110,7 +116,7 @@ def raft_rows(rng: Random, _: Path) -> None:
     def members() -> tuple[raft.Member, ...]:
         return several(rng, lambda: raft.Member(rng.getrandbits(16), rng.getrandbits(16)))
 
-    term, one, two, position = natural(rng), natural(rng), natural(rng), raft.Position(natural(rng), natural(rng))
+    term, one, two, position = natural(rng), natural(rng), natural(rng), raft.EntryId(natural(rng), natural(rng))
     flags = rng.random() < 0.5, rng.random() < 0.5
     choices = (
         raft.VoteRequest(term, position, *flags),
@@ -121,46 +127,50 @@ def raft_rows(rng: Random, _: Path) -> None:
         raft.Heartbeat(term, one, two),
         raft.HeartbeatReply(term, one, two),
         raft.SnapshotOffer(term, position, raft.Configuration(7, 9, members(), members(), members())),
-        raft.GoToSleep(term, one),
-        *(cls(term) for cls in (raft.TimeoutNow, raft.Stopped, raft.AskLeader)),
+        raft.Quiesce(term, one),
+        *(cls(term) for cls in (raft.TimeoutNow, raft.SteppedDown, raft.ProbeLeader)),
     )
     sent = natural(rng), natural(rng), natural(rng), rng.choice(choices)
-    row = wire.pack_row(*sent)
-    body = frame.packed(Kind.RAFT, (row,))
-    assert [wire.unpack_row(each) for each in frame.unpacked(Kind.RAFT, body)] == [sent]
+    row = wire.encode_raft_row(*sent)
+    body = frame.encode_payload(FrameKind.RAFT, (row,))
+    assert [wire.decode_raft_row(each) for each in frame.decode_payload(FrameKind.RAFT, body)] == [sent]
     for rows in ((mutate_tree(rng, row),), ((rng.randrange(14), *row[1:]),), None):
         with suppress(Malformed):
-            for each in frame.unpacked(Kind.RAFT, frame.packed(Kind.RAFT, rows) if rows else mutate(rng, body)):
-                wire.unpack_row(each)
+            for each in frame.decode_payload(
+                FrameKind.RAFT, frame.encode_payload(FrameKind.RAFT, rows) if rows else mutate(rng, body)
+            ):
+                wire.decode_raft_row(each)
 
 
 def handshakes(rng: Random, _: Path) -> None:
-    own = Hello(Role.NODE, b"c" * 16, 1, 1, "127.0.0.1:1", ())
+    own = Hello(PeerRole.NODE, b"c" * 16, 1, 1, "127.0.0.1:1", ())
     routes = several(rng, lambda: (natural(rng), text(rng)))
     cluster = rng.choice((own.cluster, b"", rng.randbytes(16)))
-    sent = Hello(rng.choice(list(Role)), cluster, rng.randrange(4), natural(rng), text(rng), routes, rng.randrange(3))
-    row = handshake.hello_row(sent)
-    body = frame.packed(Kind.HELLO, row)
-    assert handshake.read_hello(frame.unpacked(Kind.HELLO, body)) == sent
-    for damaged in (mutate(rng, body), frame.packed(Kind.HELLO, mutate_tree(rng, row))):
+    sent = Hello(
+        rng.choice(list(PeerRole)), cluster, rng.randrange(4), natural(rng), text(rng), routes, rng.randrange(3)
+    )
+    row = handshake.encode_hello(sent)
+    body = frame.encode_payload(FrameKind.HELLO, row)
+    assert handshake.decode_hello(frame.decode_payload(FrameKind.HELLO, body)) == sent
+    for damaged in (mutate(rng, body), frame.encode_payload(FrameKind.HELLO, mutate_tree(rng, row))):
         with suppress(Malformed):
-            if (hello := handshake.read_hello(frame.unpacked(Kind.HELLO, damaged))) is not None:
-                handshake.judge(own, hello, rng.random() < 0.5, rng.randrange(3))
-                handshake.is_astray(own, hello)
+            if (hello := handshake.decode_hello(frame.decode_payload(FrameKind.HELLO, damaged))) is not None:
+                handshake.check_handshake(own, hello, rng.random() < 0.5, rng.randrange(3))
+                handshake.is_misdirected(own, hello)
 
 
 def wal_file(rng: Random, scratch: Path) -> None:
     """A damaged WAL yields a prefix of its records, or is refused."""
     name, written = rng.randbytes(16), []
-    with closing(Front(scratch, name, 16 * PAGE_BYTES, known=False)) as wal:
+    with closing(WriteAheadLog(scratch, name, 16 * PAGE_BYTES, must_exist=False)) as wal:
         assert list(wal.read(0)) == []
         for _ in range(rng.randint(1, 3)):
             records = [blob(rng, 3000) for _ in range(rng.randint(1, 3))]
-            assert wal.put(2 * len(written) + 2, records)
+            assert wal.append(2 * len(written) + 2, records)
             written += records
 
     def read() -> list[bytes]:
-        with closing(Front(scratch, name, 0, known=True)) as wal:
+        with closing(WriteAheadLog(scratch, name, 0, must_exist=True)) as wal:
             return [record for _, record in wal.read(0)]
 
     assert read() == written
@@ -180,20 +190,20 @@ def wal_records(rng: Random, _: Path) -> None:
         return GroupRecord(group, rng.choice((hard, None)), natural(rng), entries(rng), rng.choice((base, None)))
 
     groups = [record(group) for group in range(rng.randint(1, 3))]
-    body, changes = encode_changes(groups), Changes({})
-    changes.take(2, body)
-    assert changes.rows() == groups
+    body, changes = encode_group_records(groups), LogBatch({})
+    changes.add_record(2, body)
+    assert changes.items() == groups
     for damaged in (mutate(rng, body), codec.encode(mutate_tree(rng, read_any(body)))):
         with suppress(DiskError):
-            changes = Changes({})
-            changes.take(2, damaged)
-            changes.upon({})
+            changes = LogBatch({})
+            changes.add_record(2, damaged)
+            changes.apply_to({})
 
 
 def log_records(rng: Random, _: Path) -> None:
     number, runs = natural(rng), several(rng, lambda: entries(rng, least=1))
-    headers = list(several(rng, lambda: Header(*(natural(rng) for _ in range(8)), rng.random() < 0.5)))
-    pieces = [make_piece(natural(rng), natural(rng), natural(rng), run) for run in runs]
+    headers = list(several(rng, lambda: GroupHeader(*(natural(rng) for _ in range(8)), rng.random() < 0.5)))
+    pieces = [make_entry_run(natural(rng), natural(rng), natural(rng), run) for run in runs]
     key, stored = record_key(number), encode_record(number, headers, pieces)
     assert decode_record(key, stored) == (headers, pieces)
     assert tuple(piece.entries() for piece in decode_record(key, stored)[1]) == runs
@@ -223,12 +233,12 @@ def mvcc_keys(rng: Random, _: Path) -> None:
     key = blob(rng)
     low, high = sorted((key, mutate(rng, key)))
     older, newer = sorted((natural(rng), rng.getrandbits(64)))
-    assert [keys.unhead(keys.head(each)) for each in (low, high)] == [low, high]
-    assert keys.version_commit(keys.version_tail(newer)) == newer
-    assert keys.INTENT_TAIL < keys.version_tail(newer) <= keys.version_tail(older)
-    assert keys.head(low) + keys.version_tail(older) < keys.after_head(keys.head(low))
-    assert low == high or keys.after_head(keys.head(low)) <= keys.head(high)
-    assert "\x1b" not in keys.range_key_text(high)
+    assert [keys.decode_key(keys.encode_key(each)) for each in (low, high)] == [low, high]
+    assert keys.version_commit_ts(keys.version_suffix(newer)) == newer
+    assert keys.INTENT_SUFFIX < keys.version_suffix(newer) <= keys.version_suffix(older)
+    assert keys.encode_key(low) + keys.version_suffix(older) < keys.encoded_key_end(keys.encode_key(low))
+    assert low == high or keys.encoded_key_end(keys.encode_key(low)) <= keys.encode_key(high)
+    assert "\x1b" not in keys.format_range_key(high)
 
 
 def _sql_value(rng: Random, kind: Type) -> Any:
@@ -261,15 +271,15 @@ def sql_keys(rng: Random, _: Path) -> None:
     assert (left < right) == (encode_tuple(one) < encode_tuple(other))
     assert (left == right) == (encode_tuple(one) == encode_tuple(other))
     prefix = encode_tuple(one[:1])
-    assert (left[0] == right[0]) == (prefix <= encode_tuple(other) < past(prefix))
+    assert (left[0] == right[0]) == (prefix <= encode_tuple(other) < prefix_end(prefix))
 
 
 def sql_rows(rng: Random, _: Path) -> None:
     types = _sql_types(rng, 20)
     row = [_sql_value(rng, kind) for kind in types]
     wanted = rng.sample(range(len(types)), rng.randint(1, len(types)))
-    fields = [Field(f"c{place}", types[place], True, place=place) for place in wanted]
-    (found,) = scanned(layout(types), fields, None)([(b"", layout(types).encode(row))], ())
+    fields = [Field(f"c{place}", types[place], True, position=place) for place in wanted]
+    (found,) = compile_decoder(row_layout(types), fields, None)([(b"", row_layout(types).encode(row))], ())
     assert repr(found) == repr(tuple(row[place] for place in wanted))
 
 
@@ -279,8 +289,8 @@ def lmdb_histories(rng: Random, scratch: Path) -> None:
     shutil.rmtree(folder, ignore_errors=True)
     with closing(lmdb_files.start_history(folder, rng, rng.choice((10, 100, 600)))) as history:
         for _ in range(40):
-            check_pages(folder / "data.mdb", leaves=False)
-            check_pages(folder / "data.mdb", leaves=True)
+            check_pages(folder / "data.mdb", check_leaves=False)
+            check_pages(folder / "data.mdb", check_leaves=True)
             history.commit()
 
 
@@ -312,10 +322,10 @@ def _structural_offset(rng: Random, stored: bytes, page_bytes: int) -> int:
 def _passes(folder: Path, stored: bytes) -> bool:
     folder.mkdir(exist_ok=True)
     (folder / "data.mdb").write_bytes(stored)
-    with suppress(Torn):
-        check_pages(folder / "data.mdb", leaves=False)
-    with suppress(Torn):
-        check_pages(folder / "data.mdb", leaves=True)
+    with suppress(CorruptPageError):
+        check_pages(folder / "data.mdb", check_leaves=False)
+    with suppress(CorruptPageError):
+        check_pages(folder / "data.mdb", check_leaves=True)
         return True
     return False
 

@@ -16,20 +16,20 @@ import pytest
 
 import argosy
 from argosy import dbapi
-from bench.cluster import Cluster, wait_for
+from bench.cluster import ProcessCluster, wait_for
 
 RETENTION_SECONDS = 2
 RESUME_SECONDS = 120.0
-LARGE = bytes(50_000)
+LARGE_VALUE = bytes(50_000)
 
 
-def mount(folder: Path, mib: int) -> Path:
-    folder.mkdir()
-    subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={mib}m", "none", str(folder)], check=True)
-    return folder
+def mount(directory: Path, mib: int) -> Path:
+    directory.mkdir()
+    subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={mib}m", "none", str(directory)], check=True)
+    return directory
 
 
-def occupy(disk: Path) -> None:
+def take_free_blocks(disk: Path) -> None:
     """Take every free block of the disk, as another program would."""
     with (disk / "other").open("ab", buffering=0) as file, suppress(OSError):
         while True:
@@ -41,7 +41,7 @@ def key(number: int) -> bytes:
     return b"%08d" % number
 
 
-def fill(write: Callable[[int], object], disk: Path, error: type[Exception] = argosy.Unavailable) -> int:
+def write_until_full(write: Callable[[int], object], disk: Path, error: type[Exception] = argosy.Unavailable) -> int:
     """Call `write` with rising numbers until the disk is full. Returns the number of calls that succeeded."""
     for number in count():
         try:
@@ -55,7 +55,7 @@ def fill(write: Callable[[int], object], disk: Path, error: type[Exception] = ar
 
 
 def put_large(db: argosy.Database, number: int) -> None:
-    db.put(key(number), LARGE)
+    db.put(key(number), LARGE_VALUE)
 
 
 def put_many(db: argosy.Database, numbers: range, size: int) -> None:
@@ -68,15 +68,15 @@ def delete_many(db: argosy.Database, numbers: range) -> None:
 
 def wait_for_writes(db: argosy.Database, megabytes: int) -> None:
     for number in range(20 * megabytes):
-        wait_for("a write after deletes", lambda: not db.put(f"new{number}", LARGE), RESUME_SECONDS)  # noqa: B023
+        wait_for("a write after deletes", lambda: not db.put(f"new{number}", LARGE_VALUE), RESUME_SECONDS)  # noqa: B023
 
 
-def embedded(folder: Path) -> None:
+def embedded(directory: Path) -> None:
     """A node that fills its own disk keeps its reserve, and deletes make room."""
-    disk = mount(folder / "disk", 48)
+    disk = mount(directory / "disk", 48)
     with argosy.open(disk / "data", retention_seconds=RETENTION_SECONDS) as db:
-        written = fill(partial(put_large, db), disk)
-        assert written * len(LARGE) > 20 << 20
+        written = write_until_full(partial(put_large, db), disk)
+        assert written * len(LARGE_VALUE) > 20 << 20
         assert os.statvfs(disk).f_bavail * 4096 > 4 << 20, "most of the reserve is left"
         assert sum(1 for _ in db.scan()) == written
         db.delete(key(0))
@@ -85,13 +85,13 @@ def embedded(folder: Path) -> None:
         assert [found for found, _ in db.scan("0", "9")] == [key(number) for number in range(written // 2, written)]
 
 
-def overrun(folder: Path) -> None:
+def overrun(directory: Path) -> None:
     """A node whose disk has no free block restarts again and again, deletes, and takes writes afterwards."""
-    disk = mount(folder / "disk", 48)
+    disk = mount(directory / "disk", 48)
     with argosy.open(disk / "data") as db:
-        written = fill(partial(put_large, db), disk)
+        written = write_until_full(partial(put_large, db), disk)
     for _ in range(3):
-        occupy(disk)
+        take_free_blocks(disk)
         with argosy.open(disk / "data") as db:
             assert sum(1 for _ in db.scan()) == written
             with pytest.raises(argosy.Unavailable, match="almost full"):
@@ -102,43 +102,45 @@ def overrun(folder: Path) -> None:
         assert [found for found, _ in db.scan("0", "9")] == [key(written - 1)]
 
 
-def small_rows(folder: Path) -> None:
+def small_rows(directory: Path) -> None:
     """One transaction deletes rows whose pages are several times as large as the reserve."""
-    disk, step, size = mount(folder / "disk", 48), 500, 1000
+    disk, step, size = mount(directory / "disk", 48), 500, 1000
     with argosy.open(disk / "data", retention_seconds=RETENTION_SECONDS) as db:
-        written = step * fill(lambda number: put_many(db, range(number * step, (number + 1) * step), size), disk)
+        written = step * write_until_full(
+            lambda number: put_many(db, range(number * step, (number + 1) * step), size), disk
+        )
         deleted = min(written - 1, 15_000)
         delete_many(db, range(deleted))
         wait_for_writes(db, megabytes=2)
         assert sum(1 for _ in db.scan("0", "9")) == written - deleted
 
 
-def fragmented(folder: Path) -> None:
+def fragmented(directory: Path) -> None:
     """Free pages that are too scattered for large values do not lure a node beyond its reserve."""
-    disk = mount(folder / "disk", 48)
+    disk = mount(directory / "disk", 48)
     with argosy.open(disk / "data", retention_seconds=RETENTION_SECONDS) as db:
-        written = fill(partial(put_large, db), disk)
+        written = write_until_full(partial(put_large, db), disk)
         delete_many(db, range(0, written, 2))
         wait_for_writes(db, megabytes=1)
-        fill(lambda number: db.put(f"wide{number}", bytes(500_000)), disk)
+        write_until_full(lambda number: db.put(f"wide{number}", bytes(500_000)), disk)
         delete_many(db, range(1, written, 2))
         wait_for_writes(db, megabytes=10)
 
 
-def sql(folder: Path) -> None:
+def sql(directory: Path) -> None:
     """DELETE and DROP TABLE work on a full disk, and INSERT works again afterwards."""
-    disk = mount(folder / "disk", 48)
+    disk = mount(directory / "disk", 48)
     with argosy.open(disk / "data", retention_seconds=RETENTION_SECONDS) as db, closing(dbapi.connect(db)) as session:
         session.autocommit = True
         for name in ("kept", "dropped"):
             session.execute(f"CREATE TABLE {name} (id INTEGER PRIMARY KEY, other INTEGER UNIQUE, body BLOB)")
 
         def insert(table: str, number: int) -> bool:
-            return bool(session.execute(f"INSERT INTO {table} VALUES (?, ?, ?)", (number, number, LARGE)))
+            return bool(session.execute(f"INSERT INTO {table} VALUES (?, ?, ?)", (number, number, LARGE_VALUE)))
 
         for number in range(3):
             insert("kept", number)
-        fill(partial(insert, "dropped"), disk, dbapi.OperationalError)
+        write_until_full(partial(insert, "dropped"), disk, dbapi.OperationalError)
         assert session.execute("DELETE FROM kept WHERE id < 2").rowcount == 2
         session.execute("DROP TABLE dropped")
         wait_for_writes(db, megabytes=10)
@@ -146,21 +148,21 @@ def sql(folder: Path) -> None:
         assert session.execute("SELECT id FROM kept").fetchall() == [(2,), (3,)]
 
 
-class SmallCluster(Cluster):
-    def _run(self, place: int, extra: list[str]) -> subprocess.Popen[bytes]:
-        return super()._run(place, [*extra, "--retention-seconds", str(RETENTION_SECONDS)])
+class SmallCluster(ProcessCluster):
+    def _spawn(self, slot: int, extra_args: list[str]) -> subprocess.Popen[bytes]:
+        return super()._spawn(slot, [*extra_args, "--retention-seconds", str(RETENTION_SECONDS)])
 
 
-def cluster(folder: Path) -> None:
+def cluster(directory: Path) -> None:
     """Two small disks of three leave no quorum, although the third node has space."""
-    with SmallCluster(str(folder)) as nodes:
-        disks = [mount(nodes.folder / f"n{place}", mib) for place, mib in ((1, 200), (2, 64), (3, 64))]
+    with SmallCluster(str(directory)) as nodes:
+        disks = [mount(nodes.directory / f"n{slot}", mib) for slot, mib in ((1, 200), (2, 64), (3, 64))]
         nodes.start(3)
         nodes.split_at([key(200), key(400)])
         with argosy.connect(nodes.address()) as db:
-            written = fill(partial(put_large, db), nodes.folder)
+            written = write_until_full(partial(put_large, db), nodes.directory)
             nodes.kill(2)
-            occupy(disks[1])
+            take_free_blocks(disks[1])
             nodes.restart(2)
             assert sum(1 for _ in db.scan()) == written
             delete_many(db, range(100, written))

@@ -9,7 +9,7 @@ import sys
 import pytest
 
 import argosy
-from bench.cluster import Cluster
+from bench.cluster import ProcessCluster
 from bench.processes import free_ports
 
 SECONDS = 30.0
@@ -17,7 +17,7 @@ SECONDS = 30.0
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    with Cluster(str(tmp_path_factory.mktemp("cluster"))) as made:
+    with ProcessCluster(str(tmp_path_factory.mktemp("cluster"))) as made:
         made.start(1)
         yield made
 
@@ -40,7 +40,7 @@ def test_a_port_in_use(cluster, tmp_path):
 
 
 def test_a_directory_in_use(cluster):
-    data = str(cluster.folder / "n1")
+    data = str(cluster.directory / "n1")
     line = last_line(start("--data", data, "--listen", f"127.0.0.1:{free_ports(1)[0]}"))
     assert data in line
     assert "in use" in line

@@ -7,18 +7,18 @@ import subprocess
 import sys
 
 from bench import report, ycsb
-from bench.processes import children
+from bench.processes import child_pids
 
 
 def test_a_mix_is_measured_and_every_read_is_verified():
-    shape = ycsb.Shape(("D", "F"), nodes=1, connections=1, inflight=2, ranges=1, records=100, seconds=0.1, runs=1)
+    shape = ycsb.YcsbParams(("D", "F"), nodes=1, connections=1, inflight=2, ranges=1, records=100, seconds=0.1, runs=1)
     rows = list(ycsb.run(shape, lambda text: None))
     assert [row["operation"] for row in rows] == ["ycsb-D", "ycsb-F"]
     for row in rows:
         assert row["per_second"] > 0
         assert row["cpu_us_per_request_all"] >= 0
         assert sum(each["count"] for each in row["by_operation"].values()) >= 1
-        assert "per_second" in report.flat(row)
+        assert "per_second" in report.flatten_row(row)
 
 
 def test_ctrl_c_reports_what_was_measured_and_ends_the_nodes(tmp_path):
@@ -27,7 +27,7 @@ def test_ctrl_c_reports_what_was_measured_and_ends_the_nodes(tmp_path):
         assert process.stderr is not None
         nodes: list[int] = []
         for line in process.stderr:
-            nodes = children(process.pid) or nodes
+            nodes = child_pids(process.pid) or nodes
             if "records are loaded" in line:
                 process.send_signal(signal.SIGINT)
                 break

@@ -2,14 +2,14 @@
 
 import pytest
 
-from bench.check import Shape, run
+from bench.check import CheckParams, run
 
 OPERATIONS = 150
 
 
 @pytest.mark.parametrize("workload", ["bank", "lists", "sql"])
 def test_clients_of_real_nodes_see_what_was_promised(workload):
-    row = run(Shape(workload, clients=4, operations=OPERATIONS, kill=True))
+    row = run(CheckParams(workload, clients=4, operations=OPERATIONS, kill=True))
     assert row["operations"] == OPERATIONS
     assert row["committed"] > OPERATIONS // 2
     assert row["verdict"] == "ok"

@@ -7,9 +7,9 @@ from click.testing import CliRunner
 
 import argosy
 from argosy.cli import main
-from bench.cluster import Cluster, wait_for
+from bench.cluster import ProcessCluster, wait_for
 from bench.processes import free_ports
-from ranges.keys import USER
+from ranges.keys import USER_SPACE
 from ranges.placement.messages import ListRanges
 
 WRITERS = 4
@@ -17,7 +17,7 @@ WRITERS = 4
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    with Cluster(str(tmp_path_factory.mktemp("cluster"))) as made:
+    with ProcessCluster(str(tmp_path_factory.mktemp("cluster"))) as made:
         made.start(3)
         yield made
 
@@ -51,8 +51,8 @@ def wait_for_progress(writers: list[Writer]) -> None:
         assert each.progress.wait(30.0), f"{each.key!r} writes nothing any more"
 
 
-def leader_place(cluster: Cluster) -> int:
-    return cluster.place_of(cluster.order(ListRanges(USER, 1)).ranges[0].leader)
+def leader_place(cluster: ProcessCluster) -> int:
+    return cluster.slot_of(cluster.request(ListRanges(USER_SPACE, 1)).ranges[0].leader)
 
 
 def test_no_acknowledged_write_is_lost_when_the_leader_is_killed(cluster):
@@ -79,7 +79,7 @@ def test_a_node_that_is_stopped_hands_on_what_it_leads(cluster):
     place = leader_place(cluster)
     cluster.processes[place - 1].terminate()
     assert cluster.processes[place - 1].wait(30.0) == 0
-    assert "handed on what this node led" in (cluster.folder / f"n{place}.log").read_text()
+    assert "handed on what this node led" in (cluster.directory / f"n{place}.log").read_text()
     assert CliRunner().invoke(main, ["status", "--at", cluster.address()]).exit_code == 1, "one is away, and it is told"
     cluster.restart(place, "--label", "host=b")
     cluster.wait_healthy(3)
@@ -95,7 +95,7 @@ def test_a_leader_moves_on_order(cluster):
     target = next(each.node for each in found.descriptor.replicas if each.node != found.leader)
 
     def moved() -> bool:
-        order = ["move", str(found.descriptor.group), str(target), "--at", cluster.address()]
+        order = ["move", str(found.descriptor.group_id), str(target), "--at", cluster.address()]
         return CliRunner().invoke(main, order).exit_code == 0 and cluster.ranges()[0].leader == target
 
     wait_for("the leader to move", moved)

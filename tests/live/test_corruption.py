@@ -7,38 +7,38 @@ from click.testing import CliRunner
 
 import argosy
 from argosy.cli import main
-from bench.cluster import Cluster, wait_for
-from ranges.keys import USER
+from bench.cluster import ProcessCluster, wait_for
+from ranges.keys import USER_SPACE
 from tests.node import damage
 
 ROWS = {b"acct%03d" % number: b"1000" for number in range(600)}
-VICTIM = USER + b"acct401"
+VICTIM = USER_SPACE + b"acct401"
 
 
-def cli(cluster: Cluster, *arguments: str):
+def cli(cluster: ProcessCluster, *arguments: str):
     return CliRunner().invoke(main, [*arguments, "--at", cluster.address()])
 
 
-def stop(cluster: Cluster, place: int):
+def stop(cluster: ProcessCluster, place: int):
     cluster.processes[place - 1].terminate()
     assert cluster.processes[place - 1].wait(60) == 0
-    return cluster.folder / f"n{place}" / "state"
+    return cluster.directory / f"n{place}" / "state"
 
 
-def replica_id(cluster: Cluster, node: int) -> int:
+def replica_id(cluster: ProcessCluster, node: int) -> int:
     return next(
-        (each.replica for each in cluster.ranges()[0].descriptor.replicas if each.node == node and each.voter), 0
+        (each.replica_id for each in cluster.ranges()[0].descriptor.replicas if each.node == node and each.is_voter), 0
     )
 
 
-def await_replacement(cluster: Cluster, node: int, before: int) -> None:
+def await_replacement(cluster: ProcessCluster, node: int, before: int) -> None:
     wait_for("a new replica", lambda: replica_id(cluster, node) > before)
     cluster.wait_healthy(3)
     wait_for("a clean check", lambda: cli(cluster, "check").exit_code == 0)
 
 
 def test_corrupt_and_diverged_replicas_are_replaced(tmp_path):
-    with Cluster(str(tmp_path)) as cluster:
+    with ProcessCluster(str(tmp_path)) as cluster:
         cluster.start(3)
         with argosy.connect(cluster.address()) as db:
             db.batch(ROWS.items())
@@ -54,7 +54,7 @@ def test_corrupt_and_diverged_replicas_are_replaced(tmp_path):
         assert list(state.glob("corrupt-*")) == []
 
         before = replica_id(cluster, node)
-        damage.falsify(stop(cluster, 3), VICTIM)
+        damage.forge_value(stop(cluster, 3), VICTIM)
         cluster.restart(3)
         output = wait_for("a finding", lambda: (text := cli(cluster, "check").output).startswith("DAMAGED") and text)
         assert (
@@ -63,7 +63,7 @@ def test_corrupt_and_diverged_replicas_are_replaced(tmp_path):
         await_replacement(cluster, node, before)
 
         assert cluster.processes[2].poll() is None
-        assert "Traceback" not in (cluster.folder / "n3.log").read_text()
+        assert "Traceback" not in (cluster.directory / "n3.log").read_text()
         wait_for("node 3 as the leader", lambda: cli(cluster, "move", "1", str(node)).exit_code == 0)
         with argosy.connect(cluster.address()) as db:
             assert dict(db.scan()) == ROWS
@@ -71,7 +71,7 @@ def test_corrupt_and_diverged_replicas_are_replaced(tmp_path):
 
 @pytest.mark.parametrize("harm", [damage.flip_value, damage.lose_row])
 def test_a_lone_node_ends_with_one_error_and_does_not_start_as_healthy(tmp_path, harm):
-    with Cluster(str(tmp_path)) as cluster:
+    with ProcessCluster(str(tmp_path)) as cluster:
         cluster.start(1)
         with argosy.connect(cluster.address()) as db:
             db.batch(ROWS.items())
@@ -79,7 +79,7 @@ def test_a_lone_node_ends_with_one_error_and_does_not_start_as_healthy(tmp_path,
         for _ in range(2):  # The scrub finds the damage, and the second start knows of it.
             cluster.restart(1)
             assert cluster.processes[0].wait(60) == 1
-            log = (cluster.folder / "n1.log").read_text()
+            log = (cluster.directory / "n1.log").read_text()
             assert "range 1 lost data" in log.splitlines()[-1]
             assert "Traceback" not in log
         assert log.count("serving") == 2

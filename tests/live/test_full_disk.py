@@ -8,11 +8,11 @@ import textwrap
 import pytest
 
 import argosy
-from bench.cluster import Cluster, wait_for
-from bench.processes import children
-from node.children import ROOT
+from bench.cluster import ProcessCluster, wait_for
+from bench.processes import child_pids
+from node.children import PACKAGE_ROOT
 from tests.live.small_disks import SCENARIOS
-from tests.node.full import limit_files
+from tests.node.full import limit_file_size
 
 VALUE = bytes(20_000)
 SECONDS = 120.0
@@ -20,21 +20,21 @@ SECONDS = 120.0
 
 @pytest.fixture
 def cluster(tmp_path):
-    with Cluster(str(tmp_path)) as made:
+    with ProcessCluster(str(tmp_path)) as made:
         made.start(1)
         yield made
 
 
-def sizes(cluster: Cluster) -> int:
+def sizes(cluster: ProcessCluster) -> int:
     """The size of the largest of a node's files."""
-    return max(each.stat().st_size for each in (cluster.folder / "n1").rglob("data.mdb"))
+    return max(each.stat().st_size for each in (cluster.directory / "n1").rglob("data.mdb"))
 
 
-def limit(cluster: Cluster, size: int) -> None:
+def limit(cluster: ProcessCluster, size: int) -> None:
     """No file of the node, nor of its writer, grows beyond this size; -1: as before."""
     process = cluster.processes[0].pid
-    for each in (process, *children(process)):
-        limit_files(each, size)
+    for each in (process, *child_pids(process)):
+        limit_file_size(each, size)
 
 
 def write_until_full(db: argosy.Database) -> tuple[dict[bytes, bytes], int]:
@@ -52,7 +52,7 @@ def write_until_full(db: argosy.Database) -> tuple[dict[bytes, bytes], int]:
 
 def test_a_node_whose_files_cannot_grow_waits_and_goes_on(cluster):
     with argosy.connect(cluster.addresses[0]) as db:
-        db._core.seconds = 2.0
+        db._core.timeout = 2.0
         db[b"key"] = b"value"
         limit(cluster, sizes(cluster) + (1 << 20))
         acknowledged, first = write_until_full(db)
@@ -64,7 +64,7 @@ def test_a_node_whose_files_cannot_grow_waits_and_goes_on(cluster):
             db.put(b"%05d" % first, VALUE)
             return True
 
-        db._core.seconds = 10.0
+        db._core.timeout = 10.0
         wait_for("a write after room was made", written)
         assert dict(db.scan("0", "9")) == {**acknowledged, b"%05d" % first: VALUE}
     assert acknowledged
@@ -72,7 +72,7 @@ def test_a_node_whose_files_cannot_grow_waits_and_goes_on(cluster):
 
 def test_a_node_that_is_killed_without_room_has_everything_when_there_is_some(cluster):
     with argosy.connect(cluster.addresses[0]) as db:
-        db._core.seconds = 2.0
+        db._core.timeout = 2.0
         limit(cluster, sizes(cluster) + (1 << 20))
         acknowledged, first = write_until_full(db)
     cluster.kill(1)
@@ -158,5 +158,5 @@ def test_a_node_on_a_small_disk_refuses_writes_in_time_and_takes_them_again(tmp_
 def test_deletes_recover_a_full_disk(tmp_path, scenario):
     require_mount_namespace()
     command = ["unshare", "-rm", sys.executable, "-m", "tests.live.small_disks", scenario, str(tmp_path)]
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=3 * SECONDS, check=False)
+    done = subprocess.run(command, cwd=PACKAGE_ROOT, capture_output=True, text=True, timeout=3 * SECONDS, check=False)
     assert done.returncode == 0, done.stderr

@@ -53,7 +53,7 @@ def read_until(process, text):
 
 
 def members(address):
-    with remote.control(address) as control:
+    with remote.admin_client(address) as control:
         return sorted(node.address for node in control(ListNodes()).nodes)
 
 

@@ -7,14 +7,14 @@ from click.testing import CliRunner
 
 import argosy
 from argosy.cli import main
-from bench.cluster import START_SECONDS_MAX, Cluster, wait_for
+from bench.cluster import START_SECONDS_MAX, ProcessCluster, wait_for
 
 ROWS = {b"%04d" % number: b"v%d" % number for number in range(1000)}
 
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    with Cluster(str(tmp_path_factory.mktemp("cluster"))) as made:
+    with ProcessCluster(str(tmp_path_factory.mktemp("cluster"))) as made:
         made.start(4)
         with argosy.connect(made.address()) as db:
             db.batch(ROWS.items())
@@ -23,19 +23,19 @@ def cluster(tmp_path_factory):
         yield made
 
 
-def run(cluster: Cluster, *command: str, code: int = 0):
+def run(cluster: ProcessCluster, *command: str, code: int = 0):
     result = CliRunner().invoke(main, [*command, "--at", cluster.address()])
     assert result.exit_code == code, result.output
     return result.output
 
 
-def rows(cluster: Cluster) -> dict[bytes, bytes]:
+def rows(cluster: ProcessCluster) -> dict[bytes, bytes]:
     with argosy.connect(cluster.address()) as db:
         return dict(db.scan("0", "1"))
 
 
 def test_a_drained_node_can_be_stopped_and_comes_back(cluster):
-    place = cluster.place_of(1)
+    place = cluster.slot_of(1)
     assert "leads nothing" in run(cluster, "drain", "1", "--yes")
     found = {each.node: each for each in cluster.nodes()}[1]
     assert (found.state, found.leaders) == ("draining", 0)
@@ -48,7 +48,7 @@ def test_a_drained_node_can_be_stopped_and_comes_back(cluster):
 
 
 def test_a_node_goes_for_ever_and_nothing_is_lost(cluster):
-    place = cluster.place_of(1)
+    place = cluster.slot_of(1)
     plan = json.loads(run(cluster, "decommission", "1", "--plan", "--json"))
     assert plan["possible"] and plan["replicas"] > 0
     assert "nothing was done" in run(cluster, "decommission", "1", code=3)

@@ -9,12 +9,12 @@ from click.testing import CliRunner
 
 import argosy
 from argosy.cli import main
-from bench.cluster import START_SECONDS_MAX, Cluster, wait_for
+from bench.cluster import START_SECONDS_MAX, ProcessCluster, wait_for
 
 
 @pytest.fixture
 def cluster(tmp_path):
-    with Cluster(str(tmp_path)) as made:
+    with ProcessCluster(str(tmp_path)) as made:
         made.start(3)
         yield made
 
@@ -24,9 +24,9 @@ def test_the_first_node_begins_no_second_cluster_and_is_replaced(cluster):
         db["key"] = b"value"
     lost = next(each.node for each in cluster.nodes() if each.address == cluster.addresses[0])
     cluster.kill(1)
-    shutil.rmtree(cluster.folder / "n1")
+    shutil.rmtree(cluster.directory / "n1")
 
-    command = [sys.executable, "-m", "argosy.cli", "start", "--data", str(cluster.folder / "n1")]
+    command = [sys.executable, "-m", "argosy.cli", "start", "--data", str(cluster.directory / "n1")]
     command += ["--listen", cluster.addresses[0]]
     for _ in range(2):  # whatever starts it again
         done = subprocess.run(command, capture_output=True, text=True, timeout=START_SECONDS_MAX, check=False)

@@ -7,7 +7,7 @@ import trio
 
 import argosy
 from bench import overload
-from bench.cluster import Cluster
+from bench.cluster import ProcessCluster
 
 GETS = 300
 VALUE = bytes(1 << 20)
@@ -27,7 +27,7 @@ def test_a_burst_of_large_reads_completes_in_bounded_memory(tmp_path):
                     nursery.start_soon(get)
         return sizes
 
-    with Cluster(str(tmp_path)) as cluster:
+    with ProcessCluster(str(tmp_path)) as cluster:
         cluster.start(1)
         assert trio.run(burst, cluster.address()) == [len(VALUE)] * GETS
         peak = re.search(r"VmHWM:\s*(\d+) kB", Path(f"/proc/{cluster.processes[0].pid}/status").read_text())

@@ -9,9 +9,9 @@ from click.testing import CliRunner, Result
 import argosy
 from argosy import remote
 from argosy.cli import main
-from bench.cluster import Cluster, wait_for
-from node.directory import open_stopped
-from ranges.placement.messages import ClusterStatus, Rules, SetRules, StatusIs
+from bench.cluster import ProcessCluster, wait_for
+from node.directory import open_stopped_data_dir
+from ranges.placement.messages import ClusterSettings, ClusterStatusResponse, GetClusterStatus, SetSettings
 from tests.live.test_cluster import Writer, wait_for_progress
 
 ROWS = {b"%04d" % number: b"value %d" % number for number in range(1000)}
@@ -20,7 +20,7 @@ SURVIVOR, RETURNING = 2, 1
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    with Cluster(str(tmp_path_factory.mktemp("recover"))) as made:
+    with ProcessCluster(str(tmp_path_factory.mktemp("recover"))) as made:
         made.start(3)
         yield made
 
@@ -32,14 +32,14 @@ def order(*arguments: object) -> Result:
 
 
 def node_at(folder: Path) -> tuple[int, bytes]:
-    directory = open_stopped(folder)
+    directory = open_stopped_data_dir(folder)
     assert directory.identity is not None
     directory.close()
     return directory.identity.node, directory.identity.cluster
 
 
-def status(cluster: Cluster) -> StatusIs:
-    found: StatusIs = cluster.order(ClusterStatus())
+def status(cluster: ProcessCluster) -> ClusterStatusResponse:
+    found: ClusterStatusResponse = cluster.request(GetClusterStatus())
     return found
 
 
@@ -53,8 +53,8 @@ def test_the_third_of_three_begins_again(cluster, tmp_path):
     cluster.wait_healthy(3)
     for place in (1, 2, 3):  # all at once: the survivor's log is longer than its rows
         cluster.kill(place)
-    folders = {place: cluster.folder / f"n{place}" for place in (1, 2, 3)}
-    shutil.copytree(folders[RETURNING], cluster.folder / "returning")
+    folders = {place: cluster.directory / f"n{place}" for place in (1, 2, 3)}
+    shutil.copytree(folders[RETURNING], cluster.directory / "returning")
     lost = [node_at(folders[place])[0] for place in (1, 2, 3) if place != SURVIVOR]
     for place in (1, 3):
         shutil.rmtree(folders[place])
@@ -77,8 +77,8 @@ def test_the_third_of_three_begins_again(cluster, tmp_path):
 
     def whole() -> bool:
         found = status(cluster)
-        voters = [sum(each.voter for each in row.descriptor.replicas) for row in cluster.ranges()]
-        return found.healthy and found.failures == 1 and min(voters) == 3
+        voters = [sum(each.is_voter for each in row.descriptor.replicas) for row in cluster.ranges()]
+        return found.healthy and found.fault_tolerance == 1 and min(voters) == 3
 
     wait_for("three replicas of everything", whole, 120.0)
     ids = {each.node for each in cluster.nodes()}
@@ -90,10 +90,10 @@ def test_the_third_of_three_begins_again(cluster, tmp_path):
     refuses_who_was_lost(cluster)
 
 
-def refuses_who_was_lost(cluster: Cluster) -> None:
+def refuses_who_was_lost(cluster: ProcessCluster) -> None:
     """A lost node comes back, with what it held."""
-    living = ",".join(cluster.living())
-    shutil.copytree(cluster.folder / "returning", cluster.folder / f"n{RETURNING}")
+    living = ",".join(cluster.live_addresses())
+    shutil.copytree(cluster.directory / "returning", cluster.directory / f"n{RETURNING}")
     cluster.restart(SURVIVOR)  # where the old node looks for the others
     cluster.restart(RETURNING)
     alone = cluster.addresses[RETURNING - 1]
@@ -101,8 +101,8 @@ def refuses_who_was_lost(cluster: Cluster) -> None:
     def speaks() -> bool:
         """It runs, and has nobody to agree with."""
         try:
-            with remote.control(alone, None) as control:
-                control(ClusterStatus())
+            with remote.admin_client(alone, None) as control:
+                control(GetClusterStatus())
         except argosy.Unavailable:
             return True
         raise AssertionError("a lost node reaches group 0")
@@ -113,8 +113,8 @@ def refuses_who_was_lost(cluster: Cluster) -> None:
 
 
 def test_two_of_five_begin_again_with_the_same_plan(tmp_path):
-    with Cluster(str(tmp_path)) as made:
-        made.start(5, Rules(replicas=5))
+    with ProcessCluster(str(tmp_path)) as made:
+        made.start(5, ClusterSettings(replicas=5))
         with argosy.connect(made.address()) as db:
             db.batch(ROWS.items())
         made.split_at([b"0500"])
@@ -128,8 +128,8 @@ def test_two_of_five_begin_again_with_the_same_plan(tmp_path):
         writer.join()
         made.kill(4)
         made.kill(5)
-        folders = [made.folder / "n4", made.folder / "n5"]
-        lost = [node_at(made.folder / f"n{place}")[0] for place in (1, 2, 3)]
+        folders = [made.directory / "n4", made.directory / "n5"]
+        lost = [node_at(made.directory / f"n{place}")[0] for place in (1, 2, 3)]
         collected, plan = tmp_path / "n4.json", tmp_path / "plan.json"
         order("collect", "--data", folders[0], "--output", collected)
         names = ",".join(map(str, lost))
@@ -142,7 +142,7 @@ def test_two_of_five_begin_again_with_the_same_plan(tmp_path):
         with argosy.connect(made.address()) as db:
             assert dict(db.scan("0", "1")) == ROWS
             assert int(db[b"writer"]) <= writer.sent
-        made.order(SetRules(Rules(replicas=3)))
+        made.request(SetSettings(ClusterSettings(replicas=3)))
         made.add_node()
 
         def whole() -> bool:

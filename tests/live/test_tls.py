@@ -11,7 +11,7 @@ import argosy
 from argosy.cli import main
 from bench.cluster import wait_for
 from bench.processes import free_ports
-from node.certificates import make_certificate, read_certificates
+from node.certificates import create_certificate, read_certificates
 from node.errors import AddressError
 
 
@@ -30,7 +30,7 @@ def test_only_those_with_a_certificate_get_in(tmp_path):
     cert("client", folders["stranger"], "--authority", folders["other"])
     with argosy.open(tmp_path / "data", listen="127.0.0.1:0", tls_dir=folders["node"]) as db:
         db["a"] = b"1"
-        address = db._runner.engine.links._listener.address
+        address = db._runner.engine.transport._listener.address
         with argosy.connect(address, tls_dir=folders["client"]) as client:
             assert client["a"] == b"1"
         with pytest.raises(AddressError), argosy.connect(address, tls_dir=folders["stranger"]):
@@ -39,7 +39,7 @@ def test_only_those_with_a_certificate_get_in(tmp_path):
             pass
         assert db["a"] == b"1"
     with argosy.open(tmp_path / "plain", listen="127.0.0.1:0") as db:
-        address = db._runner.engine.links._listener.address
+        address = db._runner.engine.transport._listener.address
         with (
             pytest.raises(AddressError, match="maybe it uses no TLS"),
             argosy.connect(address, tls_dir=folders["client"]),
@@ -51,7 +51,7 @@ def test_a_running_node_takes_a_renewed_certificate(tmp_path):
     authority, node, client = (str(tmp_path / name) for name in ("authority", "node", "client"))
     cert("ca", authority)
     cert("client", client, "--authority", authority)
-    make_certificate(authority, node, days=0)
+    create_certificate(authority, node, days=0)
     address = f"127.0.0.1:{free_ports(1)[0]}"
     command = [sys.executable, "-m", "argosy.cli", "start", "--data", str(tmp_path / "data")]
     command += ["--listen", address, "--tls-dir", node]
@@ -89,9 +89,9 @@ def test_no_end_is_named_that_lies_behind_that_of_the_authority(tmp_path):
     authority, node = str(tmp_path / "authority"), str(tmp_path / "node")
     cert("ca", authority, "--days", "60")
     said = cert("node", node, "--authority", authority, "--days", "50")
-    assert f"node.crt ends on {read_certificates(node, 'node.crt')[0].ends}\n" in said
+    assert f"node.crt ends on {read_certificates(node, 'node.crt')[0].expires}\n" in said
     said = cert("node", node, "--authority", authority)
-    assert f"it ends on {read_certificates(authority)[0].ends}, as its authority does" in said
+    assert f"it ends on {read_certificates(authority)[0].expires}, as its authority does" in said
 
 
 def test_what_is_there_is_never_overwritten_and_what_is_no_certificate_is_told(tmp_path):

@@ -6,78 +6,78 @@ from itertools import count
 from typing import Any
 
 from node.drivers.blocking import BlockingDriver
-from node.flow import Done
-from tests.node.hosted import Node
+from node.flow import DoneCallback
+from tests.node.hosted import FakeNode
 
-PATIENCE_SECONDS = 60.0  # no test waits so long
+TIMEOUT_SECONDS = 60.0  # no test waits so long
 
 
-class Held:
+class BlockedCoroutine:
     """A flow that ends when the test says so."""
 
-    def __init__(self, node: Node) -> None:
-        self.begun = threading.Event()
+    def __init__(self, node: FakeNode) -> None:
+        self.started = threading.Event()
         self._node = node
-        self._done: Done | None = None
+        self._done: DoneCallback | None = None
 
-    def __call__(self, done: Done) -> None:
+    def __call__(self, done: DoneCallback) -> None:
         self._done = done
-        self.begun.set()
+        self.started.set()
 
-    def end(self, error: BaseException | None = None) -> None:
+    def finish(self, error: BaseException | None = None) -> None:
         assert self._done is not None
         self._done(None, error)
-        self._node.links.wake()
+        self._node.transport.wake()
 
 
-class Called:
+class FakeCoroutine:
     """What the driver takes for a flow."""
 
-    def __init__(self, begin: Callable[[Done], None]) -> None:
+    def __init__(self, begin: Callable[[DoneCallback], None]) -> None:
         self.begin = begin
         self.closed = False
 
-    def __call__(self, done: Done) -> None:
+    def __call__(self, done: DoneCallback) -> None:
         self.begin(done)
 
     def close(self) -> None:
         self.closed = True
 
 
-class Callers:
+class CallerThreads:
     """A node under a blocking driver, and threads that call it."""
 
     def __init__(self) -> None:
-        self.node = Node()
-        self.driver = BlockingDriver(self.node.engine)
-        self.copies = count(1)
+        self.node = FakeNode()
+        self.driver = BlockingDriver(self.node.event_loop)
+        self.request_ids = count(1)
         self.errors: list[BaseException] = []
         self.threads: list[threading.Thread] = []
-        self.called: list[Called] = []
+        self.coroutines: list[FakeCoroutine] = []
 
-    def run(self, flow: Callable[[Done], None]) -> Any:
-        self.called.append(Called(flow))
-        return self.driver.run(self.called[-1])  # type: ignore[arg-type]
+    def run(self, coroutine: Callable[[DoneCallback], None]) -> Any:
+        self.coroutines.append(FakeCoroutine(coroutine))
+        return self.driver.run(self.coroutines[-1])  # type: ignore[arg-type]
 
-    def closed(self, flow: Callable[[Done], None]) -> bool:
+    def was_closed(self, coroutine: Callable[[DoneCallback], None]) -> bool:
         """Has the driver closed it?"""
-        return any(each.closed for each in self.called if each.begin is flow)
+        return any(each.closed for each in self.coroutines if each.begin is coroutine)
 
     def call(self, body: bytes) -> bool:
-        copy = next(self.copies)
+        request_id = next(self.request_ids)
 
-        def flow(done: Done) -> None:
-            self.node.callers[copy] = done
-            self.node.ask(copy, body)
+        def flow(done: DoneCallback) -> None:
+            self.node.callers[request_id] = done
+            self.node.submit(request_id, body)
 
         return bool(self.run(flow) == body)
 
-    def held(self) -> "Held":
+    def start_blocked(self) -> "BlockedCoroutine":
         """A thread that leads and waits for the end of its flow."""
-        held = Held(self.node)
-        self.in_thread(lambda: self.run(held))
-        assert held.begun.wait(PATIENCE_SECONDS)
-        return held
+        blocked = BlockedCoroutine(self.node)
+        self.in_thread(lambda: self.run(blocked))
+        assert blocked.started.wait(TIMEOUT_SECONDS)
+        return blocked
 
     def in_thread(self, work: Callable[[], Any]) -> threading.Thread:
         def guarded() -> None:
@@ -93,7 +93,7 @@ class Callers:
 
     def join(self) -> None:
         for thread in self.threads:
-            thread.join(PATIENCE_SECONDS)
+            thread.join(TIMEOUT_SECONDS)
             assert not thread.is_alive(), "a caller was forgotten"
 
     def close(self) -> None:

@@ -4,11 +4,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.node.wired import Wired
+from tests.node.wired import LoopbackNetwork
 
 
 @pytest.fixture
-def wired() -> Iterator[Wired]:
-    made = Wired()
+def wired() -> Iterator[LoopbackNetwork]:
+    made = LoopbackNetwork()
     yield made
     made.close()

@@ -7,54 +7,54 @@ from queue import SimpleQueue
 from typing import Any
 
 from node.clock import Clock
-from node.drivers.engine import Engine
-from node.flow import Done
-from node.link import Links
-from node.ports import Effects, Flushed, Frame, Hello, Kind, LinkUp, Record, Synced
+from node.drivers.engine import EventLoop
+from node.flow import DoneCallback
+from node.link import Transport
+from node.ports import Connected, Effects, Frame, FrameKind, Hello, LogRecord, LogSynced, StateFlushed
 from tests.node.wired import node_hello
 
 DURABLE, PLAIN, STOP, BREAK = b"durable", b"plain", b"stop", b"break"
-CALLERS = 0  # as the link of a request: a caller in this process, who is answered without one
+LOCAL_CALLER = 0  # as the link of a request: a caller in this process, who is answered without one
 
 
-def request(copy: int, body: bytes) -> Frame:
+def request_frame(request_id: int, body: bytes) -> Frame:
     """Of such a caller."""
-    return Frame(CALLERS, Kind.REQUESTS, ((copy, 0, 0, body),))
+    return Frame(LOCAL_CALLER, FrameKind.REQUESTS, ((request_id, 0, 0, body),))
 
 
-class Journal:
+class FakeLogStore:
     """Answers each record from its own thread."""
 
     def __init__(self, notify: Callable[[Any], None]) -> None:
-        self._queue: SimpleQueue[Record | None] = SimpleQueue()
+        self._queue: SimpleQueue[LogRecord | None] = SimpleQueue()
         self._notify = notify
         self._thread = threading.Thread(target=self._run)
         self._thread.start()
-        self.records: list[Record] = []
-        self.kept = 0
+        self.records: list[LogRecord] = []
+        self.staged_sequence = 0
         self.writers: list[int] = []  # the threads that wrote what was kept
 
-    def submit(self, record: Record) -> None:
+    def submit(self, record: LogRecord) -> None:
         self.records.append(record)
         self._queue.put(record)
 
     def _run(self) -> None:
         while (record := self._queue.get()) is not None:
-            self._notify(Synced(record.sequence))
+            self._notify(LogSynced(record.sequence))
 
-    def keep(self, record: Record) -> bool:
+    def stage(self, record: LogRecord) -> bool:
         self.records.append(record)
-        self.kept = record.sequence
+        self.staged_sequence = record.sequence
         return True
 
-    def write_kept(self) -> Synced:
+    def write_staged(self) -> LogSynced:
         self.writers.append(threading.get_ident())
-        return Synced(self.kept)
+        return LogSynced(self.staged_sequence)
 
     def recover(self) -> dict[int, Any]:
         return {}
 
-    def cut(self, group: int, index: int) -> None:
+    def compact(self, group_id: int, index: int) -> None:
         raise AssertionError("nothing is cut here")
 
     def close(self) -> None:
@@ -62,7 +62,7 @@ class Journal:
         self._thread.join()
 
 
-class State:
+class PipeStateStore:
     """A pipe that the test writes to; what comes by it is told as flushed marks."""
 
     def __init__(self) -> None:
@@ -72,7 +72,7 @@ class State:
 
     def pump(self) -> Sequence[Any]:
         try:
-            return [Flushed(((1, each),)) for each in os.read(self._source, 100)]
+            return [StateFlushed(((1, each),)) for each in os.read(self._source, 100)]
         except BlockingIOError:
             return []
 
@@ -99,7 +99,7 @@ class State:
         os.close(self.target)
 
 
-class Host:
+class EchoStore:
     """Echoes requests: at once, or when the step's record is synced. Asserts that one thread is in it.
 
     `replies` are those to callers in this process, which end the flows of `callers`.
@@ -107,7 +107,7 @@ class Host:
 
     def __init__(self) -> None:
         self.replies: dict[int, bytes] = {}
-        self.callers: dict[int, Done] = {}
+        self.callers: dict[int, DoneCallback] = {}
         self.wake_at = float("inf")
         self.events: list[Any] = []
         self.steps: list[float] = []
@@ -122,75 +122,75 @@ class Host:
         effects = Effects()
         for event in events:
             self.events.append(event)
-            if isinstance(event, Synced):
+            if isinstance(event, LogSynced):
                 for waiting in self._waiting.pop(event.sequence):
                     self._reply(*waiting, effects)
-            elif isinstance(event, Frame) and event.kind == Kind.REQUESTS:
+            elif isinstance(event, Frame) and event.kind == FrameKind.REQUESTS:
                 self._requests(event, effects)
-            elif isinstance(event, LinkUp):
+            elif isinstance(event, Connected):
                 effects.dials, self.dials = self.dials, []
         if now >= self.wake_at:
             self.wake_at = float("inf")
         self.busy.release()
         return effects
 
-    def begin(self, now: float, flow: Any, done: Done) -> bool:
+    def spawn(self, now: float, coroutine: Any, done: DoneCallback) -> bool:
         """A flow is here a function of the test's, which is told how to end. It may have changed anything."""
         assert self.busy.acquire(blocking=False), "two threads are in the host"
         try:
-            flow(done)
+            coroutine(done)
         finally:
             self.busy.release()
         return True
 
-    def ask(self, now: float, wish: Any) -> Any:
+    def try_read(self, now: float, instruction: Any) -> Any:
         """A wish is here its own reply."""
         assert not self.busy.locked(), "two threads are in the host"
-        if wish == BREAK:
+        if instruction == BREAK:
             raise ZeroDivisionError("a mistake")
-        return wish
+        return instruction
 
     def _requests(self, frame: Frame, effects: Effects) -> None:
-        for copy, _, _, body in frame.payload:
+        for request_id, _, _, body in frame.payload:
             if body == DURABLE:
                 if effects.record is None:
                     self._sequence += 1
-                    effects.record = Record(self._sequence)
-                self._waiting.setdefault(self._sequence, []).append((frame.link, copy, body))
+                    effects.record = LogRecord(self._sequence)
+                self._waiting.setdefault(self._sequence, []).append((frame.conn_id, request_id, body))
             elif body == STOP:
-                effects.stop = "told to stop"
+                effects.stop_reason = "told to stop"
             elif body == BREAK:
                 self.busy.release()
                 raise ZeroDivisionError("a mistake")
             else:
-                self._reply(frame.link, copy, body, effects)
+                self._reply(frame.conn_id, request_id, body, effects)
 
-    def _reply(self, link: int, copy: int, body: bytes, effects: Effects) -> None:
-        if link != CALLERS:
-            effects.sends.append((link, Kind.REPLIES, ((copy, body),)))
+    def _reply(self, conn_id: int, request_id: int, body: bytes, effects: Effects) -> None:
+        if conn_id != LOCAL_CALLER:
+            effects.sends.append((conn_id, FrameKind.REPLIES, ((request_id, body),)))
             return
-        self.replies[copy] = body
-        if copy in self.callers:
-            self.callers.pop(copy)(body, None)
+        self.replies[request_id] = body
+        if request_id in self.callers:
+            self.callers.pop(request_id)(body, None)
 
 
-class Node:
+class FakeNode:
     """An engine with fakes behind it."""
 
     def __init__(self, hello: Hello | None = None) -> None:
-        told = hello or node_hello(1)
-        self.links = Links(lambda: told)
-        self.engine = Engine(self.links, Clock())
-        self.host, self.state = Host(), State()
-        self.journal = Journal(self.engine.notify)
-        self.engine.attach(self.host, self.journal, self.state)
-        self.replies, self.callers = self.host.replies, self.host.callers
+        own_hello = hello or node_hello(1)
+        self.transport = Transport(lambda: own_hello)
+        self.event_loop = EventLoop(self.transport, Clock())
+        self.store, self.state = EchoStore(), PipeStateStore()
+        self.log_store = FakeLogStore(self.event_loop.notify)
+        self.event_loop.attach(self.store, self.log_store, self.state)
+        self.replies, self.callers = self.store.replies, self.store.callers
 
-    def ask(self, copy: int, body: bytes) -> None:
+    def submit(self, request_id: int, body: bytes) -> None:
         """As a flow leaves a request behind whose caller takes the next turn himself: nobody is woken."""
-        self.engine._events.append(request(copy, body))
+        self.event_loop._events.append(request_frame(request_id, body))
 
     def close(self) -> None:
-        self.journal.close()
-        self.engine.close()
+        self.log_store.close()
+        self.event_loop.close()
         self.state.close()

@@ -45,42 +45,42 @@ def run(scenario: str, path: Path) -> list[str]:
     return subprocess.run(command, cwd=ROOT, check=True, capture_output=True, text=True).stdout.splitlines()
 
 
-def journal(path: Path) -> None:
-    from node.journal import Journal
-    from node.ports import GroupRecord, Record
+def log_store_scenario(path: Path) -> None:
+    from node.journal import LogStore
+    from node.ports import GroupRecord, LogRecord
 
-    told: SimpleQueue[object] = SimpleQueue()
-    opened = Journal(path, told.put)
-    opened.recover()
-    opened.submit(Record(1, [GroupRecord(1, (1, 1, 0))]))
-    print(told.get())
+    events: SimpleQueue[object] = SimpleQueue()
+    log_store = LogStore(path, events.put)
+    log_store.recover()
+    log_store.submit(LogRecord(1, [GroupRecord(1, (1, 1, 0))]))
+    print(events.get())
     refuse_sync()
-    opened.submit(Record(2, [GroupRecord(1, (2, 1, 0))]))
-    print(told.get())
-    opened.submit(Record(3, [GroupRecord(1, (3, 1, 0))]))
-    opened.close()
-    print(told.empty())
+    log_store.submit(LogRecord(2, [GroupRecord(1, (2, 1, 0))]))
+    print(events.get())
+    log_store.submit(LogRecord(3, [GroupRecord(1, (3, 1, 0))]))
+    log_store.close()
+    print(events.empty())
 
 
-def writer(path: Path) -> None:
+def writer_scenario(path: Path) -> None:
     from node.errors import DiskError
-    from node.writer import Committer, Order
+    from node.writer import StateCommitter, WriterCommand
 
-    committer = Committer(path)
-    print(committer.take((Order.FORGET, 1, 7, b"tombstone", None)))
+    committer = StateCommitter(path)
+    print(committer.handle((WriterCommand.DESTROY, 1, 7, b"tombstone", None)))
     refuse_sync()
-    for order in ((Order.ROWS, 2, (1,), (1,), (b"m",), b"\1", (b"kt",), (b"v",)), (Order.COMMIT, 3)):
+    for command in ((WriterCommand.ROWS, 2, (1,), (1,), (b"m",), b"\1", (b"kt",), (b"v",)), (WriterCommand.COMMIT, 3)):
         try:
-            print(committer.take(order))
+            print(committer.handle(command))
         except DiskError as error:
             print(error)
 
 
-def identity(path: Path) -> None:
-    from node.directory import StoredIdentity, open_directory
+def identity_scenario(path: Path) -> None:
+    from node.directory import StoredIdentity, open_data_dir
     from node.errors import DirectoryError
 
-    directory = open_directory(path)
+    directory = open_data_dir(path)
     refuse_sync()
     try:
         directory.write_identity(StoredIdentity(b"c" * 16, 1, 1, b"", ""))
@@ -90,4 +90,6 @@ def identity(path: Path) -> None:
 
 
 if __name__ == "__main__":
-    {"journal": journal, "writer": writer, "identity": identity}[sys.argv[1]](Path(sys.argv[2]))
+    {"journal": log_store_scenario, "writer": writer_scenario, "identity": identity_scenario}[sys.argv[1]](
+        Path(sys.argv[2])
+    )

@@ -10,24 +10,24 @@ import pytest
 from node import feed
 from node import state as state_module
 from node.errors import DiskError
-from node.ports import Dumped
-from node.state import State
-from tests.node.applied import ALL, expected, no_small_copy, rows, wait_for, write
+from node.ports import SnapshotExported
+from node.state import StateStore
+from tests.node.applied import FULL_SPAN, apply_entry, expected_rows, no_inline_export, scan_all, wait_for
 
 
 def test_output_at_interpreter_start_disturbs_neither_writer_nor_snapshot(tmp_path: Path, monkeypatch):
     (tmp_path / "sitecustomize.py").write_text("import sys\nprint('hello')\nsys.stdin.read()\n")
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
     monkeypatch.setenv("PYTHONUNBUFFERED", "1")
-    monkeypatch.setattr(state_module, "copy_small", no_small_copy)
-    state = State(tmp_path / "state", print)
-    write(state, 1, b"mark")
+    monkeypatch.setattr(state_module, "export_inline", no_inline_export)
+    state = StateStore(tmp_path / "state", print)
+    apply_entry(state, 1, b"mark")
     state.wait_flushed()
-    state.dump(1, 1, *ALL)
-    (dumped,) = [each for each in wait_for(state, Dumped) if isinstance(each, Dumped)]
-    state.restore(1, 1, b"mark", *ALL, dumped.chunks)
+    state.export_snapshot(1, 1, *FULL_SPAN)
+    (dumped,) = [each for each in wait_for(state, SnapshotExported) if isinstance(each, SnapshotExported)]
+    state.restore(1, 1, b"mark", *FULL_SPAN, dumped.chunks)
     state.wait_flushed()
-    assert rows(state) == expected(1)
+    assert scan_all(state) == expected_rows(1)
     state.close()
 
 
@@ -45,7 +45,7 @@ def test_an_executable_that_is_not_python_is_named(tmp_path: Path, monkeypatch, 
     descriptors = len(os.listdir("/dev/fd"))
     monkeypatch.setattr(sys, "executable", executable)
     with pytest.raises(DiskError, match="must be a Python interpreter") as raised:
-        State(tmp_path, print)
+        StateStore(tmp_path, print)
     assert cause in str(raised.value)
     assert len(os.listdir("/dev/fd")) <= descriptors
 
@@ -54,7 +54,7 @@ def test_a_frozen_application_is_not_run_again(tmp_path: Path, monkeypatch):
     monkeypatch.setattr(sys, "executable", "/bin/true")
     monkeypatch.setattr(sys, "frozen", True, raising=False)
     with pytest.raises(DiskError, match="/bin/true is a frozen application"):
-        State(tmp_path, print)
+        StateStore(tmp_path, print)
 
 
 def test_a_silent_executable_is_killed_at_the_deadline(tmp_path: Path, monkeypatch):
@@ -63,10 +63,10 @@ def test_a_silent_executable_is_killed_at_the_deadline(tmp_path: Path, monkeypat
     silent.chmod(0o700)
     with monkeypatch.context() as patch:
         patch.setattr(sys, "executable", str(silent))
-        patch.setattr(feed, "START_SECONDS", 0.1)
+        patch.setattr(feed, "START_TIMEOUT_SECONDS", 0.1)
         with pytest.raises(DiskError, match=r"did not respond within 0\.1 s"):
-            State(tmp_path / "state", print)
-    State(tmp_path / "state", print).close()  # This would block if a survivor still held the writer's lock.
+            StateStore(tmp_path / "state", print)
+    StateStore(tmp_path / "state", print).close()  # This would block if a survivor still held the writer's lock.
 
 
 def test_the_pipes_work_in_a_process_without_standard_streams(tmp_path: Path):

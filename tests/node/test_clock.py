@@ -10,11 +10,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from node.clock import Clock, wall_date
+from node.clock import Clock, days_from_now
 from node.drivers import resolver as resolver_module
-from node.drivers.collector import Collector
-from node.drivers.resolver import Resolver
-from node.sockets import look_up
+from node.drivers.collector import GcTuner
+from node.drivers.resolver import DnsResolver
+from node.sockets import resolve_address
 
 
 class Stepping:
@@ -35,41 +35,41 @@ def test_the_clock_goes_on() -> None:
 
 
 def test_wall_time_is_for_people() -> None:
-    assert (wall_date(1) - wall_date(0)).total_seconds() == pytest.approx(86_400, abs=60)
+    assert (days_from_now(1) - days_from_now(0)).total_seconds() == pytest.approx(86_400, abs=60)
 
 
 @pytest.fixture
-def collector() -> Iterator[Collector]:
-    made = Collector(Stepping())
+def collector() -> Iterator[GcTuner]:
+    made = GcTuner(Stepping())
     yield made
-    made.release()
+    made.uninstall()
 
 
-def test_a_settled_node_is_frozen_and_its_pauses_are_counted(collector: Collector) -> None:
+def test_a_settled_node_is_frozen_and_its_pauses_are_counted(collector: GcTuner) -> None:
     before = gc.get_threshold()
-    collector.settle()
+    collector.install()
     assert gc.get_freeze_count() > 0
     assert gc.get_threshold() > before
     gc.collect()
     gc.collect()
     assert (collector.pauses.count, collector.pauses.longest_seconds) == (2, 1.0)
     with pytest.raises(AssertionError, match="twice"):
-        collector.settle()
-    collector.release()
+        collector.install()
+    collector.uninstall()
     assert gc.get_threshold() == before and gc.get_freeze_count() == 0
     gc.collect()
     assert collector.pauses.count == 2
-    collector.release()
+    collector.uninstall()
 
 
-def test_an_interrupted_settling_can_be_released(collector: Collector, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_interrupted_settling_can_be_released(collector: GcTuner, monkeypatch: pytest.MonkeyPatch) -> None:
     def interrupted() -> None:
         raise KeyboardInterrupt
 
     monkeypatch.setattr(gc, "collect", interrupted)
     with pytest.raises(KeyboardInterrupt):
-        collector.settle()
-    collector.release()
+        collector.install()
+    collector.uninstall()
 
 
 BURST = """
@@ -97,7 +97,7 @@ def test_what_a_burst_took_is_given_back() -> None:
 
 
 def test_names_are_looked_up_elsewhere() -> None:
-    resolver, answered = Resolver(), threading.Event()
+    resolver, answered = DnsResolver(), threading.Event()
     answers: list[object] = []
     threads: list[threading.Thread] = []
 
@@ -113,19 +113,19 @@ def test_names_are_looked_up_elsewhere() -> None:
     assert answered.wait(60)
     resolver.close()
     assert answers[0] == [(socket.AF_INET, ("127.0.0.1", 80))]
-    assert answers[1] == look_up("nonsense")
+    assert answers[1] == resolve_address("nonsense")
     assert threading.current_thread() not in threads
 
 
 def test_the_last_name_may_be_taken_while_a_resolver_closes(monkeypatch: pytest.MonkeyPatch) -> None:
-    resolver = Resolver()
-    monkeypatch.setattr(resolver._wanted, "empty", lambda: False)  # as it was a moment ago
+    resolver = DnsResolver()
+    monkeypatch.setattr(resolver._requests, "empty", lambda: False)  # as it was a moment ago
     resolver("127.0.0.1:80", lambda places: None)
     resolver.close()
 
 
 def test_too_many_names_are_told_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(resolver_module, "NAMES_WAITING_MAX", 1)
+    monkeypatch.setattr(resolver_module, "PENDING_LOOKUPS_MAX", 1)
     blocked, free = threading.Event(), threading.Event()
 
     def slow(address: str) -> str:
@@ -133,8 +133,8 @@ def test_too_many_names_are_told_at_once(monkeypatch: pytest.MonkeyPatch) -> Non
         free.wait(60)
         return address
 
-    monkeypatch.setattr(resolver_module, "look_up", slow)
-    resolver = Resolver()
+    monkeypatch.setattr(resolver_module, "resolve_address", slow)
+    resolver = DnsResolver()
     answers: list[object] = []
     resolver("a:1", answers.append)
     blocked.wait(60)

@@ -11,7 +11,7 @@ from hypothesis import strategies as some
 from msgspec.msgpack import Decoder
 
 from node import codec
-from node.codec import Message, Natural, decode, decode_own, decode_plain, encode, encode_plain, reader
+from node.codec import Message, UInt, decode, decode_plain, decode_trusted, encode, encode_plain, typed_decoder
 from node.errors import Malformed
 
 FIRST_TAG = 60_000  # of this file; none of the project's is so large
@@ -23,7 +23,7 @@ class Leaf(Message, frozen=True, tag=FIRST_TAG):
 
 
 class Tree(Message, frozen=True, tag=FIRST_TAG + 1):
-    sort: ClassVar[str] = "command"
+    kind: ClassVar[str] = "command"
 
     flag: bool
     maybe: bytes | None
@@ -73,7 +73,7 @@ def row(cls: type[Message], *values: object) -> bytes:
 
 
 def nested(cls: type[Message], *values: object) -> tuple[object, ...]:
-    return (next(tag for tag, name in codec.tags().items() if name == cls.__qualname__), *values)
+    return (next(tag for tag, name in codec.message_tags().items() if name == cls.__qualname__), *values)
 
 
 GOOD = (True, None, 2.5, None, (), (1, nested(Leaf, 1, "")), ())
@@ -105,7 +105,7 @@ def test_too_few_or_too_many_fields_are_refused() -> None:
 def test_what_the_class_itself_refuses_is_malformed_but_for_a_log() -> None:
     with pytest.raises(Malformed, match="a Picky with wrong fields: negative"):
         decode(row(Picky, -1))
-    assert decode_own(row(Picky, -1)) == Picky(-1)
+    assert decode_trusted(row(Picky, -1)) == Picky(-1)
 
 
 def test_a_class_that_comes_later_is_known_too() -> None:
@@ -134,7 +134,7 @@ def test_threads_may_read_the_first_message_of_a_class_at_the_same_time(monkeypa
 
 
 def test_a_message_can_be_changed_and_shown() -> None:
-    assert (LEAF.but(text="y"), LEAF.text) == (Leaf(7, "y"), "äx")
+    assert (LEAF.replace(text="y"), LEAF.text) == (Leaf(7, "y"), "äx")
     assert LEAF.as_dict() == {"number": 7, "text": "äx"}
 
 
@@ -180,7 +180,7 @@ def test_the_list_of_built_in_tags_is_complete() -> None:
             cbor2.loads(head + b"\x00", tag_hook=lambda it, _: seen.append(it.tag))
         except cbor2.CBORDecodeError:
             pass
-    assert set(range(70_000)) - set(seen) <= set(codec._BUILT_IN)
+    assert set(range(70_000)) - set(seen) <= set(codec._BUILTIN_TAGS)
 
 
 @pytest.mark.parametrize(
@@ -226,13 +226,13 @@ def test_nor_does_that_of_a_message(head: bytes) -> None:
 
 @pytest.mark.parametrize("body", [encode(each) for each in ((59_999, 1), (), 5, (b"x",), (True, 1))] + [b"\xff"])
 def test_what_is_no_message_is_refused_in_a_log_too(body: bytes) -> None:
-    for read in (decode, decode_own):
+    for read in (decode, decode_trusted):
         with pytest.raises(Malformed, match="no message that this version knows"):
             read(body)
 
 
 def test_a_tag_is_taken_once() -> None:
-    tags = [each.__struct_config__.tag for each in codec._classes]
+    tags = [each.__struct_config__.tag for each in codec._message_classes]
     assert len(set(tags)) == len(tags)
 
 
@@ -242,7 +242,7 @@ def test_what_is_not_plain_is_not_encoded() -> None:
 
 
 def test_a_reader_takes_what_has_its_form() -> None:
-    read = reader(tuple[tuple[Natural, bytes], ...])
+    read = typed_decoder(tuple[tuple[UInt, bytes], ...])
     assert read(encode(((1, b"x"), (2, b"")))) == ((1, b"x"), (2, b""))
     for other in ((1, b"x"), ((-1, b"x"),), ((1, "x"),), ((1, b"x", 2),)):
         with pytest.raises(Malformed, match="do not have the promised form"):
@@ -251,7 +251,7 @@ def test_a_reader_takes_what_has_its_form() -> None:
 
 @given(some.binary(max_size=200))
 def test_any_bytes_are_a_value_or_malformed(body: bytes) -> None:
-    for read in (decode, decode_own, decode_plain, reader(tuple[bytes, ...])):
+    for read in (decode, decode_trusted, decode_plain, typed_decoder(tuple[bytes, ...])):
         try:
             read(body)
         except Malformed:

@@ -7,13 +7,13 @@ import pytest
 
 from node.btree import KEYS_END
 from node.errors import CorruptionError, DiskError
-from node.inspection import inspect
-from node.layout import DIGESTS
-from node.ports import Digested, Failed
-from node.state import State
+from node.inspection import inspect_state
+from node.layout import DIGESTS_TREE
+from node.ports import DigestComputed, DiskFailed
+from node.state import StateStore
 from node.suspicion import diverged_replicas, is_suspect
 from tests.node import damage
-from tests.node.applied import ALL, no_small_copy, wait_for
+from tests.node.applied import FULL_SPAN, no_inline_export, wait_for
 
 COUNT = 1500
 TAIL = b"\1"
@@ -28,20 +28,20 @@ VICTIM = head(700)
 DAMAGE = [damage.flip_value, damage.flip_key, damage.drop_rows, damage.zero_page, damage.lose_row]
 READS = {
     "get": lambda state: state.get(VICTIM, TAIL),
-    "first": lambda state: state.first(VICTIM),
+    "first": lambda state: state.first_row(VICTIM),
     "rows": lambda state: list(state.rows(VICTIM)),
     "scan": lambda state: list(state.scan(head(2), head(COUNT))),
     "scan of one key": lambda state: list(state.scan(VICTIM, head(701))),
     "reverse scan": lambda state: list(state.scan(head(2), head(COUNT - 2), reverse=True)),
     "reverse scan of one key": lambda state: list(state.scan(VICTIM, head(701), reverse=True)),
-    "snapshot": lambda state: state.dump(1, 1, VICTIM, head(701)),
+    "snapshot": lambda state: state.export_snapshot(1, 1, VICTIM, head(701)),
 }
 
 
 @pytest.fixture(scope="module")
 def template(tmp_path_factory) -> Path:
     path = tmp_path_factory.mktemp("template") / "state"
-    state = State(path, print)
+    state = StateStore(path, print)
     state.bootstrap([(head(number), TAIL, VALUE) for number in range(0, COUNT, 2)], {1: (1, b"mark")})
     state.close()
     return path
@@ -56,8 +56,8 @@ def path(template, tmp_path) -> Path:
 def opened(path):
     states, events = [], []
 
-    def open_state() -> State:
-        states.append(State(path, events.append))
+    def open_state() -> StateStore:
+        states.append(StateStore(path, events.append))
         return states[-1]
 
     open_state.events = events
@@ -66,9 +66,9 @@ def opened(path):
         each.close()
 
 
-def read_again(state: State) -> State:
+def read_again(state: StateStore) -> StateStore:
     """Undo the failure of a read, so that one writer process serves many cases."""
-    state._failed = ""
+    state._failure = ""
     return state
 
 
@@ -90,7 +90,7 @@ def test_damage_from_before_the_start_is_never_served(path, opened, harm):
 def test_a_key_that_changes_while_the_node_runs_hides_no_row(path, opened, mask):
     state = opened()
     assert state.verify(b"", KEYS_END, 1000) == (KEYS_END, COUNT // 2)
-    assert state.first(VICTIM) == (TAIL, VALUE)  # The same seek lands elsewhere below, and is checked again.
+    assert state.first_row(VICTIM) == (TAIL, VALUE)  # The same seek lands elsewhere below, and is checked again.
     damage.flip_key(path, VICTIM, mask)
     for read in READS.values():
         with pytest.raises(CorruptionError):
@@ -104,7 +104,7 @@ def test_a_changed_separator_hides_no_row(path, opened, shift):
     middle = int(damage.move_separator(path, lambda key: head(int(key[1:5]) + shift) + TAIL)[1:5])
     with pytest.raises(CorruptionError, match="out of order"):
         state.get(head(middle + shift // 3), TAIL)
-    assert inspect(path).lost.spans() == []
+    assert inspect_state(path).lost.spans() == []
 
 
 @pytest.mark.parametrize("harm", DAMAGE)
@@ -116,39 +116,39 @@ def test_the_scrub_finds_damage_in_rows_that_were_verified_before(path, opened, 
     harm(path, VICTIM)
     with pytest.raises(CorruptionError):
         state.verify(b"", KEYS_END, 1000)
-    assert [type(each) for each in opened.events] == [Failed]
+    assert [type(each) for each in opened.events] == [DiskFailed]
 
 
 def test_a_large_snapshot_with_a_lost_row_is_not_exported(path, opened, monkeypatch):
-    monkeypatch.setattr("node.state.copy_small", no_small_copy)
+    monkeypatch.setattr("node.state.export_inline", no_inline_export)
     damage.lose_row(path, VICTIM)
     state = opened()
-    state.dump(1, 1, *ALL)
+    state.export_snapshot(1, 1, *FULL_SPAN)
     with pytest.raises(AssertionError, match="snapshot failed verification"):
-        wait_for(state, Digested)
-    assert state.corrupt
+        wait_for(state, DigestComputed)
+    assert state.is_corrupt
 
 
 def test_a_digest_describes_the_rows_at_its_index(opened):
     state = opened()
     for index, value in enumerate((VALUE, b"other", VALUE), 2):
         state.put(VICTIM, TAIL, value)
-        state.seal(1, index, None)
+        state.commit_batch(1, index, None)
         state.digest(1, index, head(100), head(1100))
-    first, second, third = [each for each in wait_for(state, Digested, 3) if type(each) is Digested]
+    first, second, third = [each for each in wait_for(state, DigestComputed, 3) if type(each) is DigestComputed]
     assert [each.applied for each in (first, second, third)] == [2, 3, 4]
     assert first.digest == third.digest != second.digest
     assert first.digest[0] == 500
 
 
 def test_a_condemned_replica_is_remembered(path, opened):
-    opened().condemn(1, 3)
+    opened().mark_diverged(1, 3)
     assert diverged_replicas(path) == [(1, 3)]
-    assert [type(each) for each in opened.events] == [Failed]
+    assert [type(each) for each in opened.events] == [DiskFailed]
 
 
 def test_a_sound_store_passes_the_inspection(path):
-    found = inspect(path)
+    found = inspect_state(path)
     assert (found.problem, found.rows, found.lost.spans()) == ("", COUNT // 2, [])
 
 
@@ -164,15 +164,15 @@ def test_a_sound_store_passes_the_inspection(path):
 )
 def test_an_inspection_finds_the_lost_keys_and_few_others(path, harm, keys_max):
     harm(path, VICTIM)
-    found = inspect(path)
-    lost = [number for number in range(COUNT) if found.lost.around(head(number) + TAIL)]
+    found = inspect_state(path)
+    lost = [number for number in range(COUNT) if found.lost.containing(head(number) + TAIL)]
     assert found.problem
     assert 700 in lost
     assert len(lost) <= keys_max
 
 
 def test_a_damaged_digest_loses_no_key(path):
-    damage.flip_value(path, b"sk", DIGESTS)
-    found = inspect(path)
+    damage.flip_value(path, b"sk", DIGESTS_TREE)
+    found = inspect_state(path)
     assert "wrong checksum" in found.problem
     assert found.lost.spans() == []

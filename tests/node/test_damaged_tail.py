@@ -9,7 +9,7 @@ import pytest
 import argosy
 from node.errors import DiskError
 from node.front import PAGE_BYTES
-from node.journal import Journal
+from node.journal import LogStore
 from node.ports import GroupRecord
 from tests.node.test_front import FRONT_BYTES, change, filled, front, killed
 from tests.node.test_journal import Opened, entries
@@ -26,7 +26,7 @@ def flip(file: Path, place: int, bit: int) -> None:
 def recover(folder: Path, last: int = 0) -> list[int]:
     opened = front(folder)
     numbers = [number for number, _ in opened.read(last)]
-    opened.renew()
+    opened.resync()
     opened.close()
     return numbers
 
@@ -55,16 +55,16 @@ def test_remains_of_earlier_passes_are_not_logged(tmp_path: Path, caplog):
     for number in range(2, 600, 2):
         # Many batches end within the header of an older batch on the next page.
         record = chance.randbytes(chance.choice((5, PAGE_BYTES - 44 + chance.randrange(48), 2 * PAGE_BYTES)))
-        if not opened.put(number, [record]):
+        if not opened.append(number, [record]):
             moved = number
-            opened.clear()
+            opened.reset()
         assert recover(tmp_path, moved) == list(range(moved + 2, number + 2, 2))
     opened.close()
     assert not caplog.records
 
 
 def test_a_flipped_transaction_number_never_shortens_the_journal(tmp_path: Path):
-    opened = Opened(tmp_path / "journal", front_bytes=FRONT_BYTES)
+    opened = Opened(tmp_path / "journal", wal_bytes=FRONT_BYTES)
     for index in range(1, 5):  # Each record is too large for the write-ahead log, so only LMDB holds it.
         opened.write(GroupRecord(1, (1, 0, 0), index, entries(index, 1, FRONT_BYTES << index)))
         for place in TRANSACTION_AT:
@@ -78,7 +78,7 @@ def test_a_flipped_transaction_number_never_shortens_the_journal(tmp_path: Path)
 
 
 def test_a_journal_that_passes_the_page_check_at_an_older_commit_is_refused(tmp_path: Path):
-    opened = Opened(tmp_path / "journal", front_bytes=FRONT_BYTES)
+    opened = Opened(tmp_path / "journal", wal_bytes=FRONT_BYTES)
     opened.write(GroupRecord(1, (1, 0, 0), 1, entries(1, 1, 2 * FRONT_BYTES)))
     older = (tmp_path / "journal" / "data.mdb").read_bytes()
     opened.write(GroupRecord(1, (1, 0, 0), 2, entries(2, 1, 2 * FRONT_BYTES)))
@@ -92,7 +92,7 @@ def count_entries(folder: Path) -> int | str:
     """Return the length of the recovered log, or the reason why the journal is refused."""
     journal = None
     try:
-        journal = Journal(folder, print)
+        journal = LogStore(folder, print)
         return sum(len(log.entries) for log in journal.recover().values())
     except DiskError as error:
         return str(error)

@@ -7,11 +7,11 @@ import pytest
 
 from node import digests
 from node.btree import KEYS_END
-from node.digests import EMPTY, RowWriter, digest_of, encode_digest
+from node.digests import EMPTY_DIGEST, DigestingRowWriter, compute_digest, encode_digest
 from node.errors import CorruptionError
-from node.inspection import data_file
-from node.layout import Layout, pack
-from node.verify import Verifier
+from node.inspection import open_data_file
+from node.layout import StateTrees, encode_row
+from node.verify import StateVerifier
 from tests.node import damage
 
 
@@ -20,22 +20,22 @@ class Store:
 
     def __init__(self, path: Path) -> None:
         self.path, self.rows = path, {}
-        layout = Layout(path, readonly=False)
+        layout = StateTrees(path, readonly=False)
         with layout.environment.begin(write=True) as transaction:
-            transaction.put(b"f", b"argosy state 4", db=layout.marks)
-            transaction.put(*encode_digest(b"", EMPTY), db=layout.digests)
+            transaction.put(b"f", b"argosy state 4", db=layout.metadata)
+            transaction.put(*encode_digest(b"", EMPTY_DIGEST), db=layout.digests)
         layout.environment.close()
 
     def with_writer(self, act):
-        layout = Layout(self.path, readonly=False)
+        layout = StateTrees(self.path, readonly=False)
         try:
             with layout.environment.begin(write=True) as transaction:
-                return act(RowWriter(layout, transaction))
+                return act(DigestingRowWriter(layout, transaction))
         finally:
             layout.environment.close()
 
     def write(self, changes: dict[bytes, bytes | None]) -> None:
-        stored = {key: None if value is None else pack(key, 0, value) for key, value in changes.items()}
+        stored = {key: None if value is None else encode_row(key, 0, value) for key, value in changes.items()}
         self.with_writer(lambda writer: writer.write(sorted(stored.items())))
         self.rows = {key: value for key, value in (self.rows | stored).items() if value is not None}
 
@@ -44,7 +44,7 @@ class Store:
         self.rows = {key: value for key, value in self.rows.items() if not first <= key < last}
 
     def verified(self):
-        with data_file(self.path) as descriptor, Verifier(self.path, descriptor) as verifier:
+        with open_data_file(self.path) as descriptor, StateVerifier(self.path, descriptor) as verifier:
             return list(verifier.rows(b"", KEYS_END)), list(verifier.segments(b""))
 
 
@@ -56,7 +56,7 @@ def key(number: int) -> bytes:
 def test_digests_follow_any_history_of_writes(tmp_path, monkeypatch, seed):
     monkeypatch.setattr(digests, "SEGMENT_ROWS_MAX", 8)
     monkeypatch.setattr(digests, "SEGMENT_BYTES_MAX", 16_000)
-    monkeypatch.setattr(digests, "CLEARED_ROWS_AT_ONCE", 5)
+    monkeypatch.setattr(digests, "CLEAR_BATCH_ROWS", 5)
     rng, store = Random(seed), Store(tmp_path)
     for _ in range(25):
         first, last = sorted(key(rng.randrange(900)) for _ in range(2))
@@ -68,10 +68,10 @@ def test_digests_follow_any_history_of_writes(tmp_path, monkeypatch, seed):
         assert rows == sorted(store.rows.items())
         assert all(each.digest.rows <= 8 for each in segments)
         assert all(each.digest.rows for each in segments[1:])
-        wanted = digest_of([row for row in rows if first <= row[0] < last], "")
+        wanted = compute_digest([row for row in rows if first <= row[0] < last], "")
         assert store.with_writer(lambda writer, span=(first, last): writer.span_digest(*span)) == wanted
     store.clear(b"", KEYS_END)
-    assert store.verified() == ([], [(b"", KEYS_END, EMPTY)])
+    assert store.verified() == ([], [(b"", KEYS_END, EMPTY_DIGEST)])
 
 
 def test_keys_of_the_greatest_length_are_stored(tmp_path):

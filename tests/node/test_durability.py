@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from node.directory import write_whole
-from node.durability import extend, sync_data, sync_file
-from node.front import Front
+from node.directory import write_atomic
+from node.durability import preallocate, sync_data, sync_file
+from node.front import WriteAheadLog
 
 F_FULLFSYNC = 51
 
@@ -39,12 +39,12 @@ def macos(monkeypatch):
 
 
 def test_the_write_ahead_log_and_the_identity_flush_the_drive_cache(macos, tmp_path: Path):
-    front = Front(tmp_path, b"i" * 16, 1 << 16, known=False)
+    front = WriteAheadLog(tmp_path, b"i" * 16, 1 << 16, must_exist=False)
     assert not list(front.read(0))
-    assert front.put(2, [b"record"])
+    assert front.append(2, [b"record"])
     front.close()
     assert macos.calls == ["full"] * 2
-    write_whole(tmp_path, "identity", b"content")
+    write_atomic(tmp_path, "identity", b"content")
     assert macos.calls == ["full"] * 4, "the file and its directory"
 
 
@@ -63,5 +63,5 @@ def test_a_file_is_extended_without_posix_fallocate(macos, tmp_path: Path):
     path, count = tmp_path / "file", (2 << 20) + 5
     path.write_bytes(b"kept")
     with path.open("r+b") as file:
-        extend(file.fileno(), count)
+        preallocate(file.fileno(), count)
     assert path.read_bytes() == b"kept" + bytes(count)

@@ -27,7 +27,7 @@ def test_the_environment_variable_does_not_change_the_file_format(tmp_path: Path
     done = run(WRITE, tmp_path, LMDB_DEFAULT_LIB_VERSION="1")
     assert (done.returncode, done.stderr) == (0, "")
     for part in ("journal", "state"):
-        check_pages(tmp_path / part / "data.mdb", leaves=True)
+        check_pages(tmp_path / part / "data.mdb", check_leaves=True)
     with argosy.open(tmp_path) as db:
         assert db["key"] == b"value"
 

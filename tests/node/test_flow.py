@@ -8,18 +8,18 @@ from hypothesis import strategies as some
 
 from node import records
 from node.flow import (
-    AT_ONCE_MAX,
     BUSY_SECONDS_MAX,
-    BYTES_PER_SECOND,
-    HEAVY_BYTES,
-    HERE,
-    TIMERS_MIN,
-    Behind,
-    Flow,
-    Flows,
+    BYTES_PER_SECOND_MIN,
+    INLINE_REPLIES_MAX,
+    LARGE_TRANSFER_BYTES,
+    LOCAL_NODE,
+    TIMER_SWEEP_MIN,
+    Coro,
+    CoroutineRunner,
     Gather,
     Send,
     Sleep,
+    Spawn,
 )
 from tests.node.test_host import GROUP, Node
 from txn.puts import Put
@@ -32,9 +32,9 @@ class Run:
         self.sent: dict[int, Send] = {}
         self.ended: list[Any] = []
         self.known: dict[object, object] = {}
-        self.flows = Flows(self.sent.__setitem__, lambda wish: self.known.get(wish.message))
+        self.flows = CoroutineRunner(self.sent.__setitem__, lambda wish: self.known.get(wish.message))
 
-    def start(self, flow: Flow[Any]) -> None:
+    def start(self, flow: Coro[Any]) -> None:
         self.flows.start(flow, lambda value, error: self.ended.append(value if error is None else error))
 
 
@@ -47,7 +47,7 @@ def send(node: int = 1, seconds: float = 5.0, message: object = "m") -> Send:
     return Send(node, 7, 3, message, seconds)
 
 
-def asks(*wishes: Any) -> Flow[list[Any]]:
+def asks(*wishes: Any) -> Coro[list[Any]]:
     """Each wish in turn; what it was resumed with."""
     got = []
     for wish in wishes:
@@ -59,11 +59,11 @@ def test_a_reply_resumes_its_own_copy_once(run: Run) -> None:
     run.start(asks(send()))
     run.start(asks(send(), send()))
     assert list(run.sent) == [1, 2]
-    run.flows.replied(2, "b")
-    run.flows.replied(2, "again")
+    run.flows.on_reply(2, "b")
+    run.flows.on_reply(2, "again")
     assert list(run.sent) == [1, 2, 3]
-    run.flows.replied(1, "a")
-    run.flows.replied(3, "c")
+    run.flows.on_reply(1, "a")
+    run.flows.on_reply(3, "c")
     assert run.ended == [["a"], ["b", "c"]]
     assert len(run.flows) == 0
 
@@ -75,9 +75,9 @@ def test_silence_ends_with_the_time_and_a_late_reply_is_dropped(run: Run) -> Non
     assert list(run.sent) == [1]
     run.flows.step(5.0)
     assert list(run.sent) == [1, 2]
-    run.flows.replied(1, "late")
+    run.flows.on_reply(1, "late")
     assert run.flows.wake_at == 14.0, "counted from when it was sent"
-    run.flows.replied(2, "x")
+    run.flows.on_reply(2, "x")
     assert run.ended == [[None, "x"]]
     assert run.flows.wake_at == float("inf"), "an old timer wakes nobody"
 
@@ -85,10 +85,10 @@ def test_silence_ends_with_the_time_and_a_late_reply_is_dropped(run: Run) -> Non
 def test_a_lost_link_is_silence_for_what_went_by_it(run: Run) -> None:
     run.start(asks(send(1)))
     run.start(asks(send(2)))
-    run.flows.lost(1)
+    run.flows.on_disconnect(1)
     assert run.ended == [[None]]
-    run.flows.replied(1, "late")
-    run.flows.replied(2, "y")
+    run.flows.on_reply(1, "late")
+    run.flows.on_reply(2, "y")
     assert run.ended == [[None], ["y"]]
 
 
@@ -112,30 +112,30 @@ def test_a_flow_that_sleeps_for_no_time_lets_the_step_end(run: Run) -> None:
 
 def test_gather_gives_all_results_in_order(run: Run) -> None:
     run.start(asks(Gather((asks(send()), asks(), asks(send(), send()))), Gather(())))
-    run.flows.replied(2, "b")
-    run.flows.replied(3, "c")
+    run.flows.on_reply(2, "b")
+    run.flows.on_reply(3, "c")
     assert run.ended == []
-    run.flows.replied(1, "a")
+    run.flows.on_reply(1, "a")
     assert run.ended == [[(["a"], [], ["b", "c"]), ()]]
 
 
 def test_gather_takes_single_sends_too(run: Run) -> None:
     run.known["known"] = "k"
     run.start(asks(Gather((send(), send(message="known"), asks(send()), send(seconds=2.0)))))
-    run.flows.replied(1, "a")
-    run.flows.replied(2, "b")
+    run.flows.on_reply(1, "a")
+    run.flows.on_reply(2, "b")
     run.flows.step(2.0)
     assert run.ended == [[("a", "k", ["b"], None)]]
-    run.flows.replied(3, "late")
+    run.flows.on_reply(3, "late")
     assert len(run.ended) == 1 and run.flows.wake_at == float("inf"), "an old timer wakes nobody"
 
 
-def fails(*wishes: Any) -> Flow[None]:
+def fails(*wishes: Any) -> Coro[None]:
     yield from asks(*wishes)
     raise KeyError("mine")
 
 
-def catches() -> Flow[str]:
+def catches() -> Coro[str]:
     try:
         yield from Gather((fails(send()), asks(send())))
     except KeyError:
@@ -145,24 +145,24 @@ def catches() -> Flow[str]:
 
 def test_the_first_error_of_a_gather_is_raised_after_all_have_ended(run: Run) -> None:
     run.start(catches())
-    run.flows.replied(1, None)
+    run.flows.on_reply(1, None)
     assert run.ended == []
-    run.flows.replied(2, None)
+    run.flows.on_reply(2, None)
     assert run.ended == ["caught"]
 
 
 def test_who_is_closed_asks_for_nothing_more_nor_do_those_that_it_waits_for(run: Run) -> None:
-    def gathers() -> Flow[None]:
+    def gathers() -> Coro[None]:
         yield from Gather((asks(Sleep(1.0), send()), asks(send(), send())))
 
-    def waits() -> Flow[None]:
+    def waits() -> Coro[None]:
         yield from Gather((gathers(), asks()))
 
     flow = waits()
     run.start(flow)
     (copy,) = run.sent
     flow.close()
-    run.flows.replied(copy, "late")
+    run.flows.on_reply(copy, "late")
     run.flows.step(100.0)
     assert list(run.sent) == [copy]
     assert run.ended == [None]
@@ -170,37 +170,37 @@ def test_who_is_closed_asks_for_nothing_more_nor_do_those_that_it_waits_for(run:
 
 def test_an_error_ends_a_flow(run: Run) -> None:
     run.start(fails(send()))
-    run.flows.replied(1, None)
+    run.flows.on_reply(1, None)
     assert [type(each) for each in run.ended] == [KeyError]
 
 
 def test_an_error_that_nobody_waits_for_is_raised(run: Run) -> None:
     run.flows.start(fails(send()))
     with pytest.raises(KeyError, match="mine"):
-        run.flows.replied(1, None)
+        run.flows.on_reply(1, None)
 
 
 def test_behind_goes_on_at_once(run: Run) -> None:
     order: list[str] = []
 
-    def behind() -> Flow[None]:
+    def behind() -> Coro[None]:
         yield send()
         order.append("behind")
 
-    def front() -> Flow[None]:
-        yield Behind(behind())
+    def front() -> Coro[None]:
+        yield Spawn(behind())
         order.append("front")
 
     run.start(front())
     assert order == ["front"] and run.ended == [None]
-    run.flows.replied(1, None)
+    run.flows.on_reply(1, None)
     assert order == ["front", "behind"]
 
 
 def test_behind_that_fails_at_once_fails_whoever_moves_the_flows_and_not_its_parent(run: Run) -> None:
-    def front() -> Flow[str]:
+    def front() -> Coro[str]:
         try:
-            yield Behind(fails())
+            yield Spawn(fails())
         except KeyError:
             return "it came here"
         return "missed"
@@ -216,17 +216,17 @@ def test_what_is_known_is_answered_at_once(run: Run) -> None:
     assert run.ended == [[1, 2, ([1], [])]]
     assert run.sent == {} and len(run.flows) == 0 and run.flows.wake_at == float("inf")
     run.start(asks(send(message="a"), send(), send(message="b")))
-    run.flows.replied(1, "x")
+    run.flows.on_reply(1, "x")
     assert run.ended[1:] == [[1, "x", 2]]
 
 
 def test_who_asks_on_and_on_what_is_known_waits_its_turn(run: Run) -> None:
     """So that a flow that never waits is met by the host's limit of rounds, and does not hang the node."""
     run.known = {"a": 1}
-    run.start(asks(*[send(message="a")] * (AT_ONCE_MAX + 1)))
+    run.start(asks(*[send(message="a")] * (INLINE_REPLIES_MAX + 1)))
     assert len(run.sent) == 1 and run.ended == []
-    run.flows.replied(1, 1)
-    assert run.ended == [[1] * (AT_ONCE_MAX + 1)]
+    run.flows.on_reply(1, 1)
+    assert run.ended == [[1] * (INLINE_REPLIES_MAX + 1)]
 
 
 def test_many_gathers_in_a_row_that_need_not_wait_take_no_deeper_stack(run: Run) -> None:
@@ -238,8 +238,8 @@ def test_timers_of_waits_that_are_over_go(run: Run) -> None:
     run.start(asks(send(seconds=3.0)))
     for copy in range(2, 5_000):
         run.start(asks(send(seconds=9.0)))
-        run.flows.replied(copy, "x")
-        assert len(run.flows._timers) <= TIMERS_MIN
+        run.flows.on_reply(copy, "x")
+        assert len(run.flows._timers) <= TIMER_SWEEP_MIN
     assert run.flows.wake_at == 3.0
     run.flows.step(3.0)
     assert run.ended[-1] == [None], "the one that still waits has kept its time"
@@ -250,7 +250,7 @@ def test_many_that_wait_keep_their_times(run: Run) -> None:
     for seconds in times:
         run.start(asks(send(seconds=seconds)))
     for copy in range(1, 1_009, 2):
-        run.flows.replied(copy, copy)
+        run.flows.on_reply(copy, copy)
     for _ in range(1_500):
         run.start(asks(send(seconds=5_000.0)))
     for seconds in sorted(times[1::2]):
@@ -265,8 +265,8 @@ def test_a_busy_node_has_more_time_but_not_for_ever(run: Run) -> None:
     run.start(asks(send(seconds=1.5)))
     run.start(asks(send(node=2, seconds=1.25)))
     for _ in range(2):
-        flows.weigh(1, BYTES_PER_SECOND // 2)
-    flows.weigh(2, HEAVY_BYTES - 1)
+        flows.record_transfer(1, BYTES_PER_SECOND_MIN // 2)
+    flows.record_transfer(2, LARGE_TRANSFER_BYTES - 1)
     for now, ended in ((1.0, 0), (1.25, 1), (1.5, 1), (2.0, 2), (2.5, 3)):
         assert flows.wake_at == now
         flows.step(now)
@@ -276,19 +276,19 @@ def test_a_busy_node_has_more_time_but_not_for_ever(run: Run) -> None:
     assert len(run.ended) == 4, "it was busy long ago"
     run.start(asks(send(seconds=1.0)))
     while len(run.ended) == 4:
-        flows.weigh(1, BYTES_PER_SECOND * 100)
+        flows.record_transfer(1, BYTES_PER_SECOND_MIN * 100)
         flows.step(flows.wake_at)
     assert flows.now == 3.5 + 1.0 + BUSY_SECONDS_MAX
 
 
-@pytest.mark.parametrize("target", [HERE, 1])
+@pytest.mark.parametrize("target", [LOCAL_NODE, 1])
 def test_a_node_counts_the_bytes_that_it_sends_itself_and_others(target: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(records, "RECORDS_AHEAD", 1)  # its own journal has not answered: the put waits
+    monkeypatch.setattr(records, "RECORDS_IN_FLIGHT_MAX", 1)  # its own journal has not answered: the put waits
     node = Node()
-    node.host.start(asks(Send(target, GROUP, 0, Put(bytes(16), 0, b"k", bytes(1 << 20)), 1.0)))
+    node.host.start_task(asks(Send(target, GROUP, 0, Put(bytes(16), 0, b"k", bytes(1 << 20)), 1.0)))
     node.step()
-    node.host.flows.step(1.0)
-    assert 1.1 < node.host.flows.wake_at < 1.2
+    node.host.coroutines.step(1.0)
+    assert 1.1 < node.host.coroutines.wake_at < 1.2
 
 
 def test_a_flow_that_yields_something_else_is_a_mistake(run: Run) -> None:
@@ -304,12 +304,12 @@ def test_whatever_comes_each_wish_is_answered_once(script: list[tuple[str, int]]
     started = 0
     for verb, number in script:
         if verb == "reply":
-            run.flows.replied(number, number)
+            run.flows.on_reply(number, number)
         elif verb == "step":
             now += number / 4
             run.flows.step(now)
         elif verb == "lost":
-            run.flows.lost(number % 3)
+            run.flows.on_disconnect(number % 3)
         else:
             started += 1
             run.start(asks(send(number % 3, seconds=number / 2), Sleep(number / 8), send(number % 2, seconds=1.0)))

@@ -10,25 +10,25 @@ import pytest
 
 from node import forks
 from node.errors import NodeError
-from tests.node.calling import PATIENCE_SECONDS, Callers
+from tests.node.calling import TIMEOUT_SECONDS, CallerThreads
 from tests.node.hosted import PLAIN
 
 
 def test_a_forked_child_does_not_wait_for_threads_that_it_lacks() -> None:
-    callers = Callers()
-    held = callers.held()
+    callers = CallerThreads()
+    held = callers.start_blocked()
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", DeprecationWarning)  # of forking with threads, which is the point here
         child = os.fork()
     if child == 0:
-        signal.alarm(int(PATIENCE_SECONDS))
+        signal.alarm(int(TIMEOUT_SECONDS))
         try:
             callers.call(PLAIN)
         except NodeError:
             os._exit(7)
         os._exit(0)
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 7
-    held.end()
+    held.finish()
     callers.join()
     assert callers.call(PLAIN)
     callers.close()
@@ -39,18 +39,18 @@ def test_a_fork_waits_for_who_is_coding(monkeypatch: pytest.MonkeyPatch) -> None
 
     def code() -> None:
         coding.set()
-        ends.wait(PATIENCE_SECONDS)
+        ends.wait(TIMEOUT_SECONDS)
 
     def wait(_: float) -> None:
         assert thread.is_alive()
         ends.set()
-        thread.join(PATIENCE_SECONDS)
+        thread.join(TIMEOUT_SECONDS)
 
     thread = threading.Thread(target=code)
     thread.start()
-    assert coding.wait(PATIENCE_SECONDS)
+    assert coding.wait(TIMEOUT_SECONDS)
     pausing = SimpleNamespace(get_ident=threading.get_ident, Event=lambda: SimpleNamespace(wait=wait))
     monkeypatch.setattr(forks, "threading", pausing)
-    monkeypatch.setattr(forks, "CODING", {code.__code__})
-    forks._wait_for_coding()
+    monkeypatch.setattr(forks, "CODEC_FUNCTIONS", {code.__code__})
+    forks._wait_for_codec()
     assert not thread.is_alive()

@@ -13,7 +13,7 @@ from node.codec import encode, encode_plain
 from node.config import FRAME_BYTES_MAX
 from node.errors import Malformed
 from node.frame import HEADER, VERSION, FrameDecoder, encode_frame, encode_frames
-from node.ports import Kind
+from node.ports import FrameKind
 from tests.node.wired import raft_row
 
 ROWS = raft_row(b"one"), raft_row(b"")
@@ -22,7 +22,7 @@ ASKED = ((1, 2, 3, b"body"), (4, 5, 6, b""))
 
 def frame(
     body: bytes = encode((raft_row(b""),)),
-    kind: int = Kind.RAFT,
+    kind: int = FrameKind.RAFT,
     version: int = VERSION,
     length: int | None = None,
     sum_: int = -1,
@@ -35,12 +35,12 @@ def frame(
 
 def test_frames_come_out_however_they_are_cut() -> None:
     sent = [
-        (Kind.RAFT, ROWS),
-        (Kind.REQUESTS, ASKED),
-        (Kind.REPLIES, ((7, b"x"),)),
-        (Kind.REPLIES, ()),
-        (Kind.SUPPORT, (b"x" * 300,)),
-        (Kind.HELLO, (1, b"", "é")),
+        (FrameKind.RAFT, ROWS),
+        (FrameKind.REQUESTS, ASKED),
+        (FrameKind.REPLIES, ((7, b"x"),)),
+        (FrameKind.REPLIES, ()),
+        (FrameKind.SUPPORT, (b"x" * 300,)),
+        (FrameKind.HELLO, (1, b"", "é")),
     ]
     stream = b"".join(encode_frame(*each) for each in sent)
     for size in (1, 2, 3, 9, 10, 11, 50, len(stream) - 1, len(stream)):
@@ -50,11 +50,11 @@ def test_frames_come_out_however_they_are_cut() -> None:
 
 
 def test_received_bytes_may_be_used_again_at_once() -> None:
-    decoder, buffer = FrameDecoder(), bytearray(encode_frame(Kind.RAFT, ROWS) + bytes([VERSION]))
+    decoder, buffer = FrameDecoder(), bytearray(encode_frame(FrameKind.RAFT, ROWS) + bytes([VERSION]))
     got = decoder.feed(memoryview(buffer))
     buffer[:] = b"\x00" * len(buffer)
-    assert got == [(Kind.RAFT, ROWS)]
-    assert decoder.feed(encode_frame(Kind.RAFT, ROWS)[1:]) == [(Kind.RAFT, ROWS)]
+    assert got == [(FrameKind.RAFT, ROWS)]
+    assert decoder.feed(encode_frame(FrameKind.RAFT, ROWS)[1:]) == [(FrameKind.RAFT, ROWS)]
 
 
 @pytest.mark.parametrize(
@@ -67,28 +67,28 @@ def test_received_bytes_may_be_used_again_at_once() -> None:
         (frame(length=FRAME_BYTES_MAX + 1), "the limit is 8388608"),
         (frame(length=2**32 - 1), "names 4294967295 bytes"),
         (frame(sum_=5), "wrong checksum"),
-        (frame(b"", kind=Kind.HELLO), "not valid CBOR"),
-        (frame(b"\x01\x02", kind=Kind.HELLO), "more than one value"),
+        (frame(b"", kind=FrameKind.HELLO), "not valid CBOR"),
+        (frame(b"\x01\x02", kind=FrameKind.HELLO), "more than one value"),
         (frame(b"\x90\x90"), "the promised form"),
-        (frame(encode(((1, 2, 3, "body"),)), Kind.REQUESTS), "the promised form"),
-        (frame(encode(((1, -2, 3, b""),)), Kind.REQUESTS), "the promised form"),
-        (frame(encode(((1, b""), (2,))), Kind.REPLIES), "the promised form"),
-        (frame(encode((1, 2, 3, 0, b"rows")), Kind.SNAPSHOT), "the promised form"),
-        (frame(encode((1, 2, 3, 0, "rows", 0)), Kind.SNAPSHOT), "the promised form"),
+        (frame(encode(((1, 2, 3, "body"),)), FrameKind.REQUESTS), "the promised form"),
+        (frame(encode(((1, -2, 3, b""),)), FrameKind.REQUESTS), "the promised form"),
+        (frame(encode(((1, b""), (2,))), FrameKind.REPLIES), "the promised form"),
+        (frame(encode((1, 2, 3, 0, b"rows")), FrameKind.SNAPSHOT), "the promised form"),
+        (frame(encode((1, 2, 3, 0, "rows", 0)), FrameKind.SNAPSHOT), "the promised form"),
     ],
 )
 def test_a_bad_frame_is_malformed(bad: bytes, why: str) -> None:
     with pytest.raises(Malformed, match=why):
-        FrameDecoder().feed(encode_frame(Kind.RAFT, ROWS) + bad)
+        FrameDecoder().feed(encode_frame(FrameKind.RAFT, ROWS) + bad)
 
 
 def test_only_expected_kinds_come() -> None:
     with pytest.raises(Malformed, match="kind 6"):
-        FrameDecoder((Kind.HELLO,)).feed(frame())
+        FrameDecoder((FrameKind.HELLO,)).feed(frame())
 
 
 def test_every_flipped_bit_is_noticed() -> None:
-    good = encode_frame(Kind.RAFT, ROWS)
+    good = encode_frame(FrameKind.RAFT, ROWS)
     for bit in range(len(good) * 8):
         bad = bytearray(good)
         bad[bit // 8] ^= 1 << bit % 8
@@ -101,39 +101,43 @@ def test_every_flipped_bit_is_noticed() -> None:
 
 def test_four_gigabytes_are_refused_at_the_header() -> None:
     with pytest.raises(Malformed):
-        FrameDecoder().feed(HEADER.pack(VERSION, Kind.RAFT, 2**32 - 1, 0))
+        FrameDecoder().feed(HEADER.pack(VERSION, FrameKind.RAFT, 2**32 - 1, 0))
 
 
 def test_nothing_is_kept_for_what_a_header_promises() -> None:
     decoder = FrameDecoder()
     tracemalloc.start()
-    assert decoder.feed(HEADER.pack(VERSION, Kind.RAFT, FRAME_BYTES_MAX, 0) + b"\x01" * 100) == []
+    assert decoder.feed(HEADER.pack(VERSION, FrameKind.RAFT, FRAME_BYTES_MAX, 0) + b"\x01" * 100) == []
     peak = tracemalloc.get_traced_memory()[1]
     tracemalloc.stop()
     assert peak < 4096
 
 
 def test_single_gives_one_frame_a_time_and_stand_ends_it() -> None:
-    decoder = FrameDecoder((Kind.HELLO,), limit=100, single=True)
-    hello, raft = encode_frame(Kind.HELLO, 1), encode_frame(Kind.RAFT, (raft_row(b"x" * 500),))
-    assert decoder.feed(hello + raft + raft[:20]) == [(Kind.HELLO, 1)]
-    decoder.stand(frozenset((Kind.RAFT,)))
-    assert decoder.feed(b"") == [(Kind.RAFT, (raft_row(b"x" * 500),))]
-    assert decoder.feed(raft[20:]) == [(Kind.RAFT, (raft_row(b"x" * 500),))]
+    decoder = FrameDecoder((FrameKind.HELLO,), limit=100, single_frame=True)
+    hello, raft = encode_frame(FrameKind.HELLO, 1), encode_frame(FrameKind.RAFT, (raft_row(b"x" * 500),))
+    assert decoder.feed(hello + raft + raft[:20]) == [(FrameKind.HELLO, 1)]
+    decoder.finish_handshake(frozenset((FrameKind.RAFT,)))
+    assert decoder.feed(b"") == [(FrameKind.RAFT, (raft_row(b"x" * 500),))]
+    assert decoder.feed(raft[20:]) == [(FrameKind.RAFT, (raft_row(b"x" * 500),))]
 
 
 def test_a_limit_of_its_own() -> None:
     with pytest.raises(Malformed, match="the limit is 3"):
-        FrameDecoder(limit=3).feed(encode_frame(Kind.RAFT, (raft_row(b"four"),)))
+        FrameDecoder(limit=3).feed(encode_frame(FrameKind.RAFT, (raft_row(b"four"),)))
 
 
 def test_of_rafts_rows_no_more_is_encoded_than_a_link_holds(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(frames_module, "OUTBOX_BYTES_MAX", 100_000, raising=False)
     rows = tuple(raft_row(bytes((place % 100,)) * 1000) for place in range(1000))
-    sent = [row for each in encode_frames(Kind.RAFT, rows) for _, part in FrameDecoder().feed(each) for row in part]
+    sent = [
+        row for each in encode_frames(FrameKind.RAFT, rows) for _, part in FrameDecoder().feed(each) for row in part
+    ]
     assert tuple(sent) == rows[:128], "whole parts, up to the one that fills it"
     small = tuple(raft_row(bytes((place % 100,))) for place in range(1000))
-    found = [row for each in encode_frames(Kind.RAFT, small) for _, part in FrameDecoder().feed(each) for row in part]
+    found = [
+        row for each in encode_frames(FrameKind.RAFT, small) for _, part in FrameDecoder().feed(each) for row in part
+    ]
     assert tuple(found) == small
 
 
@@ -142,7 +146,7 @@ def test_rows_too_large_for_one_frame_are_parted_in_order(monkeypatch: pytest.Mo
     encoded: list[int] = []
     monkeypatch.setattr(frames_module, "encode", lambda part: encoded.append(len(part)) or encode(part))
     decoder = FrameDecoder()
-    frames = encode_frames(Kind.REPLIES, rows)
+    frames = encode_frames(FrameKind.REPLIES, rows)
     assert len(frames) > 2
     assert sum(encoded) == 2 * len(rows), "each row is encoded once to see the size, and once in its frame"
     assert tuple(row for each in frames for _, part in decoder.feed(each) for row in part) == rows
@@ -150,9 +154,12 @@ def test_rows_too_large_for_one_frame_are_parted_in_order(monkeypatch: pytest.Mo
 
 @pytest.mark.parametrize(
     ("kind", "payload"),
-    [(Kind.SNAPSHOT, (1, 2, 3, 0, b"x" * FRAME_BYTES_MAX, 9)), (Kind.REPLIES, ((1, b"x" * FRAME_BYTES_MAX),))],
+    [
+        (FrameKind.SNAPSHOT, (1, 2, 3, 0, b"x" * FRAME_BYTES_MAX, 9)),
+        (FrameKind.REPLIES, ((1, b"x" * FRAME_BYTES_MAX),)),
+    ],
 )
-def test_what_cannot_be_parted_is_refused(kind: Kind, payload: Any) -> None:
+def test_what_cannot_be_parted_is_refused(kind: FrameKind, payload: Any) -> None:
     with pytest.raises(ValueError, match=f"a {kind.name} frame of"):
         encode_frames(kind, payload)
 
@@ -165,11 +172,11 @@ def test_any_bytes_are_frames_or_malformed(parts: list[bytes]) -> None:
             decoder.feed(part)
     except Malformed:
         return
-    assert len(decoder._rest) <= sum(map(len, parts))
+    assert len(decoder._buffer) <= sum(map(len, parts))
 
 
-@given(some.binary(max_size=60), some.sampled_from(list(Kind)))
-def test_a_right_frame_around_any_bytes_is_a_frame_or_malformed(body: bytes, kind: Kind) -> None:
+@given(some.binary(max_size=60), some.sampled_from(list(FrameKind)))
+def test_a_right_frame_around_any_bytes_is_a_frame_or_malformed(body: bytes, kind: FrameKind) -> None:
     try:
         ((got, _),) = FrameDecoder().feed(frame(body, kind))
     except Malformed:

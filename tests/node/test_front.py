@@ -11,17 +11,17 @@ import pytest
 
 from node import front as front_module
 from node.errors import DiskError
-from node.front import PAGE_BYTES, Front
-from node.journal import Journal
-from node.ports import GroupRecord, Recovered, Synced
-from tests.node.full import no_room
+from node.front import PAGE_BYTES, WriteAheadLog
+from node.journal import LogStore
+from node.ports import GroupRecord, LogSynced, RecoveredLog
+from tests.node.full import disk_full
 from tests.node.test_journal import Opened, entries, keys
 
 ID = b"i" * 16
 FRONT_BYTES = 8 * PAGE_BYTES
 
 
-def logs_of(path: Path) -> dict[int, Recovered]:
+def logs_of(path: Path) -> dict[int, RecoveredLog]:
     opened = Opened(path)
     opened.journal.close()
     return opened.logs
@@ -40,7 +40,7 @@ def test_a_kill_at_any_moment_loses_nothing_that_was_told(tmp_path: Path, seed: 
     chance = random.Random(seed)
     path = tmp_path / "journal"
     last, cut = {1: 0, 2: 0}, {1: 0, 2: 0}
-    opened = Opened(path, front_bytes=FRONT_BYTES, garbage_bytes_min=2000)
+    opened = Opened(path, wal_bytes=FRONT_BYTES, garbage_bytes_min=2000)
     for turn in range(80):
         group, count = chance.choice((1, 1, 1, 2)), chance.randint(1, 4)
         size = chance.choice((10, 300, 3000, 20_000))
@@ -48,7 +48,7 @@ def test_a_kill_at_any_moment_loses_nothing_that_was_told(tmp_path: Path, seed: 
         last[group] += count
         if chance.random() < 0.6:
             cut[1] = max(cut[1], last[1] - chance.randint(0, 3))
-            opened.journal.cut(1, cut[1])
+            opened.journal.compact(1, cut[1])
         if chance.random() < 0.2:
             found = logs_of(killed(path, turn))
             for each, log in found.items():
@@ -71,7 +71,7 @@ def test_what_is_deleted_before_it_moves_is_never_written_twice(tmp_path: Path) 
     opened = Opened(tmp_path / "journal")
     for turn in range(50):
         opened.write(GroupRecord(1, (1, 0, 0), turn + 1, entries(turn + 1, 1)))
-        opened.journal.cut(1, turn)
+        opened.journal.compact(1, turn)
     assert keys(killed(tmp_path / "journal", 1)) == [], "all of it is in the front"
     opened.journal.close()
     assert len(keys(tmp_path / "journal")) <= 3
@@ -85,8 +85,8 @@ class Disk:
         self.held = (journal / "front").read_bytes()
         self.syncs_left = failing
         self._waiting: list[tuple[int, bytes]] = []
-        self._write, self._sync = front_module._write, front_module._sync
-        monkeypatch.setattr(front_module, "_write", self.write)
+        self._write, self._sync = front_module._write_all, front_module._sync
+        monkeypatch.setattr(front_module, "_write_all", self.write)
         monkeypatch.setattr(front_module, "_sync", self.sync)
 
     def write(self, file: int, what: bytes, place: int) -> None:
@@ -101,12 +101,12 @@ class Disk:
         for place, what in waiting:
             self.held = self.held[:place].ljust(place, b"\x00") + what + self.held[place + len(what) :]
 
-    def after_power_cut(self, number: int) -> dict[int, Recovered]:
+    def after_power_cut(self, number: int) -> dict[int, RecoveredLog]:
         """The logs that a start finds if the power fails now."""
         left = killed(self.journal, number)
         (left / "front").write_bytes(self.held)
         with pytest.MonkeyPatch.context() as plain:
-            plain.setattr(front_module, "_write", self._write)
+            plain.setattr(front_module, "_write_all", self._write)
             plain.setattr(front_module, "_sync", self._sync)
             return logs_of(left)
 
@@ -116,10 +116,10 @@ def test_what_a_start_finds_outlives_a_power_cut_also_after_a_failed_sync(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, failing: int
 ) -> None:
     path = tmp_path / "journal"
-    opened = Opened(path, front_bytes=FRONT_BYTES)
+    opened = Opened(path, wal_bytes=FRONT_BYTES)
     disk = Disk(path, monkeypatch, failing)
     last = 1
-    while opened.write(GroupRecord(1, (1, 0, 0), last, entries(last, 1, PAGE_BYTES))) == Synced(last):
+    while opened.write(GroupRecord(1, (1, 0, 0), last, entries(last, 1, PAGE_BYTES))) == LogSynced(last):
         last += 1
     opened.journal.close()
     opened = Opened(path)
@@ -127,7 +127,7 @@ def test_what_a_start_finds_outlives_a_power_cut_also_after_a_failed_sync(
     told = len(opened.logs[1].entries)
     assert told >= last - 1
     for index in range(told + 1, told + 9):
-        assert opened.write(GroupRecord(1, None, index, entries(index, 1, PAGE_BYTES))) == Synced(index - told)
+        assert opened.write(GroupRecord(1, None, index, entries(index, 1, PAGE_BYTES))) == LogSynced(index - told)
         assert disk.after_power_cut(last + index)[1].entries == entries(1, index, PAGE_BYTES)
     opened.journal.close()
 
@@ -138,23 +138,23 @@ def test_a_disk_that_does_not_take_again_what_was_read_is_named(
     path = tmp_path / "journal"
     Opened(path).journal.close()
     Disk(path, monkeypatch, 1)
-    journal = Journal(path, print)
+    journal = LogStore(path, print)
     with pytest.raises(DiskError, match=r"front: .* Input/output error"):
         journal.recover()
     journal.close()
 
 
-def front(path: Path, known: bool = True) -> Front:
-    return Front(path, ID, FRONT_BYTES, known)
+def front(path: Path, known: bool = True) -> WriteAheadLog:
+    return WriteAheadLog(path, ID, FRONT_BYTES, known)
 
 
 def filled(path: Path) -> Path:
     """Three batches, one of them over two pages; the file's path."""
     opened = front(path, known=False)
     assert not list(opened.read(0))
-    assert opened.put(2, [b"two", b"four"])
-    assert opened.put(6, [b"6" * PAGE_BYTES])
-    assert opened.put(8, [b"eight"])
+    assert opened.append(2, [b"two", b"four"])
+    assert opened.append(6, [b"6" * PAGE_BYTES])
+    assert opened.append(8, [b"eight"])
     opened.close()
     return path / "front"
 
@@ -178,7 +178,7 @@ def test_a_torn_end_is_left_out_and_written_over(tmp_path: Path) -> None:
     change(file, 4 * PAGE_BYTES + 45, b"?")
     opened = front(tmp_path)
     assert [number for number, _ in opened.read(0)] == [2, 4, 6]
-    assert opened.put(8, [b"another"])
+    assert opened.append(8, [b"another"])
     opened.close()
     opened = front(tmp_path)
     assert list(opened.read(6)) == [(8, b"another")]
@@ -197,9 +197,9 @@ def test_damage_before_the_end_is_named(tmp_path: Path, place: int) -> None:
 def test_what_an_interrupt_made_come_twice_counts_once(tmp_path: Path) -> None:
     opened = front(tmp_path, known=False)
     assert not list(opened.read(0))
-    opened.put(2, [b"two"])
-    opened.put(2, [b"two", b"four"])
-    opened.put(6, [b"six"])
+    opened.append(2, [b"two"])
+    opened.append(2, [b"two", b"four"])
+    opened.append(6, [b"six"])
     opened.close()
     opened = front(tmp_path)
     assert list(opened.read(0)) == [(2, b"two"), (4, b"four"), (6, b"six")]
@@ -209,11 +209,11 @@ def test_what_an_interrupt_made_come_twice_counts_once(tmp_path: Path) -> None:
 def test_there_is_an_end_to_its_room(tmp_path: Path) -> None:
     opened = front(tmp_path, known=False)
     assert not list(opened.read(0))
-    assert not opened.put(2, [bytes(FRONT_BYTES)])
-    assert all(opened.put(number, [b"x"]) for number in range(2, 18, 2))
-    assert not opened.put(18, [b"x"])
-    opened.clear()
-    assert opened.put(18, [b"new"])
+    assert not opened.append(2, [bytes(FRONT_BYTES)])
+    assert all(opened.append(number, [b"x"]) for number in range(2, 18, 2))
+    assert not opened.append(18, [b"x"])
+    opened.reset()
+    assert opened.append(18, [b"new"])
     opened.close()
     opened = front(tmp_path)
     assert list(opened.read(16)) == [(18, b"new")], "older batches behind it count for nothing"
@@ -224,9 +224,9 @@ def test_it_grows_where_much_is_moved_and_outlives_a_growth_that_was_cut_short(t
     file = filled(tmp_path)
     opened = front(tmp_path)
     assert len(list(opened.read(0))) == 4
-    opened.clear()
+    opened.reset()
     opened.grow()
-    assert opened.put(10, [bytes(FRONT_BYTES)])
+    assert opened.append(10, [bytes(FRONT_BYTES)])
     opened.close()
     os.truncate(file, file.stat().st_size + 5 * PAGE_BYTES)
     opened = front(tmp_path)
@@ -238,11 +238,11 @@ def test_on_a_full_disk_it_stays_as_large_as_it_is(tmp_path: Path) -> None:
     file = filled(tmp_path)
     opened = front(tmp_path)
     assert len(list(opened.read(0))) == 4
-    opened.clear()
-    with no_room(file.stat().st_size):
+    opened.reset()
+    with disk_full(file.stat().st_size):
         opened.grow()
-        assert not opened.put(10, [bytes(FRONT_BYTES)])
-        assert opened.put(10, [b"ten"])
+        assert not opened.append(10, [bytes(FRONT_BYTES)])
+        assert opened.append(10, [b"ten"])
     opened.close()
     opened = front(tmp_path)
     assert list(opened.read(8)) == [(10, b"ten")]
@@ -262,4 +262,4 @@ def test_another_file_in_its_place_is_named(tmp_path: Path, spoil: Callable[[Pat
     Opened(tmp_path / "journal").journal.close()
     spoil(tmp_path / "journal" / "front")
     with pytest.raises(DiskError, match=said):
-        Journal(tmp_path / "journal", print)
+        LogStore(tmp_path / "journal", print)

@@ -12,13 +12,13 @@ import pytest
 from node import feed
 from node import journal as journal_module
 from node import state as state_module
-from node.dump import NO_ROOM_STATUS, Dump
+from node.dump import DISK_FULL_STATUS, SnapshotExport
 from node.errors import DiskError
-from node.ports import Dumped, Failed, Flushed, GroupRecord, Restored, Synced
-from node.state import State
-from node.writer import Answer, Committer, Order, encode_chunk
-from tests.node.applied import ALL, expected, no_small_copy, rows, wait_for, write
-from tests.node.full import limit_files, no_room
+from node.ports import DiskFailed, GroupRecord, LogSynced, SnapshotExported, SnapshotRestored, StateFlushed
+from node.state import StateStore
+from node.writer import StateCommitter, WriterCommand, WriterResponse, encode_chunk
+from tests.node.applied import FULL_SPAN, apply_entry, expected_rows, no_inline_export, scan_all, wait_for
+from tests.node.full import disk_full, limit_file_size
 from tests.node.test_journal import Opened, entries, keys
 from tests.node.test_writer import held, order
 
@@ -55,24 +55,24 @@ def size_of(path: Path) -> int:
 
 @pytest.mark.parametrize("size", [LARGE, 2000])
 def test_a_journal_waits_for_room_and_loses_nothing(place: Path, size: int) -> None:
-    opened = Opened(place, front_bytes=0)
-    assert opened.write(GroupRecord(1, (1, 0, 0), 1, entries(1, 1))) == Synced(1)
+    opened = Opened(place, wal_bytes=0)
+    assert opened.write(GroupRecord(1, (1, 0, 0), 1, entries(1, 1))) == LogSynced(1)
     told: list[str] = []
 
     def look() -> None:
-        told.append(opened.journal.space.short())
+        told.append(opened.journal.space.write_stall_reason())
         assert opened.told.empty(), "nothing is told while nothing is durable"
 
     def lift() -> None:
         opened.submit(GroupRecord(1, None, 3, entries(3, 1)))  # more comes meanwhile
-        limit_files(0, -1)
+        limit_file_size(0, -1)
 
     opened.journal._closing = Wait(look, look, lift)  # type: ignore[assignment]
-    with no_room(size_of(place)):
+    with disk_full(size_of(place)):
         opened.submit(GroupRecord(1, None, 2, entries(2, 1, size)))
-        assert opened.told.get() == Synced(2)
-    assert opened.told.get() == Synced(3)
-    assert opened.journal.space.short() == ""
+        assert opened.told.get() == LogSynced(2)
+    assert opened.told.get() == LogSynced(3)
+    assert opened.journal.space.write_stall_reason() == ""
     assert len(told) == 2
     assert all(str(place) in text and "full" in text and "make room" in text for text in told)
     opened.journal.close()
@@ -84,95 +84,97 @@ def test_a_journal_waits_for_room_and_loses_nothing(place: Path, size: int) -> N
 
 
 def test_a_move_that_is_tried_again_deletes_what_it_was_to(place: Path) -> None:
-    opened = Opened(place, front_bytes=0)
+    opened = Opened(place, wal_bytes=0)
     opened.write(GroupRecord(1, (1, 0, 0), 1, entries(1, 1)))
-    opened.journal.cut(1, 1)
-    opened.journal._closing = Wait(lambda: limit_files(0, -1))  # type: ignore[assignment]
-    with no_room(size_of(place)):
+    opened.journal.compact(1, 1)
+    opened.journal._closing = Wait(lambda: limit_file_size(0, -1))  # type: ignore[assignment]
+    with disk_full(size_of(place)):
         opened.submit(GroupRecord(1, None, 2, entries(2, 1, LARGE)))
-        assert opened.told.get() == Synced(2)
+        assert opened.told.get() == LogSynced(2)
     opened.journal.close()
     assert keys(place) == [4]
 
 
 def test_a_journal_without_room_can_be_closed(place: Path) -> None:
-    opened = Opened(place, front_bytes=0)
+    opened = Opened(place, wal_bytes=0)
     opened.write(GroupRecord(1, (1, 0, 0), 1, entries(1, 1)))
-    with no_room(size_of(place)):
+    with disk_full(size_of(place)):
         opened.submit(GroupRecord(1, None, 2, entries(2, 1, LARGE)))
         opened.journal.close()
     assert opened.told.empty()
     assert keys(place) == [2]
     again = Opened(place)
-    assert again.write(GroupRecord(1, None, 2, entries(2, 1, LARGE))) == Synced(1)
+    assert again.write(GroupRecord(1, None, 2, entries(2, 1, LARGE))) == LogSynced(1)
     again.journal.close()
 
 
 def test_a_sync_that_failed_while_the_disk_was_full_is_final(place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    opened = Opened(place, front_bytes=0)
+    opened = Opened(place, wal_bytes=0)
     opened.write(GroupRecord(1, (1, 0, 0), 1, entries(1, 1)))
 
     def lost(descriptor: int) -> None:
         raise OSError(errno.EIO, "lost")
 
     monkeypatch.setattr(os, "fdatasync", lost)
-    with no_room(size_of(place)):
+    with disk_full(size_of(place)):
         opened.submit(GroupRecord(1, None, 2, entries(2, 1, LARGE)))
         told = opened.told.get()
-    assert isinstance(told, Failed)
-    assert "the node stops" in told.what
+    assert isinstance(told, DiskFailed)
+    assert "the node stops" in told.reason
     opened.journal.close()
 
 
 def test_the_pause_between_two_tries_is_short_and_bounded() -> None:
-    assert 0.1 <= journal_module.SPACE_RETRY_SECONDS <= 10
+    assert 0.1 <= journal_module.DISK_FULL_RETRY_SECONDS <= 10
 
 
 # -- the writer --------------------------------------------------------------------------------------------------
 
 
 @pytest.fixture
-def committer(tmp_path: Path) -> Iterator[Committer]:
+def committer(tmp_path: Path) -> Iterator[StateCommitter]:
     (tmp_path / "state").mkdir()
-    opened = Committer(tmp_path / "state")
+    opened = StateCommitter(tmp_path / "state")
     yield opened
     opened.close()
 
 
 def full(answers: list[tuple[Any, ...]]) -> bool:
-    return [each[0] for each in answers] == [Answer.FULL]
+    return [each[0] for each in answers] == [WriterResponse.DISK_FULL]
 
 
-def test_what_found_no_room_is_committed_later_in_order(committer: Committer, tmp_path: Path) -> None:
+def test_what_found_no_room_is_committed_later_in_order(committer: StateCommitter, tmp_path: Path) -> None:
     limit = size_of(tmp_path / "state")
-    committer.take(order(1, {b"at": bytes(LARGE)}, {1: (1, b"m")}))
-    with no_room(limit):
-        answers = committer.take((Order.COMMIT, 2))
+    committer.handle(order(1, {b"at": bytes(LARGE)}, {1: (1, b"m")}))
+    with disk_full(limit):
+        answers = committer.handle((WriterCommand.COMMIT, 2))
         assert full(answers)
         assert "full" in answers[0][1]
-        assert committer.waiting
-        assert committer.take(order(3, {b"bt": b"y"}, {1: (2, None)})) == []
-        assert committer.take((Order.COMMIT, 4)) == []
-        assert full(committer.take((Order.AGAIN,)))
+        assert committer.has_uncommitted
+        assert committer.handle(order(3, {b"bt": b"y"}, {1: (2, None)})) == []
+        assert committer.handle((WriterCommand.COMMIT, 4)) == []
+        assert full(committer.handle((WriterCommand.RETRY,)))
         assert held(committer) == {}
-    assert committer.take((Order.AGAIN,)) == [(Answer.COMMITTED, 2), (Answer.COMMITTED, 4)]
+    assert committer.handle((WriterCommand.RETRY,)) == [(WriterResponse.COMMITTED, 2), (WriterResponse.COMMITTED, 4)]
     assert held(committer) == {b"at": b"\1" + bytes(LARGE), b"bt": b"\1y"}
-    assert committer._layout.read_marks() == {1: (2, b"m")}
-    assert committer.take((Order.AGAIN,)) == []
+    assert committer._trees.read_replica_states() == {1: (2, b"m")}
+    assert committer.handle((WriterCommand.RETRY,)) == []
 
 
-def test_a_restore_that_found_no_room_is_done_once_there_is(committer: Committer, tmp_path: Path) -> None:
-    committer.take(order(1, {b"bt": b"old"}, {1: (1, b"m")}))
-    committer.take((Order.COMMIT, 2))
-    with no_room(size_of(tmp_path / "state")):
-        committer.take((Order.RESTORE, 3, 1, 9, b"new", b"b", b"e", (), 1))
-        assert full(committer.take((Order.CHUNK, encode_chunk(b"\1", (b"ct",), (bytes(LARGE),)))))
-        assert committer.take((Order.FORGET, 4, 2, b"tombstone", None)) == []
+def test_a_restore_that_found_no_room_is_done_once_there_is(committer: StateCommitter, tmp_path: Path) -> None:
+    committer.handle(order(1, {b"bt": b"old"}, {1: (1, b"m")}))
+    committer.handle((WriterCommand.COMMIT, 2))
+    with disk_full(size_of(tmp_path / "state")):
+        committer.handle((WriterCommand.RESTORE, 3, 1, 9, b"new", b"b", b"e", (), 1))
+        assert full(committer.handle((WriterCommand.CHUNK, encode_chunk(b"\1", (b"ct",), (bytes(LARGE),)))))
+        assert committer.handle((WriterCommand.DESTROY, 4, 2, b"tombstone", None)) == []
         assert held(committer) == {b"bt": b"\1old"}
-    assert committer.take((Order.AGAIN,)) == [(Answer.COMMITTED, 3), (Answer.COMMITTED, 4)]
+    assert committer.handle((WriterCommand.RETRY,)) == [(WriterResponse.COMMITTED, 3), (WriterResponse.COMMITTED, 4)]
     assert held(committer) == {b"ct": b"\1" + bytes(LARGE)}
-    assert committer._layout.read_marks() == {1: (9, b"new"), 2: (0, b"tombstone")}
-    assert committer.take((Order.RESTORE, 5, 1, 10, b"newer", b"b", b"e", (), 0)) == [(Answer.COMMITTED, 5)]
+    assert committer._trees.read_replica_states() == {1: (9, b"new"), 2: (0, b"tombstone")}
+    assert committer.handle((WriterCommand.RESTORE, 5, 1, 10, b"newer", b"b", b"e", (), 0)) == [
+        (WriterResponse.COMMITTED, 5)
+    ]
     assert held(committer) == {}
 
 
@@ -189,144 +191,148 @@ class Watch:
 
 
 @pytest.fixture
-def state(place: Path) -> Iterator[State]:
-    opened = State(place, print)
+def state(place: Path) -> Iterator[StateStore]:
+    opened = StateStore(place, print)
     yield opened
     opened.close(flush=False)
 
 
-def fill(state: State, index: int) -> None:
+def fill(state: StateStore, index: int) -> None:
     state.put(b"large", b"%d" % index, bytes(LARGE))
-    state.seal(1, index, b"m%d" % index)
+    state.commit_batch(1, index, b"m%d" % index)
 
 
-def pump_until_refused(state: State) -> None:
-    while not state.space.refused:
+def pump_until_refused(state: StateStore) -> None:
+    while not state.space.write_error:
         writable = [state.write_fileno()] if state.wants_write() else []
         select.select(state.filenos(), writable, [])
         assert state.pump() == []
 
 
-def test_a_full_disk_keeps_the_overlay_and_goes_on_by_itself(state: State, place: Path) -> None:
+def test_a_full_disk_keeps_the_overlay_and_goes_on_by_itself(state: StateStore, place: Path) -> None:
     clock = Watch()
     state.space._clock = clock
-    write(state, 1)
+    apply_entry(state, 1)
     state.wait_flushed()
-    with no_room(size_of(place), state._feed.process):
+    with disk_full(size_of(place), state._writer.pid):
         fill(state, 2)
         state.flush()
         pump_until_refused(state)
-        assert "make room" in state.space.short()
+        assert "make room" in state.space.write_stall_reason()
         fill(state, 3)
         state.flush()
         reminded: list[int] = []
-        remind = state._feed.remind
-        state._feed.remind = lambda: reminded.append(1)  # type: ignore[method-assign]
+        remind = state._writer.request_retry
+        state._writer.request_retry = lambda: reminded.append(1)  # type: ignore[method-assign]
         for _ in range(20):
             assert state.pump() == []
         assert not reminded, "the time to try again has not come"
-        state._feed.remind = remind  # type: ignore[method-assign]
+        state._writer.request_retry = remind  # type: ignore[method-assign]
         assert [tail for tail, _ in state.rows(b"large")] == [b"2", b"3"]
-    clock.time += state_module.SPACE_RETRY_SECONDS
-    assert wait_for(state, Flushed, 2) == [Flushed(((1, 2),)), Flushed(((1, 3),))]
-    assert state.space.short() == ""
+    clock.time += state_module.DISK_FULL_RETRY_SECONDS
+    assert wait_for(state, StateFlushed, 2) == [StateFlushed(((1, 2),)), StateFlushed(((1, 3),))]
+    assert state.space.write_stall_reason() == ""
     assert [tail for tail, _ in state.rows(b"large")] == [b"2", b"3"]
 
 
 def test_a_state_without_room_is_closed_and_keeps_what_was_durable(place: Path) -> None:
-    state = State(place, print)
-    write(state, 1, b"m")
+    state = StateStore(place, print)
+    apply_entry(state, 1, b"m")
     state.wait_flushed()
-    with no_room(size_of(place), state._feed.process):
+    with disk_full(size_of(place), state._writer.pid):
         fill(state, 2)
         with pytest.raises(DiskError, match="full"):
             state.wait_flushed()
         state.close(flush=True)
-    again = State(place, print)
-    assert again.marks() == {1: (1, b"m")}
-    assert rows(again) == expected(1)
+    again = StateStore(place, print)
+    assert again.replica_states() == {1: (1, b"m")}
+    assert scan_all(again) == expected_rows(1)
     again.close()
 
 
-def test_a_writer_that_dies_without_room_is_fed_again(state: State, place: Path) -> None:
-    with no_room(size_of(place), state._feed.process):
+def test_a_writer_that_dies_without_room_is_fed_again(state: StateStore, place: Path) -> None:
+    with disk_full(size_of(place), state._writer.pid):
         fill(state, 1)
         state.flush()
         pump_until_refused(state)
-        os.kill(state._feed.process, 9)
-        assert wait_for(state, Flushed) == [Flushed(((1, 1),))]
-    assert state.space.short() == ""
+        os.kill(state._writer.pid, 9)
+        assert wait_for(state, StateFlushed) == [StateFlushed(((1, 1),))]
+    assert state.space.write_stall_reason() == ""
 
 
-def test_writers_that_die_now_and_then_while_there_is_no_room_do_not_stop_the_node(state: State, place: Path) -> None:
+def test_writers_that_die_now_and_then_while_there_is_no_room_do_not_stop_the_node(
+    state: StateStore, place: Path
+) -> None:
     """No commit is made for as long as that, and each has taken all that was sent."""
-    write(state, 1)
+    apply_entry(state, 1)
     state.wait_flushed()
-    with no_room(size_of(place), state._feed.process), no_room(size_of(place)):
+    with disk_full(size_of(place), state._writer.pid), disk_full(size_of(place)):
         fill(state, 2)
         state.flush()
-        for _ in range(feed.DEATHS_MAX + 1):
+        for _ in range(feed.RESTARTS_MAX + 1):
             pump_until_refused(state)
-            os.kill(state._feed.process, 9)
-            state.space.refused = ""
+            os.kill(state._writer.pid, 9)
+            state.space.write_error = ""
         pump_until_refused(state)
-    os.kill(state._feed.process, 9)
-    assert wait_for(state, Flushed) == [Flushed(((1, 2),))]
+    os.kill(state._writer.pid, 9)
+    assert wait_for(state, StateFlushed) == [StateFlushed(((1, 2),))]
 
 
 # -- dumps -------------------------------------------------------------------------------------------------------
 
 
 def test_a_dump_without_room_is_told_as_nothing_and_the_next_one_runs(
-    state: State, monkeypatch: pytest.MonkeyPatch
+    state: StateStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fill(state, 1)
     state.wait_flushed()
-    start = Dump.start
-    monkeypatch.setattr(state_module, "copy_small", no_small_copy)
+    start = SnapshotExport.start
+    monkeypatch.setattr(state_module, "export_inline", no_inline_export)
 
-    def start_small(dump: Dump) -> None:
-        with no_room(LARGE // 2):  # inherited by the child
+    def start_small(dump: SnapshotExport) -> None:
+        with disk_full(LARGE // 2):  # inherited by the child
             start(dump)
 
-    monkeypatch.setattr(Dump, "start", start_small)
-    state.dump(1, 1, *ALL)
-    monkeypatch.setattr(Dump, "start", start)
-    state.dump(2, 1, *ALL)
-    failed, done = (each for each in wait_for(state, Dumped, 2) if isinstance(each, Dumped))
-    assert (failed.ticket, failed.mark, len(failed.chunks)) == (1, b"", 0)
-    assert (done.ticket, done.mark, len(done.chunks)) == (2, b"m1", 1)
-    state.restore(1, 5, b"new", *ALL, done.chunks)
-    assert state.wait_flushed() == [Restored(1)]
+    monkeypatch.setattr(SnapshotExport, "start", start_small)
+    state.export_snapshot(1, 1, *FULL_SPAN)
+    monkeypatch.setattr(SnapshotExport, "start", start)
+    state.export_snapshot(2, 1, *FULL_SPAN)
+    failed, done = (each for each in wait_for(state, SnapshotExported, 2) if isinstance(each, SnapshotExported))
+    assert (failed.export_id, failed.replica_state, len(failed.chunks)) == (1, b"", 0)
+    assert (done.export_id, done.replica_state, len(done.chunks)) == (2, b"m1", 1)
+    state.restore(1, 5, b"new", *FULL_SPAN, done.chunks)
+    assert state.wait_flushed() == [SnapshotRestored(1)]
 
 
 def test_a_dump_that_cannot_be_started_is_told_as_nothing(place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     told: list[Any] = []
-    state = State(place, told.append)
+    state = StateStore(place, told.append)
 
-    def start(dump: Dump) -> None:
+    def start(dump: SnapshotExport) -> None:
         raise OSError(errno.ENOSPC, "no room")
 
-    monkeypatch.setattr(state_module, "copy_small", no_small_copy)
-    monkeypatch.setattr(Dump, "start", start)
-    state.dump(7, 1, *ALL)
-    assert told == [Dumped(7, 0, b"", ())]
+    monkeypatch.setattr(state_module, "export_inline", no_inline_export)
+    monkeypatch.setattr(SnapshotExport, "start", start)
+    state.export_snapshot(7, 1, *FULL_SPAN)
+    assert told == [SnapshotExported(7, 0, b"", ())]
     assert state.pump() == []
     state.close()
 
 
-def test_a_dump_that_fails_for_another_reason_stops_the_node(state: State, monkeypatch: pytest.MonkeyPatch) -> None:
-    write(state, 1)
+def test_a_dump_that_fails_for_another_reason_stops_the_node(
+    state: StateStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    apply_entry(state, 1)
     state.wait_flushed()
-    start = Dump.start
-    monkeypatch.setattr(state_module, "copy_small", no_small_copy)
+    start = SnapshotExport.start
+    monkeypatch.setattr(state_module, "export_inline", no_inline_export)
 
-    def start_elsewhere(dump: Dump) -> None:
+    def start_elsewhere(dump: SnapshotExport) -> None:
         dump._arguments[0] = "/nowhere"
         start(dump)
 
-    monkeypatch.setattr(Dump, "start", start_elsewhere)
-    state.dump(1, 1, *ALL)
-    (failed,) = wait_for(state, Failed)
-    assert "status 1" in failed.what
-    assert NO_ROOM_STATUS != 1
+    monkeypatch.setattr(SnapshotExport, "start", start_elsewhere)
+    state.export_snapshot(1, 1, *FULL_SPAN)
+    (failed,) = wait_for(state, DiskFailed)
+    assert "status 1" in failed.reason
+    assert DISK_FULL_STATUS != 1

@@ -6,27 +6,34 @@ import pytest
 
 from node import link as link_module
 from node.config import DIAL_SLOW_SECONDS
-from node.heartbeat import BEAT_SECONDS, CLOSE_AFTER, PROBE_AFTER, RECEIVING, SUSPECT_AFTER, FailureDetector
+from node.heartbeat import (
+    CLOSE_AFTER,
+    HEARTBEAT_INTERVAL_SECONDS,
+    PROBE_AFTER,
+    RECEIVING,
+    SUSPECT_AFTER,
+    FailureDetector,
+)
 from node.outbox import Outbox
-from node.ports import Effects, Kind, LinkDown, Receiving
+from node.ports import Disconnected, Effects, FrameKind, PartialFrame
 from node.sockets import is_unacknowledged
-from ranges.router import TRY_SECONDS
-from tests.node.wired import Wired
+from ranges.router import RPC_TIMEOUT_SECONDS
+from tests.node.wired import LoopbackNetwork
 
 LINK = 7
 ROW = (1, 2, 3, b"body")
 
 
 def beats(detector: FailureDetector, count: int) -> list[tuple[int, int]]:
-    return [heartbeat for _ in range(count) for heartbeat in detector.beat(detector.wake_at)]
+    return [heartbeat for _ in range(count) for heartbeat in detector.tick(detector.wake_at)]
 
 
 def test_a_silent_connection_is_probed_and_suspected_before_a_request_times_out() -> None:
     detector = FailureDetector()
-    detector.expect(LINK, 0.0)
+    detector.watch(LINK, 0.0)
     assert beats(detector, SUSPECT_AFTER - 1) == [(LINK, missed) for missed in range(PROBE_AFTER, SUSPECT_AFTER)]
     assert not detector.suspects
-    assert detector.wake_at < TRY_SECONDS
+    assert detector.wake_at < RPC_TIMEOUT_SECONDS
     beats(detector, 1)
     assert detector.suspects == {LINK}
     detector.clear(LINK)
@@ -36,64 +43,64 @@ def test_a_silent_connection_is_probed_and_suspected_before_a_request_times_out(
 
 def test_a_pause_of_this_process_counts_as_one_beat() -> None:
     detector = FailureDetector()
-    detector.expect(LINK, 0.0)
-    assert detector.beat(3600.0) == []
+    detector.watch(LINK, 0.0)
+    assert detector.tick(3600.0) == []
     assert not detector.suspects
 
 
 def test_a_large_frame_counts_as_life_on_both_sides() -> None:
     detector = FailureDetector()
     for beat in range(CLOSE_AFTER + 1):
-        detector.expect(LINK, beat * BEAT_SECONDS)
-        detector.receiving(LINK, beat * BEAT_SECONDS)
+        detector.watch(LINK, beat * HEARTBEAT_INTERVAL_SECONDS)
+        detector.on_partial_frame(LINK, beat * HEARTBEAT_INTERVAL_SECONDS)
         assert beats(detector, 1) == [(LINK, RECEIVING)]
     assert not detector.suspects
 
 
-@pytest.mark.parametrize(("interval", "suspects"), [(BEAT_SECONDS, {LINK}), (0.0, set())])
+@pytest.mark.parametrize(("interval", "suspects"), [(HEARTBEAT_INTERVAL_SECONDS, {LINK}), (0.0, set())])
 def test_probes_that_keep_coming_show_a_one_way_link_unless_they_piled_up(interval: float, suspects: set[int]) -> None:
     detector = FailureDetector()
     for missed in range(PROBE_AFTER, 3 * SUSPECT_AFTER):
         detector.clear(LINK)
-        detector.probed(LINK, missed, missed * interval)
+        detector.on_probe(LINK, missed, missed * interval)
     beats(detector, 1)
     assert detector.suspects == suspects
-    detector.beat((3 * SUSPECT_AFTER + 2) * BEAT_SECONDS)
+    detector.tick((3 * SUSPECT_AFTER + 2) * HEARTBEAT_INTERVAL_SECONDS)
     assert not detector.suspects
 
 
 def requests_by_link(box: Outbox, now: float) -> list[int]:
     effects = Effects()
-    box.empty_into(effects, now)
-    return [link for link, kind, _ in effects.sends if kind == Kind.REQUESTS]
+    box.drain_into(effects, now)
+    return [link for link, kind, _ in effects.sends if kind == FrameKind.REQUESTS]
 
 
 def test_requests_avoid_a_suspect_link_unless_they_must_keep_their_order() -> None:
     box = Outbox({2: "two:1", 3: "three:1"}.get)
-    box.up(2, 20)
-    box.up(3, 30)
-    box.request(2, ROW, 0.0)
+    box.on_connected(2, 20)
+    box.on_connected(3, 30)
+    box.send_request(2, ROW, 0.0)
     assert requests_by_link(box, 0.0) == [20]
     for _ in range(SUSPECT_AFTER):
         box.tick(box.detector.wake_at)
-    box.request(2, ROW, 1.0)
+    box.send_request(2, ROW, 1.0)
     assert requests_by_link(box, 1.0) == [30]
-    box.request(2, ROW, 1.0, direct=True)
+    box.send_request(2, ROW, 1.0, direct=True)
     assert requests_by_link(box, 1.0) == [20]
-    assert (box.reaches(2, 1.0), box.reaches(3, 1.0)) == (False, True)
+    assert (box.is_reachable(2, 1.0), box.is_reachable(3, 1.0)) == (False, True)
 
 
 def test_requests_do_not_wait_for_a_dial_that_hangs() -> None:
     box = Outbox({2: "two:1", 3: "three:1"}.get)
-    box.up(3, 30)
-    box.request(2, ROW, 0.0)
+    box.on_connected(3, 30)
+    box.send_request(2, ROW, 0.0)
     assert requests_by_link(box, 0.0) == [] and box.detector.wake_at == DIAL_SLOW_SECONDS
     box.tick(DIAL_SLOW_SECONDS)
     assert requests_by_link(box, DIAL_SLOW_SECONDS) == [30]
-    assert (box.unreachable(1.0, 1.5), box.unreachable(2.0, 1.5)) == ((), (2,))
-    box.up(2, 20)
+    assert (box.unreachable_nodes(1.0, 1.5), box.unreachable_nodes(2.0, 1.5)) == ((), (2,))
+    box.on_connected(2, 20)
     assert requests_by_link(box, 2.0) == [], "the request must not be sent a second time"
-    assert box.unreachable(9.0, 1.5) == ()
+    assert box.unreachable_nodes(9.0, 1.5) == ()
 
 
 @pytest.mark.parametrize(
@@ -106,20 +113,20 @@ def test_requests_do_not_wait_for_a_dial_that_hangs() -> None:
     ],
 )
 def test_the_transport_closes_a_silent_connection(
-    wired: Wired, monkeypatch: pytest.MonkeyPatch, missed: int, unacknowledged: bool, closed: bool
+    wired: LoopbackNetwork, monkeypatch: pytest.MonkeyPatch, missed: int, unacknowledged: bool, closed: bool
 ) -> None:
     monkeypatch.setattr(link_module, "is_unacknowledged", lambda _: unacknowledged)
     _, client, _, here = wired.pair()
-    client.links.send(here, Kind.HEARTBEAT, missed)
-    wired.settle()
-    assert bool(client.of(LinkDown)) == closed
-    assert ("heartbeats" in client.links.trouble) == closed
+    client.transport.send(here, FrameKind.HEARTBEAT, missed)
+    wired.run_until_idle()
+    assert bool(client.events_of(Disconnected)) == closed
+    assert ("heartbeats" in client.transport.last_error) == closed
 
 
-def test_a_peer_that_does_not_read_still_acknowledges(wired: Wired) -> None:
+def test_a_peer_that_does_not_read_still_acknowledges(wired: LoopbackNetwork) -> None:
     node, client, there, here = wired.pair()
-    client.links.send(here, Kind.REQUESTS, tuple((copy, 2, 3, bytes(1 << 20)) for copy in range(20)))
-    client.links.flush(wired.now)
-    assert not is_unacknowledged(client.links._links[here].socket)
-    assert client.links.send(here, Kind.HEARTBEAT, SUSPECT_AFTER)
-    assert node.links.poll(wired.now, 60.0) == [Receiving(there)]
+    client.transport.send(here, FrameKind.REQUESTS, tuple((copy, 2, 3, bytes(1 << 20)) for copy in range(20)))
+    client.transport.flush(wired.now)
+    assert not is_unacknowledged(client.transport._connections[here].socket)
+    assert client.transport.send(here, FrameKind.HEARTBEAT, SUSPECT_AFTER)
+    assert node.transport.poll(wired.now, 60.0) == [PartialFrame(there)]

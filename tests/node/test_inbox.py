@@ -2,37 +2,43 @@ import pytest
 
 from node.codec import encode
 from node.errors import Malformed
-from node.inbox import read_raft, read_replies, read_requests, read_support
+from node.inbox import decode_raft_messages, decode_replies, decode_requests, decode_support_messages
 from node.messages import Busy, Done
 from node.raft.messages import Heartbeat
-from node.support import AskSleepers
-from node.wire import pack_row
+from node.support import GetQuiesced
+from node.wire import encode_raft_row
 
 BODY = encode(Done())
 
 
 def test_requests_arrive_with_their_time_and_link():
-    (request,) = read_requests(7, ((3, 1, 2, BODY),), 5.0)
-    assert (request.link, request.copy, request.group, request.span, request.message) == (7, 3, 1, 2, Done())
-    assert (request.since, request.tick) == (5.0, 0)
+    (request,) = decode_requests(7, ((3, 1, 2, BODY),), 5.0)
+    assert (request.conn_id, request.request_id, request.group_id, request.range_version, request.message) == (
+        7,
+        3,
+        1,
+        2,
+        Done(),
+    )
+    assert (request.arrived_at, request.ts) == (5.0, 0)
 
 
 def test_replies_raft_and_support_arrive_decoded():
-    beat, question = Heartbeat(3, 4, 5), AskSleepers(9)
-    assert read_replies(((1, encode(Busy())),)) == [(1, Busy())]
-    assert read_raft((pack_row(2, 1, 3, beat),)) == [(2, 1, 3, beat)]
-    assert read_support((encode(question),)) == [question]
+    beat, question = Heartbeat(3, 4, 5), GetQuiesced(9)
+    assert decode_replies(((1, encode(Busy())),)) == [(1, Busy())]
+    assert decode_raft_messages((encode_raft_row(2, 1, 3, beat),)) == [(2, 1, 3, beat)]
+    assert decode_support_messages((encode(question),)) == [question]
 
 
 @pytest.mark.parametrize(
     ("read", "payload"),
     [
-        (lambda rows: read_requests(1, rows, 0.0), ((1, 2, 3, b"\xff"),)),
-        (read_replies, ((1, b"\xff"),)),
-        (read_raft, ((99, 2, 1, 3, 0, 0, 0, 0, ()),)),
-        (read_raft, ((5, 2, 1, 3, 0, 0, 0, 0, ()),)),
-        (read_support, (BODY,)),
-        (read_support, (b"\xff",)),
+        (lambda rows: decode_requests(1, rows, 0.0), ((1, 2, 3, b"\xff"),)),
+        (decode_replies, ((1, b"\xff"),)),
+        (decode_raft_messages, ((99, 2, 1, 3, 0, 0, 0, 0, ()),)),
+        (decode_raft_messages, ((5, 2, 1, 3, 0, 0, 0, 0, ()),)),
+        (decode_support_messages, (BODY,)),
+        (decode_support_messages, (b"\xff",)),
     ],
 )
 def test_any_other_form_is_malformed_and_nothing_else(read, payload):

@@ -14,9 +14,9 @@ import pytest
 from node import journal as journal_module
 from node import journal_index
 from node.errors import DiskError
-from node.journal import Journal
+from node.journal import LogStore
 from node.journal_rows import record_key
-from node.ports import Failed, GroupRecord, Record, Recovered, Synced
+from node.ports import DiskFailed, GroupRecord, LogRecord, LogSynced, RecoveredLog
 from node.raft.messages import Entry
 from node.whole import ID_KEY
 from tests.node.refuse_sync import run, supported
@@ -29,19 +29,19 @@ class Opened:
 
     def __init__(self, path: Path, map_bytes: int = 1 << 30, **named: int) -> None:
         self.told: SimpleQueue[object] = SimpleQueue()
-        self.journal = Journal(path, self.told.put, map_bytes, **named)
+        self.journal = LogStore(path, self.told.put, map_bytes, **named)
         self.logs = self.journal.recover()
         self.sequence = 0
 
     def submit(self, *groups: GroupRecord) -> None:
         self.sequence += 1
-        self.journal.submit(Record(self.sequence, list(groups)))
+        self.journal.submit(LogRecord(self.sequence, list(groups)))
 
     def write(self, *groups: GroupRecord) -> object:
         """Submit, and wait for what it tells of it."""
         self.submit(*groups)
         told = self.told.get()
-        while isinstance(told, Synced) and told.sequence < self.sequence:
+        while isinstance(told, LogSynced) and told.sequence < self.sequence:
             told = self.told.get()
         return told
 
@@ -72,19 +72,19 @@ def change(path: Path, number: int, value: bytes | None) -> bytes:
 def test_what_is_synced_comes_back(place: Path) -> None:
     opened = Opened(place)
     assert opened.logs == {}
-    assert opened.write(GroupRecord(1, (1, 2, 0), 1, entries(1, 3)), GroupRecord(7, (4, 0, 0))) == Synced(1)
-    assert opened.write(GroupRecord(1, None, 3, [Entry(2, 1, b"other")])) == Synced(2)
+    assert opened.write(GroupRecord(1, (1, 2, 0), 1, entries(1, 3)), GroupRecord(7, (4, 0, 0))) == LogSynced(1)
+    assert opened.write(GroupRecord(1, None, 3, [Entry(2, 1, b"other")])) == LogSynced(2)
     opened.journal.close()
     again = Opened(place)
     again.journal.close()
-    log = Recovered((1, 2, 0), (0, 0), [*entries(1, 2), Entry(2, 1, b"other")])
-    assert again.logs == {1: log, 7: Recovered((4, 0, 0))}
+    log = RecoveredLog((1, 2, 0), (0, 0), [*entries(1, 2), Entry(2, 1, b"other")])
+    assert again.logs == {1: log, 7: RecoveredLog((4, 0, 0))}
 
 
 def test_a_host_counts_its_records_anew_after_each_start(place: Path) -> None:
     for start in range(3):
         opened = Opened(place)
-        assert opened.write(GroupRecord(1, (start + 1, 0, 0), start + 1, entries(start + 1, 1))) == Synced(1)
+        assert opened.write(GroupRecord(1, (start + 1, 0, 0), start + 1, entries(start + 1, 1))) == LogSynced(1)
         opened.journal.close()
     assert keys(place) == [2, 4, 6]
 
@@ -94,7 +94,7 @@ def test_records_submitted_at_once_are_synced_in_order(place: Path) -> None:
     for index in range(1, 50):
         opened.submit(GroupRecord(1, None, index, entries(index, 1)))
     told = opened.write(GroupRecord(1, (1, 0, 0)))
-    assert told == Synced(50)
+    assert told == LogSynced(50)
     opened.journal.close()
     again = Opened(place)
     again.journal.close()
@@ -105,23 +105,23 @@ def test_closing_writes_what_was_submitted(place: Path) -> None:
     opened = Opened(place)
     opened.submit(GroupRecord(1, (5, 0, 0)))
     opened.journal.close()
-    assert opened.told.get() == Synced(1)
+    assert opened.told.get() == LogSynced(1)
     assert keys(place) == [2]
 
 
 def test_sequences_rise_by_one(place: Path) -> None:
     opened = Opened(place)
-    opened.journal.submit(Record(5))
+    opened.journal.submit(LogRecord(5))
     with pytest.raises(AssertionError, match="rise by one"):
-        opened.journal.submit(Record(7))
+        opened.journal.submit(LogRecord(7))
     opened.journal.close()
 
 
 def test_cut_records_are_deleted_while_appending_and_the_file_does_not_grow(place: Path) -> None:
-    opened = Opened(place, front_bytes=0)
+    opened = Opened(place, wal_bytes=0)
     for turn in range(60):
         assert opened.write(GroupRecord(1, (1, 0, 4 * turn), 4 * turn + 1, entries(4 * turn + 1, 4, 2000)))
-        opened.journal.cut(1, 4 * turn)
+        opened.journal.compact(1, 4 * turn)
     assert opened.journal._index.total_bytes < 5 * 8200
     opened.journal.close()
     assert len(keys(place)) <= 4
@@ -132,11 +132,11 @@ def test_cut_records_are_deleted_while_appending_and_the_file_does_not_grow(plac
 
 
 def test_what_a_slow_group_needs_is_copied_to_the_tail(place: Path) -> None:
-    opened = Opened(place, garbage_bytes_min=1000, front_bytes=0)
+    opened = Opened(place, garbage_bytes_min=1000, wal_bytes=0)
     for turn in range(30):
         slow = [GroupRecord(2, (1, 0, 0), turn + 1, entries(turn + 1, 1))] if turn < 5 else []
         opened.write(GroupRecord(1, None, 4 * turn + 1, entries(4 * turn + 1, 4, 200)), *slow)
-        opened.journal.cut(1, 4 * turn)
+        opened.journal.compact(1, 4 * turn)
     opened.journal.close()
     assert any(number % 2 for number in keys(place)), "copies have odd numbers"
     assert min(keys(place)) > 2
@@ -153,19 +153,19 @@ def test_a_torn_record_is_named(place: Path, spoil: object) -> None:
     opened.journal.close()
     assert callable(spoil)
     change(place, 4, spoil(change(place, 4, None)))
-    journal = Journal(place, opened.told.put)
+    journal = LogStore(place, opened.told.put)
     with pytest.raises(DiskError, match="journal record 4 is torn"):
         journal.recover()
     journal.close()
 
 
 def test_a_foreign_record_is_named(place: Path) -> None:
-    opened = Opened(place, front_bytes=0)
+    opened = Opened(place, wal_bytes=0)
     opened.write(GroupRecord(1, (1, 0, 0)))
     opened.write(GroupRecord(2, (2, 0, 0)))
     opened.journal.close()
     change(place, 4, change(place, 2, None))
-    journal = Journal(place, opened.told.put)
+    journal = LogStore(place, opened.told.put)
     with pytest.raises(DiskError, match="journal record 4 is foreign"):
         journal.recover()
     journal.close()
@@ -175,15 +175,15 @@ def test_a_foreign_file_is_not_opened(place: Path) -> None:
     place.mkdir()
     (place / "data.mdb").write_bytes(b"not a journal" * 1000)
     with pytest.raises(DiskError, match="it is no LMDB file"):
-        Journal(place, print)
+        LogStore(place, print)
 
 
 def test_a_move_that_fails_halfway_has_moved_nothing(place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(journal_index, "PART_BYTES", 1)
+    monkeypatch.setattr(journal_index, "RECORD_TARGET_BYTES", 1)
     opened = Opened(place)
     for group in range(1, 4):
         opened.write(GroupRecord(group, (1, 0, 0), 1, entries(1, 2)))
-    append, written = journal_module._append, []
+    append, written = journal_module._append_record, []
 
     def failing(transaction: object, number: int, value: bytes) -> None:
         if written:
@@ -192,37 +192,37 @@ def test_a_move_that_fails_halfway_has_moved_nothing(place: Path, monkeypatch: p
         written.append(number)
 
     with monkeypatch.context() as broken:
-        broken.setattr(journal_module, "_append", failing)
+        broken.setattr(journal_module, "_append_record", failing)
         opened.journal.close()
     assert written == [2]
     assert keys(place) == []
     again = Opened(place)
     again.journal.close()
-    assert again.logs == {group: Recovered((1, 0, 0), (0, 0), entries(1, 2)) for group in range(1, 4)}
+    assert again.logs == {group: RecoveredLog((1, 0, 0), (0, 0), entries(1, 2)) for group in range(1, 4)}
     assert keys(place) == [2, 4, 6]
 
 
 def test_a_cut_counts_for_no_later_life_of_its_group(place: Path) -> None:
     opened = Opened(place)
     opened.write(GroupRecord(1, (1, 0, 9), 1, entries(1, 9)))
-    opened.journal.cut(1, 9)
-    opened.write(GroupRecord(1, gone=True))
+    opened.journal.compact(1, 9)
+    opened.write(GroupRecord(1, destroyed=True))
     opened.write(GroupRecord(1, (1, 0, 0), 1, entries(1, 9)))
     opened.journal.close()
     again = Opened(place)
     again.journal.close()
-    assert again.logs[1] == Recovered((1, 0, 0), (0, 0), entries(1, 9))
+    assert again.logs[1] == RecoveredLog((1, 0, 0), (0, 0), entries(1, 9))
 
 
 def test_a_full_disk_is_told_once_and_nothing_is_written_afterwards(place: Path) -> None:
-    opened = Opened(place, map_bytes=100_000, front_bytes=0)
+    opened = Opened(place, map_bytes=100_000, wal_bytes=0)
     told: object = None
     for turn in range(40):
         told = opened.write(GroupRecord(1, (turn, 0, 0), turn + 1, entries(turn + 1, 1, 8000)))
-        if isinstance(told, Failed):
+        if isinstance(told, DiskFailed):
             break
-    assert isinstance(told, Failed)
-    assert "MDB_MAP_FULL" in told.what
+    assert isinstance(told, DiskFailed)
+    assert "MDB_MAP_FULL" in told.reason
     written = opened.sequence - 1
     opened.submit(GroupRecord(9, (1, 0, 0)))
     opened.journal.close()
@@ -251,7 +251,7 @@ def test_a_forked_child_cannot_write(place: Path) -> None:
             os._exit(7)
         os._exit(0)
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 7
-    assert opened.write(GroupRecord(1, (1, 0, 0))) == Synced(1)
+    assert opened.write(GroupRecord(1, (1, 0, 0))) == LogSynced(1)
     opened.journal.close()
 
 

@@ -6,11 +6,11 @@ from hypothesis import strategies as some
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from node import journal_index
-from node.changes import Changes, encode_changes
+from node.changes import LogBatch, encode_group_records
 from node.errors import DiskError
-from node.journal_index import GARBAGE_BYTES_MIN, Index
-from node.journal_rows import Header, Piece, decode_record, encode_record, record_key
-from node.ports import GroupRecord, Recovered
+from node.journal_index import GARBAGE_BYTES_MIN, LogIndex
+from node.journal_rows import EntryRun, GroupHeader, decode_record, encode_record, record_key
+from node.ports import GroupRecord, RecoveredLog
 from node.raft.messages import Entry
 
 GROUPS = 3
@@ -24,22 +24,22 @@ class File:
         self.records: dict[int, bytes] = {}
         self.front: list[tuple[int, bytes]] = []
         self.cuts: dict[int, int] = {}
-        self.index = Index(garbage)
+        self.index = LogIndex(garbage)
         self.number = self.moved = 0
 
     def submit(self, *groups: GroupRecord, moves: bool = True) -> None:
         self.number += 2
-        self.front.append((self.number, encode_changes(groups)))
+        self.front.append((self.number, encode_group_records(groups)))
         for each in groups:
-            if each.gone or each.base is not None:
-                self.cuts.pop(each.group, None)
+            if each.destroyed or each.base is not None:
+                self.cuts.pop(each.group_id, None)
         if moves:
             self.move()
 
     def move(self) -> None:
         changes = self.changes()
         self.front = []
-        parts = self.index.move(changes, self.moved, self.number)
+        parts = self.index.plan_checkpoint(changes, self.moved, self.number)
         self.cuts = {}
         for part in parts:
             assert part.number > self.moved
@@ -49,39 +49,41 @@ class File:
                 copied = []
                 for copy in part.copies:
                     _, pieces = decode_record(record_key(copy.source), self.records[copy.source])
-                    (piece,) = [each for each in pieces if (each.group, each.origin) == (copy.group, copy.origin)]
-                    copied.append(piece.part(copy.first, copy.last))
+                    (piece,) = [
+                        each for each in pieces if (each.group_id, each.sequence) == (copy.group_id, copy.sequence)
+                    ]
+                    copied.append(piece.subrange(copy.first, copy.last))
                 self.records[part.number + 1] = encode_record(part.number + 1, (), copied)
             for number in part.deletions:
                 del self.records[number]
         assert self.moved == self.number
 
-    def changes(self) -> Changes:
-        changes = Changes(self.cuts)
+    def changes(self) -> LogBatch:
+        changes = LogBatch(self.cuts)
         for number, value in self.front:
-            changes.take(number, value)
+            changes.add_record(number, value)
         return changes
 
-    def recover(self) -> dict[int, Recovered]:
-        self.index, self.cuts = Index(), {}
+    def recover(self) -> dict[int, RecoveredLog]:
+        self.index, self.cuts = LogIndex(), {}
         for number, value in sorted(self.records.items()):
-            self.index.load(number, len(value), *decode_record(record_key(number), value))
-        return self.changes().upon(self.index.finish())
+            self.index.load_record(number, len(value), *decode_record(record_key(number), value))
+        return self.changes().apply_to(self.index.finish_load())
 
     def check(self) -> None:
         index = self.index
-        assert sorted(index.places) == sorted(self.records)
-        assert index.total_bytes == sum(place.size for place in index.places.values())
-        assert index.live_bytes == sum(place.weight * place.live for place in index.places.values())
-        live = dict.fromkeys(index.places, 0)
+        assert sorted(index.records) == sorted(self.records)
+        assert index.total_bytes == sum(place.size for place in index.records.values())
+        assert index.live_bytes == sum(place.bytes_per_entry * place.live_entries for place in index.records.values())
+        live = dict.fromkeys(index.records, 0)
         for log in index.logs.values():
             ends = [log.base_index]
             for segment in log.segments or ():
                 assert segment.first == ends[-1] + 1, "segments are contiguous"
                 ends.append(segment.last)
-                live[segment.place] += segment.last - segment.first + 1
-            assert log.rows == sum(log.group in place.groups for place in index.places.values())
-        assert live == {number: place.live for number, place in index.places.items()}
+                live[segment.record_number] += segment.last - segment.first + 1
+            assert log.record_count == sum(log.group_id in place.groups for place in index.records.values())
+        assert live == {number: place.live_entries for number, place in index.records.items()}
 
 
 class Machine(RuleBasedStateMachine):
@@ -94,9 +96,9 @@ class Machine(RuleBasedStateMachine):
         self.patch = pytest.MonkeyPatch()
         self.patch.setattr(journal_index, "COPY_BYTES_MIN", 50)
         self.patch.setattr(journal_index, "DELETIONS_PER_RECORD", deletions)
-        self.patch.setattr(journal_index, "PART_BYTES", part)
+        self.patch.setattr(journal_index, "RECORD_TARGET_BYTES", part)
         self.file = File(garbage)
-        self.model: dict[int, Recovered] = {}
+        self.model: dict[int, RecoveredLog] = {}
         self.cuts: dict[int, int] = {}
         self.term = 1
 
@@ -105,7 +107,7 @@ class Machine(RuleBasedStateMachine):
             self.patch.undo()
 
     def append(self, group: int, back: int, count: int, kind: int) -> GroupRecord:
-        log = self.model.setdefault(group, Recovered())
+        log = self.model.setdefault(group, RecoveredLog())
         cut = max(self.cuts.get(group, 0), log.base[0])
         last = log.base[0] + len(log.entries)
         first = max(cut + 1, last + 1 - back)
@@ -114,8 +116,8 @@ class Machine(RuleBasedStateMachine):
         entries = [Entry(self.term, kind, b"%d@%d" % (first + each, self.term)) for each in range(count)]
         del log.entries[first - log.base[0] - 1 :]
         log.entries += entries
-        log.hard = (self.term, group, cut)
-        return GroupRecord(group, log.hard, first, entries)
+        log.hard_state = (self.term, group, cut)
+        return GroupRecord(group, log.hard_state, first, entries)
 
     @rule(
         groups=some.lists(some.integers(1, GROUPS), min_size=1, unique=True),
@@ -127,23 +129,23 @@ class Machine(RuleBasedStateMachine):
     @rule(group=some.integers(1, GROUPS), moves=MOVES)
     def raise_term(self, group: int, moves: bool) -> None:
         self.term += 1
-        log = self.model.setdefault(group, Recovered())
-        log.hard = (self.term, 0, 0)
-        self.file.submit(GroupRecord(group, log.hard), moves=moves)
+        log = self.model.setdefault(group, RecoveredLog())
+        log.hard_state = (self.term, 0, 0)
+        self.file.submit(GroupRecord(group, log.hard_state), moves=moves)
 
     @rule(group=some.integers(1, GROUPS), jump=some.integers(0, 4), count=some.integers(0, 2), moves=MOVES)
     def rebase(self, group: int, jump: int, count: int, moves: bool) -> None:
-        log = self.model.setdefault(group, Recovered())
+        log = self.model.setdefault(group, RecoveredLog())
         self.term += 1
         log.base = (log.base[0] + len(log.entries) + jump, self.term)
         log.entries = [Entry(self.term, 0, b"after base")] * count
-        log.hard = (self.term, 0, log.base[0])
-        record = GroupRecord(group, log.hard, log.base[0] + 1, list(log.entries), log.base)
+        log.hard_state = (self.term, 0, log.base[0])
+        record = GroupRecord(group, log.hard_state, log.base[0] + 1, list(log.entries), log.base)
         self.file.submit(record, moves=moves)
 
     @rule(group=some.integers(1, GROUPS), back=some.integers(0, 9))
     def cut(self, group: int, back: int) -> None:
-        log = self.model.get(group, Recovered())
+        log = self.model.get(group, RecoveredLog())
         index = log.base[0] + len(log.entries) - back
         self.file.cuts[group] = index
         self.cuts[group] = max(self.cuts.get(group, 0), index)
@@ -152,7 +154,7 @@ class Machine(RuleBasedStateMachine):
     def leave(self, group: int, moves: bool) -> None:
         self.model.pop(group, None)
         self.cuts.pop(group, None)
-        self.file.submit(GroupRecord(group, gone=True), moves=moves)
+        self.file.submit(GroupRecord(group, destroyed=True), moves=moves)
 
     @precondition(lambda self: hasattr(self, "file"))
     @invariant()
@@ -169,12 +171,12 @@ class Machine(RuleBasedStateMachine):
             self.model[group] = log
             self.cuts.pop(group, None)
 
-    def compare(self, found: dict[int, Recovered]) -> None:
+    def compare(self, found: dict[int, RecoveredLog]) -> None:
         assert sorted(found) == sorted(self.model)
         for group, log in found.items():
             expected = self.model[group]
             end = expected.base[0] + len(expected.entries)
-            assert log.hard == expected.hard
+            assert log.hard_state == expected.hard_state
             assert expected.base[0] <= log.base[0] <= max(self.cuts.get(group, 0), expected.base[0])
             assert log.base[0] + len(log.entries) == end
             skipped = log.base[0] - expected.base[0]
@@ -195,28 +197,28 @@ def test_a_record_is_deleted_when_nothing_in_it_counts_any_more() -> None:
     file = File()
     file.submit(GroupRecord(1, (1, 0, 0), 1, entries(1, 4)))
     file.submit(GroupRecord(1, (1, 0, 4), 5, entries(5, 4)))
-    file.index.cut(1, 4)
+    file.index.compact(1, 4)
     file.submit(GroupRecord(1, None, 9, entries(9, 1)))
     assert sorted(file.records) == [4, 6]
-    assert file.recover()[1] == Recovered((1, 0, 4), (4, 1), entries(5, 5))
+    assert file.recover()[1] == RecoveredLog((1, 0, 4), (4, 1), entries(5, 5))
 
 
 def test_a_dead_record_of_an_idle_group_goes_with_another_group_s_record() -> None:
     file = File()
     file.submit(GroupRecord(1, (1, 0, 0), 1, entries(1, 4)))
     file.submit(GroupRecord(1, (1, 0, 4)))
-    file.index.cut(1, 4)
+    file.index.compact(1, 4)
     file.submit(GroupRecord(2, (1, 0, 0), 1, entries(1, 1)))
     assert sorted(file.records) == [4, 6] or sorted(file.records) == [6]
-    assert file.recover()[1] == Recovered((1, 0, 4), (4, 1), [])
+    assert file.recover()[1] == RecoveredLog((1, 0, 4), (4, 1), [])
 
 
 def test_a_record_of_a_group_without_entries_holds_no_more_than_its_number() -> None:
     file = File()
     file.submit(GroupRecord(1, (1, 0, 0), 1, entries(1, 4)))
-    file.index.cut(1, 4)
+    file.index.compact(1, 4)
     assert file.index.logs[1].segments is None
-    assert (file.index.places[2].groups, file.index.places[2].segments) == ((1,), [])
+    assert (file.index.records[2].groups, file.index.records[2].segments) == ((1,), [])
 
 
 def test_truncated_entries_never_come_back_when_what_truncated_them_is_deleted() -> None:
@@ -225,11 +227,11 @@ def test_truncated_entries_never_come_back_when_what_truncated_them_is_deleted()
     file.submit(GroupRecord(1, (1, 0, 0), 1, entries(1, 9)), GroupRecord(2, (1, 0, 0), 1, entries(1, 1)))
     file.submit(GroupRecord(1, (2, 0, 0), 3, [Entry(2, 0, b"new")]))
     file.submit(GroupRecord(1, (2, 0, 0)))
-    file.index.cut(1, 3)
+    file.index.compact(1, 3)
     file.submit(GroupRecord(2, (1, 0, 1)))
     assert 2 in file.records
     assert 4 not in file.records
-    assert file.recover()[1] == Recovered((2, 0, 0), (3, 2), [])
+    assert file.recover()[1] == RecoveredLog((2, 0, 0), (3, 2), [])
 
 
 def test_what_a_slow_group_needs_is_copied_and_the_rest_goes() -> None:
@@ -249,13 +251,13 @@ def test_what_a_slow_group_needs_is_copied_and_the_rest_goes() -> None:
 def test_a_group_that_is_gone_leaves_nothing_behind() -> None:
     file = File()
     file.submit(GroupRecord(1, (1, 0, 0), 1, entries(1, 3)), GroupRecord(2, (1, 0, 0)))
-    file.submit(GroupRecord(1, gone=True))
+    file.submit(GroupRecord(1, destroyed=True))
     assert 1 not in file.recover()
     for _ in range(3):
         file.submit(GroupRecord(2, (1, 0, 0)))
     assert 1 not in file.index.logs
     file.submit(GroupRecord(1, (7, 0, 0), 1, entries(1, 1)))
-    assert file.recover()[1] == Recovered((7, 0, 0), (0, 0), entries(1, 1))
+    assert file.recover()[1] == RecoveredLog((7, 0, 0), (0, 0), entries(1, 1))
 
 
 def test_a_gap_in_what_is_submitted_is_impossible() -> None:
@@ -266,25 +268,25 @@ def test_a_gap_in_what_is_submitted_is_impossible() -> None:
 
 
 def test_a_missing_record_is_found() -> None:
-    index = Index()
-    index.load(2, 1, [Header(1, 5, 1, 1, 0, 0, 0, 0, False)], [Piece(1, 4, 3, 1, b"\0", (b"x",))])
+    index = LogIndex()
+    index.load_record(2, 1, [GroupHeader(1, 5, 1, 1, 0, 0, 0, 0, False)], [EntryRun(1, 4, 3, 1, b"\0", (b"x",))])
     with pytest.raises(DiskError, match="misses entries 1 to 2 of group 1"):
-        index.finish()
+        index.finish_load()
 
 
 def test_entries_without_a_header_are_found() -> None:
-    index = Index()
-    index.load(2, 1, [], [Piece(1, 4, 1, 1, b"\0", (b"x",))])
+    index = LogIndex()
+    index.load_record(2, 1, [], [EntryRun(1, 4, 1, 1, b"\0", (b"x",))])
     with pytest.raises(DiskError, match="group 1"):
-        index.finish()
+        index.finish_load()
 
 
 def test_terms_and_kinds_come_back_as_they_were() -> None:
     mixed = [Entry(1, 1, b""), Entry(1, 0, b"a"), Entry(3, 2, b"b")]
     file = File()
     file.submit(GroupRecord(1, (3, 0, 0), 1, mixed))
-    file.index.cut(1, 1)
+    file.index.compact(1, 1)
     assert file.recover()[1].entries == mixed
-    file.index.cut(1, 2)
+    file.index.compact(1, 2)
     log = file.index.logs[1]
     assert (log.base_index, log.base_term) == (2, 1)

@@ -1,16 +1,16 @@
-from node.codec import NUMBER_MAX, decode
+from node.codec import UINT_MAX, decode
 from node.config import DIAL_SLOW_SECONDS
 from node.frame import FrameDecoder, encode_frames
-from node.outbox import DIAL_AGAIN_SECONDS, REPLY_BYTES_MAX, Outbox
-from node.passing import PassOn
-from node.ports import Effects, Kind
+from node.outbox import REDIAL_SECONDS, REPLY_BYTES_MAX, Outbox
+from node.passing import ProxyRequest
+from node.ports import Effects, FrameKind
 
 ROW = (1, 2, 3, b"body")
 
 
 def emptied(outbox, now=0.0):
     effects = Effects()
-    outbox.empty_into(effects, now)
+    outbox.drain_into(effects, now)
     return effects
 
 
@@ -20,106 +20,106 @@ def outbox():
 
 def test_one_frame_of_each_kind_for_each_link():
     box = outbox()
-    box.up(2, 20)
-    box.raft(2, ROW, 0.0)
-    box.raft(2, ROW, 0.0)
-    box.reply(7, 1, b"a")
-    box.reply(7, 2, b"b")
-    assert emptied(box).sends == [(20, Kind.RAFT, (ROW, ROW)), (7, Kind.REPLIES, ((1, b"a"), (2, b"b")))]
+    box.on_connected(2, 20)
+    box.send_raft(2, ROW, 0.0)
+    box.send_raft(2, ROW, 0.0)
+    box.send_reply(7, 1, b"a")
+    box.send_reply(7, 2, b"b")
+    assert emptied(box).sends == [(20, FrameKind.RAFT, (ROW, ROW)), (7, FrameKind.REPLIES, ((1, b"a"), (2, b"b")))]
     assert emptied(box).sends == []
 
 
 def test_a_reply_that_no_frame_holds_is_a_refusal_of_its_own_request_alone():
     box = outbox()
     for copy, size in enumerate((1, REPLY_BYTES_MAX, REPLY_BYTES_MAX + 1)):
-        box.reply(7, NUMBER_MAX - copy, b"x" * size)
+        box.send_reply(7, UINT_MAX - copy, b"x" * size)
     stream = b"".join(each for _, kind, rows in emptied(box).sends for each in encode_frames(kind, rows))
     frames = sorted((row for _, part in FrameDecoder().feed(stream) for row in part), reverse=True)
-    assert [copy for copy, _ in frames] == [NUMBER_MAX, NUMBER_MAX - 1, NUMBER_MAX - 2]
+    assert [copy for copy, _ in frames] == [UINT_MAX, UINT_MAX - 1, UINT_MAX - 2]
     assert [len(body) for _, body in frames[:2]] == [1, REPLY_BYTES_MAX]
-    assert decode(frames[2][1]).why.startswith(f"the answer has {REPLY_BYTES_MAX + 1} bytes")
+    assert decode(frames[2][1]).reason.startswith(f"the answer has {REPLY_BYTES_MAX + 1} bytes")
 
 
 def test_a_request_waits_for_the_dial_and_a_raft_message_does_not():
     box = outbox()
-    box.raft(2, ROW, 0.0)
-    box.request(2, ROW, 0.0)
+    box.send_raft(2, ROW, 0.0)
+    box.send_request(2, ROW, 0.0)
     assert emptied(box).dials == [(2, "two:1")]
-    box.up(2, 20)
-    assert emptied(box).sends == [(20, Kind.REQUESTS, (ROW,))]
+    box.on_connected(2, 20)
+    assert emptied(box).sends == [(20, FrameKind.REQUESTS, (ROW,))]
 
 
 def test_a_failed_dial_loses_what_waited_and_tells_the_node():
     box = outbox()
-    box.request(2, ROW, 0.0)
-    assert box.down(-1, 2, 0.0) == 2
-    box.up(2, 20)
+    box.send_request(2, ROW, 0.0)
+    assert box.on_disconnected(-1, 2, 0.0) == 2
+    box.on_connected(2, 20)
     assert emptied(box).sends == []
 
 
 def test_a_request_that_comes_just_after_a_failed_dial_does_not_wait():
     box = outbox()
-    box.request(2, (1, 0, 0, b"first"), 0.0)
+    box.send_request(2, (1, 0, 0, b"first"), 0.0)
     emptied(box)
-    box.down(-1, 2, 0.0)
-    box.request(2, (2, 0, 0, b"second"), DIAL_AGAIN_SECONDS / 2)
+    box.on_disconnected(-1, 2, 0.0)
+    box.send_request(2, (2, 0, 0, b"second"), REDIAL_SECONDS / 2)
     assert not emptied(box).dials
-    box.up(2, 7)
+    box.on_connected(2, 7)
     assert not emptied(box).sends, "no dial would have brought it on its way"
 
 
 def test_others_pass_on_what_is_for_a_node_without_a_link():
     box = outbox()
-    box.up(3, 30)
-    box.raft(2, ROW, 0.0)
-    assert box.down(-1, 2, 0.0) == 0, "nothing has waited for this dial"
-    box.request(2, ROW, 1.0)
+    box.on_connected(3, 30)
+    box.send_raft(2, ROW, 0.0)
+    assert box.on_disconnected(-1, 2, 0.0) == 0, "nothing has waited for this dial"
+    box.send_request(2, ROW, 1.0)
     effects = emptied(box)
     assert effects.dials == [(2, "two:1")] * 2
     ((link, kind, ((copy, group, span, body),)),) = effects.sends
-    assert (link, kind, copy, group, span, decode(body)) == (30, Kind.REQUESTS, 1, 0, 0, PassOn(2, *ROW[1:]))
-    assert box.down(-1, 2, 0.0) == 0, "what another one passes on is not lost"
-    box.up(2, 20)
-    box.request(2, ROW, 2.0)
-    assert emptied(box).sends == [(20, Kind.REQUESTS, (ROW,))]
+    assert (link, kind, copy, group, span, decode(body)) == (30, FrameKind.REQUESTS, 1, 0, 0, ProxyRequest(2, *ROW[1:]))
+    assert box.on_disconnected(-1, 2, 0.0) == 0, "what another one passes on is not lost"
+    box.on_connected(2, 20)
+    box.send_request(2, ROW, 2.0)
+    assert emptied(box).sends == [(20, FrameKind.REQUESTS, (ROW,))]
 
 
 def test_nobody_is_dialled_too_often_nor_without_an_address():
     box = outbox()
-    box.request(9, ROW, 0.0)
+    box.send_request(9, ROW, 0.0)
     box.dial(2, 0.0)
-    box.dial(2, DIAL_AGAIN_SECONDS / 2)
+    box.dial(2, REDIAL_SECONDS / 2)
     assert emptied(box).dials == [(2, "two:1")]
-    box.dial(2, DIAL_AGAIN_SECONDS)
+    box.dial(2, REDIAL_SECONDS)
     assert not emptied(box).dials, "the first dial is still under way"
-    box.down(-1, 2, DIAL_AGAIN_SECONDS)
-    box.dial(2, DIAL_AGAIN_SECONDS)
+    box.on_disconnected(-1, 2, REDIAL_SECONDS)
+    box.dial(2, REDIAL_SECONDS)
     assert emptied(box).dials == [(2, "two:1")]
-    box.dial(2, DIAL_AGAIN_SECONDS + DIAL_SLOW_SECONDS + 0.01)
+    box.dial(2, REDIAL_SECONDS + DIAL_SLOW_SECONDS + 0.01)
     assert emptied(box).dials == [(2, "two:1")], "a dial that hangs is repeated"
 
 
 def test_what_was_gathered_for_a_lost_link_is_dropped():
     box = outbox()
-    box.up(2, 20)
-    box.raft(2, ROW, 0.0)
-    assert box.down(20, 0, 0.0) == 2
+    box.on_connected(2, 20)
+    box.send_raft(2, ROW, 0.0)
+    assert box.on_disconnected(20, 0, 0.0) == 2
     assert emptied(box).sends == []
 
 
 def test_an_older_links_end_leaves_the_newer_one_standing():
     box = outbox()
-    box.up(2, 20)
-    box.up(2, 21)
-    box.down(20, 0, 0.0)
-    box.raft(2, ROW, 0.0)
-    assert emptied(box).sends == [(21, Kind.RAFT, (ROW,))]
+    box.on_connected(2, 20)
+    box.on_connected(2, 21)
+    box.on_disconnected(20, 0, 0.0)
+    box.send_raft(2, ROW, 0.0)
+    assert emptied(box).sends == [(21, FrameKind.RAFT, (ROW,))]
 
 
 def test_chunks_leave_before_the_message_that_offers_them():
     box = outbox()
-    box.up(2, 20)
-    box.raft(2, ROW, 0.0)
-    assert box.snapshot(2, (1, 2, 3, 0, b"rows", 0))
-    assert [kind for _, kind, _ in emptied(box).sends] == [Kind.SNAPSHOT, Kind.RAFT]
-    assert not box.snapshot(3, (1, 2, 3, 0, b"rows", 0))
+    box.on_connected(2, 20)
+    box.send_raft(2, ROW, 0.0)
+    assert box.send_snapshot_chunk(2, (1, 2, 3, 0, b"rows", 0))
+    assert [kind for _, kind, _ in emptied(box).sends] == [FrameKind.SNAPSHOT, FrameKind.RAFT]
+    assert not box.send_snapshot_chunk(3, (1, 2, 3, 0, b"rows", 0))

@@ -7,31 +7,31 @@ from typing import Any
 import pytest
 
 from node import link as link_module
-from node.admission import PERIOD_SECONDS, Admission
+from node.admission import PERIOD_SECONDS, RequestAdmission
 from node.codec import decode, encode
 from node.config import (
     ADMITTED_BYTES_MAX,
     LARGE_COMMAND_BYTES,
     LARGE_COMMAND_LOAD_MAX,
-    LINK_STUCK_SECONDS,
     REPLY_BYTES_HARD_MAX,
-    REPLY_BYTES_PER_LINK_MAX,
+    REPLY_BYTES_PER_CONNECTION_MAX,
     REPLY_BYTES_SOFT_MAX,
     REQUEST_COST_BYTES,
+    SEND_STALL_SECONDS,
 )
 from node.descriptors import HANDSHAKES_MIN, DescriptorBudget
 from node.machine import Answer, Request, Wait
 from node.messages import OVERLOADED, Done
-from node.passing import PassOn
-from node.ports import Effects, Frame, Kind, LinkDown, LinkUp, Synced, Unsent
+from node.passing import ProxyRequest
+from node.ports import Connected, Disconnected, Effects, Frame, FrameKind, LogSynced, SendBacklog
 from tests.node.test_here import COMMAND, GROUP, ONCE, STATED, Lone
-from tests.node.wired import Wired, client_hello, node_hello
+from tests.node.wired import LoopbackNetwork, client_hello, node_hello
 from txn.puts import Put
-from txn.replies import Values
+from txn.replies import ReadResponse
 
 MIB = 1 << 20
-LARGE = Values(7, (bytes(MIB),))
-PER_LINK = REPLY_BYTES_PER_LINK_MAX // MIB
+LARGE = ReadResponse(7, (bytes(MIB),))
+PER_LINK = REPLY_BYTES_PER_CONNECTION_MAX // MIB
 
 
 class Server(Lone):
@@ -49,12 +49,12 @@ class Server(Lone):
 
 
 def asks(link: int, count: int, message: Any = STATED) -> Frame:
-    return Frame(link, Kind.REQUESTS, tuple((copy, GROUP, 4, encode(message)) for copy in range(count)))
+    return Frame(link, FrameKind.REQUESTS, tuple((copy, GROUP, 4, encode(message)) for copy in range(count)))
 
 
 def replies(effects: Effects, link: int | None = None) -> Counter[str]:
     """Count the replies to one link, or to all, as "served" and "rejected"."""
-    frames = [rows for to, kind, rows in effects.sends if kind == Kind.REPLIES and link in (None, to)]
+    frames = [rows for to, kind, rows in effects.sends if kind == FrameKind.REPLIES and link in (None, to)]
     return Counter("rejected" if body == encode(OVERLOADED) else "served" for rows in frames for _, body in rows)
 
 
@@ -73,24 +73,24 @@ def test_a_flood_of_frames_with_one_request_each_is_limited_too() -> None:
     assert replies(effects)["served"] <= ADMITTED_BYTES_MAX // REQUEST_COST_BYTES
 
 
-def test_a_full_node_returns_a_batch_without_decoding_it(wired: Wired) -> None:
+def test_a_full_node_returns_a_batch_without_decoding_it(wired: LoopbackNetwork) -> None:
     node, client, _, here = wired.pair()
     rows = asks(1, 500).payload
-    client.links.send(here, Kind.REQUESTS, rows)
-    wired.until(lambda: node.of(Frame))
-    (batch,) = node.payloads(Kind.REQUESTS)
+    client.transport.send(here, FrameKind.REQUESTS, rows)
+    wired.run_until(lambda: node.events_of(Frame))
+    (batch,) = node.payloads(FrameKind.REQUESTS)
     assert batch == encode(rows)
     server = Server(Done())
-    assert replies(server.step(Frame(1, Kind.REQUESTS, batch))) == {"served": 500}
-    assert (1, Kind.RETURNED, batch) in server.step(asks(1, 10_000), Frame(1, Kind.REQUESTS, batch)).sends
-    assert server.step(Frame(1, Kind.REQUESTS, batch[:-1])).hangups == [1]
+    assert replies(server.step(Frame(1, FrameKind.REQUESTS, batch))) == {"served": 500}
+    assert (1, FrameKind.RETURNED, batch) in server.step(asks(1, 10_000), Frame(1, FrameKind.REQUESTS, batch)).sends
+    assert server.step(Frame(1, FrameKind.REQUESTS, batch[:-1])).disconnects == [1]
 
 
 def test_large_requests_count_by_their_size_until_they_are_answered_or_forgotten() -> None:
-    admission, rows = Admission(), [(copy, GROUP, 4, bytes(MIB)) for copy in range(100)]
+    admission, rows = RequestAdmission(), [(copy, GROUP, 4, bytes(MIB)) for copy in range(100)]
     assert admission.admit(1, rows, 100.0) == ADMITTED_BYTES_MAX // MIB
     assert admission.admit(1, rows, 100.0 + PERIOD_SECONDS) == 0
-    admission.answered.append(Request(1, 0, GROUP, 4, bytes(MIB), None, 100.0))
+    admission.completed.append(Request(1, 0, GROUP, 4, bytes(MIB), None, 100.0))
     admission.end_step()
     assert admission.admit(1, rows, 100.0 + PERIOD_SECONDS) == 1
     assert admission.admit(1, rows, 100.0 + 4 * PERIOD_SECONDS) == ADMITTED_BYTES_MAX // MIB
@@ -102,7 +102,7 @@ def test_a_filling_memtable_rejects_large_writes_first_and_is_flushed_early(monk
     monkeypatch.setattr(server.host.state, "flush", lambda: flushes.append(True))
     effects = server.step(asks(1, 1, Put(bytes(16), 0, b"\x10k", bytes(LARGE_COMMAND_BYTES))), asks(2, 1, COMMAND))
     assert replies(effects) == {"rejected": 1} and flushes
-    assert replies(server.step(Synced(effects.record.sequence)), 2) == {"served": 1}
+    assert replies(server.step(LogSynced(effects.record.sequence)), 2) == {"served": 1}
 
 
 @pytest.mark.parametrize("read", [STATED, ONCE], ids=["at a timestamp", "waiting for a timestamp"])
@@ -116,9 +116,11 @@ def test_reads_beyond_the_budget_of_a_connection_are_not_even_evaluated(read: An
 
 def test_unsent_bytes_hold_the_budget_until_the_client_reads() -> None:
     server = Server()
-    assert replies(server.step(Unsent(1, REPLY_BYTES_PER_LINK_MAX, server.now), asks(1, 5))) == {"rejected": 5}
-    assert replies(server.step(Unsent(1, 0, server.now), asks(1, 5))) == {"served": 5}
-    assert server.host.budget.total == 0
+    assert replies(server.step(SendBacklog(1, REPLY_BYTES_PER_CONNECTION_MAX, server.now), asks(1, 5))) == {
+        "rejected": 5
+    }
+    assert replies(server.step(SendBacklog(1, 0, server.now), asks(1, 5))) == {"served": 5}
+    assert server.host.reply_budget.total == 0
 
 
 def test_many_clients_share_the_budget_of_the_node() -> None:
@@ -132,45 +134,45 @@ def test_parked_reads_meet_the_budget_when_they_are_woken() -> None:
     server = Server(None)
     assert not replies(server.step(asks(1, 100)))
     server.value = LARGE
-    server.host.replicas.groups[GROUP].wake(("intent",))
+    server.host.replicas.by_group[GROUP].unpark(("intent",))
     assert replies(server.step()) == {"served": PER_LINK, "rejected": 100 - PER_LINK}
 
 
 def test_a_proxy_drops_the_rows_that_its_client_has_no_room_for() -> None:
     server = Server()
-    server.step(LinkUp(30, node_hello(3)))
-    ((_, _, forwarded),) = server.step(asks(1, 20, PassOn(3, GROUP, 4, encode(STATED)))).sends
-    effects = server.step(Frame(30, Kind.REPLIES, tuple((row[0], encode(LARGE)) for row in forwarded)))
+    server.step(Connected(30, node_hello(3)))
+    ((_, _, forwarded),) = server.step(asks(1, 20, ProxyRequest(3, GROUP, 4, encode(STATED)))).sends
+    effects = server.step(Frame(30, FrameKind.REPLIES, tuple((row[0], encode(LARGE)) for row in forwarded)))
     assert replies(effects, 1) == {"served": PER_LINK, "rejected": 20 - PER_LINK}
 
 
 def test_stalled_clients_are_closed_only_when_memory_is_short() -> None:
     server = Server()
-    stalled_at = server.now - LINK_STUCK_SECONDS
-    assert not server.step(Unsent(1, REPLY_BYTES_PER_LINK_MAX, stalled_at)).hangups
-    assert server.step(Unsent(2, REPLY_BYTES_SOFT_MAX, server.now)).hangups == [1]
-    server.step(LinkDown(1), LinkDown(2))
-    assert server.host.budget.total == 0
+    stalled_at = server.now - SEND_STALL_SECONDS
+    assert not server.step(SendBacklog(1, REPLY_BYTES_PER_CONNECTION_MAX, stalled_at)).disconnects
+    assert server.step(SendBacklog(2, REPLY_BYTES_SOFT_MAX, server.now)).disconnects == [1]
+    server.step(Disconnected(1), Disconnected(2))
+    assert server.host.reply_budget.total == 0
 
 
 def test_the_waiting_requests_of_a_client_that_has_gone_are_dropped() -> None:
     server = Server(None)
     server.step(asks(1, 100), asks(2, 1))
     server.value, server.evaluated = Done(), 0
-    server.step(LinkDown(1))
-    server.host.replicas.groups[GROUP].wake(("intent",))
+    server.step(Disconnected(1))
+    server.host.replicas.by_group[GROUP].unpark(("intent",))
     ((link, _, ((_, body),)),) = server.step().sends
     assert (link, decode(body), server.evaluated) == (2, Done(), 1)
 
 
-def test_the_transport_reports_unsent_bytes_until_they_are_gone(wired: Wired) -> None:
+def test_the_transport_reports_unsent_bytes_until_they_are_gone(wired: LoopbackNetwork) -> None:
     node, client, there, _ = wired.pair()
-    node.links.send(there, Kind.REPLIES, tuple((copy, bytes(MIB)) for copy in range(20)))
-    node.links.flush(wired.now)
-    (report,) = node.links.poll(wired.now)[-1:]
-    assert report.link == there and report.size >= 20 * MIB
-    wired.until(lambda: sum(map(len, client.payloads(Kind.REPLIES))) == 20)
-    assert node.of(Unsent)[-1].size == 0
+    node.transport.send(there, FrameKind.REPLIES, tuple((copy, bytes(MIB)) for copy in range(20)))
+    node.transport.flush(wired.now)
+    (report,) = node.transport.poll(wired.now)[-1:]
+    assert report.conn_id == there and report.size >= 20 * MIB
+    wired.run_until(lambda: sum(map(len, client.payloads(FrameKind.REPLIES))) == 20)
+    assert node.events_of(SendBacklog)[-1].size == 0
 
 
 @pytest.mark.parametrize(("limit", "clients"), [(64, 8), (128, 48), (1024, 896), (1 << 20, (1 << 20) - 1024)])
@@ -179,33 +181,37 @@ def test_clients_get_the_descriptors_beyond_a_reserve(limit: int, clients: int) 
 
 
 def test_a_full_node_refuses_clients_with_a_reason_and_takes_peers(
-    wired: Wired, monkeypatch: pytest.MonkeyPatch
+    wired: LoopbackNetwork, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(link_module, "descriptor_budget", lambda: DescriptorBudget(16))
-    node, clients, surplus = wired.end(node_hello(1)), wired.end(client_hello()), wired.end(client_hello())
+    node, clients, surplus = (
+        wired.add_endpoint(node_hello(1)),
+        wired.add_endpoint(client_hello()),
+        wired.add_endpoint(client_hello()),
+    )
     address = node.listen()
-    first, _ = (clients.links.dial(1, address, wired.now) for _ in range(2))
-    wired.until(lambda: len(clients.up()) == 2)
-    surplus.links.dial(1, address, wired.now)
-    wired.until(lambda: surplus.of(LinkDown))
-    assert surplus.links.trouble.startswith("refused: node 1 has reached its limit of 2 client connections")
+    first, _ = (clients.transport.dial(1, address, wired.now) for _ in range(2))
+    wired.run_until(lambda: len(clients.connections()) == 2)
+    surplus.transport.dial(1, address, wired.now)
+    wired.run_until(lambda: surplus.events_of(Disconnected))
+    assert surplus.transport.last_error.startswith("refused: node 1 has reached its limit of 2 client connections")
 
     host, _, port = address.rpartition(":")
     idle = [socket.create_connection((host, int(port))) for _ in range(3 * HANDSHAKES_MIN)]
-    peer = wired.end(node_hello(2))
-    peer.links.dial(1, address, wired.now)
-    wired.until(peer.up)
-    assert len(node.links._half_open) <= HANDSHAKES_MIN
+    peer = wired.add_endpoint(node_hello(2))
+    peer.transport.dial(1, address, wired.now)
+    wired.run_until(peer.connections)
+    assert len(node.transport._handshaking) <= HANDSHAKES_MIN
     for each in idle:
         each.close()
 
-    clients.links.hang_up(first)
-    wired.until(lambda: len(node.up()) == 2)
-    surplus.links.dial(1, address, wired.now)
-    wired.until(surplus.up)
+    clients.transport.disconnect(first)
+    wired.run_until(lambda: len(node.connections()) == 2)
+    surplus.transport.dial(1, address, wired.now)
+    wired.run_until(surplus.connections)
 
 
-def test_dials_that_hang_do_not_pile_up(wired: Wired) -> None:
-    node = wired.end(node_hello(1), resolve=lambda address, done: None)
-    numbers = [node.links.dial(2, "unanswered:1", wired.now) for _ in range(10)]
-    assert list(node.links._half_open) == [numbers[0], numbers[-1]]
+def test_dials_that_hang_do_not_pile_up(wired: LoopbackNetwork) -> None:
+    node = wired.add_endpoint(node_hello(1), resolve=lambda address, done: None)
+    numbers = [node.transport.dial(2, "unanswered:1", wired.now) for _ in range(10)]
+    assert list(node.transport._handshaking) == [numbers[0], numbers[-1]]

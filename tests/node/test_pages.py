@@ -10,7 +10,7 @@ from pathlib import Path
 import lmdb
 import pytest
 
-from node.pages import BRANCH, HEADER_BYTES, NODE_BYTES, Torn, check_pages
+from node.pages import BRANCH, HEADER_BYTES, NODE_BYTES, CorruptPageError, check_pages
 from tests.fuzz.lmdb_files import read_contents, start_history
 
 # Offsets in a meta page, and in the description of a tree.
@@ -19,8 +19,8 @@ PADDING, FLAGS, DEPTH, ENTRIES, ROOT = 0, 4, 6, 32, 40
 
 
 def check_both_ways(folder: Path) -> None:
-    check_pages(folder / "data.mdb", leaves=False)
-    check_pages(folder / "data.mdb", leaves=True)
+    check_pages(folder / "data.mdb", check_leaves=False)
+    check_pages(folder / "data.mdb", check_leaves=True)
 
 
 @pytest.mark.parametrize("seed", range(12))
@@ -55,7 +55,7 @@ def test_small_commits_after_a_large_delete_are_accepted(tmp_path: Path) -> None
         for number in range(200):
             with environment.begin(write=True) as transaction:
                 transaction.put(b"%06d" % number, bytes(rng.randrange(100_000)))
-            check_pages(tmp_path / "data.mdb", leaves=False)
+            check_pages(tmp_path / "data.mdb", check_leaves=False)
 
 
 @pytest.mark.parametrize("compact", [False, True])
@@ -82,7 +82,7 @@ def test_a_file_is_accepted_during_commits_while_a_reader_is_open(tmp_path: Path
         try:
             while writer.is_alive():
                 with environment.begin():
-                    check_pages(tmp_path / "data.mdb", leaves=True)
+                    check_pages(tmp_path / "data.mdb", check_leaves=True)
         finally:
             writer.join()
 
@@ -188,7 +188,7 @@ def test_damage_is_named(tmp_path: Path, name: str) -> None:
     image = Image(tmp_path)
     image.check()
     damage(image)
-    with pytest.raises(Torn, match=message):
+    with pytest.raises(CorruptPageError, match=message):
         image.check()
 
 
@@ -196,7 +196,7 @@ def test_the_quick_check_does_not_read_the_leaves_of_named_databases(tmp_path: P
     image = Image(tmp_path)
     image.stored[image.leaf : image.leaf + image.page_bytes] = bytes(image.page_bytes)
     image.check(leaves=False)
-    with pytest.raises(Torn, match="invalid header"):
+    with pytest.raises(CorruptPageError, match="invalid header"):
         image.check()
 
 
@@ -205,7 +205,7 @@ def test_the_quick_check_finds_damage_outside_the_leaves(tmp_path: Path, name: s
     damage, message = DAMAGE[name]
     image = Image(tmp_path)
     damage(image)
-    with pytest.raises(Torn, match=message):
+    with pytest.raises(CorruptPageError, match=message):
         image.check(leaves=False)
 
 

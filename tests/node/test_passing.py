@@ -3,10 +3,10 @@
 import pytest
 
 from node.codec import decode, encode
-from node.config import REQUEST_SECONDS
+from node.config import REQUEST_TIMEOUT_SECONDS
 from node.errors import Malformed
-from node.messages import AskProgress, NotLeader, ProgressIs, Refused
-from node.passing import PassOn
+from node.messages import GetProgress, NotLeader, ProgressResponse, Refused
+from node.passing import ProxyRequest
 from tests.node.test_intake import Desk, request
 
 
@@ -17,24 +17,27 @@ class Linked(Desk):
         super().__init__()
         self.outbox = self
 
-    def reaches(self, node: int, now: float) -> bool:
+    def is_reachable(self, node: int, now: float) -> bool:
         return node == 3
 
 
 def test_what_another_node_does_not_answer_is_not_answered_here():
-    desk, order = Linked(), PassOn(3, 5, 1, encode(AskProgress()))
+    desk, order = Linked(), ProxyRequest(3, 5, 1, encode(GetProgress()))
     desk.take(request(1, 0, order), request(2, 0, order))
-    assert desk.sent == [(1, AskProgress()), (2, AskProgress())]
-    desk.flows.replied(1, ProgressIs(7, ()))
-    desk.flows.step(REQUEST_SECONDS)
-    assert desk.replies == {1: ProgressIs(7, ())}
+    assert desk.sent == [(1, GetProgress()), (2, GetProgress())]
+    desk.coroutines.on_reply(1, ProgressResponse(7, ()))
+    desk.coroutines.step(REQUEST_TIMEOUT_SECONDS)
+    assert desk.replies == {1: ProgressResponse(7, ())}
 
 
 def test_what_cannot_be_passed_on_is_told_so():
-    desk, body = Linked(), encode(AskProgress())
-    desk.take(request(1, 0, PassOn(4, 5, 1, body)))
+    desk, body = Linked(), encode(GetProgress())
+    desk.take(request(1, 0, ProxyRequest(4, 5, 1, body)))
     assert desk.replies == {1: NotLeader(5, 0)}, "there is no link to node 4"
-    desk.take(request(2, 0, PassOn(3, 5, 1, b"?")), request(3, 0, PassOn(3, 0, 0, encode(PassOn(4, 5, 1, body)))))
+    desk.take(
+        request(2, 0, ProxyRequest(3, 5, 1, b"?")),
+        request(3, 0, ProxyRequest(3, 0, 0, encode(ProxyRequest(4, 5, 1, body)))),
+    )
     assert desk.replies[2] == desk.replies[3] == Refused("this is nothing to pass on")
     assert not desk.sent
 

@@ -4,13 +4,12 @@ from typing import Any
 
 import pytest
 
-from node.config import DUMP_RETRY_SECONDS
+from node.config import EXPORT_RETRY_SECONDS
 from node.errors import DiskError
-from node.group import encode_mark
-from node.ports import Dumped, Frame, Kind, Recovered, Synced
-from node.raft.messages import Campaign, Configuration, Entry, Member, SnapshotOffer, SnapshotSent
-from node.raft.messages import Kind as EntryKind
-from node.replicas import FIRST
+from node.group import encode_replica_state
+from node.ports import Frame, FrameKind, LogSynced, RecoveredLog, SnapshotExported
+from node.raft.messages import Campaign, Configuration, Entry, EntryKind, Member, SnapshotOffer, SnapshotSent
+from node.replicas import INITIAL_ENTRY_ID
 from tests.node.test_host import GROUP, TWO, Node, said
 
 
@@ -35,57 +34,57 @@ class Leading(Node):
 
     def __init__(self) -> None:
         super().__init__()
-        self.group = self.host.replicas.groups[GROUP]
+        self.group = self.host.replicas.by_group[GROUP]
         self.group.raft.configuration = Configuration(1, 3, (Member(2, 2),))
-        self.host.touch(self.group)
+        self.host.schedule(self.group)
         self.group.raft.step(Campaign())
         for _ in range(2):
             record = self.step().record
             if record is not None:
-                self.step(Synced(record.sequence))
-        assert self.group.leading
-        self.group.desk().nodes[1] = 1
+                self.step(LogSynced(record.sequence))
+        assert self.group.leader_term
+        self.group.pending().node_by_replica[1] = 1
         self.heard: list[Any] = []
         self.group.raft = Overheard(self.group.raft, self.heard)
 
     def dump(self) -> int:
-        self.host.snapshots.begin(self.group, 1)
-        return self.host.snapshots._tickets
+        self.host.snapshots.queue_snapshot(self.group, 1)
+        return self.host.snapshots._last_export_id
 
 
 def test_a_dump_that_found_no_room_is_asked_for_again_only_later():
     node = Leading()
     ticket = node.dump()
-    effects = node.step(Dumped(ticket, 0, b"", ()))
-    assert Kind.SNAPSHOT not in [kind for _, kind, _ in effects.sends]
+    effects = node.step(SnapshotExported(ticket, 0, b"", ()))
+    assert FrameKind.SNAPSHOT not in [kind for _, kind, _ in effects.sends]
     assert not any(isinstance(each, SnapshotOffer) for each in said(effects))
-    node.host.step(DUMP_RETRY_SECONDS / 2, ())
+    node.host.step(EXPORT_RETRY_SECONDS / 2, ())
     assert node.heard == []
-    node.host.step(DUMP_RETRY_SECONDS + 0.1, ())
+    node.host.step(EXPORT_RETRY_SECONDS + 0.1, ())
     assert [each.base for each in node.heard] == [None]
     ticket = node.dump()
-    node.step(Dumped(ticket, 1, encode_mark(2, TWO, b"echo", FIRST), [b"rows"]))
-    assert [each.base for each in node.heard] == [None, FIRST]
+    node.step(SnapshotExported(ticket, 1, encode_replica_state(2, TWO, b"echo", INITIAL_ENTRY_ID), [b"rows"]))
+    assert [each.base for each in node.heard] == [None, INITIAL_ENTRY_ID]
 
 
 def test_a_dump_of_an_earlier_leadership_is_not_asked_for_again():
     node = Leading()
     ticket = node.dump()
-    node.step(Dumped(ticket, 0, b"", ()))
-    node.host.replicas.drop(GROUP, 2)
-    node.host.step(DUMP_RETRY_SECONDS + 0.1, ())
+    node.step(SnapshotExported(ticket, 0, b"", ()))
+    node.host.replicas.remove(GROUP, 2)
+    node.host.step(EXPORT_RETRY_SECONDS + 0.1, ())
     assert node.heard == []
 
 
 def test_a_state_ahead_of_its_journal_is_refused_in_words():
     entries = [Entry(1, EntryKind.COMMAND, b"x")]
     with pytest.raises(DiskError, match=r"group 5 the state ends at 1, and the journal holds 7 to 8"):
-        Node(g5=Recovered((1, 0, 7), (7, 1), entries))
+        Node(g5=RecoveredLog((1, 0, 7), (7, 1), entries))
 
 
 def test_a_frame_in_between_does_not_bring_it_forward():
     node = Leading()
     ticket = node.dump()
-    node.step(Dumped(ticket, 0, b"", ()))
-    node.step(Frame(7, Kind.REQUESTS, ()))
+    node.step(SnapshotExported(ticket, 0, b"", ()))
+    node.step(Frame(7, FrameKind.REQUESTS, ()))
     assert node.heard == []

@@ -20,6 +20,6 @@ def test_a_span_set_holds_exactly_the_keys_that_were_added(added, window):
         spans.add(*span)
     bounds = [bound for span in spans.spans() for bound in span]
     assert bounds == sorted(set(bounds))
-    assert keys_of(spans.spans()) == keys_of(added) == {key for key in KEYS if spans.around(key)}
-    assert keys_of(spans.within(*window)) == keys_of(added) & keys_of([window])
-    assert all(start < end for start, end in spans.within(*window))
+    assert keys_of(spans.spans()) == keys_of(added) == {key for key in KEYS if spans.containing(key)}
+    assert keys_of(spans.intersection(*window)) == keys_of(added) & keys_of([window])
+    assert all(start < end for start, end in spans.intersection(*window))

@@ -13,8 +13,8 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 
 from node import overlay, reading
 from node import state as state_module
-from node.ports import Flushed
-from node.state import State
+from node.ports import StateFlushed
+from node.state import StateStore
 
 GROUPS = {1: [b"%c\0\1" % letter for letter in b"abcd"], 2: [b"%c\0\1" % letter for letter in b"efgh"]}
 SPANS = {1: (b"a", b"e"), 2: (b"e", b"i")}
@@ -22,14 +22,14 @@ TAILS = [b"\1", b"\3aa", b"\3ab", b"\3b"]
 VALUES = [b"", b"x", b"y", None]
 Rows = dict[tuple[bytes, bytes], bytes]
 
-opened: list[State] = []
+opened: list[StateStore] = []
 
 
 @pytest.fixture(scope="module", autouse=True)
 def only_one_writer() -> Iterator[None]:
     """One state serves all examples, since a process takes longer to start than an example to run."""
     with tempfile.TemporaryDirectory() as folder:
-        opened.append(State(Path(folder) / "state", print))
+        opened.append(StateStore(Path(folder) / "state", print))
         yield
         opened.pop().close(flush=False)
 
@@ -38,14 +38,14 @@ class Machine(RuleBasedStateMachine):
     @initialize()
     def begin(self) -> None:
         self.patch = pytest.MonkeyPatch()
-        self.patch.setattr(overlay, "FRESH_HEADS_MAX", 2)
-        self.patch.setattr(overlay, "WINDOW_HEADS", 1)
-        self.patch.setattr(reading, "WALKED_ROWS", 2)
+        self.patch.setattr(overlay, "UNSORTED_PREFIXES_MAX", 2)
+        self.patch.setattr(overlay, "SCAN_WINDOW_INITIAL", 1)
+        self.patch.setattr(reading, "REVERSE_STEP_ROWS_MAX", 2)
         self.patch.setattr(state_module, "FRAME_ROWS", 3)
         self.patch.setattr(state_module, "FLUSH_ROWS", 7)
         self.state = opened[0]
         for group in GROUPS:
-            self.state.forget(group, b"", (b"", b"\xff"))
+            self.state.destroy_group(group, b"", (b"", b"\xff"))
         self.state.wait_flushed()
         self.rows: dict[int, Rows] = {1: {}, 2: {}}
         self.history: dict[int, list[tuple[Rows, bytes]]] = {1: [({}, b"")], 2: [({}, b"")]}
@@ -65,7 +65,7 @@ class Machine(RuleBasedStateMachine):
         rows, history = self.rows[group], self.history[group]
         for place, tail, value in changes:
             head = GROUPS[group][place]
-            self.state.first(head)  # as a command looks before it writes
+            self.state.first_row(head)  # as a command looks before it writes
             if value is None:
                 self.state.delete(head, tail)
                 rows.pop((head, tail), None)
@@ -74,7 +74,7 @@ class Machine(RuleBasedStateMachine):
                 rows[head, tail] = value
         index = len(history)
         new = b"%d" % index if mark else history[-1][1]
-        self.state.seal(group, index, new if mark else None)
+        self.state.commit_batch(group, index, new if mark else None)
         history.append((dict(rows), new))
 
     @rule()
@@ -93,8 +93,8 @@ class Machine(RuleBasedStateMachine):
 
     def take(self, events: list[object]) -> None:
         for event in events:
-            assert isinstance(event, Flushed)
-            for group, index in event.marks:
+            assert isinstance(event, StateFlushed)
+            for group, index in event.applied_indexes:
                 assert self.flushed[group] <= index < len(self.history[group])
                 self.flushed[group] = index
 
@@ -102,17 +102,17 @@ class Machine(RuleBasedStateMachine):
     @rule()
     def kill_writer(self) -> None:
         self.crashes += 1
-        os.kill(self.state._feed.process, signal.SIGKILL)
+        os.kill(self.state._writer.pid, signal.SIGKILL)
 
     @precondition(lambda self: hasattr(self, "crashes") and self.crashes < 2)
     @rule(kill=some.booleans())
     def crash(self, kill: bool) -> None:
         self.crashes += 1
         if kill:
-            os.kill(self.state._feed.process, signal.SIGKILL)
+            os.kill(self.state._writer.pid, signal.SIGKILL)
         self.state.close(flush=False)
-        opened[0] = self.state = State(self.state._path, print)
-        for group, (index, mark) in self.state.marks().items():
+        opened[0] = self.state = StateStore(self.state._path, print)
+        for group, (index, mark) in self.state.replica_states().items():
             assert index >= self.flushed[group], "what was told to be durable is there"
             rows, expected = self.history[group][index]
             assert mark == expected
@@ -123,7 +123,7 @@ class Machine(RuleBasedStateMachine):
     @precondition(lambda self: hasattr(self, "state"))
     @invariant()
     def same(self) -> None:
-        self.state.check()
+        self.state.check_invariants()
         model = sorted([*self.rows[1].items(), *self.rows[2].items()])
         assert list(self.state.scan(b"", b"\xff")) == [(*place, value) for place, value in model]
 
@@ -142,7 +142,7 @@ class Machine(RuleBasedStateMachine):
         head, rows = GROUPS[group][place], self.rows[group]
         expected = sorted((tail, value) for (each, tail), value in rows.items() if each == head and tail >= start)
         assert list(self.state.rows(head, start)) == expected
-        assert self.state.first(head) == min(
+        assert self.state.first_row(head) == min(
             ((tail, rows[head, tail]) for each, tail in rows if each == head), default=None
         )
         assert self.state.get(head, start) == rows.get((head, start))

@@ -16,10 +16,10 @@ import pytest
 from node import feed
 from node import state as state_module
 from node.errors import DiskError
-from node.ports import Dumped, Failed, Flushed, Restored
-from node.state import State
+from node.ports import DiskFailed, SnapshotExported, SnapshotRestored, StateFlushed
+from node.state import StateStore
 from node.writer import encode_chunk
-from tests.node.applied import ALL, expected, no_small_copy, rows, wait_for, write
+from tests.node.applied import FULL_SPAN, apply_entry, expected_rows, no_inline_export, scan_all, wait_for
 
 ROOT = Path(__file__).resolve().parents[2]
 PR_SET_CHILD_SUBREAPER = 36
@@ -31,92 +31,92 @@ def place(tmp_path: Path) -> Path:
 
 
 @pytest.fixture
-def state(place: Path) -> Iterator[State]:
-    opened = State(place, print)
+def state(place: Path) -> Iterator[StateStore]:
+    opened = StateStore(place, print)
     yield opened
     opened.close(flush=False)
 
 
-def test_a_writer_that_is_killed_is_started_and_fed_again(state: State) -> None:
-    write(state, 1)
+def test_a_writer_that_is_killed_is_started_and_fed_again(state: StateStore) -> None:
+    apply_entry(state, 1)
     state.wait_flushed()
     for index in range(2, 6):
-        write(state, index)
+        apply_entry(state, index)
         state.flush()
-        old = state._feed.process
+        old = state._writer.pid
         os.kill(old, signal.SIGKILL)
-        assert wait_for(state, Flushed)[-1] == Flushed(((1, index),))
-        assert state._feed.process != old
-        assert rows(state) == expected(index)
+        assert wait_for(state, StateFlushed)[-1] == StateFlushed(((1, index),))
+        assert state._writer.pid != old
+        assert scan_all(state) == expected_rows(index)
 
 
 def test_a_writer_hears_signals_that_its_nodes_program_blocks(place: Path) -> None:
     """Its timer's, too, without which it would gather rows for ever."""
     before = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
     try:
-        state = State(place, print)
+        state = StateStore(place, print)
     finally:
         signal.pthread_sigmask(signal.SIG_SETMASK, before)
-    status = Path(f"/proc/{state._feed.process}/status").read_text()
+    status = Path(f"/proc/{state._writer.pid}/status").read_text()
     state.close(flush=False)
     assert "SigBlk:\t0000000000000000\n" in status
 
 
 def test_what_a_killed_writer_had_committed_is_not_committed_again(place: Path) -> None:
-    state = State(place, print)
-    write(state, 1)
+    state = StateStore(place, print)
+    apply_entry(state, 1)
     state.flush()
-    state._feed._write()  # and no read: a quick writer's answer would be taken, and then waited for
+    state._writer._write()  # and no read: a quick writer's answer would be taken, and then waited for
     select.select(state.filenos(), [], [])  # the first generation is committed; nobody has heard of it yet
-    write(state, 2)
+    apply_entry(state, 2)
     state.flush()
-    os.kill(state._feed.process, signal.SIGKILL)
-    assert wait_for(state, Flushed, 2) == [Flushed(((1, 1),)), Flushed(((1, 2),))]
-    assert state._feed._deaths == 0
-    assert rows(state) == expected(2)
+    os.kill(state._writer.pid, signal.SIGKILL)
+    assert wait_for(state, StateFlushed, 2) == [StateFlushed(((1, 1),)), StateFlushed(((1, 2),))]
+    assert state._writer._crash_count == 0
+    assert scan_all(state) == expected_rows(2)
     state.close()
 
 
-def test_writers_that_die_again_and_again_stop_the_node(state: State, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(feed, "DEATHS_MAX", 1)
+def test_writers_that_die_again_and_again_stop_the_node(state: StateStore, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(feed, "RESTARTS_MAX", 1)
     monkeypatch.setattr(sys, "executable", "/bin/false")
-    os.kill(state._feed.process, signal.SIGKILL)
-    (failed,) = wait_for(state, Failed)
-    assert "died 2 times in a row" in failed.what
+    os.kill(state._writer.pid, signal.SIGKILL)
+    (failed,) = wait_for(state, DiskFailed)
+    assert "died 2 times in a row" in failed.reason
     assert state.pump() == []
 
 
-def test_deaths_of_writers_that_had_nothing_to_do_are_not_added_up(state: State) -> None:
-    write(state, 1)
+def test_deaths_of_writers_that_had_nothing_to_do_are_not_added_up(state: StateStore) -> None:
+    apply_entry(state, 1)
     state.wait_flushed()
-    for _ in range(feed.DEATHS_MAX + 1):
-        os.kill(state._feed.process, signal.SIGKILL)
-        assert state._feed.pump(wait=True) == []
-        assert state._feed.pump(wait=True) != [], "the next one greets"
-    write(state, 2)
-    assert state.wait_flushed() == [Flushed(((1, 2),))]
+    for _ in range(feed.RESTARTS_MAX + 1):
+        os.kill(state._writer.pid, signal.SIGKILL)
+        assert state._writer.poll(wait=True) == []
+        assert state._writer.poll(wait=True) != [], "the next one greets"
+    apply_entry(state, 2)
+    assert state.wait_flushed() == [StateFlushed(((1, 2),))]
 
 
-def test_a_dump_whose_child_is_killed_is_begun_again(state: State, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(state_module, "copy_small", no_small_copy)
-    write(state, 1, b"m")
+def test_a_dump_whose_child_is_killed_is_begun_again(state: StateStore, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(state_module, "export_inline", no_inline_export)
+    apply_entry(state, 1, b"m")
     state.wait_flushed()
-    state.dump(1, 1, *ALL)
-    state._dumps[0]._child.kill()
-    (dumped,) = (each for each in wait_for(state, Dumped) if isinstance(each, Dumped))
+    state.export_snapshot(1, 1, *FULL_SPAN)
+    state._exports[0]._child.kill()
+    (dumped,) = (each for each in wait_for(state, SnapshotExported) if isinstance(each, SnapshotExported))
     assert dumped.index == 1
     assert len(dumped.chunks) == 1
 
 
-def test_a_restore_is_sent_again_to_a_new_writer(state: State) -> None:
-    write(state, 1)
+def test_a_restore_is_sent_again_to_a_new_writer(state: StateStore) -> None:
+    apply_entry(state, 1)
     state.wait_flushed()
-    os.kill(state._feed.process, signal.SIGSTOP)
-    state.restore(1, 9, b"new", *ALL, [encode_chunk(b"\1", (b"k\1",), (b"v",))])
+    os.kill(state._writer.pid, signal.SIGSTOP)
+    state.restore(1, 9, b"new", *FULL_SPAN, [encode_chunk(b"\1", (b"k\1",), (b"v",))])
     state.pump()
-    os.kill(state._feed.process, signal.SIGKILL)
-    assert wait_for(state, Restored) == [Restored(1)]
-    assert rows(state) == [(b"k", b"\1", b"v")]
+    os.kill(state._writer.pid, signal.SIGKILL)
+    assert wait_for(state, SnapshotRestored) == [SnapshotRestored(1)]
+    assert scan_all(state) == [(b"k", b"\1", b"v")]
 
 
 NODE = """
@@ -156,12 +156,12 @@ def test_a_killed_node_leaves_rows_that_match_its_mark(place: Path) -> None:
         child.stdout.close()
         told = int(lines[-1])
         assert told > done
-        again = State(place, print)  # waits for the old writer, which ends by itself
+        again = StateStore(place, print)  # waits for the old writer, which ends by itself
         assert not running(int(lines[0]))
-        index, mark = again.marks()[1]
+        index, mark = again.replica_states()[1]
         assert index >= told
         assert mark == b"m%d" % index
-        assert rows(again) == expected(index)
+        assert scan_all(again) == expected_rows(index)
         again.close()
         done = index
 
@@ -198,24 +198,24 @@ def test_a_state_waits_until_the_old_writer_has_ended(
     take = fcntl.flock
     monkeypatch.setattr(fcntl, "flock", flock)
     try:
-        State(place, print).close()
+        StateStore(place, print).close()
     finally:
         os.kill(old, signal.SIGKILL)
         os.waitpid(old, 0)
     assert waited == [False]
 
 
-def test_the_writer_ignores_the_interrupt_of_the_terminal(state: State) -> None:
-    old = state._feed.process
+def test_the_writer_ignores_the_interrupt_of_the_terminal(state: StateStore) -> None:
+    old = state._writer.pid
     assert os.getpgid(old) == old, "it would end of one that came while it starts"
     os.kill(old, signal.SIGINT)
-    write(state, 1)
-    assert state.wait_flushed() == [Flushed(((1, 1),))]
-    assert state._feed.process == old
+    apply_entry(state, 1)
+    assert state.wait_flushed() == [StateFlushed(((1, 1),))]
+    assert state._writer.pid == old
 
 
-def test_a_forked_child_cannot_touch_the_state(state: State) -> None:
-    write(state, 1)
+def test_a_forked_child_cannot_touch_the_state(state: StateStore) -> None:
+    apply_entry(state, 1)
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", DeprecationWarning)  # of forking with threads
         child = os.fork()
@@ -226,15 +226,15 @@ def test_a_forked_child_cannot_touch_the_state(state: State) -> None:
             os._exit(7 if state.pump() == [] else 1)
         os._exit(0)
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 7
-    assert state.wait_flushed() == [Flushed(((1, 1),))]
+    assert state.wait_flushed() == [StateFlushed(((1, 1),))]
 
 
-def test_a_forked_child_that_closes_the_state_leaves_the_parents_reads_alone(state: State) -> None:
+def test_a_forked_child_that_closes_the_state_leaves_the_parents_reads_alone(state: StateStore) -> None:
     for index in (1, 2):
-        write(state, index)
+        apply_entry(state, index)
         state.wait_flushed()  # ends the read that was begun before
         if index == 1:
-            assert rows(state) == expected(1)
+            assert scan_all(state) == expected_rows(1)
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", DeprecationWarning)  # of forking with threads
         child = os.fork()
@@ -242,4 +242,4 @@ def test_a_forked_child_that_closes_the_state_leaves_the_parents_reads_alone(sta
         state.close(flush=False)
         os._exit(0)
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 0
-    assert rows(state) == expected(2)
+    assert scan_all(state) == expected_rows(2)

@@ -10,13 +10,13 @@ import random
 import pytest
 
 from node.codec import decode, encode
-from node.config import Settings
-from node.raft.leases import Support as Table
-from node.raft.messages import Lapsed
-from node.support import Support
+from node.config import NodeSettings
+from node.raft.leases import SupportTable
+from node.raft.messages import SupportWithdrawn
+from node.support import SupportManager
 
 ERROR = 0.1
-SETTINGS = Settings(support_seconds=0.7, support_every_seconds=0.2, clock_rate_error=ERROR)
+SETTINGS = NodeSettings(support_seconds=0.7, support_interval_seconds=0.2, clock_rate_error=ERROR)
 NODES = (1, 2, 3)
 SECONDS = 30.0
 CALM_SECONDS = 3.0
@@ -29,8 +29,8 @@ class Station:
         self.life = life
         self.rate = rate
         self.ahead = ahead
-        self.table = Table()
-        self.support = Support(node, life, SETTINGS, self.table, self.clock(now), restarted=life > 1)
+        self.table = SupportTable()
+        self.support = SupportManager(node, life, SETTINGS, self.table, self.clock(now), restarted=life > 1)
 
     def clock(self, now: float) -> float:
         return self.ahead + self.rate * now
@@ -56,7 +56,7 @@ class Schedule:
     def born(self, node: int, life: int) -> Station:
         rate = self.chance.choice((1 - ERROR, 1 + ERROR, self.chance.uniform(1 - ERROR, 1 + ERROR)))
         station = Station(node, life, rate, self.chance.uniform(0.0, 1000.0), self.now)
-        station.support.share({1: (1, 2, 3), 2: (1, 2), 3: (3,)}[node])
+        station.support.set_peers({1: (1, 2, 3), 2: (1, 2), 3: (3,)}[node])
         return station
 
     def plan(self, delay: float, source: int, target: int, body: bytes | None) -> None:
@@ -71,7 +71,7 @@ class Schedule:
             self.now, _, source, target, body = heapq.heappop(self.due)
             station = self.stations[target]
             if body is not None:
-                station.support.take(source, decode(body), station.clock(self.now))
+                station.support.receive(source, decode(body), station.clock(self.now))
                 if self.chance.random() < 0.5:
                     station.support.tick(station.clock(self.now))
             else:
@@ -91,8 +91,8 @@ class Schedule:
         support = self.stations[node].support
         ready = support.ready()
         for each in ready.inputs:
-            if type(each) is Lapsed and not self.goes_wrong():
-                support.told(each.node)
+            if type(each) is SupportWithdrawn and not self.goes_wrong():
+                support.finish_withdrawal(each.node)
         for target, message in ready.messages:
             if self.goes_wrong():
                 continue
@@ -101,18 +101,18 @@ class Schedule:
                 self.plan(late, node, target, encode(message))
         for other in NODES:
             if self.calm or self.chance.random() < 0.2:
-                support.told(other)
+                support.finish_withdrawal(other)
 
     def check(self) -> None:
         """Who believes in a promise has it: its giver holds it in the same stretch, or is quiet after a restart."""
         for asker, station in self.stations.items():
-            for giver, (stretch, _) in station.table.granted.items():
-                if station.table.runs(giver, station.clock(self.now)):
+            for giver, (stretch, _) in station.table.supported_by.items():
+                if station.table.is_supported_by(giver, station.clock(self.now)):
                     other = self.stations[giver]
-                    quiet = other.clock(self.now) < other.support.quiet_until
-                    assert quiet or other.table.promised.get(asker) == stretch, (
+                    quiet = other.clock(self.now) < other.support.grace_until
+                    assert quiet or other.table.supporting.get(asker) == stretch, (
                         f"at {self.now}: node {asker} believes in stretch {stretch} of node {giver}, which promises "
-                        f"{other.table.promised}"
+                        f"{other.table.supporting}"
                     )
                     self.checked += 1
 
@@ -125,5 +125,7 @@ def test_no_promise_ends_before_the_belief_in_it(seed: int) -> None:
     schedule.run(SECONDS + CALM_SECONDS)
     for asker, giver in ((1, 2), (2, 1), (1, 3)):
         station = schedule.stations[asker]
-        assert station.table.runs(giver, station.clock(schedule.now)), f"{giver} supports {asker} when all is calm"
+        assert station.table.is_supported_by(giver, station.clock(schedule.now)), (
+            f"{giver} supports {asker} when all is calm"
+        )
     assert schedule.checked > 100

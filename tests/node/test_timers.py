@@ -5,7 +5,7 @@ from math import inf
 from types import SimpleNamespace
 from typing import Any
 
-from node.timers import DUE_FIRST, DUE_MAX, STEP_SECONDS_MAX, Timers
+from node.timers import DUE_PER_STEP_INITIAL, DUE_PER_STEP_MAX, STEP_SECONDS_MAX, ReplicaTimers
 
 
 class Stage:
@@ -14,27 +14,27 @@ class Stage:
     def __init__(self, **deadlines: float) -> None:
         self.rung: list[tuple[int, Hashable]] = []
         self.groups: dict[int, Any] = {}
-        self.timers = Timers(self.groups.get)
+        self.timers = ReplicaTimers(self.groups.get)
         for name, deadline in deadlines.items():
             self.set(int(name[1:]), deadline)
 
     def set(self, number: int, deadline: float) -> None:
         if number not in self.groups:
             self.groups[number] = SimpleNamespace(
-                number=number,
-                scheduled=inf,
+                group_id=number,
+                scheduled_at=inf,
                 raft=SimpleNamespace(deadline=inf),
-                ring=lambda token: self.ring(number, token),
+                on_timeout=lambda token: self.ring(number, token),
             )
         self.groups[number].raft.deadline = deadline
-        self.timers.cycled(self.groups[number])
+        self.timers.reschedule(self.groups[number])
 
     def ring(self, number: int, token: Hashable) -> None:
         self.rung.append((number, token))
-        self.timers.alarm(1.0, self.groups[number], "again")
+        self.timers.add_timeout(1.0, self.groups[number], "again")
 
     def due(self, now: float, busy: int = 0) -> list[int]:
-        return [group.number for group in self.timers.due(now, busy)]
+        return [group.group_id for group in self.timers.pop_due(now, busy)]
 
 
 def test_groups_are_due_in_the_order_of_their_deadlines_and_once() -> None:
@@ -67,11 +67,11 @@ def test_who_has_gone_or_been_made_anew_is_not_taken_for_the_other() -> None:
 
 def test_an_alarm_that_is_set_while_others_ring_waits_for_the_next_step() -> None:
     stage = Stage(g1=inf)
-    stage.timers.alarm(1.0, stage.groups[1], "first")
+    stage.timers.add_timeout(1.0, stage.groups[1], "first")
     assert stage.timers.wake_at() == 1.0
-    stage.timers.ring(0.9)
+    stage.timers.fire_timeouts(0.9)
     assert stage.rung == []
-    stage.timers.ring(1.0)
+    stage.timers.fire_timeouts(1.0)
     assert stage.rung == [(1, "first")] and stage.timers.wake_at() == 1.0
 
 
@@ -84,17 +84,24 @@ def test_a_step_holds_no_more_groups_than_it_has_time_for() -> None:
         now += seconds
         held.append(len(stage.due(now)))
         assert stage.timers.wake_at() <= now, "the others are due at once"
-    assert held == [DUE_FIRST, 2 * DUE_FIRST, DUE_MAX, DUE_MAX, DUE_MAX // 2, DUE_MAX // 4]
-    assert len(stage.due(now + fast, busy=100)) == DUE_MAX // 2 - 100, "what has begun goes first"
-    assert len(stage.due(now + fast, busy=5000)) == DUE_MAX // 8, "but not all the room is theirs"
+    assert held == [
+        DUE_PER_STEP_INITIAL,
+        2 * DUE_PER_STEP_INITIAL,
+        DUE_PER_STEP_MAX,
+        DUE_PER_STEP_MAX,
+        DUE_PER_STEP_MAX // 2,
+        DUE_PER_STEP_MAX // 4,
+    ]
+    assert len(stage.due(now + fast, busy=100)) == DUE_PER_STEP_MAX // 2 - 100, "what has begun goes first"
+    assert len(stage.due(now + fast, busy=5000)) == DUE_PER_STEP_MAX // 8, "but not all the room is theirs"
 
 
 def test_after_a_step_that_held_all_the_next_ones_begin_anew() -> None:
-    stage = Stage(**{f"g{number}": 1.0 for number in range(1, DUE_FIRST + 2)})
-    assert len(stage.due(1.0)) == DUE_FIRST and len(stage.due(9.0)) == 1
-    for number in range(1, DUE_FIRST + 2):
+    stage = Stage(**{f"g{number}": 1.0 for number in range(1, DUE_PER_STEP_INITIAL + 2)})
+    assert len(stage.due(1.0)) == DUE_PER_STEP_INITIAL and len(stage.due(9.0)) == 1
+    for number in range(1, DUE_PER_STEP_INITIAL + 2):
         stage.set(number, 10.0)
-    assert len(stage.due(99.0)) == DUE_FIRST, "how late it is says nothing about how long a step takes"
+    assert len(stage.due(99.0)) == DUE_PER_STEP_INITIAL, "how late it is says nothing about how long a step takes"
 
 
 def test_group_0_never_waits_for_the_others() -> None:
@@ -110,8 +117,8 @@ def test_group_0_never_waits_for_the_others() -> None:
 
 def test_no_deadline_and_no_alarm_is_before_the_soonest() -> None:
     stage = Stage(g1=3.0)
-    assert stage.timers.soonest == 3.0
-    stage.timers.alarm(2.0, stage.groups[1], "first")
-    assert stage.timers.soonest == 2.0
-    stage.timers.ring(2.0)
-    assert stage.timers.soonest == 1.0, "what is set while others ring counts, too"
+    assert stage.timers.earliest == 3.0
+    stage.timers.add_timeout(2.0, stage.groups[1], "first")
+    assert stage.timers.earliest == 2.0
+    stage.timers.fire_timeouts(2.0)
+    assert stage.timers.earliest == 1.0, "what is set while others ring counts, too"

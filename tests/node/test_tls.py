@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from node.certificates import make_authority, make_certificate, read_certificates
+from node.certificates import create_ca, create_certificate, read_certificates
 from node.errors import AddressError, Malformed, NodeError
 from node.frame import encode_frame
-from node.handshake import hello_row
-from node.ports import Frame, Kind, LinkDown, LinkUp
-from node.tls import PLAIN_BYTES_MAX, Tls, TlsPipe
-from tests.node.wired import Wired, client_hello, node_hello, raft_row
+from node.handshake import encode_hello
+from node.ports import Connected, Disconnected, Frame, FrameKind
+from node.tls import READ_BYTES_MAX, TlsContexts, TlsPipe
+from tests.node.wired import LoopbackNetwork, client_hello, node_hello, raft_row
 
 
 @pytest.fixture(scope="module")
@@ -20,131 +20,142 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """`ours` holds a node's and a client's certificate of one authority, `theirs` those of another."""
     top = tmp_path_factory.mktemp("tls")
     for name in ("ours", "theirs"):
-        make_authority(top / f"{name}-authority")
-        make_certificate(top / f"{name}-authority", top / name)
-        make_certificate(top / f"{name}-authority", top / name, "client", node=False)
+        create_ca(top / f"{name}-authority")
+        create_certificate(top / f"{name}-authority", top / name)
+        create_certificate(top / f"{name}-authority", top / name, "client", is_node=False)
     return top
 
 
 @pytest.fixture(scope="module")
-def ours(folder: Path) -> Tls:
-    return Tls(folder / "ours")
+def ours(folder: Path) -> TlsContexts:
+    return TlsContexts(folder / "ours")
 
 
-def test_nodes_and_clients_talk(wired: Wired, ours: Tls, folder: Path) -> None:
-    first, second = wired.end(node_hello(1), ours), wired.end(node_hello(2), ours)
-    client = wired.end(client_hello(), Tls(folder / "ours", "client"))
-    address = first.links.listen("0.0.0.0:0").replace("0.0.0.0", "127.0.0.1")
-    second.links.dial(1, address, wired.now)
-    asking = client.links.dial(1, address, wired.now)
-    wired.until(lambda: len(first.up()) == 2 and second.up() and client.up())
-    client.links.send(asking, Kind.REQUESTS, ((1, 2, 3, b"x" * 3 * PLAIN_BYTES_MAX),))
-    wired.until(lambda: first.of(Frame))
-    answering = first.of(Frame)[0].link
-    assert first.payloads(Kind.REQUESTS) == [((1, 2, 3, b"x" * 3 * PLAIN_BYTES_MAX),)]
-    first.links.send(answering, Kind.REPLIES, ((1, b"y" * 5_000_000),))
-    wired.until(lambda: client.of(Frame))
-    assert client.payloads(Kind.REPLIES) == [((1, b"y" * 5_000_000),)]
-    first.links.hang_up(answering)
-    wired.until(lambda: client.of(LinkDown))
-    assert second.up()
+def test_nodes_and_clients_talk(wired: LoopbackNetwork, ours: TlsContexts, folder: Path) -> None:
+    first, second = wired.add_endpoint(node_hello(1), ours), wired.add_endpoint(node_hello(2), ours)
+    client = wired.add_endpoint(client_hello(), TlsContexts(folder / "ours", "client"))
+    address = first.transport.listen("0.0.0.0:0").replace("0.0.0.0", "127.0.0.1")
+    second.transport.dial(1, address, wired.now)
+    asking = client.transport.dial(1, address, wired.now)
+    wired.run_until(lambda: len(first.connections()) == 2 and second.connections() and client.connections())
+    client.transport.send(asking, FrameKind.REQUESTS, ((1, 2, 3, b"x" * 3 * READ_BYTES_MAX),))
+    wired.run_until(lambda: first.events_of(Frame))
+    answering = first.events_of(Frame)[0].conn_id
+    assert first.payloads(FrameKind.REQUESTS) == [((1, 2, 3, b"x" * 3 * READ_BYTES_MAX),)]
+    first.transport.send(answering, FrameKind.REPLIES, ((1, b"y" * 5_000_000),))
+    wired.run_until(lambda: client.events_of(Frame))
+    assert client.payloads(FrameKind.REPLIES) == [((1, b"y" * 5_000_000),)]
+    first.transport.disconnect(answering)
+    wired.run_until(lambda: client.events_of(Disconnected))
+    assert second.connections()
 
 
-def test_many_small_frames_keep_their_order(wired: Wired, ours: Tls) -> None:
-    first, second = wired.end(node_hello(1), ours), wired.end(node_hello(2), ours)
-    link = second.links.dial(1, first.listen(), wired.now)
-    wired.until(second.up)
+def test_many_small_frames_keep_their_order(wired: LoopbackNetwork, ours: TlsContexts) -> None:
+    first, second = wired.add_endpoint(node_hello(1), ours), wired.add_endpoint(node_hello(2), ours)
+    link = second.transport.dial(1, first.listen(), wired.now)
+    wired.run_until(second.connections)
     for number in range(200):
-        second.links.send(link, Kind.RAFT, (raft_row(b"m" * number),))
+        second.transport.send(link, FrameKind.RAFT, (raft_row(b"m" * number),))
         if number % 7 == 0:
-            second.links.flush(wired.now)
-    wired.until(lambda: len(first.of(Frame)) == 200)
-    assert [len(payload[0][-1][0].body) for payload in first.payloads(Kind.RAFT)] == list(range(200))
+            second.transport.flush(wired.now)
+    wired.run_until(lambda: len(first.events_of(Frame)) == 200)
+    assert [len(payload[0][-1][0].body) for payload in first.payloads(FrameKind.RAFT)] == list(range(200))
 
 
-def test_a_client_cannot_stand_for_a_node(wired: Wired, ours: Tls, folder: Path) -> None:
-    node, fraud = wired.end(node_hello(1), ours), wired.end(node_hello(2), Tls(folder / "ours", "client"))
-    fraud.links.dial(1, node.listen(), wired.now)
-    wired.until(lambda: fraud.events)
-    assert fraud.links.trouble == "refused: the certificate is not that of a node"
+def test_a_client_cannot_stand_for_a_node(wired: LoopbackNetwork, ours: TlsContexts, folder: Path) -> None:
+    node, fraud = (
+        wired.add_endpoint(node_hello(1), ours),
+        wired.add_endpoint(node_hello(2), TlsContexts(folder / "ours", "client")),
+    )
+    fraud.transport.dial(1, node.listen(), wired.now)
+    wired.run_until(lambda: fraud.events)
+    assert fraud.transport.last_error == "refused: the certificate is not that of a node"
     assert not node.events
 
 
-def test_a_client_cannot_answer_for_a_node(wired: Wired, ours: Tls, folder: Path) -> None:
-    fraud, node = wired.end(node_hello(1), Tls(folder / "ours", "client")), wired.end(node_hello(2), ours)
-    node.links.dial(1, fraud.listen(), wired.now)
-    wired.until(lambda: node.events)
-    assert node.events == [LinkDown(-1, 1)]
-    assert node.links.trouble.startswith("TLS: ")
+def test_a_client_cannot_answer_for_a_node(wired: LoopbackNetwork, ours: TlsContexts, folder: Path) -> None:
+    fraud, node = (
+        wired.add_endpoint(node_hello(1), TlsContexts(folder / "ours", "client")),
+        wired.add_endpoint(node_hello(2), ours),
+    )
+    node.transport.dial(1, fraud.listen(), wired.now)
+    wired.run_until(lambda: node.events)
+    assert node.events == [Disconnected(-1, 1)]
+    assert node.transport.last_error.startswith("TLS: ")
 
 
 @pytest.mark.parametrize("name", ["node", "client"])
-def test_another_authority_proves_nothing(wired: Wired, ours: Tls, folder: Path, name: str) -> None:
-    node, foreign = wired.end(node_hello(1), ours), wired.end(node_hello(2), Tls(folder / "theirs", name))
-    foreign.links.dial(1, node.listen(), wired.now)
-    wired.until(lambda: foreign.events and node.notes)
-    assert foreign.of(LinkUp) == node.of(LinkUp) == []
+def test_another_authority_proves_nothing(wired: LoopbackNetwork, ours: TlsContexts, folder: Path, name: str) -> None:
+    node, foreign = (
+        wired.add_endpoint(node_hello(1), ours),
+        wired.add_endpoint(node_hello(2), TlsContexts(folder / "theirs", name)),
+    )
+    foreign.transport.dial(1, node.listen(), wired.now)
+    wired.run_until(lambda: foreign.events and node.logged)
+    assert foreign.events_of(Connected) == node.events_of(Connected) == []
 
 
-def test_who_is_refused_for_a_certificate_hears_what_is_wrong_with_it(wired: Wired, ours: Tls, folder: Path) -> None:
+def test_who_is_refused_for_a_certificate_hears_what_is_wrong_with_it(
+    wired: LoopbackNetwork, ours: TlsContexts, folder: Path
+) -> None:
     old, mixed = folder / "old", folder / "mixed"
-    make_certificate(folder / "ours-authority", old, days=0)
-    make_certificate(folder / "theirs-authority", mixed)
+    create_certificate(folder / "ours-authority", old, days=0)
+    create_certificate(folder / "theirs-authority", mixed)
     (mixed / "ca.crt").write_bytes((folder / "ours" / "ca.crt").read_bytes())
-    node = wired.end(node_hello(1), ours)
+    node = wired.add_endpoint(node_hello(1), ours)
     address = node.listen()
     for place, why in (
         (old, "our certificate has ended: make a new one with `argosy cert`"),
         (mixed, "the other side has another authority than our certificate"),
         (folder / "theirs", "the other side's certificate does not hold here"),
     ):
-        refused = wired.end(node_hello(2), Tls(place))
-        refused.links.dial(1, address, wired.now)
-        wired.until(lambda refused=refused: refused.events)
-        assert why in refused.links.trouble
-    node.links.dial(3, wired.end(node_hello(3), Tls(old)).listen(), wired.now)
-    wired.until(lambda: node.events)
-    assert node.links.trouble.endswith("certificate has expired")
+        refused = wired.add_endpoint(node_hello(2), TlsContexts(place))
+        refused.transport.dial(1, address, wired.now)
+        wired.run_until(lambda refused=refused: refused.events)
+        assert why in refused.transport.last_error
+    node.transport.dial(3, wired.add_endpoint(node_hello(3), TlsContexts(old)).listen(), wired.now)
+    wired.run_until(lambda: node.events)
+    assert node.transport.last_error.endswith("certificate has expired")
 
 
 @pytest.mark.parametrize("alert", [b"\x01\x00", b"\x02\xc8"], ids=["closed", "unknown"])
-def test_who_ends_the_handshake_for_no_known_reason_is_no_proof(ours: Tls, alert: bytes) -> None:
-    pipe = TlsPipe(ours.dialling, serving=False)
+def test_who_ends_the_handshake_for_no_known_reason_is_no_proof(ours: TlsContexts, alert: bytes) -> None:
+    pipe = TlsPipe(ours.client_context, server_side=False)
     pipe.receive(b"")
     with pytest.raises(Malformed, match="TLS: "):
         pipe.receive(b"\x15\x03\x03\x00\x02" + alert)
 
 
-def test_plain_bytes_to_a_tls_port_close_that_link_only(wired: Wired, ours: Tls) -> None:
-    node, other = wired.end(node_hello(1), ours), wired.end(node_hello(2), ours)
+def test_plain_bytes_to_a_tls_port_close_that_link_only(wired: LoopbackNetwork, ours: TlsContexts) -> None:
+    node, other = wired.add_endpoint(node_hello(1), ours), wired.add_endpoint(node_hello(2), ours)
     address = node.listen()
-    other.links.dial(1, address, wired.now)
-    wired.until(node.up)
+    other.transport.dial(1, address, wired.now)
+    wired.run_until(node.connections)
     with socket.socket() as stranger:
         host, port = address.split(":")
         stranger.connect((host, int(port)))
-        stranger.sendall(encode_frame(Kind.HELLO, hello_row(client_hello())))
-        wired.until(lambda: node.notes)
-    assert node.up()
+        stranger.sendall(encode_frame(FrameKind.HELLO, encode_hello(client_hello())))
+        wired.run_until(lambda: node.logged)
+    assert node.connections()
 
 
-def test_tls_to_a_plain_port_fails(wired: Wired, ours: Tls) -> None:
-    plain, other = wired.end(node_hello(1)), wired.end(node_hello(2), ours)
-    other.links.dial(1, plain.listen(), wired.now)
-    wired.until(lambda: other.events)
-    assert other.events == [LinkDown(-1, 1)]
+def test_tls_to_a_plain_port_fails(wired: LoopbackNetwork, ours: TlsContexts) -> None:
+    plain, other = wired.add_endpoint(node_hello(1)), wired.add_endpoint(node_hello(2), ours)
+    other.transport.dial(1, plain.listen(), wired.now)
+    wired.run_until(lambda: other.events)
+    assert other.events == [Disconnected(-1, 1)]
     assert not plain.events
 
 
-def test_a_plain_client_learns_nothing_from_a_tls_port(wired: Wired, ours: Tls) -> None:
-    node, plain = wired.end(node_hello(1), ours), wired.end(client_hello())
-    plain.links.dial(1, node.listen(), wired.now)
-    wired.until(lambda: plain.events)
-    assert plain.events == [LinkDown(-1, 1)]
+def test_a_plain_client_learns_nothing_from_a_tls_port(wired: LoopbackNetwork, ours: TlsContexts) -> None:
+    node, plain = wired.add_endpoint(node_hello(1), ours), wired.add_endpoint(client_hello())
+    plain.transport.dial(1, node.listen(), wired.now)
+    wired.run_until(lambda: plain.events)
+    assert plain.events == [Disconnected(-1, 1)]
 
 
-def test_damaged_tls_bytes_are_malformed(ours: Tls) -> None:
-    here, there = TlsPipe(ours.dialling, serving=False), TlsPipe(ours.serving, serving=True)
+def test_damaged_tls_bytes_are_malformed(ours: TlsContexts) -> None:
+    here, there = TlsPipe(ours.client_context, server_side=False), TlsPipe(ours.server_context, server_side=True)
     here.receive(b"")
     while not (here.established and there.established):
         there.receive(here.outgoing())
@@ -162,70 +173,72 @@ def test_damaged_tls_bytes_are_malformed(ours: Tls) -> None:
 
 def test_missing_or_senseless_files_are_named(folder: Path, tmp_path: Path) -> None:
     with pytest.raises(NodeError, match=r"TLS needs .*ca\.crt, which is not there"):
-        Tls(tmp_path)
+        TlsContexts(tmp_path)
     for name in ("ca.crt", "node.crt", "node.key"):
         (tmp_path / name).write_text("nonsense")
     with pytest.raises(NodeError, match="cannot be used"):
-        Tls(tmp_path)
+        TlsContexts(tmp_path)
     with pytest.raises(NodeError, match="cannot be used"):
-        Tls("x" * 300)  # as a folder that this process may not look into
+        TlsContexts("x" * 300)  # as a folder that this process may not look into
     with pytest.raises(NodeError, match="holds no authority"):
-        make_certificate(tmp_path, tmp_path / "new")
+        create_certificate(tmp_path, tmp_path / "new")
 
 
 def test_keys_are_for_their_owner_only_and_never_overwritten(folder: Path) -> None:
     for key in (folder / "ours" / "node.key", folder / "ours-authority" / "ca.key"):
         assert stat.S_IMODE(key.stat().st_mode) == 0o600
     with pytest.raises(NodeError, match="not overwritten"):
-        make_authority(folder / "ours-authority")
+        create_ca(folder / "ours-authority")
     key, certificate = ((folder / "ours" / name).read_bytes() for name in ("node.key", "node.crt"))
-    assert not make_certificate(folder / "ours-authority", folder / "ours")
+    assert not create_certificate(folder / "ours-authority", folder / "ours")
     assert (folder / "ours" / "node.key").read_bytes() == key
     assert (folder / "ours" / "node.crt").read_bytes() != certificate
     assert (folder / "ours" / "node.crt").stat().st_mode & stat.S_IROTH, "the node may run as another user"
-    Tls(folder / "ours")
+    TlsContexts(folder / "ours")
 
 
 def test_a_key_that_is_none_is_not_certified(folder: Path, tmp_path: Path) -> None:
     (tmp_path / "node.key").write_text("nonsense")
     with pytest.raises(NodeError, match=r"node\.key is not a key that can be used"):
-        make_certificate(folder / "ours-authority", tmp_path)
+        create_certificate(folder / "ours-authority", tmp_path)
 
 
 def test_a_folder_holds_certificates_of_an_authority_that_it_trusts(folder: Path, tmp_path: Path) -> None:
     authorities = [folder / f"{name}-authority" for name in ("ours", "theirs")]
-    make_certificate(authorities[0], tmp_path)
+    create_certificate(authorities[0], tmp_path)
     with pytest.raises(NodeError, match="another authority"):
-        make_certificate(authorities[1], tmp_path, "client", node=False)
+        create_certificate(authorities[1], tmp_path, "client", is_node=False)
     (tmp_path / "ca.crt").write_bytes(b"".join((each / "ca.crt").read_bytes() for each in authorities))
-    make_certificate(authorities[1], tmp_path, "client", node=False)
-    Tls(tmp_path, "client")
+    create_certificate(authorities[1], tmp_path, "client", is_node=False)
+    TlsContexts(tmp_path, "client")
 
 
 @pytest.mark.parametrize("newer_first", [False, True])
-def test_an_authority_can_be_replaced_while_both_are_trusted(wired: Wired, folder: Path, newer_first: bool) -> None:
+def test_an_authority_can_be_replaced_while_both_are_trusted(
+    wired: LoopbackNetwork, folder: Path, newer_first: bool
+) -> None:
     authorities = ["theirs", "ours"] if newer_first else ["ours", "theirs"]
     trusted = b"".join((folder / f"{name}-authority" / "ca.crt").read_bytes() for name in authorities)
     ends = []
     for node, name in enumerate(authorities, 1):
         place = folder / f"{name}-both-{newer_first}"
-        make_certificate(folder / f"{name}-authority", place)
+        create_certificate(folder / f"{name}-authority", place)
         (place / "ca.crt").write_bytes(trusted)
-        ends.append(wired.end(node_hello(node), Tls(place)))
+        ends.append(wired.add_endpoint(node_hello(node), TlsContexts(place)))
         assert [each.file for each in read_certificates(place)] == ["ca.crt", "ca.crt", "node.crt"]
-    ends[0].links.dial(2, ends[1].listen(), wired.now)
-    wired.until(lambda: ends[0].events)
-    assert ends[0].up(), ends[0].links.trouble
+    ends[0].transport.dial(2, ends[1].listen(), wired.now)
+    wired.run_until(lambda: ends[0].events)
+    assert ends[0].connections(), ends[0].transport.last_error
 
 
 def test_a_place_where_no_certificate_can_be_written_is_told(folder: Path) -> None:
     with pytest.raises(NodeError, match=r"/dev/null/new cannot be made: Not a directory"):
-        make_authority("/dev/null/new")
+        create_ca("/dev/null/new")
     with pytest.raises(NodeError, match=r"cannot be written: "):
-        make_certificate(folder / "ours-authority", folder / "ours", "no/such")
+        create_certificate(folder / "ours-authority", folder / "ours", "no/such")
 
 
-def test_with_tls_every_address_may_be_listened_at(wired: Wired, ours: Tls) -> None:
-    assert wired.end(node_hello(1), ours).links.listen("0.0.0.0:0").startswith("0.0.0.0:")
+def test_with_tls_every_address_may_be_listened_at(wired: LoopbackNetwork, ours: TlsContexts) -> None:
+    assert wired.add_endpoint(node_hello(1), ours).transport.listen("0.0.0.0:0").startswith("0.0.0.0:")
     with pytest.raises(AddressError, match="other machines"):
-        wired.end(node_hello(1)).links.listen("0.0.0.0:0")
+        wired.add_endpoint(node_hello(1)).transport.listen("0.0.0.0:0")

@@ -12,32 +12,32 @@ from struct import unpack_from
 import lmdb
 import pytest
 
-from node.directory import StoredIdentity, open_directory
+from node.directory import StoredIdentity, open_data_dir
 from node.errors import CorruptionError, DirectoryError, DiskError, NodeError
-from node.inspection import inspect
-from node.journal import Journal
-from node.pages import BRANCH, HEADER_BYTES, LEAF, Torn, check_pages
-from node.ports import GroupRecord, Recovered
-from node.state import State
+from node.inspection import inspect_state
+from node.journal import LogStore
+from node.pages import BRANCH, HEADER_BYTES, LEAF, CorruptPageError, check_pages
+from node.ports import GroupRecord, RecoveredLog
+from node.state import StateStore
 from node.whole import id_path
-from tests.node.applied import rows, write
+from tests.node.applied import apply_entry, scan_all
 from tests.node.test_journal import Opened, entries
 
 PAGE = 4096
 
 
-def make_journal(path: Path, groups: int = 2) -> dict[int, Recovered]:
-    opened = Opened(path, front_bytes=0)
+def make_journal(path: Path, groups: int = 2) -> dict[int, RecoveredLog]:
+    opened = Opened(path, wal_bytes=0)
     for number in range(1, 40):
         opened.write(*(GroupRecord(group, (1, 0, number), number, entries(number, 1, 900)) for group in range(groups)))
-    opened.journal.cut(0, 30)
+    opened.journal.compact(0, 30)
     opened.write(GroupRecord(0, (2, 0, 39), 40, entries(40, 3, 20_000)))
     opened.journal.close()
     return read_journal(path)
 
 
-def read_journal(path: Path) -> dict[int, Recovered]:
-    journal = Journal(path, print)
+def read_journal(path: Path) -> dict[int, RecoveredLog]:
+    journal = LogStore(path, print)
     try:
         return journal.recover()
     finally:
@@ -45,20 +45,20 @@ def read_journal(path: Path) -> dict[int, Recovered]:
 
 
 def make_state(path: Path) -> None:
-    state = State(path, print)
+    state = StateStore(path, print)
     for index in range(1, 4):
-        write(state, index, b"m%d" % index)
+        apply_entry(state, index, b"m%d" % index)
         state.put(b"head%d" % index, b"\1", b"value %d " % index * 60)
-        state.seal(1, index, None)
+        state.commit_batch(1, index, None)
         state.wait_flushed()
     state.close()
 
 
 def read_state(path: Path) -> list[tuple[bytes, bytes, bytes]]:
-    state = State(path, print)
+    state = StateStore(path, print)
     try:
-        assert state.marks() == {1: (3, b"m3")}
-        return rows(state)
+        assert state.replica_states() == {1: (3, b"m3")}
+        return scan_all(state)
     finally:
         state.close()
 
@@ -166,7 +166,7 @@ def test_a_mark_with_a_changed_bit_is_found_at_the_start(tmp_path: Path) -> None
     with pytest.raises(CorruptionError, match="wrong checksum"):
         read_state(tmp_path / "state")
     with pytest.raises(DiskError, match=r"beyond local repair: .* wrong checksum; keep this data directory"):
-        inspect(tmp_path / "state")
+        inspect_state(tmp_path / "state")
     assert file.read_bytes() == stored
 
 
@@ -193,7 +193,7 @@ def test_a_journal_with_any_damage_is_what_it_was_or_refused(tmp_path: Path, see
     assert all(outcomes.values()), "damage was found, and damage to what nobody needs was not"
 
 
-def read_in_child(path: Path, logs: dict[int, Recovered]) -> int:
+def read_in_child(path: Path, logs: dict[int, RecoveredLog]) -> int:
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", DeprecationWarning)  # of forking with threads
         child = os.fork()
@@ -209,20 +209,20 @@ def read_in_child(path: Path, logs: dict[int, Recovered]) -> int:
 
 
 def test_pages_that_lead_in_a_circle(tmp_path: Path) -> None:
-    opened = Opened(tmp_path / "journal", front_bytes=0)
+    opened = Opened(tmp_path / "journal", wal_bytes=0)
     for number in range(1, 100):
         opened.write(GroupRecord(1, (1, 0, number), number, entries(number, 1, 200)))
     opened.journal.close()
     file = tmp_path / "journal" / "data.mdb"
-    check_pages(file, leaves=True)
+    check_pages(file, check_leaves=True)
     stored = bytearray(file.read_bytes())
     for branch in range(2 * PAGE, len(stored), PAGE):
         if stored[branch + 10 : branch + 12] == BRANCH.to_bytes(2, sys.byteorder):
             (first,) = unpack_from("=H", stored, branch + HEADER_BYTES)
             stored[branch + first : branch + first + 2] = (branch // PAGE).to_bytes(2, sys.byteorder)
     file.write_bytes(stored)
-    with pytest.raises(Torn, match="referenced twice"):
-        check_pages(file, leaves=True)
+    with pytest.raises(CorruptPageError, match="referenced twice"):
+        check_pages(file, check_leaves=True)
 
 
 def test_pages_that_were_never_written_are_missed_by_nobody(tmp_path: Path) -> None:
@@ -236,7 +236,7 @@ def test_pages_that_were_never_written_are_missed_by_nobody(tmp_path: Path) -> N
                 for number in (turn + 1, turn - 4):
                     transaction.delete(max(number, 0).to_bytes(8, "big"))
             file = tmp_path / "data.mdb"
-            check_pages(file, leaves=True)
+            check_pages(file, check_leaves=True)
             short += file.stat().st_size < (environment.info()["last_pgno"] + 1) * PAGE
     assert short, "the file ended before a page that is counted"
 
@@ -251,10 +251,10 @@ def test_a_free_list_on_pages_of_its_own(tmp_path: Path) -> None:
             for key in keys:
                 transaction.delete(key)
     file = tmp_path / "data.mdb"
-    check_pages(file, leaves=True)
+    check_pages(file, check_leaves=True)
     os.truncate(file, PAGE * 100)
-    with pytest.raises(Torn, match="truncated"):
-        check_pages(file, leaves=True)
+    with pytest.raises(CorruptPageError, match="truncated"):
+        check_pages(file, check_leaves=True)
 
 
 def test_a_page_that_hides_its_last_record(tmp_path: Path) -> None:
@@ -273,20 +273,20 @@ def test_a_page_that_hides_its_last_record(tmp_path: Path) -> None:
 
 
 def test_an_identity_that_is_missing_is_not_a_new_node(tmp_path: Path) -> None:
-    directory = open_directory(tmp_path / "n")
+    directory = open_data_dir(tmp_path / "n")
     directory.write_identity(StoredIdentity(b"c" * 16, 3, 1, b"", "127.0.0.1:4000"))
-    Journal(directory.journal_path, print).close()
+    LogStore(directory.log_path, print).close()
     directory.close()
-    open_directory(tmp_path / "n").close()
+    open_data_dir(tmp_path / "n").close()
     (tmp_path / "n" / "identity").unlink()
     with pytest.raises(DirectoryError, match="identity is missing"):
-        open_directory(tmp_path / "n")
+        open_data_dir(tmp_path / "n")
 
 
 def test_new_routes_that_cannot_be_written_do_not_stop_the_node(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    directory = open_directory(tmp_path / "n")
+    directory = open_data_dir(tmp_path / "n")
     first = StoredIdentity(b"c" * 16, 3, 1, b"", "127.0.0.1:4000")
     directory.write_identity(first)
     moved = StoredIdentity(b"c" * 16, 3, 1, b"", "127.0.0.1:4000", ((1, "127.0.0.1:4001"),))
@@ -301,7 +301,7 @@ def test_new_routes_that_cannot_be_written_do_not_stop_the_node(
         directory.write_identity(StoredIdentity(b"c" * 16, 3, 2, b"", "127.0.0.1:4000"))
     directory.close()
     monkeypatch.undo()
-    again = open_directory(tmp_path / "n")
+    again = open_data_dir(tmp_path / "n")
     assert again.identity is not None
     assert again.identity.routes == ()
     again.close()
@@ -314,7 +314,7 @@ def test_a_lock_into_which_no_name_can_be_written_is_one_all_the_same(
         raise OSError(28, "No space left on device")
 
     monkeypatch.setattr(os, "pwrite", full)
-    directory = open_directory(tmp_path / "n")
+    directory = open_data_dir(tmp_path / "n")
     with pytest.raises(DirectoryError, match="in use"):
-        open_directory(tmp_path / "n")
+        open_data_dir(tmp_path / "n")
     directory.close()

@@ -8,46 +8,46 @@ from hypothesis import strategies as some
 
 from node.config import ENTRIES_PER_APPEND_MAX
 from node.errors import Malformed
-from node.frame import packed, unpacked
-from node.inbox import read_raft
-from node.ports import Kind
+from node.frame import decode_payload, encode_payload
+from node.inbox import decode_raft_messages
+from node.ports import FrameKind
 from node.raft.messages import (
     Append,
     AppendReject,
     AppendReply,
-    AskLeader,
     Configuration,
     Entry,
-    GoToSleep,
+    EntryId,
     Heartbeat,
     HeartbeatReply,
     Member,
-    Position,
+    ProbeLeader,
+    Quiesce,
     SnapshotOffer,
-    Stopped,
+    SteppedDown,
     TimeoutNow,
     VoteReply,
     VoteRequest,
 )
-from node.wire import pack_row
+from node.wire import encode_raft_row
 
 CONFIGURATION = Configuration(3, 5, (Member(1, 1), Member(2, 2)), (Member(1, 1),), (Member(4, 9),))
 MESSAGES = [
-    VoteRequest(7, Position(9, 6), True, False),
+    VoteRequest(7, EntryId(9, 6), True, False),
     VoteReply(7, False, True),
-    Append(7, Position(9, 6), (), 8),
-    Append(7, Position(9, 6), (Entry(7, 0, b"a"), Entry(7, 0, b"")), 8),
-    Append(7, Position(9, 6), (Entry(6, 0, b"a"), Entry(7, 1, b""), Entry(7, 2, b"c")), 8),
-    Append(7, Position(9, 6), (Entry(7, 1, b""),), 8),
+    Append(7, EntryId(9, 6), (), 8),
+    Append(7, EntryId(9, 6), (Entry(7, 0, b"a"), Entry(7, 0, b"")), 8),
+    Append(7, EntryId(9, 6), (Entry(6, 0, b"a"), Entry(7, 1, b""), Entry(7, 2, b"c")), 8),
+    Append(7, EntryId(9, 6), (Entry(7, 1, b""),), 8),
     AppendReply(7, 9, 1 << 40),
-    AppendReject(7, 9, Position(3, 2), 4),
+    AppendReject(7, 9, EntryId(3, 2), 4),
     Heartbeat(7, 9, 1),
     HeartbeatReply(7, 1, 2),
-    SnapshotOffer(7, Position(100, 6), CONFIGURATION),
+    SnapshotOffer(7, EntryId(100, 6), CONFIGURATION),
     TimeoutNow(7),
-    GoToSleep(7, 9),
-    Stopped(7),
-    AskLeader(7),
+    Quiesce(7, 9),
+    SteppedDown(7),
+    ProbeLeader(7),
 ]
 
 
@@ -56,27 +56,27 @@ WAY = (5, 2, 3)
 
 def sent_over(*rows: Any) -> list[Any]:
     """What comes of the rows of a frame at the other end."""
-    return read_raft(unpacked(Kind.RAFT, packed(Kind.RAFT, rows)))
+    return decode_raft_messages(decode_payload(FrameKind.RAFT, encode_payload(FrameKind.RAFT, rows)))
 
 
 @pytest.mark.parametrize("sent", MESSAGES, ids=str)
 def test_a_message_comes_back(sent: Any) -> None:
-    ((*way, found),) = sent_over(pack_row(*WAY, sent))
+    ((*way, found),) = sent_over(encode_raft_row(*WAY, sent))
     assert (tuple(way), found) == (WAY, sent)
     assert type(found) is type(sent)
 
 
 def test_named_tuples_come_back_as_such() -> None:
-    (append, offer) = (each[3] for each in sent_over(*(pack_row(*WAY, MESSAGES[place]) for place in (4, 10))))
+    (append, offer) = (each[3] for each in sent_over(*(encode_raft_row(*WAY, MESSAGES[place]) for place in (4, 10))))
     assert [type(each) for each in append.entries] == [Entry] * 3
-    assert type(append.base) is Position
+    assert type(append.prev) is EntryId
     assert type(offer.configuration.learners[0]) is Member
 
 
 def test_the_first_number_says_the_class() -> None:
-    assert {pack_row(*WAY, sent)[0]: type(sent).__name__ for sent in MESSAGES} == {
+    assert {encode_raft_row(*WAY, sent)[0]: type(sent).__name__ for sent in MESSAGES} == {
         1: "VoteRequest", 2: "VoteReply", 3: "Append", 4: "AppendReply", 5: "AppendReject", 6: "Heartbeat",
-        7: "HeartbeatReply", 8: "SnapshotOffer", 9: "TimeoutNow", 10: "GoToSleep", 11: "Stopped", 12: "AskLeader",
+        7: "HeartbeatReply", 8: "SnapshotOffer", 9: "TimeoutNow", 10: "Quiesce", 11: "SteppedDown", 12: "ProbeLeader",
     }  # fmt: skip
 
 
@@ -125,5 +125,5 @@ ENTRIES = some.lists(
 @given(ENTRIES)
 def test_any_entries_come_back(entries: list[Entry]) -> None:
     entries.sort(key=lambda each: each.term)
-    sent = Append(3, Position(1, 0), tuple(entries), 0)
-    assert sent_over(pack_row(*WAY, sent)) == [(*WAY, sent)]
+    sent = Append(3, EntryId(1, 0), tuple(entries), 0)
+    assert sent_over(encode_raft_row(*WAY, sent)) == [(*WAY, sent)]

@@ -7,8 +7,16 @@ import pytest
 
 from node import writer
 from node.errors import DiskError, Malformed
-from node.layout import unpack
-from node.writer import Answer, Committer, Order, Splitter, decode_chunk, encode_chunk, frame
+from node.layout import decode_row
+from node.writer import (
+    PipeFrameDecoder,
+    StateCommitter,
+    WriterCommand,
+    WriterResponse,
+    decode_chunk,
+    encode_chunk,
+    encode_pipe_frame,
+)
 from tests.node.refuse_sync import run, supported
 
 
@@ -19,8 +27,8 @@ def place(tmp_path: Path) -> Iterator[Path]:
 
 
 @pytest.fixture
-def committer(place: Path) -> Iterator[Committer]:
-    opened = Committer(place)
+def committer(place: Path) -> Iterator[StateCommitter]:
+    opened = StateCommitter(place)
     yield opened
     opened.close()
 
@@ -30,94 +38,109 @@ def order(
 ) -> tuple[object, ...]:
     """Rows with tails of one byte."""
     indexes, values = zip(*marks.values(), strict=True)
-    return Order.ROWS, sequence, tuple(marks), indexes, values, b"\1" * len(rows), tuple(rows), tuple(rows.values())
+    return (
+        WriterCommand.ROWS,
+        sequence,
+        tuple(marks),
+        indexes,
+        values,
+        b"\1" * len(rows),
+        tuple(rows),
+        tuple(rows.values()),
+    )
 
 
-def held(committer: Committer) -> dict[bytes, bytes]:
-    with committer._environment.begin(db=committer._layout.rows) as transaction:
-        return {key: stored[:1] + unpack(key, stored, "here") for key, stored in transaction.cursor()}
+def held(committer: StateCommitter) -> dict[bytes, bytes]:
+    with committer._environment.begin(db=committer._trees.rows) as transaction:
+        return {key: stored[:1] + decode_row(key, stored, "here") for key, stored in transaction.cursor()}
 
 
-def test_rows_wait_for_the_commit(committer: Committer) -> None:
-    assert committer.take(order(1, {b"at": b"x", b"bt": b"y"}, {1: (5, b"m")})) == []
-    assert committer.waiting
+def test_rows_wait_for_the_commit(committer: StateCommitter) -> None:
+    assert committer.handle(order(1, {b"at": b"x", b"bt": b"y"}, {1: (5, b"m")})) == []
+    assert committer.has_uncommitted
     assert held(committer) == {}
-    assert committer.take(order(2, {b"at": None, b"ct": b""}, {1: (6, None), 2: (1, b"n")})) == []
-    assert committer.take((Order.COMMIT, 3)) == [(Answer.COMMITTED, 3)]
-    assert not committer.waiting
+    assert committer.handle(order(2, {b"at": None, b"ct": b""}, {1: (6, None), 2: (1, b"n")})) == []
+    assert committer.handle((WriterCommand.COMMIT, 3)) == [(WriterResponse.COMMITTED, 3)]
+    assert not committer.has_uncommitted
     assert held(committer) == {b"bt": b"\1y", b"ct": b"\1"}
-    assert committer._layout.read_marks() == {1: (6, b"m"), 2: (1, b"n")}
+    assert committer._trees.read_replica_states() == {1: (6, b"m"), 2: (1, b"n")}
 
 
-def test_rows_without_their_marks_are_not_committed(committer: Committer) -> None:
-    committer.take((Order.ROWS, 1, (1,), (1,), ("no bytes",), b"\1", (b"at",), (b"x",)))
+def test_rows_without_their_marks_are_not_committed(committer: StateCommitter) -> None:
+    committer.handle((WriterCommand.ROWS, 1, (1,), (1,), ("no bytes",), b"\1", (b"at",), (b"x",)))
     with pytest.raises(TypeError):
-        committer.take((Order.COMMIT, 2))
+        committer.handle((WriterCommand.COMMIT, 2))
     assert held(committer) == {}
-    assert committer._layout.read_marks() == {}
+    assert committer._trees.read_replica_states() == {}
 
 
-def test_deleted_rows_go(committer: Committer) -> None:
-    committer.take(order(1, {b"%ct" % each: b"v" for each in b"abcdef"}, {1: (1, b"m")}))
-    committer.take((Order.COMMIT, 2))
-    committer.take(order(3, {b"at": None, b"zt": None, b"ct": None, b"dt": b"w"}, {1: (2, None)}))
-    committer.take((Order.COMMIT, 4))
+def test_deleted_rows_go(committer: StateCommitter) -> None:
+    committer.handle(order(1, {b"%ct" % each: b"v" for each in b"abcdef"}, {1: (1, b"m")}))
+    committer.handle((WriterCommand.COMMIT, 2))
+    committer.handle(order(3, {b"at": None, b"zt": None, b"ct": None, b"dt": b"w"}, {1: (2, None)}))
+    committer.handle((WriterCommand.COMMIT, 4))
     assert held(committer) == {b"bt": b"\1v", b"dt": b"\1w", b"et": b"\1v", b"ft": b"\1v"}
 
 
-def test_many_rows_are_committed_frame_by_frame(committer: Committer, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_many_rows_are_committed_frame_by_frame(committer: StateCommitter, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(writer, "ROWS_PER_COMMIT", 2)
-    assert committer.take(order(1, {b"at": b"1"}, {1: (1, b"")})) == []
-    assert committer.take(order(2, {b"bt": b"2", b"ct": b"3"}, {1: (2, None)})) == [(Answer.COMMITTED, 2)]
-    assert committer._layout.read_marks() == {1: (2, b"")}
+    assert committer.handle(order(1, {b"at": b"1"}, {1: (1, b"")})) == []
+    assert committer.handle(order(2, {b"bt": b"2", b"ct": b"3"}, {1: (2, None)})) == [(WriterResponse.COMMITTED, 2)]
+    assert committer._trees.read_replica_states() == {1: (2, b"")}
 
 
 def test_the_last_sequence_is_known_after_a_restart(place: Path) -> None:
-    first = Committer(place)
-    first.take(order(1, {b"at": b"1"}, {1: (1, b"")}))
-    first.take((Order.COMMIT, 2))
-    first.take(order(3, {b"bt": b"1"}, {1: (2, b"")}))
+    first = StateCommitter(place)
+    first.handle(order(1, {b"at": b"1"}, {1: (1, b"")}))
+    first.handle((WriterCommand.COMMIT, 2))
+    first.handle(order(3, {b"bt": b"1"}, {1: (2, b"")}))
     first.close()
-    second = Committer(place)
+    second = StateCommitter(place)
     assert second.sequence == 2
     assert held(second) == {b"at": b"\x011"}
     second.close()
 
 
-def test_a_frame_is_not_committed_twice(committer: Committer) -> None:
-    committer.take((Order.FORGET, 4, 1, b"tombstone", None))
+def test_a_frame_is_not_committed_twice(committer: StateCommitter) -> None:
+    committer.handle((WriterCommand.DESTROY, 4, 1, b"tombstone", None))
     with pytest.raises(AssertionError, match="sequences rise"):
-        committer.take((Order.FORGET, 4, 1, b"tombstone", None))
+        committer.handle((WriterCommand.DESTROY, 4, 1, b"tombstone", None))
 
 
-def test_a_restore_is_one_commit(committer: Committer) -> None:
-    committer.take(order(1, {b"%ct" % each: b"old" for each in b"abcdef"}, {1: (1, b"m"), 2: (1, b"n"), 3: (1, b"o")}))
-    committer.take((Order.COMMIT, 2))
-    assert committer.take((Order.RESTORE, 3, 1, 9, b"new", b"b", b"e", ((2, b"tombstone"),), 2)) == []
-    assert committer.take((Order.CHUNK, encode_chunk(b"\1", (b"bt",), (b"new",)))) == []
+def test_a_restore_is_one_commit(committer: StateCommitter) -> None:
+    committer.handle(
+        order(1, {b"%ct" % each: b"old" for each in b"abcdef"}, {1: (1, b"m"), 2: (1, b"n"), 3: (1, b"o")})
+    )
+    committer.handle((WriterCommand.COMMIT, 2))
+    assert committer.handle((WriterCommand.RESTORE, 3, 1, 9, b"new", b"b", b"e", ((2, b"tombstone"),), 2)) == []
+    assert committer.handle((WriterCommand.CHUNK, encode_chunk(b"\1", (b"bt",), (b"new",)))) == []
     assert len(held(committer)) == 6
-    assert committer.take((Order.CHUNK, encode_chunk(b"\2", (b"dxx",), (b"",)))) == [(Answer.COMMITTED, 3)]
+    assert committer.handle((WriterCommand.CHUNK, encode_chunk(b"\2", (b"dxx",), (b"",)))) == [
+        (WriterResponse.COMMITTED, 3)
+    ]
     assert list(held(committer).items()) == [
         (b"at", b"\1old"), (b"bt", b"\1new"), (b"dxx", b"\2"), (b"et", b"\1old"), (b"ft", b"\1old"),
     ]  # fmt: skip
-    assert committer._layout.read_marks() == {1: (9, b"new"), 2: (0, b"tombstone"), 3: (1, b"o")}
+    assert committer._trees.read_replica_states() == {1: (9, b"new"), 2: (0, b"tombstone"), 3: (1, b"o")}
 
 
-def test_a_restore_with_a_wrong_chunk_changes_nothing(committer: Committer) -> None:
-    committer.take(order(1, {b"bt": b"old"}, {1: (1, b"m")}))
-    committer.take((Order.COMMIT, 2))
-    committer.take((Order.RESTORE, 3, 1, 9, b"new", b"b", b"e", (), 2))
-    committer.take((Order.CHUNK, encode_chunk(b"\1", (b"ct",), (b"new",))))
+def test_a_restore_with_a_wrong_chunk_changes_nothing(committer: StateCommitter) -> None:
+    committer.handle(order(1, {b"bt": b"old"}, {1: (1, b"m")}))
+    committer.handle((WriterCommand.COMMIT, 2))
+    committer.handle((WriterCommand.RESTORE, 3, 1, 9, b"new", b"b", b"e", (), 2))
+    committer.handle((WriterCommand.CHUNK, encode_chunk(b"\1", (b"ct",), (b"new",))))
     with pytest.raises(Malformed, match="outside"):
-        committer.take((Order.CHUNK, encode_chunk(b"\1", (b"et",), (b"beyond",))))
+        committer.handle((WriterCommand.CHUNK, encode_chunk(b"\1", (b"et",), (b"beyond",))))
     assert held(committer) == {b"bt": b"\1old"}
-    assert committer._layout.read_marks() == {1: (1, b"m")}
+    assert committer._trees.read_replica_states() == {1: (1, b"m")}
 
 
-def test_a_span_of_a_restore_reaches_to_the_end(committer: Committer) -> None:
-    committer.take(order(1, {b"%ct" % each: b"old" for each in b"abc"}, {1: (1, b"m")}))
-    committer.take((Order.COMMIT, 2))
-    assert committer.take((Order.RESTORE, 3, 1, 2, b"m", b"b", b"\xff", (), 0)) == [(Answer.COMMITTED, 3)]
+def test_a_span_of_a_restore_reaches_to_the_end(committer: StateCommitter) -> None:
+    committer.handle(order(1, {b"%ct" % each: b"old" for each in b"abc"}, {1: (1, b"m")}))
+    committer.handle((WriterCommand.COMMIT, 2))
+    assert committer.handle((WriterCommand.RESTORE, 3, 1, 2, b"m", b"b", b"\xff", (), 0)) == [
+        (WriterResponse.COMMITTED, 3)
+    ]
     assert held(committer) == {b"at": b"\1old"}
 
 
@@ -136,26 +159,26 @@ def test_columns_of_different_lengths_are_refused() -> None:
 
 
 def test_frames_are_cut_out_of_any_pieces() -> None:
-    stream = b"".join(frame((Order.COMMIT, number)) for number in range(50))
+    stream = b"".join(encode_pipe_frame((WriterCommand.COMMIT, number)) for number in range(50))
     for size in (1, 3, 7, len(stream)):
-        splitter = Splitter()
-        found = [each for place in range(0, len(stream), size) for each in splitter.take(stream[place : place + size])]
+        splitter = PipeFrameDecoder()
+        found = [each for place in range(0, len(stream), size) for each in splitter.feed(stream[place : place + size])]
         assert found == [(2, number) for number in range(50)]
 
 
 def test_a_full_disk_is_a_clean_error(place: Path) -> None:
-    committer = Committer(place, map_bytes=400_000)
+    committer = StateCommitter(place, map_bytes=400_000)
     committed = 0
     with pytest.raises(DiskError, match="MDB_MAP_FULL"):
         for turn in range(1, 20):
-            committer.take(
+            committer.handle(
                 order(2 * turn, {b"%c%ct" % (turn, each): bytes(1500) for each in range(20)}, {1: (turn, b"m")})
             )
-            committer.take((Order.COMMIT, 2 * turn + 1))
+            committer.handle((WriterCommand.COMMIT, 2 * turn + 1))
             committed = turn
     committer.close()
-    again = Committer(place)
-    assert again._layout.read_marks() == {1: (committed, b"m")}
+    again = StateCommitter(place)
+    assert again._trees.read_replica_states() == {1: (committed, b"m")}
     assert len(held(again)) == 20 * committed
     assert committed > 1
     again.close()
@@ -165,7 +188,7 @@ def test_a_full_disk_is_a_clean_error(place: Path) -> None:
 def test_every_commit_asks_the_disk(tmp_path: Path) -> None:
     (tmp_path / "state").mkdir()
     first, waits, refused = run("writer", tmp_path / "state")
-    assert first == f"[({Answer.COMMITTED!r}, 1)]"
+    assert first == f"[({WriterResponse.COMMITTED!r}, 1)]"
     assert waits == "[]"
     assert "refused a commit" in refused
     assert "Input/output error" in refused

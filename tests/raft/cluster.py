@@ -11,31 +11,31 @@ from typing import Any
 
 from node.raft import messages as m
 from node.raft.core import Raft
-from node.raft.membership import NOBODY, decode_configuration, node_of
-from node.raft.messages import Configuration, Entry, HardState, Member, Position, Ready
+from node.raft.membership import EMPTY_CONFIGURATION, decode_configuration, node_of
+from node.raft.messages import Configuration, Entry, EntryId, HardState, Member, Ready
 from node.raft.settings import RaftSettings
 
-FRESH = HardState(0, 0, 0)
-START = Position(0, 0)
+INITIAL_HARD_STATE = HardState(0, 0, 0)
+LOG_START = EntryId(0, 0)
 
 
 @dataclass
-class Disk:
+class FakeDisk:
     """What survives a restart: the journal's part, and the state as of `applied`."""
 
-    hard: HardState = FRESH
-    base: Position = START
+    hard_state: HardState = INITIAL_HARD_STATE
+    base: EntryId = LOG_START
     entries: list[Entry] = field(default_factory=list)
     applied: int = 0
     rows: list[bytes] = field(default_factory=list)
-    configuration: Configuration = NOBODY
-    restored: Position = START  # the last snapshot that the state took
+    configuration: Configuration = EMPTY_CONFIGURATION
+    restored: EntryId = LOG_START  # the last snapshot that the state took
 
     def rebase(self) -> None:
         """At start: where the journal does not hold the restored position, the log begins there."""
         index, term = self.restored
-        place = index - self.base.index - 1
-        if index > self.base.index and (place >= len(self.entries) or self.entries[place].term != term):
+        position = index - self.base.index - 1
+        if index > self.base.index and (position >= len(self.entries) or self.entries[position].term != term):
             self.base, self.entries = self.restored, []
 
     def write(self, ready: Ready) -> None:
@@ -43,42 +43,50 @@ class Disk:
         if ready.base is not None:
             self.base, self.entries = ready.base, []
         if ready.entries:
-            place = ready.first - self.base.index - 1
-            assert 0 <= place <= len(self.entries), "the journal has no holes"
-            self.entries[place:] = ready.entries
-        if ready.hard is not None:
-            assert ready.hard.term >= self.hard.term, "terms only rise"
-            self.hard = ready.hard
+            position = ready.first_index - self.base.index - 1
+            assert 0 <= position <= len(self.entries), "the journal has no holes"
+            self.entries[position:] = ready.entries
+        if ready.hard_state is not None:
+            assert ready.hard_state.term >= self.hard_state.term, "terms only rise"
+            self.hard_state = ready.hard_state
 
-    def last(self) -> int:
+    def last_index(self) -> int:
         return self.base.index + len(self.entries)
 
 
-class Node:
+class RaftNode:
     """One replica with its disk and machine. `held` keeps disk writes, and the promises behind them, back."""
 
-    def __init__(self, replica: int) -> None:
-        self.replica = replica
-        self.disk = Disk()
-        self.held = False
-        self.writes: list[tuple[Ready, Position]] = []
+    def __init__(self, replica_id: int) -> None:
+        self.replica_id = replica_id
+        self.disk = FakeDisk()
+        self.disk_paused = False
+        self.pending_writes: list[tuple[Ready, EntryId]] = []
         self.raft: Raft = None  # type: ignore[assignment]  # started at once by the cluster
         self.rows: list[bytes] = []
-        self.configuration = NOBODY
+        self.configuration = EMPTY_CONFIGURATION
 
-    def start(self, settings: RaftSettings, chance: Callable[[], float], now: float) -> None:
+    def start(self, settings: RaftSettings, rng: Callable[[], float], now: float) -> None:
         """Begin from the disk alone."""
         disk = self.disk
         disk.rebase()
-        self.writes = []
+        self.pending_writes = []
         self.rows = list(disk.rows)
         self.configuration = disk.configuration
         self.raft = Raft(
-            self.replica, disk.configuration, disk.hard, disk.base, disk.entries, disk.applied, settings, chance, now
+            self.replica_id,
+            disk.configuration,
+            disk.hard_state,
+            disk.base,
+            disk.entries,
+            disk.applied,
+            settings,
+            rng,
+            now,
         )
 
 
-class Cluster:
+class RaftCluster:
     """Replicas 1 to n, each on the node of its own number; messages wait in `queue` until they are delivered."""
 
     def __init__(
@@ -86,95 +94,97 @@ class Cluster:
         voters: int = 3,
         learners: int = 0,
         settings: RaftSettings = RaftSettings(),  # noqa: B008  # frozen
-        chance: Callable[[], float] | None = None,
+        rng: Callable[[], float] | None = None,
     ) -> None:
         self.settings = settings
-        self.chance = chance
+        self.rng = rng
         self.now = 0.0
         self.queue: list[tuple[int, int, Any]] = []
         self.cuts: set[tuple[int, int]] = set()
-        self.nodes: dict[int, Node] = {}
+        self.nodes: dict[int, RaftNode] = {}
         self.observe: Callable[[str], None] = lambda line: None
         self.leaders: dict[int, int] = {}  # term -> leader
         self.committed: dict[int, Entry] = {}
-        self.snapshots: dict[Position, tuple[list[bytes], Configuration]] = {}
-        self.asked: dict[int, int] = {}  # read token -> what was committed when it was asked for
+        self.snapshots: dict[EntryId, tuple[list[bytes], Configuration]] = {}
+        self.read_min_indexes: dict[int, int] = {}  # read token -> what was committed when it was asked for
         everyone = [Member(each, each) for each in range(1, voters + learners + 1)]
         first = Configuration(1, len(everyone) + 1, tuple(everyone[:voters]), (), tuple(everyone[voters:]))
         for member in everyone:
-            self.add(member.replica, first)
+            self.add(member.replica_id, first)
 
-    def add(self, replica: int, configuration: Configuration = NOBODY) -> Node:
+    def add(self, replica_id: int, configuration: Configuration = EMPTY_CONFIGURATION) -> RaftNode:
         """A replica with an empty disk."""
-        node = self.nodes[replica] = Node(replica)
+        node = self.nodes[replica_id] = RaftNode(replica_id)
         node.disk.configuration = configuration
         self._start(node)
         return node
 
-    def _start(self, node: Node) -> None:
-        node.start(self.settings, self._chance(node.replica), self.now)
+    def _start(self, node: RaftNode) -> None:
+        node.start(self.settings, self._rng_for(node.replica_id), self.now)
 
-    def _chance(self, replica: int) -> Callable[[], float]:
+    def _rng_for(self, replica_id: int) -> Callable[[], float]:
         """Without a source of chance, timers run out in the order of the replicas."""
-        return self.chance or (lambda: min(0.9, replica / 5))
+        return self.rng or (lambda: min(0.9, replica_id / 5))
 
     # -- steps -----------------------------------------------------------------------------------------------------
 
-    def step(self, replica: int, event: Any) -> None:
+    def step(self, replica_id: int, event: Any) -> None:
         """One input, and all that comes of it."""
-        node = self.nodes[replica]
+        node = self.nodes[replica_id]
         refusal = node.raft.step(event)
         if refusal is not None:
-            self.observe(f"n{replica}@{node.raft.term} refused: {refusal}")
-        self.settle(node)
+            self.observe(f"n{replica_id}@{node.raft.term} refused: {refusal}")
+        self.process_ready(node)
 
-    def settle(self, node: Node) -> None:
+    def process_ready(self, node: RaftNode) -> None:
         """Carry out what the core wants until it wants nothing."""
         self._check_leader(node)
         while (ready := node.raft.ready()) is not None:
-            self._show(node, ready)
-            self._carry_out(node, ready)
+            self._trace_ready(node, ready)
+            self._handle_ready(node, ready)
             self._check_leader(node)
 
-    def _carry_out(self, node: Node, ready: Ready) -> None:
+    def _handle_ready(self, node: RaftNode, ready: Ready) -> None:
         raft = node.raft
-        if ready.hard or ready.entries or ready.base or ready.promises:
-            node.writes.append((ready, raft.last))
+        if ready.hard_state or ready.entries or ready.base or ready.messages_after_append:
+            node.pending_writes.append((ready, raft.last_entry_id))
         for target, message in ready.messages:
-            self.post(node, target, message)
+            self.send(node, target, message)
         if ready.committed:
-            self._apply(node, ready.commit_first, ready.committed)
-        for token, index in ready.rounds:
+            self._apply(node, ready.first_committed_index, ready.committed)
+        for token, index in ready.read_states:
             assert index <= raft.applied, "a round is answered when its index is applied"
-            assert index >= self.asked.get(token, 0), "a read sees all that was committed before it (traps 5)"
-        for follower in ready.snapshots:
+            assert index >= self.read_min_indexes.get(token, 0), (
+                "a read sees all that was committed before it (traps 5)"
+            )
+        for follower in ready.snapshot_targets:
             self._snapshot(node, follower)
-        if ready.restore is not None:
-            self._restore(node, ready.restore)
-        if not node.held:
+        if ready.snapshot is not None:
+            self._restore(node, ready.snapshot)
+        if not node.disk_paused:
             self.sync(node)
 
-    def sync(self, node: Node) -> None:
+    def sync(self, node: RaftNode) -> None:
         """The disk writes what waits, then the promises behind it leave."""
-        while node.writes:
-            ready, last = node.writes.pop(0)
+        while node.pending_writes:
+            ready, last = node.pending_writes.pop(0)
             node.disk.write(ready)
-            for target, message in ready.promises:
-                self._check_promise(node, target, message)
-                self.post(node, target, message)
-            node.raft.persisted(last.term, last.index)
+            for target, message in ready.messages_after_append:
+                self._check_after_append(node, target, message)
+                self.send(node, target, message)
+            node.raft.persisted_to(last.term, last.index)
 
-    def post(self, node: Node, target: int, message: Any) -> None:
+    def send(self, node: RaftNode, target: int, message: Any) -> None:
         """Into the network, or lost where it is cut."""
         self._check_message(node, message)
-        lost = (node.replica, target) in self.cuts
-        self.observe(f"n{node.replica}@{message.term} {'⇥' if lost else '→'} n{target} {message}")
+        lost = (node.replica_id, target) in self.cuts
+        self.observe(f"n{node.replica_id}@{message.term} {'⇥' if lost else '→'} n{target} {message}")
         if not lost:
-            self.queue.append((node.replica, target, message))
+            self.queue.append((node.replica_id, target, message))
 
-    def deliver(self, place: int = 0) -> None:
+    def deliver(self, position: int = 0) -> None:
         """One message from the network; to nobody known is to a new replica."""
-        source, target, message = self.queue.pop(place)
+        source, target, message = self.queue.pop(position)
         if (source, target) in self.cuts:
             self.observe(f"n{source}@{message.term} ⇥ n{target} {message}")
             return
@@ -182,7 +192,7 @@ class Cluster:
             self.add(target)
         node = self.nodes[target]
         node.raft.receive(source, message)
-        self.settle(node)
+        self.process_ready(node)
 
     def deliver_all(self, steps_max: int = 10_000) -> None:
         """Deliver in order until the network is empty."""
@@ -194,51 +204,51 @@ class Cluster:
     def tick(self, seconds: float, only: tuple[int, ...] = ()) -> None:
         """Time passes; every replica (or only some) learns of it."""
         self.now = round(self.now + seconds, 6)
-        for replica in sorted(self.nodes):
-            if not only or replica in only:
-                self.step(replica, m.Tick(self.now))
+        for replica_id in sorted(self.nodes):
+            if not only or replica_id in only:
+                self.step(replica_id, m.Tick(self.now))
 
-    def restart(self, replica: int) -> None:
+    def restart(self, replica_id: int) -> None:
         """The process dies; what its disk has not written is gone."""
-        node = self.nodes[replica]
-        node.held = False
+        node = self.nodes[replica_id]
+        node.disk_paused = False
         self._start(node)
-        self.settle(node)
+        self.process_ready(node)
 
-    def compact(self, replica: int, index: int) -> None:
+    def compact(self, replica_id: int, index: int) -> None:
         """The state up to here becomes durable, and the log before it goes."""
-        node = self.nodes[replica]
+        node = self.nodes[replica_id]
         assert index <= node.raft.applied == node.disk.base.index + len(node.disk.entries), "all of it is applied"
         node.disk.applied, node.disk.rows = node.raft.applied, list(node.rows)
         node.disk.configuration = node.configuration
         term = node.raft.log.term(index)
         assert term is not None
         del node.disk.entries[: index - node.disk.base.index]
-        node.disk.base = Position(index, term)
-        self.step(replica, m.Compact(index))
+        node.disk.base = EntryId(index, term)
+        self.step(replica_id, m.Compact(index))
 
     # -- machine ---------------------------------------------------------------------------------------------------
 
-    def _apply(self, node: Node, first: int, entries: Any) -> None:
-        for place, entry in enumerate(entries):
-            index = first + place
-            assert index <= node.disk.last(), "applied only when durable on the own disk (traps 3)"
+    def _apply(self, node: RaftNode, first: int, entries: Any) -> None:
+        for position, entry in enumerate(entries):
+            index = first + position
+            assert index <= node.disk.last_index(), "applied only when durable on the own disk (traps 3)"
             known = self.committed.setdefault(index, entry)
             assert known == entry, f"state machine safety: {known} and {entry} at {index}"
-            if entry.kind == m.Kind.COMMAND:
+            if entry.kind == m.EntryKind.COMMAND:
                 node.rows.append(entry.body)
-            elif entry.kind == m.Kind.CONFIGURATION:
+            elif entry.kind == m.EntryKind.CONFIGURATION:
                 node.configuration = decode_configuration(entry.body)
         node.raft.applied_to(first + len(entries) - 1)
 
-    def _snapshot(self, node: Node, follower: int) -> None:
+    def _snapshot(self, node: RaftNode, follower: int) -> None:
         term = node.raft.log.term(node.raft.applied)
         assert term is not None, "the applied entry is held"
-        base = Position(node.raft.applied, term)
+        base = EntryId(node.raft.applied, term)
         self.snapshots[base] = (list(node.rows), node.configuration)
         node.raft.step(m.SnapshotSent(follower, base))
 
-    def _restore(self, node: Node, offer: m.SnapshotOffer) -> None:
+    def _restore(self, node: RaftNode, offer: m.SnapshotOffer) -> None:
         rows, configuration = self.snapshots[offer.base]
         assert configuration == offer.configuration, "the offer's configuration is the snapshot's (traps 7)"
         node.rows, node.configuration = list(rows), configuration
@@ -249,89 +259,95 @@ class Cluster:
             configuration,
             offer.base,
         )
-        node.raft.step(m.Restored(offer.base, configuration))
+        node.raft.step(m.SnapshotApplied(offer.base, configuration))
 
     # -- checks ----------------------------------------------------------------------------------------------------
 
-    def _check_leader(self, node: Node) -> None:
+    def _check_leader(self, node: RaftNode) -> None:
         raft = node.raft
-        if raft.role is not m.Role.LEADER or self.leaders.get(raft.term) == node.replica:
+        if raft.role is not m.Role.LEADER or self.leaders.get(raft.term) == node.replica_id:
             return
         assert raft.term not in self.leaders, f"election safety: two leaders in term {raft.term}"
-        self.leaders[raft.term] = node.replica
+        self.leaders[raft.term] = node.replica_id
         for index, entry in self.committed.items():
             if index > raft.log.offset:
                 held = raft.log.slice(index, index)
                 assert held == [entry], f"leader completeness: the leader of {raft.term} lacks {index}@{entry.term}"
 
-    def _check_promise(self, node: Node, target: int, message: Any) -> None:
+    def _check_after_append(self, node: RaftNode, target: int, message: Any) -> None:
         disk = node.disk
         if isinstance(message, m.VoteReply) and message.granted:
-            voted = disk.hard.term == message.term and disk.hard.vote == target
-            assert voted or disk.hard.term > message.term, "a vote is durable before it leaves (traps 1)"
+            voted = disk.hard_state.term == message.term and disk.hard_state.vote == target
+            assert voted or disk.hard_state.term > message.term, "a vote is durable before it leaves (traps 1)"
         if isinstance(message, m.AppendReply):
-            assert message.matched <= disk.last(), "entries are durable before they are acknowledged"
+            assert message.matched <= disk.last_index(), "entries are durable before they are acknowledged"
 
-    def _check_message(self, node: Node, message: Any) -> None:
+    def _check_message(self, node: RaftNode, message: Any) -> None:
         if isinstance(message, m.Append | m.Heartbeat):
             assert message.commit <= node.raft.applied, "M2: a leader names only what it has applied itself"
 
-    def _show(self, node: Node, ready: Ready) -> None:
+    def _trace_ready(self, node: RaftNode, ready: Ready) -> None:
         """Tell an observer what the core wants."""
-        name = f"n{node.replica}@{node.raft.term}"
+        name = f"n{node.replica_id}@{node.raft.term}"
         if ready.entries:
-            gone = [f"truncate {ready.first}@{self._gone(node, ready.first)}"] if self._gone(node, ready.first) else []
-            new = [f"append {ready.first + k}@{e.term} {show_body(e)}" for k, e in enumerate(ready.entries)]
+            gone = (
+                [f"truncate {ready.first_index}@{self._overwritten_term(node, ready.first_index)}"]
+                if self._overwritten_term(node, ready.first_index)
+                else []
+            )
+            new = [f"append {ready.first_index + k}@{e.term} {format_body(e)}" for k, e in enumerate(ready.entries)]
             self.observe(f"{name} {', '.join(gone + new)}")
         if ready.committed:
-            shown = [f"{ready.commit_first + k}@{e.term} {show_body(e)}" for k, e in enumerate(ready.committed)]
+            shown = [
+                f"{ready.first_committed_index + k}@{e.term} {format_body(e)}" for k, e in enumerate(ready.committed)
+            ]
             self.observe(f"{name} apply {', '.join(shown)}")
-        for token, index in ready.rounds:
+        for token, index in ready.read_states:
             self.observe(f"{name} read {token} may be answered at {index}")
-        for token in ready.dropped:
+        for token in ready.dropped_reads:
             self.observe(f"{name} read {token} dropped")
-        for follower in ready.snapshots:
+        for follower in ready.snapshot_targets:
             self.observe(f"{name} snapshot for n{follower}")
-        if ready.restore is not None:
-            self.observe(f"{name} restore {ready.restore.base}")
+        if ready.snapshot is not None:
+            self.observe(f"{name} restore {ready.snapshot.base}")
 
-    def _gone(self, node: Node, first: int) -> int:
+    def _overwritten_term(self, node: RaftNode, first: int) -> int:
         """The term of the entry at `first` that the disk holds and is about to lose; 0 if there is none."""
-        place = first - node.disk.base.index - 1
-        return node.disk.entries[place].term if place < len(node.disk.entries) else 0
+        position = first - node.disk.base.index - 1
+        return node.disk.entries[position].term if position < len(node.disk.entries) else 0
 
     # -- short words for tests -------------------------------------------------------------------------------------
 
-    def raft(self, replica: int) -> Raft:
-        return self.nodes[replica].raft
+    def raft(self, replica_id: int) -> Raft:
+        return self.nodes[replica_id].raft
 
-    def elect(self, replica: int) -> None:
+    def elect(self, replica_id: int) -> None:
         """Let this replica's timer run out alone, and everyone follow it."""
-        self.raft(replica).deadline = self.now
-        self.step(replica, m.Tick(self.now))
+        self.raft(replica_id).deadline = self.now
+        self.step(replica_id, m.Tick(self.now))
         self.deliver_all()
-        assert self.raft(replica).role is m.Role.LEADER, f"replica {replica} was not elected"
+        assert self.raft(replica_id).role is m.Role.LEADER, f"replica {replica_id} was not elected"
 
-    def propose(self, replica: int, *bodies: bytes) -> None:
-        self.step(replica, m.Propose(list(bodies)))
+    def propose(self, replica_id: int, *bodies: bytes) -> None:
+        self.step(replica_id, m.Propose(list(bodies)))
 
     def cut(self, one: int, other: int) -> None:
         self.cuts |= {(one, other), (other, one)}
 
-    def isolate(self, replica: int) -> None:
+    def isolate(self, replica_id: int) -> None:
         for other in self.nodes:
-            if other != replica:
-                self.cut(replica, other)
+            if other != replica_id:
+                self.cut(replica_id, other)
 
     def heal(self) -> None:
         self.cuts.clear()
 
-    def node_of(self, replica: int) -> int:
-        return node_of(self.nodes[replica].raft.configuration, replica)
+    def node_of(self, replica_id: int) -> int:
+        return node_of(self.nodes[replica_id].raft.configuration, replica_id)
 
 
-def show_body(entry: Entry) -> str:
+def format_body(entry: Entry) -> str:
     """A body as golden scripts write it."""
-    if entry.kind == m.Kind.CONFIGURATION:
+    if entry.kind == m.EntryKind.CONFIGURATION:
         return str(decode_configuration(entry.body))
-    return "noop" if entry.kind == m.Kind.NOOP else f'"{entry.body.decode()}"'
+    return "noop" if entry.kind == m.EntryKind.NOOP else f'"{entry.body.decode()}"'

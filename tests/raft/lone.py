@@ -4,64 +4,66 @@ from typing import Any
 
 from node.raft import messages as m
 from node.raft.core import Raft
-from node.raft.messages import Configuration, Entry, HardState, Member, Position, Ready, Role
+from node.raft.messages import Configuration, Entry, EntryId, HardState, Member, Ready, Role
 from node.raft.settings import RaftSettings
 
-THREE = Configuration(1, 4, (Member(1, 1), Member(2, 2), Member(3, 3)))
+THREE_VOTERS = Configuration(1, 4, (Member(1, 1), Member(2, 2), Member(3, 3)))
 
 
-def lone(
+def make_raft(
     terms: tuple[int, ...] = (),
     term: int = 0,
     vote: int = 0,
-    configuration: Configuration = THREE,
-    replica: int = 1,
+    configuration: Configuration = THREE_VOTERS,
+    replica_id: int = 1,
     **settings: Any,
 ) -> Raft:
     """A replica whose durable log has entries of these terms. Its chance is 0.5, its clock 0."""
-    entries = [Entry(each, m.Kind.COMMAND, b"%d" % place) for place, each in enumerate(terms, 1)]
-    hard = HardState(term or max(terms, default=0), vote, 0)
-    return Raft(replica, configuration, hard, Position(0, 0), entries, 0, RaftSettings(**settings), lambda: 0.5, 0.0)
+    entries = [Entry(each, m.EntryKind.COMMAND, b"%d" % place) for place, each in enumerate(terms, 1)]
+    hard_state = HardState(term or max(terms, default=0), vote, 0)
+    return Raft(
+        replica_id, configuration, hard_state, EntryId(0, 0), entries, 0, RaftSettings(**settings), lambda: 0.5, 0.0
+    )
 
 
-def ready(raft: Raft) -> Ready:
+def take_ready(raft: Raft) -> Ready:
     """What it wants now; an empty Ready if nothing."""
     return raft.ready() or Ready()
 
 
-def promise(raft: Raft, node: int, stretch: int) -> None:
+def give_support(raft: Raft, node: int, epoch: int) -> None:
     """Its node supports another one from now on."""
-    raft.support.promised[node] = stretch
+    raft.support.supporting[node] = epoch
 
 
-def lapse(raft: Raft, node: int, crowd: int = 0) -> m.Lapsed:
+def withdraw_support(raft: Raft, node: int, group_count: int = 0) -> m.SupportWithdrawn:
     """Its node supports another one no more; what it is then told."""
-    raft.support.promised.pop(node, None)
-    return m.Lapsed(node, crowd)
+    raft.support.supporting.pop(node, None)
+    return m.SupportWithdrawn(node, group_count)
 
 
-def support(raft: Raft, node: int, stretch: int, until: float) -> m.Supported:
+def receive_support(raft: Raft, node: int, epoch: int, until: float) -> m.SupportGranted:
     """Another node supports its own until then; what it is then told."""
-    raft.support.grant(node, stretch, until)
-    return m.Supported(node, stretch)
+    raft.support.record_grant(node, epoch, until)
+    return m.SupportGranted(node, epoch)
 
 
-def hear(raft: Raft, source: int, message: Any) -> Ready:
+def deliver(raft: Raft, source: int, message: Any) -> Ready:
     """Let it take one message, and tell what it wants."""
     raft.receive(source, message)
-    return ready(raft)
+    return take_ready(raft)
 
 
 def persist(raft: Raft) -> Ready:
     """Its disk has written everything; what it wants then."""
-    ready(raft)
-    raft.persisted(raft.last.term, raft.last.index)
-    return ready(raft)
+    take_ready(raft)
+    raft.persisted_to(raft.last_entry_id.term, raft.last_entry_id.index)
+    return take_ready(raft)
 
 
 def apply(raft: Raft, index: int) -> None:
     """Its machine has applied up to there."""
-    ready(raft)
+    take_ready(raft)
     raft.applied_to(index)
 
 
@@ -70,7 +72,7 @@ def elect(raft: Raft, voters: tuple[int, ...] = (2,)) -> Raft:
     raft.deadline = raft.now
     raft.step(m.Tick(raft.now))
     for voter in voters:
-        raft.receive(voter, m.VoteReply(raft.term + 1, True, pre=True))
+        raft.receive(voter, m.VoteReply(raft.term + 1, True, pre_vote=True))
     for voter in voters:
         raft.receive(voter, m.VoteReply(raft.term, True))
     assert raft.role is Role.LEADER, "elected"
@@ -78,16 +80,16 @@ def elect(raft: Raft, voters: tuple[int, ...] = (2,)) -> Raft:
     return raft
 
 
-def lead(**how: Any) -> Raft:
+def make_leader(**options: Any) -> Raft:
     """A leader whose log is everywhere, all of it applied."""
-    raft = elect(lone(**how))
+    raft = elect(make_raft(**options))
     for each in (2, 3):
-        raft.receive(each, m.AppendReply(raft.term, raft.last.index))
+        raft.receive(each, m.AppendReply(raft.term, raft.last_entry_id.index))
     apply(raft, raft.commit)
-    ready(raft)
+    take_ready(raft)
     return raft
 
 
-def kinds(ready: Ready, kind: type) -> list[tuple[int, Any]]:
+def messages_of_type(ready: Ready, kind: type) -> list[tuple[int, Any]]:
     """The messages and promises of one kind, with their targets."""
-    return [each for each in ready.messages + ready.promises if type(each[1]) is kind]
+    return [each for each in ready.messages + ready.messages_after_append if type(each[1]) is kind]

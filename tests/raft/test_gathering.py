@@ -4,17 +4,19 @@ import pytest
 
 from node.raft.core import Raft
 from node.raft.membership import encode_configuration
-from node.raft.messages import Append, AppendReply, Entry, GoToSleep, Heartbeat, Kind
-from node.raft.settings import SMALL_BYTES
-from tests.raft.lone import THREE, hear, lone, persist
+from node.raft.messages import Append, AppendReply, Entry, EntryKind, Heartbeat, Quiesce
+from node.raft.settings import SMALL_COMMAND_BYTES
+from tests.raft.lone import THREE_VOTERS, deliver, make_raft, persist
 
-SMALL = Entry(1, Kind.COMMAND, bytes(SMALL_BYTES))
+SMALL = Entry(1, EntryKind.COMMAND, bytes(SMALL_COMMAND_BYTES))
 
 
 def streamed(raft: Raft, *entries: Entry) -> int:
     """How many entries it applies for an Append that names all before it as committed."""
-    ready = hear(raft, 2, Append(1, raft.last, entries, raft.last.index))
-    assert ready.promises == [(2, AppendReply(1, raft.last.index))], "an acknowledgement never waits"
+    ready = deliver(raft, 2, Append(1, raft.last_entry_id, entries, raft.last_entry_id.index))
+    assert ready.messages_after_append == [(2, AppendReply(1, raft.last_entry_id.index))], (
+        "an acknowledgement never waits"
+    )
     persist(raft)
     return len(ready.committed)
 
@@ -22,7 +24,7 @@ def streamed(raft: Raft, *entries: Entry) -> int:
 @pytest.fixture
 def raft() -> Raft:
     """One that has passed over one commit."""
-    raft = lone((1,), gathered_entries_max=4)
+    raft = make_raft((1,), apply_batch_entries_max=4)
     assert [streamed(raft, SMALL), streamed(raft, SMALL)] == [1, 0]
     return raft
 
@@ -36,9 +38,9 @@ def test_fewer_are_after_the_time_of_a_heartbeat(raft):
     assert streamed(raft, SMALL) == 2
 
 
-@pytest.mark.parametrize("message", [Heartbeat(1, 3, 0), GoToSleep(1, 3)], ids=str)
+@pytest.mark.parametrize("message", [Heartbeat(1, 3, 0), Quiesce(1, 3)], ids=str)
 def test_the_rest_is_when_no_more_come(raft, message):
-    assert len(hear(raft, 2, message).committed) == 2
+    assert len(deliver(raft, 2, message).committed) == 2
 
 
 @pytest.mark.parametrize(
@@ -46,8 +48,8 @@ def test_the_rest_is_when_no_more_come(raft, message):
     [
         (),
         (SMALL, SMALL),
-        (Entry(1, Kind.COMMAND, bytes(SMALL_BYTES + 1)),),
-        (Entry(1, Kind.CONFIGURATION, encode_configuration(THREE)),),
+        (Entry(1, EntryKind.COMMAND, bytes(SMALL_COMMAND_BYTES + 1)),),
+        (Entry(1, EntryKind.CONFIGURATION, encode_configuration(THREE_VOTERS)),),
     ],
     ids=["none", "several", "large", "configuration"],
 )
@@ -56,5 +58,5 @@ def test_the_commit_of_any_other_append_is_taken_at_once(raft, entries):
 
 
 def test_who_catches_up_gathers_nothing(raft):
-    hear(raft, 2, Append(1, raft.last, (SMALL,), 4))
+    deliver(raft, 2, Append(1, raft.last_entry_id, (SMALL,), 4))
     assert raft.commit == 4

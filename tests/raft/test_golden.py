@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from tests.golden import run_script, scripts
-from tests.raft.verbs import Script
+from tests.raft.verbs import RaftScript
 
 
 @pytest.mark.parametrize("path", scripts(Path(__file__).parent), ids=lambda path: path.stem)
 def test_scenario(path: Path, rewrite: bool) -> None:
-    run_script(path, Script().verbs(), rewrite)
+    run_script(path, RaftScript().verbs(), rewrite)

@@ -7,16 +7,16 @@ import pytest
 
 from node.raft import messages as m
 from node.raft.core import Raft
-from node.raft.leases import Support
+from node.raft.leases import SupportTable
 from node.raft.membership import encode_configuration
-from node.raft.messages import Configuration, Entry, HardState, Kind, Position, Role
+from node.raft.messages import Configuration, Entry, EntryId, EntryKind, HardState, Role
 from node.raft.settings import RaftSettings
-from tests.raft.lone import THREE
-from tests.raft.support_cluster import LENGTH, SupportCluster
+from tests.raft.lone import THREE_VOTERS
+from tests.raft.support_cluster import SUPPORT_SECONDS, SupportCluster
 from tests.raft.test_safety import Schedule
 
 STEPS = 1_200
-SETTINGS = RaftSettings(support=True, support_seconds=LENGTH)
+SETTINGS = RaftSettings(support=True, support_seconds=SUPPORT_SECONDS)
 
 
 class LeaseSchedule(Schedule):
@@ -26,7 +26,7 @@ class LeaseSchedule(Schedule):
 
     def build(self, seed: int) -> SupportCluster:
         cluster = SupportCluster(3, SETTINGS, self.chance.random)
-        cluster.settle_all(40)
+        cluster.run_without_faults(40)
         return cluster
 
     def run(self, steps: int) -> None:
@@ -40,11 +40,11 @@ class LeaseSchedule(Schedule):
                 self.deliver()
 
     def wake(self) -> None:
-        self.cluster.step(self.pick(), m.Wake())
+        self.cluster.step(self.pick(), m.Unquiesce())
 
     def calm(self) -> None:
         self.cluster.heal()
-        self.cluster.settle_all(100)
+        self.cluster.run_without_faults(100)
         self.destroy_removed()
         super().calm()
 
@@ -53,34 +53,36 @@ class LeaseSchedule(Schedule):
 def test_nobody_is_elected_while_a_lease_runs(seed: int) -> None:
     schedule = LeaseSchedule(seed)
     schedule.run(STEPS)
-    assert schedule.cluster.leases, "a lease was held at some time"
+    assert schedule.cluster.leases_checked, "a lease was held at some time"
 
 
 def test_an_idle_group_sleeps_and_a_dead_leader_wakes_it() -> None:
     cluster = LeaseSchedule(1).cluster
-    cluster.settle_all(40)
-    assert all(node.raft.asleep for node in cluster.nodes.values()), "idle: everyone sleeps"
+    cluster.run_without_faults(40)
+    assert all(node.raft.quiesced for node in cluster.nodes.values()), "idle: everyone sleeps"
     leader = next(node.raft for node in cluster.nodes.values() if node.raft.role is Role.LEADER)
-    assert leader.lease_until > cluster.clock(leader.replica), "and the leader still has its lease"
-    cluster.isolate(leader.replica)
-    cluster.settle_all(40)
-    newer = [node.raft for node in cluster.nodes.values() if node.raft.serves]
-    assert [each.replica for each in newer] != [leader.replica], "somebody else leads"
+    assert leader.lease_until > cluster.clock(leader.replica_id), "and the leader still has its lease"
+    cluster.isolate(leader.replica_id)
+    cluster.run_without_faults(40)
+    newer = [node.raft for node in cluster.nodes.values() if node.raft.can_serve]
+    assert [each.replica_id for each in newer] != [leader.replica_id], "somebody else leads"
     assert leader.role is not Role.LEADER, "and the old leader has stopped (Z6)"
 
 
 @pytest.mark.parametrize("quiet_until", [0.7, 0.0])
 def test_a_replica_without_a_term_is_as_quiet_as_its_node(quiet_until: float) -> None:
     """P6: it may have answered a leader before its first term was durable."""
-    support = Support()
-    support.quiet_until = quiet_until
-    raft = Raft(1, THREE, HardState(0, 0, 0), Position(0, 0), (), 0, SETTINGS, lambda: 0.5, 0.0, support)
+    support = SupportTable()
+    support.grace_until = quiet_until
+    raft = Raft(1, THREE_VOTERS, HardState(0, 0, 0), EntryId(0, 0), (), 0, SETTINGS, lambda: 0.5, 0.0, support)
     raft.now = 0.1
-    raft.receive(2, m.VoteRequest(3, Position(0, 0)))
+    raft.receive(2, m.VoteRequest(3, EntryId(0, 0)))
     assert raft.vote == (0 if quiet_until else 2)
 
 
-ALONE, BOTH, ALONE_AGAIN = (Configuration(1 + place, 4, THREE.voters[:count]) for place, count in enumerate((1, 2, 1)))
+ALONE, BOTH, ALONE_AGAIN = (
+    Configuration(1 + place, 4, THREE_VOTERS.voters[:count]) for place, count in enumerate((1, 2, 1))
+)
 
 
 @pytest.mark.parametrize(
@@ -97,7 +99,7 @@ def test_a_restarted_only_voter_waits_if_its_log_names_others(
     applied: Configuration, logged: tuple[Configuration, ...], waits: bool
 ) -> None:
     """P6: one of them may have a lease, as long as it is not applied that they have gone."""
-    entries = [Entry(1, Kind.CONFIGURATION, encode_configuration(each)) for each in logged]
-    raft = Raft(1, applied, HardState(1, 0, 0), Position(0, 0), entries, 0, SETTINGS, lambda: 0.5, 0.0)
+    entries = [Entry(1, EntryKind.CONFIGURATION, encode_configuration(each)) for each in logged]
+    raft = Raft(1, applied, HardState(1, 0, 0), EntryId(0, 0), entries, 0, SETTINGS, lambda: 0.5, 0.0)
     raft.step(m.Tick(0.0))
     assert raft.role is (Role.FOLLOWER if waits else Role.LEADER)

@@ -4,8 +4,8 @@ from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
-from node.raft.log import Log
-from node.raft.messages import Entry, Position
+from node.raft.log import RaftLog
+from node.raft.messages import Entry, EntryId
 
 
 def entries(*terms: int) -> list[Entry]:
@@ -17,7 +17,7 @@ class LogMachine(RuleBasedStateMachine):
 
     def __init__(self) -> None:
         super().__init__()
-        self.log = Log(Position(0, 0), [])
+        self.log = RaftLog(EntryId(0, 0), [])
         self.terms: list[int] = []
         self.offset = 0
         self.disk: list[int] = []
@@ -34,7 +34,7 @@ class LogMachine(RuleBasedStateMachine):
         kept = base
         while kept - base < len(fresh) and kept < len(self.terms) and self.terms[kept] == fresh[kept - base]:
             kept += 1
-        first = self.log.store(Position(base, before), entries(*fresh))
+        first = self.log.maybe_append(EntryId(base, before), entries(*fresh))
         if kept - base == len(fresh):
             assert first == 0
         else:
@@ -44,7 +44,7 @@ class LogMachine(RuleBasedStateMachine):
     @rule()
     def the_journal_is_given_what_is_new(self) -> None:
         before = self.log.submitted
-        first, fresh = self.log.take()
+        first, fresh = self.log.take_unsubmitted()
         assert first == before + 1 and [each.term for each in fresh] == self.terms[first - 1 :]
         if fresh:
             self.writes.append((first, [each.term for each in fresh]))
@@ -54,7 +54,7 @@ class LogMachine(RuleBasedStateMachine):
     def the_journal_has_written(self) -> None:
         first, fresh = self.writes.pop(0)
         self.disk = self.disk[: first - 1] + fresh
-        self.log.persisted(fresh[-1], first + len(fresh) - 1)
+        self.log.stable_to(fresh[-1], first + len(fresh) - 1)
 
     @rule(index=st.integers(0, 12))
     def what_is_durable_is_compacted(self, index: int) -> None:
@@ -67,7 +67,7 @@ class LogMachine(RuleBasedStateMachine):
     def a_snapshot_replaces_all(self, ahead: int) -> None:
         if not self.writes:
             index, term = len(self.terms) + ahead, (self.terms or [0])[-1] + 1
-            self.log.restart(Position(index, term))
+            self.log.restore(EntryId(index, term))
             self.terms = self.terms + [term] * ahead
             self.disk = list(self.terms)
             self.offset = index
@@ -75,18 +75,18 @@ class LogMachine(RuleBasedStateMachine):
     @rule(index=st.integers(0, 12), term=st.integers(0, 6))
     def agreement_is_searched(self, index: int, term: int) -> None:
         index = max(min(index, len(self.terms)), self.offset)
-        found = self.log.agree(index, term)
+        found = self.log.find_conflict_by_term(index, term)
         wanted = index
         while wanted > self.offset and self.terms[wanted - 1] > term:
             wanted -= 1
-        assert found == Position(wanted, self.terms[wanted - 1] if wanted else 0)
+        assert found == EntryId(wanted, self.terms[wanted - 1] if wanted else 0)
 
     @invariant()
     def it_holds_what_the_list_holds(self) -> None:
         log = self.log
         assert log.last_index == len(self.terms)
         assert [log.term(place) for place in range(log.offset + 1, log.last_index + 1)] == self.terms[log.offset :]
-        assert log.last == Position(len(self.terms), self.terms[-1] if self.terms else 0)
+        assert log.last == EntryId(len(self.terms), self.terms[-1] if self.terms else 0)
         assert log.term(log.last_index + 1) is None and log.term(log.offset - 1) is None
 
     @invariant()
@@ -104,29 +104,29 @@ test_log_machine = LogMachine.TestCase
 
 def test_a_position_that_comes_back_is_durable_only_when_written_again() -> None:
     """Three leaders within one disk write: 1@2, then 1@3 in its place, then 1@2 again."""
-    log = Log(Position(0, 0), [])
-    log.store(Position(0, 0), entries(2))
-    log.take()
-    log.store(Position(0, 0), entries(3))
-    log.take()
-    log.store(Position(0, 0), entries(2))
-    log.take()
-    log.persisted(2, 1)
+    log = RaftLog(EntryId(0, 0), [])
+    log.maybe_append(EntryId(0, 0), entries(2))
+    log.take_unsubmitted()
+    log.maybe_append(EntryId(0, 0), entries(3))
+    log.take_unsubmitted()
+    log.maybe_append(EntryId(0, 0), entries(2))
+    log.take_unsubmitted()
+    log.stable_to(2, 1)
     assert log.stable == 0, "the disk will hold 1@3 next"
-    log.persisted(3, 1)
-    log.persisted(2, 1)
+    log.stable_to(3, 1)
+    log.stable_to(2, 1)
     assert log.stable == 1
 
 
 def test_an_append_is_cut_by_count_and_by_bytes_but_never_empty() -> None:
-    log = Log(Position(0, 0), [Entry(1, 0, b"x" * 10)] * 5)
-    assert len(log.cut(1, 3, 1000)) == 3
-    assert len(log.cut(1, 5, 25)) == 2
-    assert len(log.cut(1, 5, 1)) == 1
-    assert log.cut(6, 5, 1) == []
+    log = RaftLog(EntryId(0, 0), [Entry(1, 0, b"x" * 10)] * 5)
+    assert len(log.limited_slice(1, 3, 1000)) == 3
+    assert len(log.limited_slice(1, 5, 25)) == 2
+    assert len(log.limited_slice(1, 5, 1)) == 1
+    assert log.limited_slice(6, 5, 1) == []
 
 
 def test_entries_within_so_many_bytes_are_counted_from_an_index_back() -> None:
-    log = Log(Position(4, 1), [Entry(1, 0, bytes(size)) for size in (5, 1, 2, 3, 9)])
-    assert [log.within(8, size) for size in (2, 3, 5, 6, 10, 11, 99)] == [0, 1, 2, 3, 3, 4, 4]
-    assert log.within(4, 99) == 0
+    log = RaftLog(EntryId(4, 1), [Entry(1, 0, bytes(size)) for size in (5, 1, 2, 3, 9)])
+    assert [log.count_within_bytes(8, size) for size in (2, 3, 5, 6, 10, 11, 99)] == [0, 1, 2, 3, 3, 4, 4]
+    assert log.count_within_bytes(4, 99) == 0

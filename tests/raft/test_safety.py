@@ -8,10 +8,10 @@ import random
 import pytest
 
 from node.raft import messages as m
-from node.raft.membership import members
+from node.raft.membership import all_members
 from node.raft.messages import Role
 from node.raft.settings import RaftSettings
-from tests.raft.cluster import Cluster
+from tests.raft.cluster import RaftCluster
 
 STEPS = 1_500
 
@@ -29,11 +29,11 @@ class Schedule:
             (self.read, 1),
         )  # fmt: skip
 
-    def build(self, seed: int) -> Cluster:
+    def build(self, seed: int) -> RaftCluster:
         settings = RaftSettings(
             pre_vote=seed % 3 != 0, check_quorum=seed % 4 != 0, in_flight_appends_max=3, entries_per_append_max=3
         )
-        return Cluster(self.chance.choice((3, 3, 5)), 0, settings, self.chance.random)
+        return RaftCluster(self.chance.choice((3, 3, 5)), 0, settings, self.chance.random)
 
     def run(self, steps: int) -> None:
         acts, weights = zip(*self.acts, strict=True)
@@ -46,26 +46,26 @@ class Schedule:
         cluster = self.cluster
         cluster.heal()
         for node in cluster.nodes.values():
-            node.held = False
+            node.disk_paused = False
             cluster.sync(node)
-            cluster.settle(node)
+            cluster.process_ready(node)
         for _ in range(100):
             cluster.tick(0.1)
             cluster.deliver_all()
             self.destroy_removed()
-        leader = next(n.raft for n in cluster.nodes.values() if n.raft.role is Role.LEADER and n.raft.serves)
+        leader = next(n.raft for n in cluster.nodes.values() if n.raft.role is Role.LEADER and n.raft.can_serve)
         assert not leader.configuration.outgoing, "a joint configuration is left by itself"
         for each in cluster.nodes.values():
-            if cluster_member(leader, each.replica):
+            if cluster_member(leader, each.replica_id):
                 assert each.raft.applied == leader.log.last_index, "every member catches up"
-                assert each.rows == cluster.nodes[leader.replica].rows, "and holds the same"
+                assert each.rows == cluster.nodes[leader.replica_id].rows, "and holds the same"
         log_matching(cluster)
 
     def destroy_removed(self) -> None:
         """Who the committed configuration does not name is destroyed, as the catalog would have it."""
         nodes = self.cluster.nodes
         newest = max(nodes.values(), key=lambda node: node.configuration.version).configuration
-        for replica in sorted(set(nodes) - {each.replica for each in members(newest)}):
+        for replica in sorted(set(nodes) - {each.replica_id for each in all_members(newest)}):
             del nodes[replica]
             self.cluster.cuts |= {(other, replica) for other in nodes}
 
@@ -89,10 +89,10 @@ class Schedule:
 
     def disk(self) -> None:
         node = self.cluster.nodes[self.pick()]
-        node.held = not node.held and self.chance.random() < 0.5
-        if not node.held:
+        node.disk_paused = not node.disk_paused and self.chance.random() < 0.5
+        if not node.disk_paused:
             self.cluster.sync(node)
-            self.cluster.settle(node)
+            self.cluster.process_ready(node)
 
     def lose(self) -> None:
         if self.cluster.queue:
@@ -119,33 +119,37 @@ class Schedule:
         for replica, node in sorted(self.cluster.nodes.items()):
             if node.raft.role is Role.LEADER and len(self.cluster.nodes) < 9:
                 known = [each.node for each in node.raft.configuration.voters + node.raft.configuration.learners]
-                nodes = self.chance.sample([*known, node.raft.configuration.next_replica], k=min(4, len(known) + 1))
-                self.cluster.step(replica, m.Change(tuple(nodes[:3]), tuple(nodes[3:])))
+                nodes = self.chance.sample([*known, node.raft.configuration.next_replica_id], k=min(4, len(known) + 1))
+                self.cluster.step(replica, m.ChangeMembership(tuple(nodes[:3]), tuple(nodes[3:])))
 
     def compact(self) -> None:
         node = self.cluster.nodes[self.pick()]
-        if node.raft.applied == node.disk.last() and not node.held and node.raft.applied > node.raft.log.offset:
-            self.cluster.compact(node.replica, self.chance.randint(node.raft.log.offset + 1, node.raft.applied))
+        if (
+            node.raft.applied == node.disk.last_index()
+            and not node.disk_paused
+            and node.raft.applied > node.raft.log.offset
+        ):
+            self.cluster.compact(node.replica_id, self.chance.randint(node.raft.log.offset + 1, node.raft.applied))
 
     def transfer(self) -> None:
         for replica, node in sorted(self.cluster.nodes.items()):
             if node.raft.role is Role.LEADER:
-                self.cluster.step(replica, m.Transfer(self.pick()))
+                self.cluster.step(replica, m.TransferLeadership(self.pick()))
 
     def read(self) -> None:
         """A round's index covers everything that was committed anywhere before the round was asked for."""
         cluster = self.cluster
-        token = len(cluster.asked)
-        cluster.asked[token] = max(cluster.committed, default=0)
-        cluster.step(self.pick(), m.ReadRound(token))
+        token = len(cluster.read_min_indexes)
+        cluster.read_min_indexes[token] = max(cluster.committed, default=0)
+        cluster.step(self.pick(), m.ReadIndex(token))
 
 
 def cluster_member(leader: object, replica: int) -> bool:
     configuration = leader.configuration  # type: ignore[attr-defined]
-    return any(each.replica == replica for each in configuration.voters + configuration.learners)
+    return any(each.replica_id == replica for each in configuration.voters + configuration.learners)
 
 
-def log_matching(cluster: Cluster) -> None:
+def log_matching(cluster: RaftCluster) -> None:
     """Two logs that agree at an index agree below it (paper 5.3)."""
     rafts = [node.raft for node in cluster.nodes.values()]
     for one in rafts:

@@ -13,52 +13,52 @@ from node.raft import messages as m
 from node.raft.core import Raft
 from node.raft.settings import RaftSettings
 from tests.golden import Command, Verb
-from tests.raft.cluster import Cluster
-from tests.raft.lone import lapse, promise, support
+from tests.raft.cluster import RaftCluster
+from tests.raft.lone import give_support, receive_support, withdraw_support
 
 
-def state(raft: Raft) -> str:
+def format_state(raft: Raft) -> str:
     """What a replica is, as `n1@2 follower(n3)`."""
     role = raft.role.name.lower()
-    if raft.role is m.Role.CANDIDATE and raft.pre:
+    if raft.role is m.Role.CANDIDATE and raft.pre_voting:
         role = "precandidate"
     if raft.role is m.Role.FOLLOWER:
         role = f"follower(n{raft.leader})" if raft.leader else "follower"
-    return f"n{raft.replica}@{raft.term} {role}{' asleep' if raft.asleep else ''}"
+    return f"n{raft.replica_id}@{raft.term} {role}{' asleep' if raft.quiesced else ''}"
 
 
-class Script:
+class RaftScript:
     """One script's cluster and what it has printed since the last command."""
 
     def __init__(self) -> None:
-        self.cluster = Cluster(0)
+        self.cluster = RaftCluster(0)
         self.lines: list[str] = []
         self.states: dict[int, str] = {}
 
     def verbs(self) -> dict[str, Verb]:
         names = [each for each in dir(self) if each.startswith("do_")]
-        return {name.removeprefix("do_"): self._printing(getattr(self, name)) for name in names}
+        return {name.removeprefix("do_"): self._capture_output(getattr(self, name)) for name in names}
 
-    def _printing(self, act: Callable[[Command], None]) -> Verb:
+    def _capture_output(self, action: Callable[[Command], None]) -> Verb:
         def verb(command: Command) -> Iterable[str]:
             self.lines = []
-            act(command)
-            self._roles()
+            action(command)
+            self._print_role_changes()
             return self.lines
 
         return verb
 
-    def _roles(self) -> None:
+    def _print_role_changes(self) -> None:
         """Print who has changed since the last look."""
-        for replica, node in sorted(self.cluster.nodes.items()):
-            now = state(node.raft)
-            before = self.states.get(replica)
+        for replica_id, node in sorted(self.cluster.nodes.items()):
+            now = format_state(node.raft)
+            before = self.states.get(replica_id)
             if before is not None and before != now:
                 self.lines.append(f"{before} ⇨ {now}")
-            self.states[replica] = now
+            self.states[replica_id] = now
 
     def _observe(self, line: str) -> None:
-        self._roles()
+        self._print_role_changes()
         self.lines.append(line)
 
     def do_cluster(self, command: Command) -> None:
@@ -70,15 +70,15 @@ class Script:
             in_flight_appends_max=int(options.get("flight", 64)),
             entries_per_append_max=int(options.get("entries", 1024)),
             append_bytes_max=int(options.get("bytes", 1 << 20)),
-            newcomer_waits=False,
+            uninitialized_waits=False,
         )
-        self.cluster = Cluster(command.number(0), int(options.get("learners", 0)), settings)
+        self.cluster = RaftCluster(command.number(0), int(options.get("learners", 0)), settings)
         self.states = {}
         if "support" in words:
             for one in self.cluster.nodes:
                 for other in self.cluster.nodes:
                     if one != other:
-                        self._promise(one, other, 1, 100.0)
+                        self._grant_support(one, other, 1, 100.0)
         if "leader" in options:
             self.cluster.elect(int(options["leader"]))
             self.cluster.tick(0.2)
@@ -107,15 +107,15 @@ class Script:
         if not command.words and not command.options:
             self.cluster.deliver_all()
             return
-        for each in list(self._chosen(command)):
+        for each in list(self._matching_messages(command)):
             self.cluster.deliver(self.cluster.queue.index(each))
 
     def do_drop(self, command: Command) -> None:
-        for source, target, message in list(self._chosen(command)):
+        for source, target, message in list(self._matching_messages(command)):
             self.cluster.queue.remove((source, target, message))
             self._observe(f"n{source}@{message.term} ⇥ n{target} {message}")
 
-    def _chosen(self, command: Command) -> Iterator[tuple[int, int, Any]]:
+    def _matching_messages(self, command: Command) -> Iterator[tuple[int, int, Any]]:
         ends = [command.number(place) for place in range(len(command.words))]
         kinds = command.options.get("only", "").split(",")
         for source, target, message in self.cluster.queue:
@@ -137,45 +137,47 @@ class Script:
 
     def do_disk(self, command: Command) -> None:
         node = self.cluster.nodes[command.number(0)]
-        node.held = command.words[1] == "hold"
-        if not node.held:
+        node.disk_paused = command.words[1] == "hold"
+        if not node.disk_paused:
             self.cluster.sync(node)
-            self.cluster.settle(node)
+            self.cluster.process_ready(node)
 
     def do_change(self, command: Command) -> None:
-        change = m.Change(command.numbers("voters"), command.numbers("learners"))
+        change = m.ChangeMembership(command.numbers("voters"), command.numbers("learners"))
         self.cluster.step(command.number(0), change)
 
     def do_transfer(self, command: Command) -> None:
-        self.cluster.step(command.number(0), m.Transfer(command.number(1)))
+        self.cluster.step(command.number(0), m.TransferLeadership(command.number(1)))
 
     def do_read(self, command: Command) -> None:
-        self.cluster.step(command.number(0), m.ReadRound(command.number(1)))
+        self.cluster.step(command.number(0), m.ReadIndex(command.number(1)))
 
     def do_compact(self, command: Command) -> None:
         self.cluster.compact(command.number(0), command.number(1))
 
     def do_support(self, command: Command) -> None:
         """One node's promise to another begins or goes on, or ends (on the giver's side)."""
-        giver, taker = command.numbers("by")[0], command.numbers("for")[0]
+        supporter, requester = command.numbers("by")[0], command.numbers("for")[0]
         if "end" in command.words:
-            self.cluster.step(giver, lapse(self.cluster.raft(giver), taker))
+            self.cluster.step(supporter, withdraw_support(self.cluster.raft(supporter), requester))
         else:
             seconds = float(command.options["seconds"])
-            self._promise(giver, taker, int(command.options["stretch"]), seconds, "late" not in command.words)
+            self._grant_support(
+                supporter, requester, int(command.options["stretch"]), seconds, "late" not in command.words
+            )
 
-    def _promise(self, giver: int, taker: int, stretch: int, seconds: float, told: bool = True) -> None:
+    def _grant_support(self, supporter: int, requester: int, epoch: int, seconds: float, notify: bool = True) -> None:
         cluster = self.cluster
-        promise(cluster.raft(giver), taker, stretch)
-        if told:
-            cluster.step(taker, support(cluster.raft(taker), giver, stretch, cluster.now + seconds))
+        give_support(cluster.raft(supporter), requester, epoch)
+        if notify:
+            cluster.step(requester, receive_support(cluster.raft(requester), supporter, epoch, cluster.now + seconds))
 
     def do_status(self, command: Command) -> None:
         for _, node in sorted(self.cluster.nodes.items()):
             raft = node.raft
-            lease = f" lease={raft.lease_until:g}" if raft.leadership and self.cluster.settings.support else ""
-            log = f"log=({raft.log.base} {raft.last}] commit={raft.commit} applied={raft.applied}"
-            self.lines.append(f"{state(raft)} {log} {raft.configuration}{lease}")
+            lease = f" lease={raft.lease_until:g}" if raft.leader_state and self.cluster.settings.support else ""
+            log = f"log=({raft.log.base} {raft.last_entry_id}] commit={raft.commit} applied={raft.applied}"
+            self.lines.append(f"{format_state(raft)} {log} {raft.configuration}{lease}")
             for each in raft.status().progress:
                 flight = f" in_flight={each.in_flight}" if each.in_flight else ""
-                self.lines.append(f"  n{each.replica} {each.state} match={each.match} next={each.next}{flight}")
+                self.lines.append(f"  n{each.replica_id} {each.state} match={each.match} next={each.next}{flight}")

@@ -3,9 +3,9 @@
 from bisect import bisect_left, insort
 from collections.abc import Iterator
 
-from node.flow import Flow
-from ranges.machine import RangeMachine
-from ranges.marks import Mark
+from node.flow import Coro
+from ranges.machine import RangeStateMachine
+from ranges.marks import RangeState
 from ranges.messages import Intent
 
 
@@ -17,54 +17,54 @@ class FakeView:
 
     def __init__(self) -> None:
         self.values: dict[tuple[bytes, bytes], bytes] = {}
-        self.tails: dict[bytes, list[bytes]] = {}
-        self.walks = 0
-        self.stepped = 0
-        self.scanned = 0
+        self.suffixes: dict[bytes, list[bytes]] = {}
+        self.row_iterations = 0
+        self.rows_iterated = 0
+        self.rows_scanned = 0
 
-    def get(self, head: bytes, tail: bytes) -> bytes | None:
-        return self.values.get((head, tail))
+    def get(self, prefix: bytes, suffix: bytes) -> bytes | None:
+        return self.values.get((prefix, suffix))
 
-    def rows(self, head: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
-        self.walks += 1
-        tails = self.tails.get(head, ())
-        for place in range(bisect_left(tails, start), len(tails)):
-            self.stepped += 1
-            yield tails[place], self.values[head, tails[place]]
+    def rows(self, prefix: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
+        self.row_iterations += 1
+        suffixes = self.suffixes.get(prefix, ())
+        for index in range(bisect_left(suffixes, start), len(suffixes)):
+            self.rows_iterated += 1
+            yield suffixes[index], self.values[prefix, suffixes[index]]
 
-    def first(self, head: bytes) -> tuple[bytes, bytes] | None:
-        return next(self.rows(head), None)
+    def first_row(self, prefix: bytes) -> tuple[bytes, bytes] | None:
+        return next(self.rows(prefix), None)
 
-    def scan(self, first: bytes, last: bytes, reverse: bool = False) -> Iterator[tuple[bytes, bytes, bytes]]:
-        heads = [head for head in sorted(self.tails) if first <= head < last]
+    def scan(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[tuple[bytes, bytes, bytes]]:
+        heads = [head for head in sorted(self.suffixes) if start <= head < end]
         for head in reversed(heads) if reverse else heads:
-            for tail in list(self.tails[head]):
-                self.scanned += 1
+            for tail in list(self.suffixes[head]):
+                self.rows_scanned += 1
                 yield head, tail, self.values[head, tail]
 
-    def put(self, head: bytes, tail: bytes, value: bytes) -> None:
-        if (head, tail) not in self.values:
-            insort(self.tails.setdefault(head, []), tail)
-        self.values[head, tail] = value
+    def put(self, prefix: bytes, suffix: bytes, value: bytes) -> None:
+        if (prefix, suffix) not in self.values:
+            insort(self.suffixes.setdefault(prefix, []), suffix)
+        self.values[prefix, suffix] = value
 
-    def delete(self, head: bytes, tail: bytes) -> None:
-        if self.values.pop((head, tail), None) is not None:
-            tails = self.tails[head]
-            tails.remove(tail)
-            if not tails:
-                del self.tails[head]
+    def delete(self, prefix: bytes, suffix: bytes) -> None:
+        if self.values.pop((prefix, suffix), None) is not None:
+            suffixes = self.suffixes[prefix]
+            suffixes.remove(suffix)
+            if not suffixes:
+                del self.suffixes[prefix]
 
 
-def no_settling(intent: Intent) -> Flow[None]:
+def no_resolver(intent: Intent) -> Coro[None]:
     return
     yield
 
 
-def no_tick() -> Flow[int | None]:
+def no_timestamp() -> Coro[int | None]:
     return None
     yield
 
 
-def alone(start: bytes = b"\x01", end: bytes = b"\xff", group: int = 1) -> RangeMachine:
+def standalone_range(start: bytes = b"\x01", end: bytes = b"\xff", group_id: int = 1) -> RangeStateMachine:
     """An empty range to which nobody else answers."""
-    return RangeMachine(group, FakeView(), Mark(start, end).packed(), no_settling, no_tick)
+    return RangeStateMachine(group_id, FakeView(), RangeState(start, end).pack(), no_resolver, no_timestamp)

@@ -3,17 +3,19 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from ranges.machine import RangeMachine
+from ranges.machine import RangeStateMachine
 
 
 @contextmanager
-def changes_are_kept(machine: RangeMachine) -> Iterator[None]:
+def assert_state_versioned(machine: RangeStateMachine) -> Iterator[None]:
     """Whatever is applied meanwhile: its changes would be stored."""
-    said, moves = _said(machine), machine.moves
+    before, state_version = _durable_fields(machine), machine.state_version
     yield
-    assert said == _said(machine) or moves != machine.moves, "the mark has changed, and nobody would store it"
+    assert before == _durable_fields(machine) or state_version != machine.state_version, (
+        "the mark has changed, and nobody would store it"
+    )
 
 
-def _said(machine: RangeMachine) -> tuple[object, ...]:
-    bounds = machine.start, machine.end, machine.span_version, machine.closed, machine.safe
-    return *bounds, machine.frozen, machine.heir, machine.ended, machine.absorbed
+def _durable_fields(machine: RangeStateMachine) -> tuple[object, ...]:
+    bounds = machine.start, machine.end, machine.range_version, machine.min_start_ts, machine.safe_point
+    return *bounds, machine.frozen_merge_id, machine.merge_target, machine.finished_merge_id, machine.committed_merge_id

@@ -5,17 +5,17 @@ from typing import Any
 import pytest
 
 from node.codec import encode
-from node.machine import Answer, Applied, Proposal, Request, StopGroup
+from node.machine import Answer, ApplyResult, Proposal, Request, StopGroup
 from node.messages import Done, Refused
 from node.raft.messages import Configuration, Member
-from ranges.admin import FindSplitKey, Split
-from ranges.keys import TICK, head
-from ranges.machine import RangeMachine
-from ranges.marks import Mark
-from ranges.merging import Absorb, Absorbed, Forgo, Freeze, Frozen, Thaw
-from ranges.messages import Intent, NotYet, StaleSpan
-from tests.ranges.fakes import FakeView, no_settling
-from tests.ranges.marked import changes_are_kept
+from ranges.admin import FindSizeSplitKey, Split
+from ranges.keys import TIMESTAMP_STEP, encode_key
+from ranges.machine import RangeStateMachine
+from ranges.marks import RangeState
+from ranges.merging import AbortMerge, CommitMerge, MergeCommitted, PrepareMerge, PrepareMergeResponse, RollbackMerge
+from ranges.messages import EpochNotMatch, Intent, RangeNotReady
+from tests.ranges.fakes import FakeView, no_resolver
+from tests.ranges.marked import assert_state_versioned
 from tests.ranges.test_machine import NAME, Look, Touch, key
 
 THREE = Configuration(4, 9, (Member(1, 10), Member(2, 20), Member(5, 50)))
@@ -29,31 +29,31 @@ class Side:
     def __init__(self, group: int, start: bytes, end: bytes, configuration: Configuration, views: Any) -> None:
         self.oracle = 40
         self.leader, self.follower = (
-            RangeMachine(group, view, Mark(start, end, 2).packed(), no_settling, self._tick) for view in views
+            RangeStateMachine(group, view, RangeState(start, end, 2).pack(), no_resolver, self._tick) for view in views
         )
         for each in (self.leader, self.follower):
             each.configuration = configuration
-        self.leader.lead(1)
-        self.leader.leading.open = True
+        self.leader.on_become_leader(1)
+        self.leader.active_leader_state.writes_enabled = True
 
     def _tick(self) -> Any:
         self.oracle += 1
-        return self.oracle * TICK
+        return self.oracle * TIMESTAMP_STEP
         yield
 
-    def ask(self, message: Any, span: int = 0, tick: int = 9 * TICK) -> Any:
+    def ask(self, message: Any, span: int = 0, tick: int = 9 * TIMESTAMP_STEP) -> Any:
         """The outcome at the leader's door; an admitted command is applied by both."""
         request = self.request(message, span, tick)
-        door = self.leader.admit if message.sort == "command" else self.leader.read
+        door = self.leader.admit if message.kind == "command" else self.leader.read
         outcome = door(request, 0.0)
         if type(outcome) is Proposal:
             return self.apply(outcome, request).reply
         assert type(outcome) is Answer, outcome
         return outcome.reply
 
-    def request(self, message: Any, span: int = 0, tick: int = 9 * TICK) -> Request:
-        version = span or self.leader.span_version
-        return Request(0, 1, self.leader.group, version, encode(message), message, 0.0, tick)
+    def request(self, message: Any, span: int = 0, tick: int = 9 * TIMESTAMP_STEP) -> Request:
+        version = span or self.leader.range_version
+        return Request(0, 1, self.leader.group_id, version, encode(message), message, 0.0, tick)
 
     def propose(self, message: Any, span: int = 0) -> tuple[Proposal, Request]:
         request = self.request(message, span)
@@ -61,12 +61,12 @@ class Side:
         assert type(outcome) is Proposal
         return outcome, request
 
-    def apply(self, proposal: Proposal, request: Request) -> Applied:
-        body = proposal.stamp + request.body
-        with changes_are_kept(self.leader):
+    def apply(self, proposal: Proposal, request: Request) -> ApplyResult:
+        body = proposal.header + request.body
+        with assert_state_versioned(self.leader):
             applied, elsewhere = self.leader.apply(body, request), self.follower.apply(body, None)
         assert (applied.reply, applied.effects) == (elsewhere.reply, elsewhere.effects)
-        assert self.leader.mark() == self.follower.mark()
+        assert self.leader.encode_state() == self.follower.encode_state()
         return applied
 
 
@@ -78,68 +78,70 @@ class Pair:
         self.left = Side(LEFT, key("a"), key("m"), left, views)
         self.right = Side(RIGHT, key("m"), key("z"), right, views)
 
-    def freeze(self) -> Frozen:
-        frozen = self.right.ask(Freeze(MERGE, LEFT))
-        assert type(frozen) is Frozen
+    def freeze(self) -> PrepareMergeResponse:
+        frozen = self.right.ask(PrepareMerge(MERGE, LEFT))
+        assert type(frozen) is PrepareMergeResponse
         return frozen
 
-    def absorb(self, frozen: Frozen, merge: int = MERGE, configuration: int = THREE.version) -> Absorb:
-        return Absorb(merge, frozen.right, frozen.closed, frozen.safe, frozen.size, configuration)
+    def absorb(
+        self, frozen: PrepareMergeResponse, merge: int = MERGE, configuration: int = THREE.version
+    ) -> CommitMerge:
+        return CommitMerge(merge, frozen.right, frozen.min_start_ts, frozen.safe_point, frozen.size, configuration)
 
 
 # -- the right side --------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("span", [2, 3, 4])
-@pytest.mark.parametrize("message", [Touch(key("n")), Look(key("n")), Split(key("p"), 9), FindSplitKey()])
+@pytest.mark.parametrize("message", [Touch(key("n")), Look(key("n")), Split(key("p"), 9), FindSizeSplitKey()])
 def test_a_frozen_range_refuses_everything_by_both_doors(message: Any, span: int) -> None:
     pair = Pair()
     pair.freeze()
-    assert type(pair.right.ask(message, span)) is (StaleSpan if span == 2 else NotYet)
-    assert not pair.right.leader.rows.view.values  # type: ignore[attr-defined]
+    assert type(pair.right.ask(message, span)) is (EpochNotMatch if span == 2 else RangeNotReady)
+    assert not pair.right.leader.mvcc.view.values  # type: ignore[attr-defined]
 
 
-@pytest.mark.parametrize("message", [Touch(key("n")), Split(key("p"), 9), Absorb(6, None, 0, 0, 0, 0)])  # type: ignore[arg-type]
+@pytest.mark.parametrize("message", [Touch(key("n")), Split(key("p"), 9), CommitMerge(6, None, 0, 0, 0, 0)])  # type: ignore[arg-type]
 def test_a_frozen_range_proposes_nothing(message: Any) -> None:
     pair = Pair()
     pair.freeze()
-    request = Request(0, 1, RIGHT, 3, b"", message, 0.0, TICK)
-    assert pair.right.leader.admit(request, 0.0) == Answer(NotYet())
-    assert not pair.right.leader.leading.pending
+    request = Request(0, 1, RIGHT, 3, b"", message, 0.0, TIMESTAMP_STEP)
+    assert pair.right.leader.admit(request, 0.0) == Answer(RangeNotReady())
+    assert not pair.right.leader.active_leader_state.in_flight
 
 
 def test_what_was_proposed_before_the_freeze_is_refused_at_application_and_released() -> None:
     pair = Pair()
-    freeze = pair.right.propose(Freeze(MERGE, LEFT))
+    freeze = pair.right.propose(PrepareMerge(MERGE, LEFT))
     late = pair.right.propose(Touch(key("n")))
-    assert type(pair.right.apply(*freeze).reply) is Frozen
-    assert type(pair.right.apply(*late).reply) is StaleSpan
-    assert not pair.right.leader.leading.pending
+    assert type(pair.right.apply(*freeze).reply) is PrepareMergeResponse
+    assert type(pair.right.apply(*late).reply) is EpochNotMatch
+    assert not pair.right.leader.active_leader_state.in_flight
 
 
 def test_what_was_proposed_between_two_freezes_is_refused_at_application() -> None:
     pair = Pair()
     pair.freeze()
-    pair.right.ask(Thaw(MERGE))
-    freeze = pair.right.propose(Freeze(MERGE + 1, LEFT))
+    pair.right.ask(RollbackMerge(MERGE))
+    freeze = pair.right.propose(PrepareMerge(MERGE + 1, LEFT))
     late = pair.right.propose(Touch(key("n")))
-    assert type(pair.right.apply(*freeze).reply) is Frozen
-    assert type(pair.right.apply(*late).reply) is StaleSpan
+    assert type(pair.right.apply(*freeze).reply) is PrepareMergeResponse
+    assert type(pair.right.apply(*late).reply) is EpochNotMatch
 
 
 def test_a_freeze_wakes_who_waits_for_a_settlement() -> None:
     pair = Pair()
     for each in (pair.right.leader, pair.right.follower):
-        each.rows.put_intent(Intent(key("x"), NAME, 1, 1, 1, key("x"), (), True), b"")
+        each.mvcc.put_intent(Intent(key("x"), NAME, 1, 1, 1, key("x"), (), True), b"")
     pair.right.leader.read(pair.right.request(Look(key("x"))), 0.0)
-    applied = pair.right.apply(*pair.right.propose(Freeze(MERGE, LEFT)))
-    assert list(applied.wakes) == [("intent", key("x"), NAME)]
+    applied = pair.right.apply(*pair.right.propose(PrepareMerge(MERGE, LEFT)))
+    assert list(applied.wake_tokens) == [("intent", key("x"), NAME)]
 
 
 def test_a_freeze_that_comes_twice_is_answered_alike() -> None:
     pair = Pair()
     assert pair.freeze() == pair.freeze()
-    assert pair.right.leader.span_version == 3
+    assert pair.right.leader.range_version == 3
 
 
 def test_no_freeze_while_members_change() -> None:
@@ -147,39 +149,39 @@ def test_no_freeze_while_members_change() -> None:
     learning = Configuration(5, 9, THERE.voters, learners=(Member(8, 80),))
     for configuration in (joint, learning):
         pair = Pair(right=configuration)
-        assert type(pair.right.ask(Freeze(MERGE, LEFT))) is Refused
-        assert not pair.right.leader.frozen
+        assert type(pair.right.ask(PrepareMerge(MERGE, LEFT))) is Refused
+        assert not pair.right.leader.frozen_merge_id
 
 
 def test_a_range_freezes_for_one_merge_at_a_time() -> None:
     pair = Pair()
     pair.freeze()
-    assert type(pair.right.ask(Freeze(MERGE + 1, LEFT))) is Refused
-    assert pair.right.leader.frozen == MERGE
+    assert type(pair.right.ask(PrepareMerge(MERGE + 1, LEFT))) is Refused
+    assert pair.right.leader.frozen_merge_id == MERGE
 
 
 def test_a_thawed_range_serves_again_and_never_freezes_for_that_merge() -> None:
     pair = Pair()
     pair.freeze()
-    assert pair.right.ask(Thaw(MERGE)) == Done()
+    assert pair.right.ask(RollbackMerge(MERGE)) == Done()
     assert pair.right.ask(Touch(key("n"))) == Done()
-    assert type(pair.right.ask(Freeze(MERGE, LEFT))) is Refused
+    assert type(pair.right.ask(PrepareMerge(MERGE, LEFT))) is Refused
     assert type(pair.right.ask(Look(key("o")))) is Done
-    assert type(pair.right.ask(Freeze(MERGE + 1, LEFT))) is Frozen
+    assert type(pair.right.ask(PrepareMerge(MERGE + 1, LEFT))) is PrepareMergeResponse
 
 
 def test_a_thaw_before_the_freeze_ends_the_merge_too() -> None:
     pair = Pair()
-    pair.right.ask(Thaw(MERGE))
-    assert type(pair.right.ask(Freeze(MERGE, LEFT))) is Refused
-    assert not pair.right.leader.frozen
+    pair.right.ask(RollbackMerge(MERGE))
+    assert type(pair.right.ask(PrepareMerge(MERGE, LEFT))) is Refused
+    assert not pair.right.leader.frozen_merge_id
 
 
 def test_a_late_thaw_of_an_older_merge_thaws_nothing() -> None:
     pair = Pair()
-    pair.right.ask(Freeze(MERGE + 1, LEFT))
-    pair.right.ask(Thaw(MERGE))
-    assert pair.right.leader.frozen == MERGE + 1
+    pair.right.ask(PrepareMerge(MERGE + 1, LEFT))
+    pair.right.ask(RollbackMerge(MERGE))
+    assert pair.right.leader.frozen_merge_id == MERGE + 1
 
 
 # -- the left side ---------------------------------------------------------------------------------------------------
@@ -189,32 +191,32 @@ def test_the_left_takes_over_the_span_and_no_row_moves() -> None:
     pair = Pair()
     pair.left.ask(Touch(key("b")))
     pair.right.ask(Touch(key("n")))
-    rows, size = dict(pair.left.leader.rows.view.values), pair.left.leader.size + pair.right.leader.size  # type: ignore[attr-defined]
+    rows, size = dict(pair.left.leader.mvcc.view.values), pair.left.leader.size + pair.right.leader.size  # type: ignore[attr-defined]
     outcome = pair.left.propose(pair.absorb(pair.freeze()))
     applied = pair.left.apply(*outcome)
-    assert type(applied.reply) is Absorbed
+    assert type(applied.reply) is MergeCommitted
     assert list(applied.effects) == [StopGroup(RIGHT, MERGE)]
     left = pair.left.leader
     assert (left.start, left.end, left.size) == (key("a"), key("z"), size)
     assert applied.reply.left == left.descriptor
-    assert left.rows.view.values == rows  # type: ignore[attr-defined]
-    assert left.span() == (head(key("a")), head(key("z")))
+    assert left.mvcc.view.values == rows  # type: ignore[attr-defined]
+    assert left.span() == (encode_key(key("a")), encode_key(key("z")))
 
 
 def test_the_span_version_is_larger_than_that_of_either_side() -> None:
     pair = Pair()
     for at in ("d", "c", "b"):
         pair.left.ask(Split(key(at), 20))
-    assert pair.left.leader.span_version == 5
+    assert pair.left.leader.range_version == 5
     pair = Pair()
     for at in ("x", "w", "v"):
         pair.right.ask(Split(key(at), 20))
     frozen = pair.freeze()
-    assert frozen.right.span_version == 6
+    assert frozen.right.range_version == 6
     pair.left.ask(pair.absorb(frozen))
-    assert pair.left.leader.span_version == 7
+    assert pair.left.leader.range_version == 7
     for span in range(1, 7):
-        assert type(pair.left.ask(Look(key("n")), span)) is StaleSpan
+        assert type(pair.left.ask(Look(key("n")), span)) is EpochNotMatch
 
 
 @pytest.mark.parametrize(("left", "right"), [((4, 2), (7, 5)), ((7, 5), (4, 2)), ((7, 2), (5, 4))])
@@ -222,21 +224,21 @@ def test_closed_and_safe_are_the_larger_of_both(left: tuple[int, int], right: tu
     pair = Pair()
     for side, (closed, safe) in ((pair.left, left), (pair.right, right)):
         for each in (side.leader, side.follower):
-            each.raise_closed(closed)
-            each.raise_safe(safe)
+            each.raise_min_start_ts(closed)
+            each.raise_safe_point(safe)
     pair.left.ask(pair.absorb(pair.freeze()))
     merged = pair.left.leader
-    assert (merged.closed, merged.safe) == (max(left[0], right[0]), max(left[1], right[1]))
+    assert (merged.min_start_ts, merged.safe_point) == (max(left[0], right[0]), max(left[1], right[1]))
 
 
 def test_the_low_water_mark_is_the_tick_fetched_for_the_merge() -> None:
     """A read that the right's leader served just before it froze is below it, so no write slips under the read."""
     pair = Pair()
     absorb = pair.absorb(pair.freeze())
-    assert absorb.wants_tick, "asked for after the copy came, which was sent after the freeze was applied"
-    pair.left.ask(absorb, tick=77 * TICK)
-    assert pair.left.leader.leading.floor(key("n")) == 77 * TICK
-    assert pair.left.leader.leading.choose(key("n"), 1, 1, 0) > 77 * TICK
+    assert absorb.needs_timestamp, "asked for after the copy came, which was sent after the freeze was applied"
+    pair.left.ask(absorb, tick=77 * TIMESTAMP_STEP)
+    assert pair.left.leader.active_leader_state.max_read_ts(key("n")) == 77 * TIMESTAMP_STEP
+    assert pair.left.leader.active_leader_state.choose_commit_ts(key("n"), 1, 1, 0) > 77 * TIMESTAMP_STEP
 
 
 def test_what_was_routed_to_the_left_before_the_merge_is_refused_at_application() -> None:
@@ -244,8 +246,8 @@ def test_what_was_routed_to_the_left_before_the_merge_is_refused_at_application(
     frozen = pair.freeze()
     absorb, touch = pair.left.propose(pair.absorb(frozen)), pair.left.propose(Touch(key("b")))
     pair.left.apply(*absorb)
-    assert type(pair.left.apply(*touch).reply) is StaleSpan
-    assert not pair.left.leader.leading.pending
+    assert type(pair.left.apply(*touch).reply) is EpochNotMatch
+    assert not pair.left.leader.active_leader_state.in_flight
 
 
 def test_a_merge_is_refused_where_anything_has_changed() -> None:
@@ -266,14 +268,14 @@ def test_a_merge_is_refused_when_the_left_was_split_meanwhile() -> None:
     pair.left.ask(Split(key("f"), 20))
     reply = pair.left.ask(absorb)
     assert type(reply) is Refused
-    assert "neighbours" in reply.why
+    assert "neighbours" in reply.reason
 
 
 def test_a_merge_that_was_forgone_never_comes_about() -> None:
     pair = Pair()
     absorb = pair.absorb(pair.freeze())
     late = pair.left.propose(absorb)
-    assert pair.left.ask(Forgo(MERGE)) == Done()
+    assert pair.left.ask(AbortMerge(MERGE)) == Done()
     assert type(pair.left.apply(*late).reply) is Refused
     assert type(pair.left.ask(absorb)) is Refused
     assert pair.left.leader.end == key("m")
@@ -281,10 +283,10 @@ def test_a_merge_that_was_forgone_never_comes_about() -> None:
 
 def test_a_merge_that_has_come_about_is_not_forgone() -> None:
     pair = Pair()
-    late = pair.left.propose(Forgo(MERGE))
+    late = pair.left.propose(AbortMerge(MERGE))
     pair.left.ask(pair.absorb(pair.freeze()))
-    assert type(pair.left.apply(*late).reply) is StaleSpan
-    assert type(pair.left.ask(Forgo(MERGE))) is Absorbed
+    assert type(pair.left.apply(*late).reply) is EpochNotMatch
+    assert type(pair.left.ask(AbortMerge(MERGE))) is MergeCommitted
     assert pair.left.leader.end == key("z")
 
 
@@ -303,23 +305,23 @@ def test_a_merge_that_comes_twice_is_done_once() -> None:
 def test_members_stay_from_the_proposal_of_a_freeze_to_a_thaw() -> None:
     pair = Pair()
     right = pair.right.leader
-    freeze = pair.right.propose(Freeze(MERGE, LEFT))
-    assert right.fixed and not pair.right.follower.fixed
+    freeze = pair.right.propose(PrepareMerge(MERGE, LEFT))
+    assert right.membership_locked and not pair.right.follower.membership_locked
     pair.right.apply(*freeze)
-    right.follow()
-    assert right.fixed and pair.right.follower.fixed
-    right.lead(2)
-    right.leading.open = True
-    pair.right.ask(Thaw(MERGE))
-    assert not right.fixed
+    right.on_step_down()
+    assert right.membership_locked and pair.right.follower.membership_locked
+    right.on_become_leader(2)
+    right.active_leader_state.writes_enabled = True
+    pair.right.ask(RollbackMerge(MERGE))
+    assert not right.membership_locked
 
 
 def test_members_stay_from_the_proposal_of_a_merge_to_its_application() -> None:
     pair = Pair()
     absorb = pair.left.propose(pair.absorb(pair.freeze()))
-    assert pair.left.leader.fixed
+    assert pair.left.leader.membership_locked
     pair.left.apply(*absorb)
-    assert not pair.left.leader.fixed
+    assert not pair.left.leader.membership_locked
 
 
 def test_a_mark_keeps_what_became_of_merges() -> None:
@@ -327,29 +329,29 @@ def test_a_mark_keeps_what_became_of_merges() -> None:
     pair.left.ask(pair.absorb(pair.freeze()))
     for side in (pair.left, pair.right):
         one = side.leader
-        other = RangeMachine(1, FakeView(), one.mark(), no_settling, side._tick)
-        assert (other.frozen, other.heir, other.ended, other.absorbed) == (
-            one.frozen, one.heir, one.ended, one.absorbed,
+        other = RangeStateMachine(1, FakeView(), one.encode_state(), no_resolver, side._tick)
+        assert (other.frozen_merge_id, other.merge_target, other.finished_merge_id, other.committed_merge_id) == (
+            one.frozen_merge_id, one.merge_target, one.finished_merge_id, one.committed_merge_id,
         )  # fmt: skip
-    assert (pair.right.leader.frozen, pair.right.leader.heir) == (MERGE, LEFT)
-    assert (pair.left.leader.ended, pair.left.leader.absorbed) == (MERGE, MERGE)
+    assert (pair.right.leader.frozen_merge_id, pair.right.leader.merge_target) == (MERGE, LEFT)
+    assert (pair.left.leader.finished_merge_id, pair.left.leader.committed_merge_id) == (MERGE, MERGE)
 
 
 def test_a_merged_range_replaces_its_right_side_and_nothing_else() -> None:
     pair = Pair()
     left, right = pair.left.leader, pair.right.leader
     frozen = pair.freeze()
-    assert not left.replaces(right) and not right.replaces(left)
+    assert not left.has_absorbed(right) and not right.has_absorbed(left)
     pair.left.ask(pair.absorb(frozen))
-    assert left.replaces(right) and not right.replaces(left)
+    assert left.has_absorbed(right) and not right.has_absorbed(left)
     pair.left.ask(Split(key("m"), 20))
-    assert not left.replaces(right), "what lies there now is another's"
+    assert not left.has_absorbed(right), "what lies there now is another's"
 
 
 def test_a_range_before_a_split_does_not_replace_what_was_split_off() -> None:
     pair = Pair()
     before = pair.left.follower
     _, mark, _ = pair.left.leader.split(key("f"), 20)
-    right = RangeMachine(20, FakeView(), mark, no_settling, pair.left._tick)
+    right = RangeStateMachine(20, FakeView(), mark, no_resolver, pair.left._tick)
     assert before.start < right.start < before.end
-    assert not before.replaces(right)
+    assert not before.has_absorbed(right)

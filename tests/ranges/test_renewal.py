@@ -4,16 +4,16 @@ import pytest
 
 from node.machine import Answer
 from node.messages import Done, Refused
-from ranges.keys import TICK, head
-from ranges.messages import Intent, NotYet, StaleSpan
-from ranges.mvcc import KeyRows
-from ranges.renewal import Renew
+from ranges.keys import TIMESTAMP_STEP, encode_key
+from ranges.messages import EpochNotMatch, Intent, RangeNotReady
+from ranges.mvcc import MvccStorage
+from ranges.renewal import UnsafeRecoverRange
 from tests.ranges.fakes import FakeView
 from tests.ranges.test_machine import NAME, Touch, key
 from tests.ranges.test_merging import MERGE, Pair, Side
 
 
-def renew(side: Side, order: Renew) -> object:
+def renew(side: Side, order: UnsafeRecoverRange) -> object:
     request = side.request(order)
     return side.apply(side.leader.propose(request), request).reply
 
@@ -21,47 +21,47 @@ def renew(side: Side, order: Renew) -> object:
 def test_it_is_newer_shorter_and_in_no_merge() -> None:
     pair = Pair()
     frozen = pair.freeze()
-    assert renew(pair.right, Renew(1_000, key("p"), 40)) == Done()
+    assert renew(pair.right, UnsafeRecoverRange(1_000, key("p"), 40)) == Done()
     machine = pair.right.leader
-    assert (machine.span_version, machine.start, machine.end) == (1_000, key("m"), key("p"))
-    assert (machine.frozen, machine.heir, machine.ended) == (0, 0, 40)
-    assert type(pair.right.ask(Touch(key("n")))) is not NotYet  # it serves
-    assert type(pair.right.ask(Touch(key("q")))) is StaleSpan  # a newer range's key
-    assert type(pair.right.ask(Touch(key("n")), frozen.right.span_version)) is StaleSpan
-    assert renew(pair.left, Renew(1_000, key("m"), 40)) == Done()
+    assert (machine.range_version, machine.start, machine.end) == (1_000, key("m"), key("p"))
+    assert (machine.frozen_merge_id, machine.merge_target, machine.finished_merge_id) == (0, 0, 40)
+    assert type(pair.right.ask(Touch(key("n")))) is not RangeNotReady  # it serves
+    assert type(pair.right.ask(Touch(key("q")))) is EpochNotMatch  # a newer range's key
+    assert type(pair.right.ask(Touch(key("n")), frozen.right.range_version)) is EpochNotMatch
+    assert renew(pair.left, UnsafeRecoverRange(1_000, key("m"), 40)) == Done()
     assert type(pair.left.ask(pair.absorb(frozen))) is Refused  # the merge is over
-    assert pair.left.leader.ended == 40 > MERGE
+    assert pair.left.leader.finished_merge_id == 40 > MERGE
 
 
-@pytest.mark.parametrize("order", [Renew(1_000, key("zz"), 1), Renew(1_000, key("m"), 1)])
-def test_it_never_becomes_longer_or_empty(order: Renew) -> None:
+@pytest.mark.parametrize("order", [UnsafeRecoverRange(1_000, key("zz"), 1), UnsafeRecoverRange(1_000, key("m"), 1)])
+def test_it_never_becomes_longer_or_empty(order: UnsafeRecoverRange) -> None:
     right = Pair().right
-    assert type(renew(right, order)) is StaleSpan
-    assert right.leader.span_version == 2
+    assert type(renew(right, order)) is EpochNotMatch
+    assert right.leader.range_version == 2
 
 
 def test_nobody_may_order_it() -> None:
     right = Pair().right
-    outcome = right.leader.admit(right.request(Renew(1_000, key("p"), 1)), 0.0)
+    outcome = right.leader.admit(right.request(UnsafeRecoverRange(1_000, key("p"), 1)), 0.0)
     assert type(outcome) is Answer and type(outcome.reply) is Refused
 
 
 def test_the_newest_timestamp_is_found_in_rows_of_every_kind() -> None:
-    rows = KeyRows(FakeView())
+    rows = MvccStorage(FakeView())
 
     def newest() -> int:
-        return rows.newest(head(key("a")), head(key("z")))
+        return rows.max_timestamp(encode_key(key("a")), encode_key(key("z")))
 
     assert newest() == 0
-    rows.put_version(head(key("b")), 7 * TICK, NAME, b"")
-    rows.put_version(head(key("b")), 5 * TICK, NAME, b"")
-    rows.put_version(head(key("z")), 99 * TICK, NAME, b"")  # a neighbour's
-    assert newest() == 7 * TICK
-    rows.put_intent(Intent(key("c"), NAME, 8 * TICK, 1, 8 * TICK + 3, key("c"), (), True), b"")
-    assert newest() == 8 * TICK + 3
-    rows.put_verdict(key("d"), NAME, 9 * TICK, 9 * TICK + 1)
-    assert newest() == 9 * TICK + 1
-    rows.put_verdict(key("e"), NAME, 10 * TICK, 0)
-    assert newest() == 10 * TICK
-    rows.put_bar(key("f"), NAME, 11 * TICK)
-    assert newest() == 11 * TICK
+    rows.put_version(encode_key(key("b")), 7 * TIMESTAMP_STEP, NAME, b"")
+    rows.put_version(encode_key(key("b")), 5 * TIMESTAMP_STEP, NAME, b"")
+    rows.put_version(encode_key(key("z")), 99 * TIMESTAMP_STEP, NAME, b"")  # a neighbour's
+    assert newest() == 7 * TIMESTAMP_STEP
+    rows.put_intent(Intent(key("c"), NAME, 8 * TIMESTAMP_STEP, 1, 8 * TIMESTAMP_STEP + 3, key("c"), (), True), b"")
+    assert newest() == 8 * TIMESTAMP_STEP + 3
+    rows.put_txn_record(key("d"), NAME, 9 * TIMESTAMP_STEP, 9 * TIMESTAMP_STEP + 1)
+    assert newest() == 9 * TIMESTAMP_STEP + 1
+    rows.put_txn_record(key("e"), NAME, 10 * TIMESTAMP_STEP, 0)
+    assert newest() == 10 * TIMESTAMP_STEP
+    rows.put_rollback_record(key("f"), NAME, 11 * TIMESTAMP_STEP)
+    assert newest() == 11 * TIMESTAMP_STEP

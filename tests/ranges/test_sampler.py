@@ -5,8 +5,8 @@ from bisect import bisect_left
 
 import pytest
 
-from ranges.config import LOAD_SAMPLES, LOAD_SAMPLES_LEAST, LOAD_WATCH_SECONDS
-from ranges.sampler import LoadSampler
+from ranges.config import LOAD_SAMPLES_MAX, LOAD_SAMPLES_MIN, LOAD_SAMPLING_SECONDS
+from ranges.sampler import LoadSplitKeyFinder
 
 START, END = b"\x10", b"\x11"
 
@@ -16,10 +16,10 @@ def key(number: int) -> bytes:
 
 
 def middle(reaches: list[tuple[bytes, bytes]]) -> bytes | None:
-    sampler = LoadSampler(0.0)
+    sampler = LoadSplitKeyFinder(0.0)
     for reach in reaches:
-        sampler.take(reach)
-    return sampler.middle(START, END)
+        sampler.record(reach)
+    return sampler.split_key(START, END)
 
 
 def points(numbers: list[int]) -> list[tuple[bytes, bytes]]:
@@ -59,11 +59,11 @@ def test_one_key_that_takes_most_of_the_load_is_not_split_off() -> None:
 
 
 def test_the_first_key_of_the_range_is_no_place_to_split_at() -> None:
-    sampler = LoadSampler(0.0)
+    sampler = LoadSplitKeyFinder(0.0)
     for _ in range(1000):
-        sampler.take((key(5), key(5)))
-        sampler.take((key(5), key(5)))
-    assert sampler.middle(key(5), END) is None
+        sampler.record((key(5), key(5)))
+        sampler.record((key(5), key(5)))
+    assert sampler.split_key(key(5), END) is None
 
 
 def test_a_split_that_would_cut_most_requests_in_two_is_of_no_use() -> None:
@@ -74,15 +74,15 @@ def test_a_split_that_would_cut_most_requests_in_two_is_of_no_use() -> None:
 
 
 def test_too_few_requests_say_nothing() -> None:
-    reaches = points(list(range(LOAD_SAMPLES_LEAST)))
+    reaches = points(list(range(LOAD_SAMPLES_MIN)))
     assert middle(reaches) is not None
     assert middle(reaches[1:]) is None
 
 
 def test_what_is_remembered_has_a_limit_and_is_watched_for_a_while() -> None:
-    sampler = LoadSampler(10.0)
-    for reach in points(list(range(10 * LOAD_SAMPLES))):
-        sampler.take(reach)
-    assert len(sampler._samples) == LOAD_SAMPLES
-    assert not sampler.is_done(9.9 + LOAD_WATCH_SECONDS)
-    assert sampler.is_done(10.0 + LOAD_WATCH_SECONDS)
+    sampler = LoadSplitKeyFinder(10.0)
+    for reach in points(list(range(10 * LOAD_SAMPLES_MAX))):
+        sampler.record(reach)
+    assert len(sampler._samples) == LOAD_SAMPLES_MAX
+    assert not sampler.is_done(9.9 + LOAD_SAMPLING_SECONDS)
+    assert sampler.is_done(10.0 + LOAD_SAMPLING_SECONDS)

@@ -5,14 +5,14 @@ from typing import Any
 
 import click
 
-from argosy.testing.trace import trace
+from argosy.testing.trace import enable_trace
 from argosy.testing.workloads import WORKLOADS
-from bench.options import Real
-from tests.simulator.failures import LAST_LINES, SHRINK_SECONDS, report
-from tests.simulator.runs import SECONDS, Run, attempt
+from bench.options import StrictFloatRange
+from tests.simulator.failures import SHRINK_SECONDS, TRACE_TAIL_LINES, report_failure
+from tests.simulator.runs import DEFAULT_SECONDS, RunConfig, run_simulation
 
 
-class Places(click.ParamType):
+class FaultIndexes(click.ParamType):
     """Places in a schedule of faults."""
 
     name = "PLACES"
@@ -31,18 +31,18 @@ class Places(click.ParamType):
 @click.option("--seed", required=True, type=int, help="What everything is drawn from.")
 @click.option("--count", default=1, type=click.IntRange(1), help="So many seeds, beginning with this one.")
 @click.option("--workload", default="bank", type=click.Choice(sorted(WORKLOADS)), help="What the clients do.")
-@click.option("--seconds", default=SECONDS, type=Real(0.1), help="Simulated seconds of faults.")
-@click.option("--minutes", type=Real(0.01), help="The same in minutes.", show_default=False)
+@click.option("--seconds", default=DEFAULT_SECONDS, type=StrictFloatRange(0.1), help="Simulated seconds of faults.")
+@click.option("--minutes", type=StrictFloatRange(0.01), help="The same in minutes.", show_default=False)
 @click.option("--nodes", default=0, type=click.IntRange(0, 9), help="So many nodes; 0: drawn from the seed.")
-@click.option("--faults", type=Places(), help="Only these faults of the seed's schedule: 3,7,12 or none.")
+@click.option("--faults", type=FaultIndexes(), help="Only these faults of the seed's schedule: 3,7,12 or none.")
 @click.option("--files", is_flag=True, help="Real journals and states, in a folder that is removed.")
 @click.option("--wild-clocks", is_flag=True, help="Clocks beyond their bound: only Raft's safety is checked.")
 @click.option("--leases/--no-leases", default=True, help="Without them: plain Raft, a round for each read, no sleep.")
 @click.option("--notes", is_flag=True, help="Print faults, crashes, orders and changes of roles.")
 @click.option("--trace", "frames", is_flag=True, help="Print every message too.")
-@click.option("--lines", default=LAST_LINES, type=click.IntRange(0), help="Of the trace, before a failure.")
+@click.option("--lines", default=TRACE_TAIL_LINES, type=click.IntRange(0), help="Of the trace, before a failure.")
 @click.option("--shrink/--no-shrink", "smaller", default=True, help="Look for the faults that a failure takes.")
-@click.option("--shrink-seconds", default=SHRINK_SECONDS, type=Real(1), help="For so long at most.")
+@click.option("--shrink-seconds", default=SHRINK_SECONDS, type=StrictFloatRange(1), help="For so long at most.")
 def main(**options: Any) -> None:
     """Run a whole cluster under faults in simulated time, and check what it promises.
 
@@ -60,16 +60,16 @@ def main(**options: Any) -> None:
     """
     seconds = 60 * options["minutes"] if options["minutes"] else options["seconds"]
     for seed in range(options["seed"], options["seed"] + options["count"]):
-        run = Run(
+        run = RunConfig(
             seed, options["workload"], seconds, options["nodes"], options["faults"],
             options["files"], options["wild_clocks"], options["leases"],
         )  # fmt: skip
-        simulation = run.simulation()
+        simulation = run.create_simulation()
         if options["notes"] or options["frames"]:
-            trace(simulation, click.echo, frames=options["frames"])
-        failure = attempt(simulation)
+            enable_trace(simulation, click.echo, frames=options["frames"])
+        failure = run_simulation(simulation)
         if failure is not None:
-            report(run, failure, click.echo, options["lines"], options["smaller"] and options["shrink_seconds"])
+            report_failure(run, failure, click.echo, options["lines"], options["smaller"] and options["shrink_seconds"])
             sys.exit(1)
         click.echo(f"{seed} " + " ".join(f"{name}={count}" for name, count in simulation.totals().items()))
 

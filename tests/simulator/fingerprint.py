@@ -9,9 +9,9 @@ import re
 import sys
 from pathlib import Path
 
-from argosy.testing.trace import trace
+from argosy.testing.trace import enable_trace
 from argosy.testing.workloads import WORKLOADS
-from tests.simulator.runs import Run
+from tests.simulator.runs import RunConfig
 
 FIRST_SEED = 100
 SECONDS = 12.0
@@ -21,8 +21,8 @@ NUMBER = re.compile(r"\d+")
 def main(directory: Path | None) -> None:
     for seed, workload in enumerate(sorted(WORKLOADS), FIRST_SEED):
         lines: list[str] = []
-        simulation = Run(seed, workload, SECONDS).simulation()
-        trace(simulation, lines.append)
+        simulation = RunConfig(seed, workload, SECONDS).create_simulation()
+        enable_trace(simulation, lines.append)
         simulation.run()
         text = "\n".join(lines)
         digest = hashlib.sha256(" ".join(NUMBER.findall(text)).encode()).hexdigest()

@@ -4,71 +4,73 @@ from collections.abc import Callable
 from random import Random
 from typing import Any
 
-from argosy.testing.cluster import NodeStation
+from argosy.testing.cluster import SimNode
 from argosy.testing.simulation import Simulation
-from argosy.testing.strike import Strike
-from argosy.testing.ways import NEAR
-from node.flow import Flow
-from ranges.keys import USER
+from argosy.testing.strike import FaultContext
+from argosy.testing.ways import LAN
+from node.flow import Coro
+from ranges.keys import USER_SPACE
 from txn.errors import OutcomeUnknown, Unavailable
 
-RANGE = 1
+RANGE_ID = 1
 
 
-class Formed(Simulation):
+class ClusterHarness(Simulation):
     """A cluster without a nemesis, for one caller."""
 
     def __init__(self, seed: int = 1, nodes: int = 3) -> None:
         super().__init__(seed, nodes=nodes, clients=0, ranges=1)
-        self.notes: list[str] = []
-        self.cluster.note = self.notes.append
-        self.world.network.ways = NEAR
-        self.operator.database.seconds = 10.0
-        self.form()
+        self.log_lines: list[str] = []
+        self.cluster.log = self.log_lines.append
+        self.world.network.link_model = LAN
+        self.admin_client.database.timeout = 10.0
+        self.bootstrap()
         self.put(b"first", b"row")
-        assert self.world.run(60.0, self.spread), "every node becomes a voter of every group"
-        self.do(self.operator.client.router.locate(USER + b"first", 5.0))  # and the client hears of it
+        assert self.world.run(60.0, self.is_fully_replicated), "every node becomes a voter of every group"
+        self.execute(self.admin_client.client.router.locate(USER_SPACE + b"first", 5.0))  # and the client hears of it
 
-    def do(self, flow: Flow[Any], seconds: float = 60.0) -> Any:
-        return self._wait("the answer", seconds, flow)
+    def execute(self, coroutine: Coro[Any], seconds: float = 60.0) -> Any:
+        return self._run_until_done("the answer", seconds, coroutine)
 
     def put(self, key: bytes, value: bytes) -> None:
-        self.do(self.operator.database.put(key, value))
+        self.execute(self.admin_client.database.put(key, value))
 
     def get(self, key: bytes) -> Any:
-        return self.do(self.operator.database.get(key))
+        return self.execute(self.admin_client.database.get(key))
 
-    def spread(self) -> bool:
+    def is_fully_replicated(self) -> bool:
         """Both groups have three voters, on nodes that live, and each of them knows."""
-        for number in (0, RANGE):
-            running = [(node.node, node.host.replicas.groups.get(number)) for node in self.cluster.nodes if node.up]
-            held = {node: group for node, group in running if group is not None and group.machine is not None}
-            voters = [{member.node for member in group.configuration.voters} for group in held.values()]
+        for group_id in (0, RANGE_ID):
+            running = [
+                (node.node, node.store.replicas.by_group.get(group_id)) for node in self.cluster.nodes if node.up
+            ]
+            held = {node: replica for node, replica in running if replica is not None and replica.machine is not None}
+            voters = [{member.node for member in replica.configuration.voters} for replica in held.values()]
             if len(held) != 3 or any(each != set(held) for each in voters):
                 return False
         return True
 
-    def strike(self, fault: Callable[[Strike], str], seed: int = 1) -> str:
+    def inject(self, fault: Callable[[FaultContext], str], seed: int = 1) -> str:
         """Carry a fault out now; what it says."""
-        return fault(Strike(self.cluster, Random(seed), lambda: False))
+        return fault(FaultContext(self.cluster, Random(seed), lambda: False))
 
-    def leader(self, number: int = RANGE) -> NodeStation:
+    def leader(self, group_id: int = RANGE_ID) -> SimNode:
         """The node that leads the range, or another group."""
         return next(
             node
             for node in self.cluster.nodes
-            if node.up and (group := node.host.replicas.groups.get(number)) is not None and group.leading
+            if node.up and (replica := node.store.replicas.by_group.get(group_id)) is not None and replica.leader_term
         )
 
-    def fails_to_put(self, key: bytes) -> Exception:
+    def expect_put_failure(self, key: bytes) -> Exception:
         failures: list[Exception] = []
 
-        def attempt() -> Flow[None]:
+        def attempt() -> Coro[None]:
             try:
-                yield from self.operator.database.put(key, b"never")
+                yield from self.admin_client.database.put(key, b"never")
             except (Unavailable, OutcomeUnknown) as error:
                 failures.append(error)
 
-        self.do(attempt())
+        self.execute(attempt())
         assert failures, "the write was taken"
         return failures[0]

@@ -8,138 +8,140 @@ from collections.abc import Callable, Iterator
 from random import Random
 from typing import Any
 
-from argosy.testing.growing import Add, Count, Elements, Increment
+from argosy.testing.growing import CounterIncrement, CounterRead, SetAdd, SetRead
 from argosy.testing.history import Outcome
-from argosy.testing.linear import Call
-from argosy.testing.serial import Append, Attempt, Read, Scan
-from argosy.testing.snapshots import Look
+from argosy.testing.linear import RegisterOp
+from argosy.testing.serial import ListAppend, ListRead, ListScan, TxnAttempt
+from argosy.testing.snapshots import SnapshotRead
 
 KEYS = tuple(b"%c" % letter for letter in b"abcdef")
-LATE = 5.0
+LATE_EFFECT_SECONDS = 5.0
 OK, FAILED, UNKNOWN = Outcome.OK, Outcome.FAILED, Outcome.UNKNOWN
-Turn = tuple[tuple[float, float, Outcome, int], bool]  # the fields of an operation, and whether it happens
+TimedOperation = tuple[tuple[float, float, Outcome, int], bool]  # the fields of an operation, and whether it happens
 
 
-def turns(chance: Random, count: int, clients: int, doubt: float = 0.1) -> Iterator[Turn]:
+def timed_operations(
+    rng: Random, count: int, clients: int, unknown_probability: float = 0.1
+) -> Iterator[TimedOperation]:
     """In the order in which they take effect."""
-    made: list[tuple[float, Turn]] = []
+    made: list[tuple[float, TimedOperation]] = []
     free = [0.0] * clients
     for number in range(count):
         client = number % clients
-        begin = free[client] + chance.random()
-        instant = begin + chance.random()
-        free[client] = end = instant + chance.random()
-        lot = chance.random()
-        if lot < doubt:
-            happens = chance.random() < 0.5
-            late = instant + chance.choice((0.0, LATE * chance.random()))
-            made.append((late, ((begin, end, UNKNOWN, client), happens)))
+        begin = free[client] + rng.random()
+        instant = begin + rng.random()
+        free[client] = end = instant + rng.random()
+        roll = rng.random()
+        if roll < unknown_probability:
+            takes_effect = rng.random() < 0.5
+            late = instant + rng.choice((0.0, LATE_EFFECT_SECONDS * rng.random()))
+            made.append((late, ((begin, end, UNKNOWN, client), takes_effect)))
         else:
-            outcome = FAILED if lot < 1.5 * doubt else OK
+            outcome = FAILED if roll < 1.5 * unknown_probability else OK
             made.append((instant, ((begin, end, outcome, client), outcome is OK)))
-    last = max([0.0, *free]) + 2 * LATE
-    return iter([turn for _, turn in sorted(made)] + [((last, last + 1, OK, clients), True)])
+    last = max([0.0, *free]) + 2 * LATE_EFFECT_SECONDS
+    return iter([operation for _, operation in sorted(made)] + [((last, last + 1, OK, clients), True)])
 
 
-def is_last(turn: Turn, clients: int) -> bool:
+def is_final_read(operation: TimedOperation, clients: int) -> bool:
     """The look at everything that ends a history."""
-    return turn[0][3] == clients
+    return operation[0][3] == clients
 
 
-def registers(chance: Random, count: int, clients: int, keys: int = 2) -> list[Call]:
+def register_history(rng: Random, count: int, clients: int, keys: int = 2) -> list[RegisterOp]:
     """Reads, writes, deletions, and swaps of what is there."""
     values: dict[bytes, bytes | None] = dict.fromkeys(KEYS[:keys])
     history = []
-    for number, turn in enumerate(turns(chance, count, clients)):
-        told, happens = turn
-        key, lot, value = chance.choice(KEYS[:keys]), chance.random(), b"%d" % number
-        if is_last(turn, clients):
-            history += [Call(*told, key, saw=values[key]) for key in values]
-        elif lot < 0.5:
-            history.append(Call(*told, key, saw=values[key] if told[2] is OK else b"nonsense"))
+    for number, operation in enumerate(timed_operations(rng, count, clients)):
+        op_fields, takes_effect = operation
+        key, roll, value = rng.choice(KEYS[:keys]), rng.random(), b"%d" % number
+        if is_final_read(operation, clients):
+            history += [RegisterOp(*op_fields, key, observed=values[key]) for key in values]
+        elif roll < 0.5:
+            history.append(RegisterOp(*op_fields, key, observed=values[key] if op_fields[2] is OK else b"nonsense"))
         else:
-            wrote = None if lot < 0.6 else value
-            saw: Any = values[key] if lot > 0.85 else ...
-            history.append(Call(*told, key, saw=saw, wrote=wrote))
-            if happens:
+            wrote = None if roll < 0.6 else value
+            saw: Any = values[key] if roll > 0.85 else ...
+            history.append(RegisterOp(*op_fields, key, observed=saw, written=wrote))
+            if takes_effect:
                 values[key] = wrote
     return history
 
 
-def lists(chance: Random, count: int, clients: int) -> list[Attempt]:
+def list_append_history(rng: Random, count: int, clients: int) -> list[TxnAttempt]:
     """Reads, scans and appends of one to three lists; own appends are read, too."""
     values: dict[bytes, tuple[int, ...]] = {}
     history, item = [], 0
-    for turn in turns(chance, count, clients):
-        told, happens = turn
-        if is_last(turn, clients):
-            history.append(Attempt(*told, (Scan(b"", b"z", tuple(sorted(values.items()))),)))
+    for operation in timed_operations(rng, count, clients):
+        op_fields, takes_effect = operation
+        if is_final_read(operation, clients):
+            history.append(TxnAttempt(*op_fields, (ListScan(b"", b"z", tuple(sorted(values.items()))),)))
             continue
         now, steps = dict(values), []
-        if chance.random() < 0.2:
-            start, end = sorted((chance.choice(KEYS), chance.choice(KEYS)))
-            steps.append(Scan(start, end, tuple((key, now[key]) for key in sorted(now) if start <= key < end)))
-        for key in chance.sample(KEYS, chance.randint(1, 3)):
-            if chance.random() < 0.8:
-                steps.append(Read(key, now.get(key, ())))
-            for _ in range(chance.choice((0, 0, 0, 1, 1, 2))):
+        if rng.random() < 0.2:
+            start, end = sorted((rng.choice(KEYS), rng.choice(KEYS)))
+            steps.append(ListScan(start, end, tuple((key, now[key]) for key in sorted(now) if start <= key < end)))
+        for key in rng.sample(KEYS, rng.randint(1, 3)):
+            if rng.random() < 0.8:
+                steps.append(ListRead(key, now.get(key, ())))
+            for _ in range(rng.choice((0, 0, 0, 1, 1, 2))):
                 item += 1
                 now[key] = (*now.get(key, ()), item)
-                steps.append(Append(key, item))
-            if chance.random() < 0.1:
-                steps.append(Read(key, now.get(key, ())))
-        history.append(Attempt(*told, tuple(steps)))
-        if happens:
+                steps.append(ListAppend(key, item))
+            if rng.random() < 0.1:
+                steps.append(ListRead(key, now.get(key, ())))
+        history.append(TxnAttempt(*op_fields, tuple(steps)))
+        if takes_effect:
             values = now
     return history
 
 
-def sets(chance: Random, count: int, clients: int) -> list[Add | Elements]:
+def set_history(rng: Random, count: int, clients: int) -> list[SetAdd | SetRead]:
     """Adds and reads of one set."""
-    inside: set[int] = set()
-    history: list[Add | Elements] = []
-    for number, turn in enumerate(turns(chance, count, clients)):
-        told, happens = turn
-        if is_last(turn, clients) or chance.random() < 0.4:
-            history.append(Elements(*told, b"k", frozenset(inside)))
+    elements: set[int] = set()
+    history: list[SetAdd | SetRead] = []
+    for number, operation in enumerate(timed_operations(rng, count, clients)):
+        op_fields, takes_effect = operation
+        if is_final_read(operation, clients) or rng.random() < 0.4:
+            history.append(SetRead(*op_fields, b"k", frozenset(elements)))
         else:
-            history.append(Add(*told, b"k", number))
-            inside |= {number} if happens else set()
+            history.append(SetAdd(*op_fields, b"k", number))
+            elements |= {number} if takes_effect else set()
     return history
 
 
-def counters(chance: Random, count: int, clients: int) -> list[Increment | Count]:
+def counter_history(rng: Random, count: int, clients: int) -> list[CounterIncrement | CounterRead]:
     """Steps and reads of one counter."""
     value = 0
-    history: list[Increment | Count] = []
-    for turn in turns(chance, count, clients):
-        told, happens = turn
-        if is_last(turn, clients) or chance.random() < 0.4:
-            history.append(Count(*told, b"k", value))
+    history: list[CounterIncrement | CounterRead] = []
+    for operation in timed_operations(rng, count, clients):
+        op_fields, takes_effect = operation
+        if is_final_read(operation, clients) or rng.random() < 0.4:
+            history.append(CounterRead(*op_fields, b"k", value))
         else:
-            amount = chance.randint(1, 5)
-            value += amount if happens else 0
-            history.append(Increment(*told, b"k", amount, value if told[2] is OK else None))
+            amount = rng.randint(1, 5)
+            value += amount if takes_effect else 0
+            history.append(CounterIncrement(*op_fields, b"k", amount, value if op_fields[2] is OK else None))
     return history
 
 
-def looks(chance: Random, count: int, clients: int) -> list[Look]:
+def bank_history(rng: Random, count: int, clients: int) -> list[SnapshotRead]:
     """Of a bank with 10 on each account, at first."""
     rows = dict.fromkeys(KEYS, 10)
     history = []
-    for told, _ in turns(chance, count, clients):
-        source, target = chance.sample(KEYS, 2)
-        moved = min(chance.randint(1, 5), rows[source])
+    for op_fields, _ in timed_operations(rng, count, clients):
+        source, target = rng.sample(KEYS, 2)
+        moved = min(rng.randint(1, 5), rows[source])
         rows[source] -= moved
         rows[target] += moved
-        history.append(Look(*told, tuple((key, b"%d" % amount) for key, amount in rows.items())))
+        history.append(SnapshotRead(*op_fields, tuple((key, b"%d" % amount) for key, amount in rows.items())))
     return history
 
 
-MAKERS: dict[str, Callable[[Random, int, int], list[Any]]] = {
-    "registers": registers,
-    "lists": lists,
-    "sets": sets,
-    "counters": counters,
-    "looks": looks,
+GENERATORS: dict[str, Callable[[Random, int, int], list[Any]]] = {
+    "registers": register_history,
+    "lists": list_append_history,
+    "sets": set_history,
+    "counters": counter_history,
+    "looks": bank_history,
 }

@@ -4,50 +4,74 @@ Owns the list. A line stays as it is printed by a failure, with what it found. W
 simulated world, so a bug that was found here has a test of its own beside it. Read next: tests/simulator/runs.py.
 """
 
-from tests.simulator.runs import Run
+from tests.simulator.runs import RunConfig
 
-KEPT: tuple[tuple[Run, str], ...] = (
-    (Run(37, "lists"), "a vote was forgotten after a power cut, where a split was replayed: two leaders in a term"),
-    (Run(49, "bank"), "a batch from before a replica was dropped was taken for its tombstone: rows without a log"),
+REGRESSION_RUNS: tuple[tuple[RunConfig, str], ...] = (
     (
-        Run(52, "lists"),
+        RunConfig(37, "lists"),
+        "a vote was forgotten after a power cut, where a split was replayed: two leaders in a term",
+    ),
+    (
+        RunConfig(49, "bank"),
+        "a batch from before a replica was dropped was taken for its tombstone: rows without a log",
+    ),
+    (
+        RunConfig(52, "lists"),
         "a follower asked a leader that had left, which nobody answered for: a group that waits for ever",
     ),
-    (Run(5004, "lists"), "everybody who waited for one token had an alarm that woke all the others, who set more"),
-    (Run(9300, "bank"), "a restarted replica replayed a split under a later configuration than the others"),
-    (Run(811135559, "bank"), "a node died of a full disk and was removed, and group 0's leader said so for ever"),
-    (Run(1, "sql"), "a COMMIT filled an index that a statement which failed had meant to build, and failed of it"),
     (
-        Run(664628332, "lists"),
+        RunConfig(5004, "lists"),
+        "everybody who waited for one token had an alarm that woke all the others, who set more",
+    ),
+    (RunConfig(9300, "bank"), "a restarted replica replayed a split under a later configuration than the others"),
+    (RunConfig(811135559, "bank"), "a node died of a full disk and was removed, and group 0's leader said so for ever"),
+    (
+        RunConfig(1, "sql"),
+        "a COMMIT filled an index that a statement which failed had meant to build, and failed of it",
+    ),
+    (
+        RunConfig(664628332, "lists"),
         "a tombstone that was written on the way to a start was lost: a replica that went for ever",
     ),
-    (Run(664628262, "sets"), "a snapshot whose offer came twice was restored without some of its rows"),
-    (Run(664628193, "counters"), "a right side without entries waited for its split, which a snapshot had replaced"),
+    (RunConfig(664628262, "sets"), "a snapshot whose offer came twice was restored without some of its rows"),
     (
-        Run(626081363, "counters", 300.0),
+        RunConfig(664628193, "counters"),
+        "a right side without entries waited for its split, which a snapshot had replaced",
+    ),
+    (
+        RunConfig(626081363, "counters", 300.0),
         "six voters were reduced to three of whom two were dead: who ordered it had just begun to lead group 0",
     ),
-    (Run(251573535, "followers"), "rows of a snapshot that nobody offered were held for up to twice the time"),
+    (RunConfig(251573535, "followers"), "rows of a snapshot that nobody offered were held for up to twice the time"),
     (
-        Run(1992879524, "registers"),
+        RunConfig(1992879524, "registers"),
         "a node died of a full disk and was not removed, and group 0's leader held on to its last word",
     ),
     (
-        Run(2109021308, "followers", 153.0, files=True),
+        RunConfig(2109021308, "followers", 153.0, files=True),
         "a change of a range's mark was not stored, as it came as many changes after a snapshot as others before; "
         "later: a snapshot was made of a right side whose durable mark was still an empty replica's",
     ),
-    (Run(16, "counters"), "a learner lost its mark and was removed: its term stays, and must be all that does"),
+    (RunConfig(16, "counters"), "a learner lost its mark and was removed: its term stays, and must be all that does"),
     (
-        Run(168043419, "lists", wild_clocks=True),
+        RunConfig(168043419, "lists", wild_clocks=True),
         "a safe point that was applied together with a split behind it was lost in a power cut",
     ),
-    (Run(810022, "followers"), "a right side that began again took its base's term, and answered in it unwritten"),
-    (Run(164133498, "bank"), "the pauses of an outage left a call of one second no time to ask where its range was"),
-    (Run(9, "counters"), "a late report undid a newer one: a former replica stayed, in the way of its successor"),
     (
-        Run(14, "followers"),
+        RunConfig(810022, "followers"),
+        "a right side that began again took its base's term, and answered in it unwritten",
+    ),
+    (
+        RunConfig(164133498, "bank"),
+        "the pauses of an outage left a call of one second no time to ask where its range was",
+    ),
+    (RunConfig(9, "counters"), "a late report undid a newer one: a former replica stayed, in the way of its successor"),
+    (
+        RunConfig(14, "followers"),
         "a new replica applied a change of members from before its time, and took itself for removed",
     ),
-    (Run(1955559323, "crowd"), "the world stood still: an alarm was due by its clock, and not by a faster node's"),
+    (
+        RunConfig(1955559323, "crowd"),
+        "the world stood still: an alarm was due by its clock, and not by a faster node's",
+    ),
 )

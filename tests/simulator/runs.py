@@ -9,44 +9,45 @@ import traceback
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from argosy.testing.faults import schedule
+from argosy.testing.faults import generate_schedule
 from argosy.testing.simulation import Simulation
 
-SECONDS = 30.0
-PROJECT = Path(__file__).resolve().parents[2]
-CHANGES = re.compile(r"b'(?:[^'\\]|\\.)*'|\d+(?:[.,:@ ]+\d+)*")  # what differs from run to run in one kind of failure
+DEFAULT_SECONDS = 30.0
+PROJECT_ROOT = Path(__file__).resolve().parents[2]
+# what differs from run to run in one kind of failure
+VARIABLE_PARTS = re.compile(r"b'(?:[^'\\]|\\.)*'|\d+(?:[.,:@ ]+\d+)*")
 
 
 @dataclass(frozen=True)
-class Run:
+class RunConfig:
     """What one simulation is made of. `nodes` 0: drawn from the seed. `faults` None: all of the schedule."""
 
     seed: int
     workload: str = "bank"
-    seconds: float = SECONDS
+    seconds: float = DEFAULT_SECONDS
     nodes: int = 0
     faults: tuple[int, ...] | None = None
     files: bool = False
     wild_clocks: bool = False
     leases: bool = True
 
-    def simulation(self) -> Simulation:
+    def create_simulation(self) -> Simulation:
         """Ready to run."""
         return Simulation(
             self.seed, self.workload, self.seconds, self.nodes,
             faults=self.faults, files=self.files, wild_clocks=self.wild_clocks, leases=self.leases,
         )  # fmt: skip
 
-    def places(self) -> tuple[int, ...]:
+    def fault_indexes(self) -> tuple[int, ...]:
         """The faults that strike, by their places in the seed's schedule."""
-        found = tuple(each.place for each in schedule(self.seed, self.seconds))
+        found = tuple(each.index for each in generate_schedule(self.seed, self.seconds))
         return found if self.faults is None else tuple(each for each in found if each in self.faults)
 
-    def with_faults(self, faults: tuple[int, ...]) -> "Run":
+    def with_faults(self, faults: tuple[int, ...]) -> "RunConfig":
         """The same with these faults only."""
         return replace(self, faults=faults)
 
-    def line(self) -> str:
+    def command_line(self) -> str:
         """The command that runs it again."""
         words = [f"python -m tests.simulator --seed {self.seed} --workload {self.workload} --seconds {self.seconds:g}"]
         if self.nodes:
@@ -63,7 +64,7 @@ class Run:
 
 
 @dataclass(frozen=True)
-class Failure:
+class RunFailure:
     """What ended a run before its end, at a simulated moment."""
 
     kind: str
@@ -71,18 +72,20 @@ class Failure:
     at: float
 
 
-def attempt(simulation: Simulation) -> Failure | None:
+def run_simulation(simulation: Simulation) -> RunFailure | None:
     """Run it; how it failed, None if all promises were kept."""
     try:
         simulation.run()
     except Exception as error:
-        kind = f"{type(error).__name__} {_what(error)}"
-        return Failure(kind, "".join(traceback.format_exception(error)), simulation.world.now)
+        kind = f"{type(error).__name__} {_failure_signature(error)}"
+        return RunFailure(kind, "".join(traceback.format_exception(error)), simulation.world.now)
     return None
 
 
-def _what(error: Exception) -> str:
+def _failure_signature(error: Exception) -> str:
     """Where in the project it was raised, and its first line without what changes from run to run."""
-    frames = [each for each in traceback.extract_tb(error.__traceback__) if Path(each.filename).is_relative_to(PROJECT)]
-    where = f"{Path(frames[-1].filename).relative_to(PROJECT)}:{frames[-1].name}" if frames else "?"
-    return f"in {where}: {CHANGES.sub('#', str(error).partition(chr(10))[0])}"
+    frames = [
+        each for each in traceback.extract_tb(error.__traceback__) if Path(each.filename).is_relative_to(PROJECT_ROOT)
+    ]
+    where = f"{Path(frames[-1].filename).relative_to(PROJECT_ROOT)}:{frames[-1].name}" if frames else "?"
+    return f"in {where}: {VARIABLE_PARTS.sub('#', str(error).partition(chr(10))[0])}"

@@ -6,12 +6,14 @@ import pytest
 
 from argosy.testing.history import Outcome
 from argosy.testing.linear import Violation
-from argosy.testing.serial import Append, Attempt, Read, Scan, Serial
+from argosy.testing.serial import ListAppend, ListRead, ListScan, SerializabilityChecker, TxnAttempt
 
 OTHERS = count(100)  # clients who do one thing only
 
 
-def attempt(begin: float, end: float, text: str, client: int | None = None, outcome: Outcome = Outcome.OK) -> Attempt:
+def attempt(
+    begin: float, end: float, text: str, client: int | None = None, outcome: Outcome = Outcome.OK
+) -> TxnAttempt:
     """`x=1,2` reads, `x+3` appends, `a..z(x=1,2;y=3)` scans."""
     steps = []
     for word in text.split():
@@ -19,31 +21,31 @@ def attempt(begin: float, end: float, text: str, client: int | None = None, outc
             span, _, rows = word.rstrip(")").partition("(")
             start, end_key = span.split("..")
             found = tuple((row.partition("=")[0].encode(), items(row)) for row in rows.split(";") if row)
-            steps.append(Scan(start.encode(), end_key.encode(), found))
+            steps.append(ListScan(start.encode(), end_key.encode(), found))
         elif "=" in word:
-            steps.append(Read(word.partition("=")[0].encode(), items(word)))
+            steps.append(ListRead(word.partition("=")[0].encode(), items(word)))
         else:
             key, _, item = word.partition("+")
-            steps.append(Append(key.encode(), int(item)))
-    return Attempt(begin, end, outcome, next(OTHERS) if client is None else client, tuple(steps))
+            steps.append(ListAppend(key.encode(), int(item)))
+    return TxnAttempt(begin, end, outcome, next(OTHERS) if client is None else client, tuple(steps))
 
 
 def items(text: str) -> tuple[int, ...]:
     return tuple(int(each) for each in text.partition("=")[2].split(",") if each)
 
 
-def unknown(begin: float, end: float, text: str) -> Attempt:
+def unknown(begin: float, end: float, text: str) -> TxnAttempt:
     return attempt(begin, end, text, outcome=Outcome.UNKNOWN)
 
 
-def failed(begin: float, end: float, text: str) -> Attempt:
+def failed(begin: float, end: float, text: str) -> TxnAttempt:
     return attempt(begin, end, text, outcome=Outcome.FAILED)
 
 
-def check(history: list[Attempt]) -> None:
-    serial = Serial()
+def check(history: list[TxnAttempt]) -> None:
+    serial = SerializabilityChecker()
     for each in history:
-        serial.note(each)
+        serial.record(each)
     serial.check()
 
 

@@ -2,10 +2,10 @@
 
 import pytest
 
-from argosy.testing.growing import Add, Count, Counts, Elements, Increment, Members
+from argosy.testing.growing import CounterChecker, CounterIncrement, CounterRead, SetAdd, SetChecker, SetRead
 from argosy.testing.history import Outcome
-from argosy.testing.linear import Call, Linear, Violation
-from argosy.testing.snapshots import Look, Ring, Sums
+from argosy.testing.linear import LinearizabilityChecker, RegisterOp, Violation
+from argosy.testing.snapshots import BankChecker, RingChecker, SnapshotRead
 
 OK, FAILED, UNKNOWN = Outcome.OK, Outcome.FAILED, Outcome.UNKNOWN
 K = b"k"
@@ -13,20 +13,20 @@ K = b"k"
 
 def checked(checker, history):
     for each in history:
-        checker.note(each)
+        checker.record(each)
     checker.check()
 
 
 def wrote(begin, end, value, outcome=OK):
-    return Call(begin, end, outcome, 1, K, wrote=value)
+    return RegisterOp(begin, end, outcome, 1, K, written=value)
 
 
 def read(begin, end, value):
-    return Call(begin, end, OK, 2, K, saw=value)
+    return RegisterOp(begin, end, OK, 2, K, observed=value)
 
 
 def swapped(begin, end, before, value, outcome=OK):
-    return Call(begin, end, outcome, 3, K, saw=before, wrote=value)
+    return RegisterOp(begin, end, outcome, 3, K, observed=before, written=value)
 
 
 LINEAR = {
@@ -42,7 +42,7 @@ LINEAR = {
     "an unknown deletion": [wrote(0, 1, b"1"), wrote(2, 3, None, UNKNOWN), read(3, 4, b"1"), read(5, 6, None)],
     "a deletion": [wrote(0, 1, b"1"), wrote(2, 3, None), read(4, 5, None)],
     "a failed write is never seen": [wrote(0, 1, b"1", FAILED), read(2, 3, None)],
-    "a failed read saw anything": [Call(0, 1, FAILED, 1, K, saw=b"9")],
+    "a failed read saw anything": [RegisterOp(0, 1, FAILED, 1, K, observed=b"9")],
     "a chain of swaps": [swapped(0, 9, b"1", b"2"), swapped(0, 9, None, b"1"), read(10, 11, b"2")],
     "an unknown swap that happened": [wrote(0, 1, b"1"), swapped(2, 3, b"1", b"2", UNKNOWN), read(4, 5, b"2")],
     "unknown swaps that need each other": [
@@ -86,37 +86,37 @@ NOT_LINEAR = {
 
 @pytest.mark.parametrize("name", LINEAR)
 def test_a_linearizable_history_passes(name):
-    checked(Linear(), LINEAR[name])
+    checked(LinearizabilityChecker(), LINEAR[name])
 
 
 @pytest.mark.parametrize("name", NOT_LINEAR)
 def test_a_history_that_is_not_linearizable_fails(name):
     with pytest.raises(Violation, match="k is not linearizable"):
-        checked(Linear(), NOT_LINEAR[name])
+        checked(LinearizabilityChecker(), NOT_LINEAR[name])
 
 
 def test_keys_are_looked_at_one_by_one():
-    other = Call(4, 5, OK, 1, b"other", saw=None)
-    checked(Linear(), [wrote(0, 1, b"1"), other, read(6, 7, b"1")])
+    other = RegisterOp(4, 5, OK, 1, b"other", observed=None)
+    checked(LinearizabilityChecker(), [wrote(0, 1, b"1"), other, read(6, 7, b"1")])
     with pytest.raises(Violation, match="other is not linearizable"):
-        checked(Linear(), [wrote(0, 1, b"1"), Call(0, 1, OK, 1, b"other", wrote=b"2"), other])
+        checked(LinearizabilityChecker(), [wrote(0, 1, b"1"), RegisterOp(0, 1, OK, 1, b"other", written=b"2"), other])
 
 
 def test_many_writes_at_once_are_no_trouble():
     writes = [wrote(0, 100, b"%d" % number) for number in range(40)]
     reads = [read(101 + number, 101.5 + number, b"17") for number in range(40)]
-    checked(Linear(), [*writes, *reads])
+    checked(LinearizabilityChecker(), [*writes, *reads])
     with pytest.raises(Violation, match="not linearizable"):
-        checked(Linear(), [*writes[:10], *reads[:3], read(200, 201, b"4")])
+        checked(LinearizabilityChecker(), [*writes[:10], *reads[:3], read(200, 201, b"4")])
 
 
 def test_many_unknown_deletions_are_tried_in_one_order_only():
     calls = [wrote(0, 1, None, UNKNOWN) for _ in range(40)]
     for number in range(20):
         calls += [wrote(4 * number + 2, 4 * number + 3, b"%d" % number), read(4 * number + 4, 4 * number + 5, None)]
-    checked(Linear(), calls)
+    checked(LinearizabilityChecker(), calls)
     with pytest.raises(Violation, match="not linearizable"):
-        checked(Linear(), [*calls, read(100, 101, b"7")])
+        checked(LinearizabilityChecker(), [*calls, read(100, 101, b"7")])
 
 
 # -- snapshots ---------------------------------------------------------------------------------------------------------
@@ -125,11 +125,11 @@ ACCOUNTS = (b"a", b"b", b"c")
 
 
 def look(*values, keys=ACCOUNTS, outcome=OK):
-    return Look(0, 1, outcome, 1, tuple(zip(keys, values, strict=False)))
+    return SnapshotRead(0, 1, outcome, 1, tuple(zip(keys, values, strict=False)))
 
 
 def test_a_bank_whose_sum_stays_passes():
-    checked(Sums(ACCOUNTS, 30), [look(b"10", b"10", b"10"), look(b"0", b"29", b"1"), look(outcome=FAILED)])
+    checked(BankChecker(ACCOUNTS, 30), [look(b"10", b"10", b"10"), look(b"0", b"29", b"1"), look(outcome=FAILED)])
 
 
 @pytest.mark.parametrize(
@@ -145,11 +145,11 @@ def test_a_bank_whose_sum_stays_passes():
 )
 def test_a_bank_that_lost_money_or_an_account_fails(text, wrong):
     with pytest.raises(Violation, match=text):
-        checked(Sums(ACCOUNTS, 30), [look(b"10", b"10", b"10"), wrong])
+        checked(BankChecker(ACCOUNTS, 30), [look(b"10", b"10", b"10"), wrong])
 
 
 def test_one_ring_passes_in_any_order():
-    checked(Ring(ACCOUNTS), [look(b"b", b"c", b"a"), look(b"c", b"a", b"b")])
+    checked(RingChecker(ACCOUNTS), [look(b"b", b"c", b"a"), look(b"c", b"a", b"b")])
 
 
 @pytest.mark.parametrize(
@@ -163,10 +163,10 @@ def test_one_ring_passes_in_any_order():
 )
 def test_a_broken_ring_fails(text, wrong):
     with pytest.raises(Violation, match=text):
-        checked(Ring(ACCOUNTS), [wrong])
+        checked(RingChecker(ACCOUNTS), [wrong])
 
 
-@pytest.mark.parametrize("checker", [Sums(ACCOUNTS, 30), Ring(ACCOUNTS)])
+@pytest.mark.parametrize("checker", [BankChecker(ACCOUNTS, 30), RingChecker(ACCOUNTS)])
 def test_who_has_seen_nothing_has_shown_nothing(checker):
     with pytest.raises(Violation, match="even once"):
         checked(checker, [look(outcome=FAILED)])
@@ -176,11 +176,11 @@ def test_who_has_seen_nothing_has_shown_nothing(checker):
 
 
 def add(begin, end, element, outcome=OK):
-    return Add(begin, end, outcome, 1, K, element)
+    return SetAdd(begin, end, outcome, 1, K, element)
 
 
 def elements(begin, end, *found, outcome=OK):
-    return Elements(begin, end, outcome, 2, K, frozenset(found))
+    return SetRead(begin, end, outcome, 2, K, frozenset(found))
 
 
 SETS = {
@@ -203,24 +203,24 @@ BAD_SETS = {
 
 @pytest.mark.parametrize("name", SETS)
 def test_a_set_that_only_grows_passes(name):
-    checked(Members(), SETS[name])
+    checked(SetChecker(), SETS[name])
 
 
 @pytest.mark.parametrize("name", BAD_SETS)
 def test_a_set_that_lost_an_element_or_found_one_fails(name):
     with pytest.raises(Violation, match=f"^{name}"):
-        checked(Members(), BAD_SETS[name])
+        checked(SetChecker(), BAD_SETS[name])
 
 
 # -- counters ----------------------------------------------------------------------------------------------------------
 
 
 def up(begin, end, amount, after=None, outcome=OK):
-    return Increment(begin, end, outcome, 1, K, amount, after)
+    return CounterIncrement(begin, end, outcome, 1, K, amount, after)
 
 
 def value(begin, end, found, outcome=OK):
-    return Count(begin, end, outcome, 2, K, found)
+    return CounterRead(begin, end, outcome, 2, K, found)
 
 
 COUNTERS = {
@@ -246,10 +246,10 @@ BAD_COUNTERS = {
 
 @pytest.mark.parametrize("name", COUNTERS)
 def test_a_counter_that_counts_passes(name):
-    checked(Counts(), COUNTERS[name])
+    checked(CounterChecker(), COUNTERS[name])
 
 
 @pytest.mark.parametrize("name", BAD_COUNTERS)
 def test_a_counter_that_lost_or_doubled_a_step_fails(name):
     with pytest.raises(Violation, match=f"^{name}"):
-        checked(Counts(), BAD_COUNTERS[name])
+        checked(CounterChecker(), BAD_COUNTERS[name])

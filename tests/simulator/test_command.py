@@ -5,13 +5,13 @@ import re
 import pytest
 from click.testing import CliRunner
 
-from argosy.testing.faults import schedule
+from argosy.testing.faults import generate_schedule
 from argosy.testing.linear import Violation
-from argosy.testing.nemesis import ACTS
+from argosy.testing.nemesis import FAULT_INJECTORS
 from argosy.testing.simulation import Simulation
-from argosy.testing.trace import FATES, trace
+from argosy.testing.trace import FRAME_FAULT_DESCRIPTIONS, enable_trace
 from tests.simulator.__main__ import main
-from tests.simulator.runs import Run, attempt
+from tests.simulator.runs import RunConfig, run_simulation
 
 SEED, SECONDS = 8, 6.0
 
@@ -27,7 +27,7 @@ def ask(*words):
 def broken(monkeypatch, tmp_path):
     """The second fault of the schedule breaks a promise, if the fourth has not been left out."""
     monkeypatch.setattr("tests.simulator.failures.gettempdir", lambda: str(tmp_path))
-    first, second = (schedule(SEED, SECONDS)[place] for place in (1, 3))
+    first, second = (generate_schedule(SEED, SECONDS)[place] for place in (1, 3))
     struck = []
 
     def strike(self, fault):
@@ -35,7 +35,7 @@ def broken(monkeypatch, tmp_path):
         if fault == second and (self, first) in struck:
             raise Violation(f"{self._cluster.world.now} s and b'bytes' vary")
 
-    monkeypatch.setattr("argosy.testing.nemesis.Nemesis._strike", strike)
+    monkeypatch.setattr("argosy.testing.nemesis.Nemesis._inject", strike)
     return tmp_path
 
 
@@ -61,20 +61,25 @@ def test_a_failure_names_what_to_paste_and_the_faults_that_it_takes(broken):
     assert re.search(r"^n\d g0 replica \d [a-z ]+ t\d+ v\d+", written, re.MULTILINE), "the replicas as it ended"
 
 
-@pytest.mark.parametrize("fate", sorted(FATES))
+@pytest.mark.parametrize("fate", sorted(FRAME_FAULT_DESCRIPTIONS))
 def test_a_trace_says_what_becomes_of_a_frame(fate):
     for seed in range(14, 44):  # In most runs no reply between nodes can be severed.
         simulation, lines = Simulation(seed, seconds=SECONDS, nodes=3, ranges=6), []
-        simulation.nemesis.faults = schedule(seed, SECONDS, {"move leader": 1})  # so that transactions go between nodes
-        trace(simulation, lines.append)
-        simulation.world.network.shares[fate] = 0.2
+        # so that transactions go between nodes
+        simulation.nemesis.faults = generate_schedule(seed, SECONDS, {"move leader": 1})
+        enable_trace(simulation, lines.append)
+        simulation.world.network.fault_probabilities[fate] = 0.2
         simulation.run()
-        strays = simulation.world.network.strays
+        strays = simulation.world.network.fault_counts
         if fate in strays:
             break
-    told = [place for place, line in enumerate(lines) if line.endswith(f"  that frame {FATES[fate]}")]
+    told = [
+        place for place, line in enumerate(lines) if line.endswith(f"  that frame {FRAME_FAULT_DESCRIPTIONS[fate]}")
+    ]
     assert strays[fate]
-    assert len(told) == sum(count for each, count in strays.items() if FATES[each] == FATES[fate])
+    assert len(told) == sum(
+        count for each, count in strays.items() if FRAME_FAULT_DESCRIPTIONS[each] == FRAME_FAULT_DESCRIPTIONS[fate]
+    )
     assert all(" → " in lines[place - 1] for place in told)
 
 
@@ -83,7 +88,9 @@ def test_a_failure_is_not_made_smaller_on_demand(broken):
 
 
 def test_failures_of_one_kind_differ_only_in_what_varies(broken):
-    one, other = (attempt(Simulation(SEED, "bank", seconds, faults=(1, 3))) for seconds in (SECONDS, 2 * SECONDS))
+    one, other = (
+        run_simulation(Simulation(SEED, "bank", seconds, faults=(1, 3))) for seconds in (SECONDS, 2 * SECONDS)
+    )
     assert one is not None
     assert other is not None
     assert one.kind == other.kind
@@ -94,18 +101,18 @@ def test_failures_of_one_kind_differ_only_in_what_varies(broken):
 @pytest.mark.parametrize(
     "run",
     [
-        *(Run(5, "lists", 7.5, 4, faults) for faults in (None, (), (1, 12))),
-        Run(5, files=True),
-        Run(5, wild_clocks=True),
-        Run(5, leases=False),
+        *(RunConfig(5, "lists", 7.5, 4, faults) for faults in (None, (), (1, 12))),
+        RunConfig(5, files=True),
+        RunConfig(5, wild_clocks=True),
+        RunConfig(5, leases=False),
     ],
 )
 def test_a_line_says_all_that_tells_a_run_apart(run):
-    words = run.line().split()[3:]
+    words = run.command_line().split()[3:]
     context = main.make_context("it", words)
     found = context.params
     names = ("seed", "workload", "seconds", "nodes", "faults", "files", "wild_clocks", "leases")
-    again = Run(*(found[name] for name in names))
+    again = RunConfig(*(found[name] for name in names))
     assert again == run
 
 
@@ -115,7 +122,10 @@ def test_wrong_usage_is_refused(words):
 
 
 def test_every_fault_of_a_schedule_can_be_left_out():
-    run = Run(SEED, seconds=SECONDS)
-    assert run.places() == tuple(range(len(schedule(SEED, SECONDS))))
-    assert run.with_faults((1, 3)).places() == (1, 3)
-    assert all(fault.name in ACTS or fault.name in run.simulation().cluster.orders for fault in schedule(SEED, SECONDS))
+    run = RunConfig(SEED, seconds=SECONDS)
+    assert run.fault_indexes() == tuple(range(len(generate_schedule(SEED, SECONDS))))
+    assert run.with_faults((1, 3)).fault_indexes() == (1, 3)
+    assert all(
+        fault.name in FAULT_INJECTORS or fault.name in run.create_simulation().cluster.admin_operations
+        for fault in generate_schedule(SEED, SECONDS)
+    )

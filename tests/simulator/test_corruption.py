@@ -4,76 +4,78 @@ from random import Random
 
 import pytest
 
-from argosy.testing.cluster import NodeStation
-from argosy.testing.faults import schedule
+from argosy.testing.cluster import SimNode
+from argosy.testing.faults import generate_schedule
 from argosy.testing.nemesis import Nemesis
 from argosy.testing.simulation import Simulation
 from node.raft.messages import Configuration, Member
-from node.scrub import judge
-from node.scrub_messages import Comparison
-from ranges.keys import USER, head
+from node.scrub import compare_digests
+from node.scrub_messages import CompareReplicasResponse
+from ranges.keys import USER_SPACE, encode_key
 from ranges.placement.checking import check_group
-from ranges.placement.leaving import PlanNode
-from ranges.placement.messages import ClusterStatus, SplitRange
-from tests.simulator.formed import RANGE, Formed
+from ranges.placement.leaving import GetNodePlan
+from ranges.placement.messages import AdminSplit, GetClusterStatus
+from tests.simulator.formed import RANGE_ID, ClusterHarness
 
-FIRST = head(USER + b"first")
+FIRST = encode_key(USER_SPACE + b"first")
 CATALOG = b"\x00c"
 
 
 @pytest.fixture
-def formed() -> Formed:
-    made = Formed()
+def formed() -> ClusterHarness:
+    made = ClusterHarness()
     made.world.run(10.0)  # The rows become durable.
     return made
 
 
-def corrupt(node: NodeStation, key: bytes = FIRST) -> None:
-    node.disk.flip_row(node.disk.rows[key][0], Random(1).randrange)
-    node.doomed = True
+def corrupt(node: SimNode, key: bytes = FIRST) -> None:
+    node.disk.flip_row_bit(node.disk.rows[key][0], Random(1).randrange)
+    node.has_latent_corruption = True
 
 
-def restart_corrupt(node: NodeStation, key: bytes = FIRST) -> None:
+def restart_corrupt(node: SimNode, key: bytes = FIRST) -> None:
     node.crash()
     corrupt(node, key)
     node.restart()
 
 
-def falsify(formed: Formed, node: NodeStation, suffix: bytes) -> None:
+def falsify(formed: ClusterHarness, node: SimNode, suffix: bytes) -> None:
     """Give a node another value that passes every local check."""
-    formed.cluster.compare = lambda: None
+    formed.cluster.compare_replicas = lambda: None
     node.crash()
     key, tail, value = node.disk.rows[FIRST][0]
     node.disk.put(key, tail, value + suffix)
     node.restart()
-    node.doomed = True
+    node.has_latent_corruption = True
     formed.world.run(3.0)
 
 
-def status(formed: Formed):
-    return formed.do(formed.operator.client.router.control(ClusterStatus(), 10.0))
+def status(formed: ClusterHarness):
+    return formed.execute(formed.admin_client.client.router.call_pd(GetClusterStatus(), 10.0))
 
 
-def replica(node: NodeStation, group: int = RANGE) -> int:
-    found = node.host.replicas.groups.get(group) if node.up else None
-    return 0 if found is None or found.machine is None else found.replica
+def replica(node: SimNode, group: int = RANGE_ID) -> int:
+    found = node.store.replicas.by_group.get(group) if node.up else None
+    return 0 if found is None or found.machine is None else found.replica_id
 
 
-def check(formed: Formed):
-    router = formed.operator.client.router
-    descriptor = formed.do(router.locate(USER + b"first", 5.0))
-    return formed.do(check_group(RANGE, [1, 2, 3], lambda message: router.call_group(descriptor, message, 15.0)))
+def check(formed: ClusterHarness):
+    router = formed.admin_client.client.router
+    descriptor = formed.execute(router.locate(USER_SPACE + b"first", 5.0))
+    return formed.execute(
+        check_group(RANGE_ID, [1, 2, 3], lambda message: router.call_group(descriptor, message, 15.0))
+    )
 
 
-def await_replacement(formed: Formed, node: NodeStation, group: int = RANGE) -> None:
-    assert formed.world.run(60.0, lambda: replica(node, group) > 3 and formed.spread())
+def await_replacement(formed: ClusterHarness, node: SimNode, group: int = RANGE_ID) -> None:
+    assert formed.world.run(60.0, lambda: replica(node, group) > 3 and formed.is_fully_replicated())
     formed.world.run(5.0)
     found = status(formed)
     assert (found.healthy, found.quarantined) == (True, ())
-    assert not node.host.replicas.quarantined
+    assert not node.store.replicas.quarantined
 
 
-@pytest.mark.parametrize(("group", "key"), [(RANGE, FIRST), (0, CATALOG)])
+@pytest.mark.parametrize(("group", "key"), [(RANGE_ID, FIRST), (0, CATALOG)])
 @pytest.mark.parametrize("leads", [True, False])
 def test_a_corrupt_replica_is_replaced_under_a_new_id(formed, group, key, leads):
     node = next(each for each in formed.cluster.nodes if (each is formed.leader(group)) == leads)
@@ -85,7 +87,7 @@ def test_a_corrupt_replica_is_replaced_under_a_new_id(formed, group, key, leads)
     assert status(formed).replaced == ((group, node.node),)
     assert replica(node, 1 - group) == other
     assert formed.get(b"first") == b"row"
-    formed.cluster.compare()
+    formed.cluster.compare_replicas()
 
 
 def test_a_quarantined_replica_keeps_its_log_and_stays_out_until_a_sound_quorum_exists(formed):
@@ -95,10 +97,10 @@ def test_a_quarantined_replica_keeps_its_log_and_stays_out_until_a_sound_quorum_
     formed.world.run(20.0)
     damaged.crash()
     damaged.restart()
-    formed.fails_to_put(b"second")
+    formed.expect_put_failure(b"second")
     found = status(formed)
-    assert (found.healthy, found.quarantined, found.stopped) == (False, ((RANGE, damaged.node),), 1)
-    assert damaged.disk.logs[RANGE].hard[0] > 0
+    assert (found.healthy, found.quarantined, found.unavailable) == (False, ((RANGE_ID, damaged.node),), 1)
+    assert damaged.disk.logs[RANGE_ID].hard_state[0] > 0
     down.restart()
     await_replacement(formed, damaged)
 
@@ -108,41 +110,42 @@ def test_a_damaged_replica_is_kept_while_another_one_is_corrupt_too(formed):
     restart_corrupt(first)
     corrupt(second)
     formed.world.run(40.0)
-    assert status(formed).quarantined == tuple(sorted((RANGE, each.node) for each in (first, second)))
-    assert len(formed.leader().host.replicas.groups[RANGE].raft.configuration.voters) == 3
+    assert status(formed).quarantined == tuple(sorted((RANGE_ID, each.node) for each in (first, second)))
+    assert len(formed.leader().store.replicas.by_group[RANGE_ID].raft.configuration.voters) == 3
 
 
 def test_a_learner_that_turns_out_corrupt_is_not_waited_for(formed):
-    picture = formed.leader(0).host.replicas.groups[0].machine.look()
-    assert picture.may_learn(RANGE, [3], 1.0)
-    picture.quarantined = {RANGE: {3}}
-    assert not picture.may_learn(RANGE, [3], 1.0)
+    picture = formed.leader(0).store.replicas.by_group[0].machine.refresh_view()
+    assert picture.should_wait_for_learners(RANGE_ID, [3], 1.0)
+    picture.quarantined = {RANGE_ID: {3}}
+    assert not picture.should_wait_for_learners(RANGE_ID, [3], 1.0)
 
 
 def test_a_node_is_not_drained_beside_a_damaged_replica(formed):
     node = next(each for each in formed.cluster.nodes if each not in (formed.leader(), formed.leader(0)))
-    formed.leader(0).host.replicas.groups[0].machine.picture.begin(RANGE, None)  # This holds the repair back.
+    # This holds the repair back.
+    formed.leader(0).store.replicas.by_group[0].machine.cluster_view.begin_operator(RANGE_ID, None)
     restart_corrupt(node)
     formed.world.run(5.0)
-    assert status(formed).failures == 0
-    plan = formed.do(formed.operator.client.router.control(PlanNode(formed.leader().node, "drain"), 10.0))
-    assert "has a damaged replica" in plan.why
+    assert status(formed).fault_tolerance == 0
+    plan = formed.execute(formed.admin_client.client.router.call_pd(GetNodePlan(formed.leader().node, "drain"), 10.0))
+    assert "has a damaged replica" in plan.reason
 
 
 def test_the_right_side_of_a_split_that_was_not_durable_is_quarantined_with_its_left_side(formed):
     node = next(each for each in formed.cluster.nodes if each is not formed.leader())
-    node.unflushed_until = formed.world.now + 60.0
-    formed.do(formed.orders.insist(SplitRange(USER + b"m")))
+    node.flush_blocked_until = formed.world.now + 60.0
+    formed.execute(formed.admin_operations.send_until_done(AdminSplit(USER_SPACE + b"m")))
     formed.put(b"right", b"row")
     formed.world.run(1.0)
-    (right,) = node.host.replicas.groups.keys() - {0, RANGE}
-    node.state._commits.clear()
-    node.unflushed_until = 0.0
+    (right,) = node.store.replicas.by_group.keys() - {0, RANGE_ID}
+    node.state_store._pending_commits.clear()
+    node.flush_blocked_until = 0.0
     restart_corrupt(node)
-    assert right not in node.disk.marks and node.disk.logs[right].entries
+    assert right not in node.disk.replica_states and node.disk.logs[right].entries
     formed.put(b"right", b"again")
     assert formed.world.run(60.0, lambda: replica(node) > 3 and replica(node, right) > 3)
-    formed.cluster.compare()
+    formed.cluster.compare_replicas()
 
 
 def test_a_check_of_sound_replicas_finds_nothing(formed):
@@ -169,7 +172,7 @@ def test_a_replica_that_differs_from_the_majority_is_replaced(formed, place):
 
 def test_the_background_scrub_finds_a_differing_replica_and_a_corrupt_row(monkeypatch):
     monkeypatch.setattr("argosy.testing.simulation.SCRUB_SECONDS", (7.0,))
-    formed = Formed()
+    formed = ClusterHarness()
     formed.world.run(10.0)
     node = formed.cluster.nodes[1]
     falsify(formed, node, b"!")
@@ -186,26 +189,30 @@ def test_replicas_that_all_differ_are_only_reported(formed):
         key, tail, value = node.disk.rows[FIRST][0]
         node.disk.put(key, tail, value + suffix)
         node.restart()
-    formed.cluster.compare = lambda: None
+    formed.cluster.compare_replicas = lambda: None
     formed.world.run(5.0)
     assert check(formed).inconsistent == (1, 2, 3)
     formed.world.run(30.0)
     found = status(formed)
-    assert (found.healthy, found.inconsistent, found.quarantined) == (False, (RANGE,), ())
+    assert (found.healthy, found.inconsistent, found.quarantined) == (False, (RANGE_ID,), ())
     assert sorted(map(replica, formed.cluster.nodes)) == [1, 2, 3]
 
 
 def test_a_majority_is_needed_in_both_halves_of_a_joint_configuration():
     a, b, c, d, e = (Member(number, number) for number in range(1, 6))
     joint = Configuration(2, 6, (a, b, c), (a, d, e))
-    assert judge(joint, {a: (1,), b: (1,), c: (2,), d: (2,)}) == Comparison((), (1, 2, 3, 4), (5,))
-    assert judge(joint, {a: (1,), b: (1,), c: (2,), d: (1,)}) == Comparison((1, 2, 4), (3,), (5,))
-    assert judge(joint, {a: (1,), b: (1,)}) == Comparison((), (), (3, 4, 5))
+    assert compare_digests(joint, {a: (1,), b: (1,), c: (2,), d: (2,)}) == CompareReplicasResponse(
+        (), (1, 2, 3, 4), (5,)
+    )
+    assert compare_digests(joint, {a: (1,), b: (1,), c: (2,), d: (1,)}) == CompareReplicasResponse(
+        (1, 2, 4), (3,), (5,)
+    )
+    assert compare_digests(joint, {a: (1,), b: (1,)}) == CompareReplicasResponse((), (), (3, 4, 5))
 
 
 @pytest.mark.parametrize("seed", range(4))
 def test_frequent_corruption_among_splits_merges_and_crashes_loses_nothing(seed):
     run = Simulation(seed, "bank", seconds=30.0, nodes=4)
     weights = {"rotten disk": 10, "split": 3, "merge": 3, "move replica": 1, "crash": 1}
-    run.nemesis = Nemesis(run.cluster, schedule(seed, 30.0, weights))
+    run.nemesis = Nemesis(run.cluster, generate_schedule(seed, 30.0, weights))
     assert run.run().nemesis.counts["rotten disk"] > 0

@@ -6,18 +6,18 @@ from random import Random
 import pytest
 
 from argosy.testing.cluster import SYNC_SECONDS
-from argosy.testing.disk import Disk
+from argosy.testing.disk import SimDisk
 from argosy.testing.linear import Violation
-from argosy.testing.real_journal import RealJournal
-from argosy.testing.real_state import Counts
-from argosy.testing.safety import Safety
+from argosy.testing.real_journal import RealLogStore
+from argosy.testing.real_state import RealFileStats
+from argosy.testing.safety import RaftSafetyChecker
 from argosy.testing.simulation import Simulation
 from node import front
-from node.journal import Journal
-from node.journal_index import Index
-from node.journal_logs import Log
-from node.ports import Flushed, GroupRecord, Record
-from node.state import State
+from node.journal import LogStore
+from node.journal_index import LogIndex
+from node.journal_logs import GroupLog
+from node.ports import GroupRecord, LogRecord, StateFlushed
+from node.state import StateStore
 
 SECONDS = 8.0
 SEED, WORKLOAD = 2, "bank"
@@ -46,9 +46,9 @@ def crashes(simulation):
 
     def begin():
         for place, node in enumerate(simulation.cluster.nodes):
-            simulation.world.after(1.0 + place, lambda node=node: kill(node))
+            simulation.world.call_later(1.0 + place, lambda node=node: kill(node))
 
-    simulation.world.after(5.0, begin)
+    simulation.world.call_later(5.0, begin)
     return simulation
 
 
@@ -63,66 +63,68 @@ def test_a_seed_has_one_history_whatever_the_files_take():
 
 
 def test_a_journal_that_drops_the_last_piece_of_a_record_is_noticed(monkeypatch):
-    plan = Index._plan
+    plan = LogIndex._plan_record
 
     def forgetful(self, number, records):
         planned = plan(self, number, records)
-        if planned.pieces:
-            planned.pieces.pop()
+        if planned.runs:
+            planned.runs.pop()
         return planned
 
-    monkeypatch.setattr(Index, "_plan", forgetful)
+    monkeypatch.setattr(LogIndex, "_plan_record", forgetful)
     with pytest.raises(Violation, match=r"the journal of node|are torn"):
         small(SILENT_SEED).run()
 
 
 def test_a_journal_that_cuts_too_much_is_noticed(monkeypatch):
-    header = Log.header
+    header = GroupLog.header
 
     def generous(self, origin):
         made = header(self, origin)
         return made._replace(base_index=made.base_index + 1) if self.segments and made.base_index else made
 
-    monkeypatch.setattr(Log, "header", generous)
+    monkeypatch.setattr(GroupLog, "header", generous)
     with pytest.raises(Violation, match=r"which nobody cut off|the journal of node"):
         small().run()
 
 
 @pytest.mark.parametrize("outlives", [False, True])
 def test_a_cut_that_outlives_its_log_is_noticed(outlives, monkeypatch, tmp_path):
-    journal = RealJournal(1, Safety(), Disk(), lambda *_: None, lambda: 0.0, tmp_path, {}, Random(1), Counts())
+    journal = RealLogStore(
+        1, RaftSafetyChecker(), SimDisk(), lambda *_: None, lambda: 0.0, tmp_path, {}, Random(1), RealFileStats()
+    )
     journal.recover()
-    planned = Journal._planned
+    planned = LogStore._prepare_write
 
     def planted(self, record):
-        cuts, work = dict(self._cuts), planned(self, record)
-        self._cuts.update(cuts if outlives else {})
+        cuts, work = dict(self._compactions), planned(self, record)
+        self._compactions.update(cuts if outlives else {})
         return work
 
-    monkeypatch.setattr(Journal, "_planned", planted)
-    journal.cut(7, 5)
-    journal.submit(Record(1, [GroupRecord(7, gone=True)]))
+    monkeypatch.setattr(LogStore, "_prepare_write", planted)
+    journal.compact(7, 5)
+    journal.submit(LogRecord(1, [GroupRecord(7, destroyed=True)]))
     noticed = pytest.raises(Violation, match="would cut a later log of group 7 at 5") if outlives else nullcontext()
     with closing(journal._real), noticed:
-        journal._finish()
+        journal._finish_sync()
 
 
 def test_a_state_that_forgets_a_deletion_is_noticed(monkeypatch):
-    monkeypatch.setattr(State, "delete", lambda self, head, tail: None)
+    monkeypatch.setattr(StateStore, "delete", lambda self, head, tail: None)
     with pytest.raises(Violation, match="the state of node"):
         small().run()
 
 
 def test_a_state_that_tells_more_than_it_has_committed_is_noticed(monkeypatch):
-    on_durable = State._on_durable
+    on_durable = StateStore._on_durable
 
     def boastful(self, sequence, events):
         on_durable(self, sequence, events)
         for place, event in enumerate(events):
-            if type(event) is Flushed:
-                events[place] = Flushed(tuple((group, index + 1) for group, index in event.marks))
+            if type(event) is StateFlushed:
+                events[place] = StateFlushed(tuple((group, index + 1) for group, index in event.applied_indexes))
 
-    monkeypatch.setattr(State, "_on_durable", boastful)
+    monkeypatch.setattr(StateStore, "_on_durable", boastful)
     with pytest.raises(Violation, match=r"the state of node \d says Flushed"):
         small().run()
 
@@ -133,13 +135,13 @@ def torn(seed=SEED):
     node, world = simulation.cluster.nodes[0], simulation.world
 
     def kill():
-        if simulation.workload.outcomes and node.journal._syncing:
+        if simulation.workload.outcomes and node.log_store._syncing:
             node.crash()
             node.restart()
-        if simulation.cluster.files.counts.torn < TEARS and node.starts < 10 * TEARS:
-            world.after(SYNC_SECONDS[0], kill)
+        if simulation.cluster.files.counts.torn < TEARS and node.start_count < 10 * TEARS:
+            world.call_later(SYNC_SECONDS[0], kill)
 
-    world.after(0.0, kill)
+    world.call_later(0.0, kill)
     return simulation
 
 
@@ -159,11 +161,11 @@ def test_a_changed_bit_is_found_at_the_next_start():
 
     def rot():
         node = simulation.cluster.nodes[-1]
-        hit = node.rot(simulation.world.chance.randrange)
-        node.doomed = bool(hit)
+        hit = node.corrupt_disk(simulation.world.rng.randrange)
+        node.has_latent_corruption = bool(hit)
         node.restart()
         seen.append((hit, node.dead))
 
-    simulation.world.after(9.0, rot)
+    simulation.world.call_later(9.0, rot)
     simulation.run()
     assert seen == [(seen[0][0], True)]

@@ -4,10 +4,10 @@ from collections import Counter
 
 import pytest
 
-from argosy.testing.simulation import ClientStation, Simulation
-from txn.database import Database
-from txn.nearby import Nearby, Permission
-from txn.replies import Rows, Values
+from argosy.testing.simulation import SimClient, Simulation
+from txn.database import KvDatabase
+from txn.nearby import FollowerQuery, FollowerReadIndex
+from txn.replies import ReadResponse, ScanResponse
 
 QUIET_SECONDS = 5.0
 
@@ -16,11 +16,11 @@ QUIET_SECONDS = 5.0
 def counts(monkeypatch):
     """How replicas that do not lead came to answer, and how often a leader was asked."""
     found = Counter()
-    answer, read = Nearby.answer, Permission.read
+    answer, read = FollowerQuery.try_answer, FollowerReadIndex.read
 
     def counted(self, machine, request, granted):
         reply = answer(self, machine, request, granted)
-        if isinstance(reply, Values | Rows):
+        if isinstance(reply, ReadResponse | ScanResponse):
             found["by leave" if granted is not None else "quiet"] += 1
         return reply
 
@@ -28,8 +28,8 @@ def counts(monkeypatch):
         found["asked"] += 1
         return read(self, *rest)
 
-    monkeypatch.setattr(Nearby, "answer", counted)
-    monkeypatch.setattr(Permission, "read", asked)
+    monkeypatch.setattr(FollowerQuery, "try_answer", counted)
+    monkeypatch.setattr(FollowerReadIndex, "read", asked)
     return found
 
 
@@ -46,26 +46,26 @@ class Idle(Simulation):
 
     def __init__(self) -> None:
         super().__init__(4, "bank", nodes=3, clients=1, ranges=1)
-        self.form()
-        self.wait(self.workload.prepare(self.operator.database))
-        while any(len(node.host.replicas.groups) < 2 for node in self.cluster.nodes):
+        self.bootstrap()
+        self.wait(self.workload.prepare(self.admin_client.database))
+        while any(len(node.store.replicas.by_group) < 2 for node in self.cluster.nodes):
             self.world.run(0.5)
         self.world.run(QUIET_SECONDS)
-        follower = next(node for node in self.cluster.nodes if not node.host.replicas.groups[1].leading)
-        self.reader = ClientStation(self.world, "reader", [follower.address])
-        self.near = Database(self.reader.client.router, nearest=True)
+        follower = next(node for node in self.cluster.nodes if not node.store.replicas.by_group[1].leader_term)
+        self.reader = SimClient(self.world, "reader", [follower.address])
+        self.near = KvDatabase(self.reader.client.router, nearest=True)
 
     def wait(self, flow):
-        return self._wait("an answer", 30.0, flow)
+        return self._run_until_done("an answer", 30.0, flow)
 
     def read(self, flow):
         found = []
-        self.reader.run(flow, found.append)
+        self.reader.spawn(flow, found.append)
         assert self.world.run(30.0, lambda: bool(found))
         return found[0]
 
     def asleep(self):
-        return all(node.host.replicas.groups[1].raft.asleep for node in self.cluster.nodes)
+        return all(node.store.replicas.by_group[1].raft.quiesced for node in self.cluster.nodes)
 
 
 def test_a_sleeping_range_is_read_nearby_and_sleeps_on(counts):
@@ -90,7 +90,7 @@ def test_a_read_right_after_a_write_is_answered_when_its_index_has_come(counts):
     idle = Idle()
     for number in range(5):
         idle.read(idle.near.get(b"account-00"))
-        idle.wait(idle.operator.database.put(b"account-00", b"%d" % number))
+        idle.wait(idle.admin_client.database.put(b"account-00", b"%d" % number))
         counts.clear()
         assert idle.read(idle.near.get(b"account-00")) == b"%d" % number
         assert dict(counts) == {"by leave": 1, "asked": 1}

@@ -10,8 +10,8 @@ def test_a_range_that_rests_keeps_no_log_for_who_has_caught_up():
     with argosy.testing.cluster(nodes=3, seed=1) as c:
 
         def kept():
-            hosts = [c._node(node).host for node in c.running]
-            return sum(len(group.raft.log.entries) for host in hosts for group in host.replicas.groups.values())
+            hosts = [c._get_node(node).store for node in c.running]
+            return sum(len(group.raft.log.entries) for host in hosts for group in host.replicas.by_group.values())
 
         c.database["key"] = b"value"
         away = next(node for node in c.nodes if node != c.leader("key"))
@@ -27,9 +27,9 @@ def test_a_range_that_rests_keeps_no_log_for_who_has_caught_up():
 
 def test_ranges_that_are_filled_one_after_another_share_what_is_kept(monkeypatch: pytest.MonkeyPatch):
     """Nobody writes any more to those that were alone when they were."""
-    monkeypatch.setattr(replicas, "LOG_KEPT_BYTES", 10_000)
-    monkeypatch.setattr(replicas, "LOGS_KEPT_TIMES", 2)
-    monkeypatch.setattr(replicas, "LOG_LIGHT_BYTES", 10)
+    monkeypatch.setattr(replicas, "LOG_RETAINED_BYTES", 10_000)
+    monkeypatch.setattr(replicas, "NODE_RETENTION_FACTOR", 2)
+    monkeypatch.setattr(replicas, "SMALL_LOG_BYTES", 10)
     with argosy.testing.cluster(nodes=3, seed=2) as c:
         for number in range(1, 20):
             c.split(f"{number:02}")
@@ -41,5 +41,5 @@ def test_ranges_that_are_filled_one_after_another_share_what_is_kept(monkeypatch
                 c.database[f"{number:02}-{place}"] = b"v" * 200
             c.run_for(1.0)
         for node in c.running:
-            groups = [group for group in c._node(node).host.replicas.groups.values() if group.leading]
+            groups = [group for group in c._get_node(node).store.replicas.by_group.values() if group.leader_term]
             assert sum(len(entry[2]) for group in groups for entry in group.raft.log.entries) < 20_000

@@ -7,20 +7,20 @@ import pytest
 from hypothesis import HealthCheck, assume, given, settings
 from hypothesis import strategies as st
 
-from argosy.testing.growing import Count, Counts, Elements, Increment, Members
+from argosy.testing.growing import CounterChecker, CounterIncrement, CounterRead, SetChecker, SetRead
 from argosy.testing.history import Outcome
-from argosy.testing.linear import Linear, Violation
-from argosy.testing.serial import Append, Attempt, Read, Scan, Serial
-from argosy.testing.snapshots import Sums
+from argosy.testing.linear import LinearizabilityChecker, Violation
+from argosy.testing.serial import ListAppend, ListRead, ListScan, SerializabilityChecker, TxnAttempt
+from argosy.testing.snapshots import BankChecker
 from tests.simulator import histories
 
 OK = Outcome.OK
 CHECKERS = {
-    "registers": Linear,
-    "lists": Serial,
-    "sets": Members,
-    "counters": Counts,
-    "looks": lambda: Sums(histories.KEYS, 10 * len(histories.KEYS)),
+    "registers": LinearizabilityChecker,
+    "lists": SerializabilityChecker,
+    "sets": SetChecker,
+    "counters": CounterChecker,
+    "looks": lambda: BankChecker(histories.KEYS, 10 * len(histories.KEYS)),
 }
 
 
@@ -33,7 +33,7 @@ def made(test):
 def check(name, history):
     checker = CHECKERS[name]()
     for each in history:
-        checker.note(each)
+        checker.record(each)
     checker.check()
 
 
@@ -50,7 +50,7 @@ def exchanged(history, old, new):
 @made
 def test_what_was_done_one_after_the_other_passes(name, seed, count, clients):
     chance = Random(seed)
-    history = histories.MAKERS[name](chance, count, clients)
+    history = histories.GENERATORS[name](chance, count, clients)
     chance.shuffle(history)
     check(name, history)
 
@@ -58,13 +58,13 @@ def test_what_was_done_one_after_the_other_passes(name, seed, count, clients):
 @made
 def test_one_stale_read_of_a_register_is_found(seed, count, clients):
     chance = Random(seed)
-    history = histories.registers(chance, count, clients)
-    read = chosen(chance, [each for each in history if each.wrote is ... and each.outcome is OK])
-    writes = [each for each in history if each.key == read.key and each.wrote is not ... and each.outcome is OK]
+    history = histories.register_history(chance, count, clients)
+    read = chosen(chance, [each for each in history if each.written is ... and each.outcome is OK])
+    writes = [each for each in history if each.key == read.key and each.written is not ... and each.outcome is OK]
     later = chosen(chance, [each for each in writes if each.end < read.begin])
-    former = chosen(chance, [each for each in writes if each.end < later.begin and each.wrote is not None])
+    former = chosen(chance, [each for each in writes if each.end < later.begin and each.written is not None])
     with pytest.raises(Violation, match="not linearizable"):
-        check("registers", exchanged(history, read, replace(read, saw=former.wrote)))
+        check("registers", exchanged(history, read, replace(read, observed=former.written)))
 
 
 def reads_of(history):
@@ -72,9 +72,9 @@ def reads_of(history):
     for attempt in history:
         for step in attempt.steps if attempt.outcome is OK else ():
             first = next(
-                each for each in attempt.steps if isinstance(each, Scan) or each.key == getattr(step, "key", 0)
+                each for each in attempt.steps if isinstance(each, ListScan) or each.key == getattr(step, "key", 0)
             )
-            if isinstance(step, Read) and step is first and step.items:
+            if isinstance(step, ListRead) and step is first and step.items:
                 yield attempt, step
 
 
@@ -82,20 +82,20 @@ def with_items(history, attempt, read, items):
     """Every read of that list by that attempt is changed alike, so that it agrees with itself."""
     missing = len(read.items) - len(items)
     steps = tuple(
-        Read(step.key, items + step.items[len(items) + missing :])
-        if isinstance(step, Read) and step.key == read.key
+        ListRead(step.key, items + step.items[len(items) + missing :])
+        if isinstance(step, ListRead) and step.key == read.key
         else step
         for step in attempt.steps
     )
-    return exchanged(history, attempt, Attempt(attempt.begin, attempt.end, attempt.outcome, attempt.client, steps))
+    return exchanged(history, attempt, TxnAttempt(attempt.begin, attempt.end, attempt.outcome, attempt.client, steps))
 
 
 @made
 def test_one_stale_read_of_a_list_is_found(seed, count, clients):
     chance = Random(seed)
-    history = histories.lists(chance, count, clients)
-    appended = {step.item: each for each in history for step in each.steps if isinstance(step, Append)}
-    stale = [(each, read) for each, read in reads_of(history) if appended[read.items[-1]].until < each.begin]
+    history = histories.list_append_history(chance, count, clients)
+    appended = {step.item: each for each in history for step in each.steps if isinstance(step, ListAppend)}
+    stale = [(each, read) for each, read in reads_of(history) if appended[read.items[-1]].effective_end < each.begin]
     attempt, read = chosen(chance, stale)
     with pytest.raises(Violation):
         check("lists", with_items(history, attempt, read, read.items[:-1]))
@@ -104,7 +104,7 @@ def test_one_stale_read_of_a_list_is_found(seed, count, clients):
 @made
 def test_two_swapped_items_of_a_list_are_found(seed, count, clients):
     chance = Random(seed)
-    history = histories.lists(chance, count, clients)
+    history = histories.list_append_history(chance, count, clients)
     attempt, read = chosen(chance, [row for row in reads_of(history) if len(row[1].items) > 1])
     place = chance.randrange(len(read.items) - 1)
     items = list(read.items)
@@ -117,7 +117,7 @@ def test_two_swapped_items_of_a_list_are_found(seed, count, clients):
 def test_two_transactions_in_swapped_order_are_found(seed, count, clients):
     """Everybody sees them so; only real time tells."""
     chance = Random(seed)
-    history = histories.lists(chance, count, clients)
+    history = histories.list_append_history(chance, count, clients)
     attempts = [each for each in history if each.outcome is OK]
     pairs = [(one, two) for one in attempts for two in attempts if one.end < two.begin and appends_before(one, two)]
     former, later = chosen(chance, pairs)
@@ -129,16 +129,16 @@ def test_two_transactions_in_swapped_order_are_found(seed, count, clients):
 
 def appends_before(one, two):
     """Has the first one appended to a list that the other one touches?"""
-    keys = {step.key for step in one.steps if isinstance(step, Append)}
-    return any(isinstance(step, Read | Append) and step.key in keys for step in two.steps)
+    keys = {step.key for step in one.steps if isinstance(step, ListAppend)}
+    return any(isinstance(step, ListRead | ListAppend) and step.key in keys for step in two.steps)
 
 
 @made
 def test_one_lost_element_of_a_set_is_found(seed, count, clients):
     chance = Random(seed)
-    history = histories.sets(chance, count, clients)
-    stands = {each.element: each.until for each in history if not isinstance(each, Elements)}
-    reads = [each for each in history if isinstance(each, Elements) and each.outcome is OK]
+    history = histories.set_history(chance, count, clients)
+    stands = {each.element: each.effective_end for each in history if not isinstance(each, SetRead)}
+    reads = [each for each in history if isinstance(each, SetRead) and each.outcome is OK]
     read, element = chosen(
         chance, [(read, each) for read in reads for each in sorted(read.elements) if stands[each] < read.begin]
     )
@@ -149,11 +149,11 @@ def test_one_lost_element_of_a_set_is_found(seed, count, clients):
 @made
 def test_one_lost_step_of_a_counter_is_found(seed, count, clients):
     chance = Random(seed)
-    history = histories.counters(chance, count, clients)
-    count_up = [each for each in history if isinstance(each, Increment)]
-    reads = [each for each in history if isinstance(each, Count) and each.outcome is OK]
+    history = histories.counter_history(chance, count, clients)
+    count_up = [each for each in history if isinstance(each, CounterIncrement)]
+    reads = [each for each in history if isinstance(each, CounterRead) and each.outcome is OK]
     read = chosen(chance, reads)
-    stands = sum(each.amount for each in count_up if each.until < read.begin)
+    stands = sum(each.amount for each in count_up if each.effective_end < read.begin)
     assume(stands)
     with pytest.raises(Violation):
         check("counters", exchanged(history, read, replace(read, value=stands - 1)))
@@ -162,7 +162,7 @@ def test_one_lost_step_of_a_counter_is_found(seed, count, clients):
 @made
 def test_one_account_that_is_off_by_one_is_found(seed, count, clients):
     chance = Random(seed)
-    history = histories.looks(chance, count, clients)
+    history = histories.bank_history(chance, count, clients)
     look = chosen(chance, [each for each in history if each.outcome is OK])
     (key, value), *rest = look.rows
     with pytest.raises(Violation, match="the accounts hold"):

@@ -6,13 +6,13 @@ from typing import Any
 import pytest
 
 from argosy.testing.simulation import Simulation
-from argosy.testing.ways import NEAR
+from argosy.testing.ways import LAN
 from node.codec import decode
-from node.messages import Done, DurableIs, Refused
-from node.ports import Frame, Kind
-from ranges.keys import USER
-from ranges.placement.merges import MergeRange
-from ranges.placement.messages import ListRanges, SplitRange
+from node.messages import Done, DurableStateResponse, Refused
+from node.ports import Frame, FrameKind
+from ranges.keys import USER_SPACE
+from ranges.placement.merges import AdminMerge
+from ranges.placement.messages import AdminSplit, ListRanges
 
 PATIENCE_SECONDS = 120.0
 
@@ -23,13 +23,15 @@ class Joined(Simulation):
     def __init__(self, seed: int, **settings: Any) -> None:
         super().__init__(seed, "bank", nodes=3, ranges=1)
         self.settings = replace(self.settings, **settings)
-        self.world.network.ways = NEAR
-        self.form()
-        self.ask_until_done(lambda: SplitRange(USER + b"m"))
+        self.world.network.link_model = LAN
+        self.bootstrap()
+        self.ask_until_done(lambda: AdminSplit(USER_SPACE + b"m"))
         self.until(lambda: len(self.groups()) == 2)
 
     def ask(self, message: Any) -> Any:
-        return self._wait(str(message), PATIENCE_SECONDS, self.operator.client.router.control(message, 20.0))
+        return self._run_until_done(
+            str(message), PATIENCE_SECONDS, self.admin_client.client.router.call_pd(message, 20.0)
+        )
 
     def ask_until_done(self, message: Any) -> None:
         def done() -> bool:
@@ -44,53 +46,57 @@ class Joined(Simulation):
             self.world.run(0.5)
 
     def ranges(self) -> list[bytes]:
-        return [each.descriptor.start for each in self.ask(ListRanges(USER, 9)).ranges]
+        return [each.descriptor.start for each in self.ask(ListRanges(USER_SPACE, 9)).ranges]
 
     def groups(self) -> set[int]:
         """What lies on all nodes alike, if they agree."""
-        held = [set(node.host.replicas.groups) - {0} for node in self.cluster.nodes if node.up]
+        held = [set(node.store.replicas.by_group) - {0} for node in self.cluster.nodes if node.up]
         return held[0] if all(each == held[0] for each in held) else set()
 
     def fill(self, prefix: bytes) -> None:
         """Forty entries more in the log of a range."""
         for number in range(40):
-            self._wait("a put", PATIENCE_SECONDS, self.operator.database.put(prefix + b"%02d" % number, b"value"))
+            self._run_until_done(
+                "a put", PATIENCE_SECONDS, self.admin_client.database.put(prefix + b"%02d" % number, b"value")
+            )
 
     def rested(self) -> "Joined":
         """Every group has three voters, and is left alone."""
-        self.until(lambda: all(len(each.descriptor.replicas) == 3 for each in self.ask(ListRanges(USER, 9)).ranges))
+        self.until(
+            lambda: all(len(each.descriptor.replicas) == 3 for each in self.ask(ListRanges(USER_SPACE, 9)).ranges)
+        )
         self.world.run(15.0)
         return self
 
 
 def test_a_merge_joins_two_ranges_on_every_node():
     world = Joined(1).rested()
-    assert world.ask(MergeRange(USER + b"m")) == Done()
+    assert world.ask(AdminMerge(USER_SPACE + b"m")) == Done()
     assert len(world.ranges()) == 1
     world.world.run(1.0)
     assert world.groups() == {1}
-    assert "no range begins" in world.ask(MergeRange(USER + b"m")).why
-    world.cluster.compare()
+    assert "no range begins" in world.ask(AdminMerge(USER_SPACE + b"m")).reason
+    world.cluster.compare_replicas()
 
 
 def test_a_node_that_is_away_ends_a_merge_before_it_freezes_anything():
     world = Joined(2).rested()
     world.cluster.nodes[2].crash()
-    reply = world.ask(MergeRange(USER + b"m"))
+    reply = world.ask(AdminMerge(USER_SPACE + b"m"))
     assert type(reply) is Refused
     assert not any(frozen(world))
     world.cluster.nodes[2].restart()
-    world.ask_until_done(lambda: MergeRange(USER + b"m"))
+    world.ask_until_done(lambda: AdminMerge(USER_SPACE + b"m"))
     assert len(world.ranges()) == 1
 
 
 def frozen(world: Joined) -> list[int]:
     return [
-        group.machine.frozen
+        group.machine.frozen_merge_id
         for node in world.cluster.nodes
         if node.up
-        for group in node.host.replicas.groups.values()
-        if group.machine is not None and group.machine.frozen
+        for group in node.store.replicas.by_group.values()
+        if group.machine is not None and group.machine.frozen_merge_id
     ]
 
 
@@ -100,50 +106,50 @@ def test_whichever_node_dies_at_whichever_step_the_merge_is_ended_and_can_be_don
     """Nodes lead both sides, or group 0; their freeze or their longer span may be durable or not."""
     world = Joined(10 + milliseconds).rested()
     victim = world.cluster.nodes[node]
-    world.operator.run(world.operator.client.router.control(MergeRange(USER + b"m"), 20.0))
+    world.admin_client.spawn(world.admin_client.client.router.call_pd(AdminMerge(USER_SPACE + b"m"), 20.0))
     world.world.run(milliseconds / 1000)
     victim.crash(silent=milliseconds % 2 == 1)
     world.world.run(2.0)
     victim.restart()
     world.until(lambda: not frozen(world))
     if len(world.ranges()) == 2:
-        world.ask_until_done(lambda: MergeRange(USER + b"m"))
+        world.ask_until_done(lambda: AdminMerge(USER_SPACE + b"m"))
     world.until(lambda: world.groups() == {1})
-    world.cluster.compare()
+    world.cluster.compare_replicas()
 
 
 @pytest.mark.parametrize("kept", [1_000, 0])
 def test_a_left_replica_that_is_behind_finds_its_right_side_or_gets_the_rows_of_both(kept):
     """It is cut off once it has said that it holds the freeze, and crashes; the others merge and go on meanwhile."""
-    world = Joined(3, log_kept_entries=kept).rested()  # what is kept for followers decides: a log, or a snapshot
+    world = Joined(3, log_retained_entries=kept).rested()  # what is kept for followers decides: a log, or a snapshot
     behind = bystander(world)
     network = world.world.network
-    said: list[DurableIs] = []
+    said: list[DurableStateResponse] = []
 
     def watch(source: Any, target: Any, frame: Frame) -> None:
-        if source is behind and frame.kind == Kind.REPLIES:
+        if source is behind and frame.kind == FrameKind.REPLIES:
             replies = [decode(body) for _, body in frame.payload]
-            said.extend(each for each in replies if type(each) is DurableIs)
-            if any(each.frozen for each in said) and not said[-1].frozen:  # the freeze, and then the left's rows
-                network.block([(name, behind.name) for name in world.cluster.names() if name != behind.name])
+            said.extend(each for each in replies if type(each) is DurableStateResponse)
+            if any(each.merge_id for each in said) and not said[-1].merge_id:  # the freeze, and then the left's rows
+                network.block([(name, behind.name) for name in world.cluster.process_names() if name != behind.name])
 
-    network.watch = watch
-    assert world.ask(MergeRange(USER + b"m")) == Done()
+    network.on_frame = watch
+    assert world.ask(AdminMerge(USER_SPACE + b"m")) == Done()
     world.world.run(1.0)
-    assert 2 in behind.host.replicas.groups, "its right side waits for it"
+    assert 2 in behind.store.replicas.by_group, "its right side waits for it"
     behind.crash()
     behind.restart()
     world.fill(b"z")
     world.world.run(1.0)
-    assert 2 in behind.host.replicas.groups
-    network.watch = None
+    assert 2 in behind.store.replicas.by_group
+    network.on_frame = None
     network.heal()
     world.until(lambda: world.groups() == {1})
-    world.cluster.compare()
+    world.cluster.compare_replicas()
 
 
 def bystander(world: Joined) -> Any:
     """A node that leads neither group 0 nor the left side."""
-    leads = {node: {number for number, group in node.host.replicas.groups.items() if group.leading}
+    leads = {node: {number for number, group in node.store.replicas.by_group.items() if group.leader_term}
              for node in world.cluster.nodes}  # fmt: skip
     return next(each for each in world.cluster.nodes if not leads[each] & {0, 1})

@@ -7,15 +7,15 @@ from itertools import combinations, pairwise
 import pytest
 
 from argosy.testing.formed import split_at
-from argosy.testing.simulation import ClientStation
-from node.flow import Flow, Sleep
+from argosy.testing.simulation import SimClient
+from node.flow import Coro, Sleep
 from node.messages import Done
-from ranges.keys import USER
-from ranges.placement.messages import ClusterStatus, MoveLeader, StatusIs
-from tests.simulator.formed import Formed
-from txn.database import Database
+from ranges.keys import USER_SPACE
+from ranges.placement.messages import ClusterStatusResponse, GetClusterStatus, MoveLeader
+from tests.simulator.formed import ClusterHarness
+from txn.database import KvDatabase
 from txn.errors import Aborted, OutcomeUnknown, Unavailable
-from txn.transaction import Transaction
+from txn.transaction import KvTransaction
 
 OUTAGE_SECONDS_MAX = 2.5
 PREFIXES = (b"a", b"m", b"t")  # of the ranges that nodes 1, 2 and 3 lead
@@ -43,28 +43,28 @@ CUTS: dict[str, Ways] = {
 }
 
 
-class Probed(Formed):
+class Probed(ClusterHarness):
     """Three nodes that each lead one range; node 1 also leads the placement driver. Blocked links never close alone."""
 
     def __init__(self, seed: int = 1, reports_loss: bool = True) -> None:
         super().__init__(seed)
         self.network = self.world.network
-        self.network.reports_loss, self.network.silence_seconds = reports_loss, (60.0, 60.0)
-        self.router = self.operator.client.router
+        self.network.reports_loss, self.network.connection_timeout_seconds = reports_loss, (60.0, 60.0)
+        self.router = self.admin_client.client.router
         for prefix in PREFIXES[1:]:
-            self.do(split_at(self.router, prefix))
+            self.execute(split_at(self.router, prefix))
         self.world.run(10.0)
-        self.do(self._move_leader(0, 1))
+        self.execute(self._move_leader(0, 1))
         for node, prefix in enumerate(PREFIXES, 1):
-            self.do(self._move_leader(self.do(self.router.locate(USER + prefix, 5.0)).group, node))
+            self.execute(self._move_leader(self.execute(self.router.locate(USER_SPACE + prefix, 5.0)).group_id, node))
         self.world.run(2.0)
-        self.client = ClientStation(self.world, "client", [node.address for node in self.cluster.nodes])
-        self.client.database = Database(self.client.client.router)
+        self.client = SimClient(self.world, "client", [node.address for node in self.cluster.nodes])
+        self.client.database = KvDatabase(self.client.client.router)
         self.successes: dict[str, list[float]] = {}
 
-    def _move_leader(self, group: int, node: int) -> Flow[None]:
+    def _move_leader(self, group: int, node: int) -> Coro[None]:
         while self.leader(group).node != node:
-            reply = yield from self.router.control(MoveLeader(group, node), 10.0)
+            reply = yield from self.router.call_pd(MoveLeader(group, node), 10.0)
             yield Sleep(1.0 if type(reply) is Done else 0.5)
 
     def probe(self, transactions: bool = True) -> None:
@@ -77,10 +77,10 @@ class Probed(Formed):
             self._repeat(f"commit {left + right}", partial(database.run, partial(_swap, left + right, right + left)))
         self.world.run(1.0)
 
-    def _repeat(self, name: str, operation: Callable[[], Flow[object]]) -> None:
+    def _repeat(self, name: str, operation: Callable[[], Coro[object]]) -> None:
         times = self.successes[name] = [self.world.now]
 
-        def loop() -> Flow[None]:
+        def loop() -> Coro[None]:
             while True:
                 try:
                     yield from operation()
@@ -89,22 +89,22 @@ class Probed(Formed):
                     pass
                 yield Sleep(0.2)
 
-        self.client.run(loop())
+        self.client.spawn(loop())
 
     def cut(self, ways: Ways, seconds: float) -> None:
         number = self.network.block(ways)
         self.world.run(seconds)
-        self.network.open(number)
+        self.network.unblock(number)
 
     def longest_outage(self) -> tuple[float, str]:
         now = self.world.now
         return max((end - start, name) for name, at in self.successes.items() for start, end in pairwise([*at, now]))
 
-    def status(self) -> StatusIs:
-        return self.do(self.router.control(ClusterStatus(), 10.0))
+    def status(self) -> ClusterStatusResponse:
+        return self.execute(self.router.call_pd(GetClusterStatus(), 10.0))
 
 
-def _swap(one: bytes, other: bytes, transaction: Transaction) -> Flow[None]:
+def _swap(one: bytes, other: bytes, transaction: KvTransaction) -> Coro[None]:
     first, second = yield from transaction.get_many((one, other))
     transaction.put(one, second or b"1")
     transaction.put(other, first or b"2")
@@ -155,25 +155,30 @@ def test_status_names_a_broken_link_until_it_is_repaired(cut: str, link: tuple[i
     number = probed.network.block(CUTS[cut])
     probed.world.run(5.0)
     status = probed.status()
-    assert (status.healthy, status.broken_links, status.silent, status.failures) == (False, (link,), (), 0)
-    probed.network.open(number)
+    assert (status.healthy, status.broken_links, status.suspect_nodes, status.fault_tolerance) == (
+        False,
+        (link,),
+        (),
+        0,
+    )
+    probed.network.unblock(number)
     probed.world.run(2.0)
     status = probed.status()
-    assert (status.healthy, status.broken_links, status.failures) == (True, (), 1)
+    assert (status.healthy, status.broken_links, status.fault_tolerance) == (True, (), 1)
 
 
 @pytest.mark.parametrize("fault", ["pause", "long pause", "kill", "paused client"])
 def test_a_stopped_process_is_not_taken_for_a_broken_link(fault: str) -> None:
     probed = Probed()
     probed.probe(transactions=False)
-    node, links = probed.cluster.nodes[1], probed.network.links()
+    node, links = probed.cluster.nodes[1], probed.network.connection_ids()
     if fault == "kill":
         node.crash()
-        probed.world.after(4.0, node.restart)
+        probed.world.call_later(4.0, node.restart)
     else:
         (probed.client if fault == "paused client" else node).pause(12.0 if fault == "long pause" else 4.0)
     for _ in range(160 if fault == "long pause" else 80):
         probed.world.run(0.1)
         assert probed.status().broken_links == ()
     if fault in ("pause", "paused client"):
-        assert set(links) <= set(probed.network.links()), "every connection has survived"
+        assert set(links) <= set(probed.network.connection_ids()), "every connection has survived"

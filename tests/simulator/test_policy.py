@@ -5,39 +5,45 @@ from collections import Counter
 import pytest
 
 from argosy.testing import members
-from argosy.testing.coverage import counting
-from argosy.testing.members import draw_rules
-from argosy.testing.points import POINTS
+from argosy.testing.coverage import measure_coverage
+from argosy.testing.members import random_cluster_settings
+from argosy.testing.points import PROBES
 from argosy.testing.simulation import Simulation
-from ranges.placement.config import COLD_SECONDS
-from ranges.placement.messages import Rules
+from ranges.placement.config import MERGE_IDLE_SECONDS
+from ranges.placement.messages import ClusterSettings
 
 SEEDS = 1000
 NEVER = 1 << 30
 IDLE_SECONDS = 60.0  # after a run, in which all load is forgotten
 
 
-def reached(monkeypatch, workload: str, size: int, load: int, groups: int = members.EAGER_GROUPS) -> Counter[str]:
+def reached(monkeypatch, workload: str, size: int, load: int, groups: int = members.EAGER_GROUPS_MAX) -> Counter[str]:
     """What a run without faults reaches, whose policy splits at this size and load."""
-    monkeypatch.setattr(members, "draw_rules", lambda *_: (Rules(split_bytes=size, split_load=load), 1.0))
-    monkeypatch.setattr(members, "EAGER_GROUPS", groups)
+    monkeypatch.setattr(
+        members, "random_cluster_settings", lambda *_: (ClusterSettings(split_bytes=size, split_load=load), 1.0)
+    )
+    monkeypatch.setattr(members, "EAGER_GROUPS_MAX", groups)
     monkeypatch.setattr("argosy.testing.simulation.THINK_SECONDS", (0.05,))
-    with counting(POINTS) as counts:
+    with measure_coverage(PROBES) as counts:
         Simulation(1, workload, 15.0, nodes=3, faults=(), ranges=1).run().world.run(IDLE_SECONDS)
     return counts
 
 
 def test_a_fifth_of_the_seeds_have_an_eager_policy() -> None:
-    eager = [rules for rules, cold in (draw_rules(seed, True) for seed in range(SEEDS)) if cold < COLD_SECONDS]
+    eager = [
+        rules
+        for rules, cold in (random_cluster_settings(seed, True) for seed in range(SEEDS))
+        if cold < MERGE_IDLE_SECONDS
+    ]
     assert len(eager) == pytest.approx(SEEDS / 5, rel=0.2)
     assert all(rules.split_load and rules.split_bytes < 1 << 20 for rules in eager)
 
 
 def test_who_asks_for_so_many_ranges_gets_no_eager_policy() -> None:
-    seed = next(seed for seed in range(SEEDS) if draw_rules(seed, True)[1] < COLD_SECONDS)
-    drawn, given = Simulation(seed).members, Simulation(seed, ranges=1).members
-    assert drawn.cold_seconds < given.cold_seconds == COLD_SECONDS
-    assert given.rules == Rules(dead_milliseconds=drawn.rules.dead_milliseconds)
+    seed = next(seed for seed in range(SEEDS) if random_cluster_settings(seed, True)[1] < MERGE_IDLE_SECONDS)
+    drawn, given = Simulation(seed).membership, Simulation(seed, ranges=1).membership
+    assert drawn.cold_seconds < given.cold_seconds == MERGE_IDLE_SECONDS
+    assert given.cluster_settings == ClusterSettings(dead_milliseconds=drawn.cluster_settings.dead_milliseconds)
 
 
 def test_a_large_range_is_split_until_there_are_enough(monkeypatch) -> None:

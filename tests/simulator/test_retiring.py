@@ -2,20 +2,20 @@
 
 import argosy.testing
 from node.raft.messages import Role
-from node.relief import retire
+from node.relief import drain_leaders_for_shutdown
 
 
 def led(host):
-    return [number for number, group in host.replicas.groups.items() if group.raft.role == Role.LEADER]
+    return [number for number, group in host.replicas.by_group.items() if group.raft.role == Role.LEADER]
 
 
 def test_a_node_retires_and_another_leads_at_once():
     with argosy.testing.cluster(nodes=3, seed=1) as c:
         c.database["key"] = b"value"
         node = c.leader("key")
-        host = c._node(node).host
+        host = c._get_node(node).store
         groups, handed = led(host), []
-        host.start(retire(host, host.outbox), lambda result, error: handed.append(result))
+        host.start_task(drain_leaders_for_shutdown(host, host.outbox), lambda result, error: handed.append(result))
         c.run_for(1.0)
         assert handed == [len(groups)]
         assert led(host) == []
@@ -28,8 +28,8 @@ def test_a_node_retires_and_another_leads_at_once():
 
 def test_who_has_no_successor_stops_at_once():
     with argosy.testing.cluster(nodes=1, seed=1) as c:
-        host, handed = c._node(1).host, []
-        host.start(retire(host, host.outbox), lambda result, error: handed.append(result))
+        host, handed = c._get_node(1).store, []
+        host.start_task(drain_leaders_for_shutdown(host, host.outbox), lambda result, error: handed.append(result))
         c.run_for(1.0)
         assert handed == [0]
 
@@ -43,8 +43,8 @@ def test_a_node_that_has_just_started_is_no_successor():
         c.run_for(2.0)
         c.restart(first)
         c.run_for(0.4)
-        host, handed = c._node(node).host, []
-        assert first in host.outbox.link_of
-        host.start(retire(host, host.outbox), lambda result, error: handed.append(result))
+        host, handed = c._get_node(node).store, []
+        assert first in host.outbox.connection_by_node
+        host.start_task(drain_leaders_for_shutdown(host, host.outbox), lambda result, error: handed.append(result))
         c.run_for(0.7)
         assert handed, "it may not lead yet, and another one can"

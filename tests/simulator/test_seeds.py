@@ -9,11 +9,11 @@ import sys
 
 import pytest
 
-from argosy.testing.coverage import counting
-from argosy.testing.points import POINTS
+from argosy.testing.coverage import measure_coverage
+from argosy.testing.points import PROBES
 from argosy.testing.workloads import WORKLOADS
-from tests.simulator.kept import KEPT
-from tests.simulator.runs import Run
+from tests.simulator.kept import REGRESSION_RUNS
+from tests.simulator.runs import RunConfig
 
 SEEDS = 26  # of each workload: with those below, and the kept ones, two hundred
 SEEDS_OF = {"crowd": 15, "sql": 1}  # of those that take longer
@@ -21,11 +21,11 @@ SEEDS_PER_TEST = 5
 
 
 def run(one, record_totals):
-    simulation = one.simulation()
+    simulation = one.create_simulation()
     try:
         simulation.run()
     except Exception as error:
-        error.add_note(f"run it again: {one.line()} --trace")
+        error.add_note(f"run it again: {one.command_line()} --trace")
         raise
     totals = simulation.totals()
     assert totals["committed"] > 50, "a run in which nothing gets done shows nothing"
@@ -38,21 +38,21 @@ def run(one, record_totals):
 )
 def test_promises_hold_under_faults(workload, first, record_totals):
     for seed in range(first, min(first + SEEDS_PER_TEST, SEEDS_OF.get(workload, SEEDS))):
-        points = POINTS if seed == 0 else ()  # the soak counts so in each of its runs
-        with counting(points) as reached:
-            run(Run(seed, workload), record_totals)
+        points = PROBES if seed == 0 else ()  # the soak counts so in each of its runs
+        with measure_coverage(points) as reached:
+            run(RunConfig(seed, workload), record_totals)
         assert reached or not points
 
 
 def test_promises_hold_without_leases(record_totals):
-    with counting(POINTS) as reached:
+    with measure_coverage(PROBES) as reached:
         for seed, workload in enumerate(sorted(WORKLOADS)):
-            run(Run(seed, workload, leases=False), record_totals)
+            run(RunConfig(seed, workload, leases=False), record_totals)
     assert reached["raft: a leader hears no quorum"]
     assert not reached["raft: a group goes to sleep (Z1)"]
 
 
-@pytest.mark.parametrize("one", [each for each, _ in KEPT], ids=Run.line)
+@pytest.mark.parametrize("one", [each for each, _ in REGRESSION_RUNS], ids=RunConfig.command_line)
 def test_what_was_found_once_stays_mended(one, record_totals):
     run(one, record_totals)
 

@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
-from argosy.testing.network import LOST, SILENCE_SECONDS
+from argosy.testing.network import CONNECTION_TIMEOUT_SECONDS, DROPPED
 from argosy.testing.turns import ROUNDING_SECONDS, STEP_SECONDS
-from argosy.testing.world import Station, World
-from node.ports import Effects, Frame, Hello, Kind, LinkDown, LinkUp, Role
+from argosy.testing.world import SimProcess, SimWorld
+from node.ports import Connected, Disconnected, Effects, Frame, FrameKind, Hello, PeerRole
 
 
 class Notes:
@@ -29,39 +29,39 @@ class Notes:
         return effects
 
 
-class Speaker(Station):
-    def __init__(self, world: World, number: int) -> None:
+class Speaker(SimProcess):
+    def __init__(self, world: SimWorld, number: int) -> None:
         super().__init__(world, f"n{number}", number)
-        world.network.settle_at(self.name, self)
+        world.network.bind(self.name, self)
         self.notes = Notes()
         self.start(self.notes)
 
     def hello(self) -> Hello:
-        return Hello(Role.NODE, b"c", self.node, self.starts, self.name, ())
+        return Hello(PeerRole.NODE, b"c", self.node, self.start_count, self.name, ())
 
     def do(self, **effects: Any) -> None:
         self.notes.effects = Effects(**effects)
-        self.ask()
+        self.request_step()
 
     def link(self) -> int:
-        return next(event.link for event in reversed(self.notes.seen) if isinstance(event, LinkUp))
+        return next(event.conn_id for event in reversed(self.notes.seen) if isinstance(event, Connected))
 
     def frames(self) -> list[Any]:
         return [event.payload for event in self.notes.seen if isinstance(event, Frame)]
 
     def downs(self) -> int:
-        return sum(isinstance(event, LinkDown) for event in self.notes.seen)
+        return sum(isinstance(event, Disconnected) for event in self.notes.seen)
 
 
-def pair(seed: int = 1) -> tuple[World, Speaker, Speaker]:
-    world = World(seed)
+def pair(seed: int = 1) -> tuple[SimWorld, Speaker, Speaker]:
+    world = SimWorld(seed)
     first, second = Speaker(world, 1), Speaker(world, 2)
     first.do(dials=[(2, "n2")])
     world.run(0.5)
     return world, first, second
 
 
-def say(speaker: Speaker, *payloads: Any, kind: Kind = Kind.REQUESTS) -> None:
+def say(speaker: Speaker, *payloads: Any, kind: FrameKind = FrameKind.REQUESTS) -> None:
     speaker.do(sends=[(speaker.link(), kind, payload) for payload in payloads])
 
 
@@ -93,8 +93,8 @@ def test_frames_arrive_in_order() -> None:
 
 def test_only_raft_and_support_frames_are_lost() -> None:
     world, first, second = pair()
-    world.network.shares[LOST] = 1.0
-    say(first, "raft", kind=Kind.RAFT)
+    world.network.fault_probabilities[DROPPED] = 1.0
+    say(first, "raft", kind=FrameKind.RAFT)
     world.run(1)
     say(first, "request")
     world.run(1)
@@ -105,7 +105,7 @@ def test_a_blocked_way_that_opens_in_time_delivers_late_and_in_order() -> None:
     world, first, second = pair()
     world.network.block([("n1", "n2")])
     say(first, 1, 2)
-    world.run(SILENCE_SECONDS[0] * 0.9)
+    world.run(CONNECTION_TIMEOUT_SECONDS[0] * 0.9)
     say(second, "back")
     world.run(0.05)
     assert (second.frames(), first.frames()) == ([], ["back"])
@@ -121,7 +121,7 @@ def test_a_link_that_stays_blocked_dies_on_both_sides_and_delivers_nothing() -> 
     world, first, second = pair()
     world.network.block([("n1", "n2")])
     say(first, 1)
-    world.run(SILENCE_SECONDS[1] + 0.1)
+    world.run(CONNECTION_TIMEOUT_SECONDS[1] + 0.1)
     world.network.heal()
     world.run(1)
     assert (second.frames(), first.downs(), second.downs()) == ([], 1, 1)
@@ -141,18 +141,18 @@ def test_a_crash_breaks_the_links_after_what_was_sent(silent: bool) -> None:
 
 def test_a_hang_up_is_heard_by_the_other_side_only() -> None:
     world, first, second = pair()
-    first.do(hangups=[first.link()])
+    first.do(disconnects=[first.link()])
     world.run(1)
     assert (first.downs(), second.downs()) == (0, 1)
 
 
 def test_what_was_planned_for_a_start_ends_with_it() -> None:
     world, first, _ = pair()
-    first.later(0.5, lambda: "old")
+    first.schedule(0.5, lambda: "old")
     first.stop()
     again = Notes()
     first.start(again)
-    first.later(1, lambda: "new")
+    first.schedule(1, lambda: "new")
     world.run(2)
     assert again.seen == ["new"]
 
@@ -161,7 +161,7 @@ def test_a_station_wakes_when_it_wants_by_its_own_clock() -> None:
     world, first, _ = pair()
     wanted = first.clock + 2
     first.notes.wake_at = wanted
-    first.ask()
+    first.request_step()
     world.run(0.1)
     steps = len(first.notes.steps)
     world.run(1.8)
@@ -174,10 +174,10 @@ def test_a_station_wakes_when_it_wants_by_its_own_clock() -> None:
 def test_a_station_whose_clock_gets_faster_wakes_sooner() -> None:
     world, first, _ = pair()
     first.notes.wake_at = first.clock + 2
-    first.ask()
+    first.request_step()
     world.run(0.1)
     steps = len(first.notes.steps)
-    first.run_clock(10.0)
+    first.set_clock_rate(10.0)
     world.run(0.25)
     assert len(first.notes.steps) == steps + 1
 
@@ -187,9 +187,9 @@ def test_a_station_whose_clock_gets_faster_wakes_sooner() -> None:
 def test_time_goes_on_where_what_is_left_of_a_wait_is_nothing_by_one_clock_only(rate: float, roundings: float) -> None:
     world, first, _ = pair()
     first.notes.wake_at = wanted = first.clock + 1
-    first.ask()
-    world.run((1 - roundings * ROUNDING_SECONDS) / first.turns.rate)
-    first.run_clock(rate)
+    first.request_step()
+    world.run((1 - roundings * ROUNDING_SECONDS) / first.stepper.clock_rate)
+    first.set_clock_rate(rate)
     plans = count()
     assert not world.run(1, lambda: next(plans) > 100), "time stands still"
     assert first.notes.steps[-1] >= wanted
@@ -209,18 +209,18 @@ def test_a_pause_gathers_everything_for_one_step() -> None:
 
 def test_payloads_survive_their_encoding() -> None:
     world, first, second = pair()
-    world.network.encode = True
+    world.network.encode_payloads = True
     say(first, ((1, 2, 0, b"body"),))
     world.run(1)
     assert second.frames() == [((1, 2, 0, b"body"),)]
 
 
 def test_what_is_begun_on_the_way_to_a_start_belongs_to_it_and_ends_with_it() -> None:
-    world = World(1)
+    world = SimWorld(1)
     speaker = Speaker(world, 1)
     for crashes in (False, True):
         speaker.stop()
-        speaker.later(0.1, lambda: "done")
+        speaker.schedule(0.1, lambda: "done")
         speaker.start(speaker.notes)
         if crashes:
             speaker.stop()

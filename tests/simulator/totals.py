@@ -3,12 +3,12 @@
 import pytest
 
 TOTALS = pytest.StashKey[dict[str, int]]()
-SHOWN = (
+SUMMARY_KEYS = (
     "seeds",
     "elections",
     "starts",
-    "SplitRange",
-    "MergeRange",
+    "AdminSplit",
+    "AdminMerge",
     "MoveReplica",
     "MoveLeader",
     "Collection",
@@ -19,7 +19,7 @@ SHOWN = (
 )
 
 
-def _add(config, totals):
+def _add_totals(config, totals):
     known = config.stash.setdefault(TOTALS, {})
     for name, count in totals.items():
         known[name] = known.get(name, 0) + count
@@ -28,7 +28,7 @@ def _add(config, totals):
 @pytest.fixture
 def record_totals(request):
     def record(totals):
-        _add(request.config, {**totals, "seeds": 1})
+        _add_totals(request.config, {**totals, "seeds": 1})
 
     return record
 
@@ -41,12 +41,12 @@ def pytest_sessionfinish(session):
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_testnodedown(node, error):
-    _add(node.config, getattr(node, "workeroutput", {}).get("simulated", {}))
+    _add_totals(node.config, getattr(node, "workeroutput", {}).get("simulated", {}))
 
 
 def pytest_terminal_summary(terminalreporter, config):
     totals = config.stash.get(TOTALS, {})
     if totals:
         seconds = totals["milliseconds"] // 1000
-        shown = ", ".join(f"{name} {totals.get(name, 0):,}" for name in SHOWN)
+        shown = ", ".join(f"{name} {totals.get(name, 0):,}" for name in SUMMARY_KEYS)
         terminalreporter.write_line(f"simulated {seconds:,} s: {shown}")

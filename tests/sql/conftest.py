@@ -7,29 +7,37 @@ from hypothesis import HealthCheck, settings
 
 import argosy
 from argosy import dbapi
-from sql_lite_frontend.sources import Scan
-from tests.sql.engines import opened
+from sql_lite_frontend.sources import SpanScan
+from tests.sql.engines import open_session
 
 BATCH_LIMITS = (
     ("sql_lite_frontend.sources", "BATCH_ROWS", "LOOKUP_KEYS", "LOOKUP_SPANS", "KEYS_MAX", "SPANS_MAX"),
-    ("sql_lite_frontend.joins", "BATCH_ROWS", "KEYS_MAX", "LOOKUP_KEYS", "LOOKUP_ROWS", "LOOKUP_SPANS", "LOOKUPS_KEPT"),
+    (
+        "sql_lite_frontend.joins",
+        "BATCH_ROWS",
+        "KEYS_MAX",
+        "LOOKUP_KEYS",
+        "LOOKUP_ROWS",
+        "LOOKUP_SPANS",
+        "LOOKUP_CACHE_SIZE",
+    ),
     ("sql_lite_frontend.groups", "BATCH_ROWS"),
     ("sql_lite_frontend.operators", "BATCH_ROWS"),
-    ("sql_lite_frontend.indexes", "FILLED_AT_ONCE"),
-    ("sql_lite_frontend.ddl", "REMOVED_AT_ONCE"),
+    ("sql_lite_frontend.indexes", "BACKFILL_BATCH_ROWS"),
+    ("sql_lite_frontend.ddl", "PURGE_BATCH_ROWS"),
 )
 
 
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory):
-    with opened(tmp_path_factory.mktemp("sql") / "node") as run:
+    with open_session(tmp_path_factory.mktemp("sql") / "node") as run:
         yield run
 
 
 @pytest.fixture
 def run(shared):
     """A session of a database without tables."""
-    session = shared.another()
+    session = shared.new_session()
     for (name,) in session("SHOW TABLES"):
         session(f'DROP TABLE "{name}"')
     yield session
@@ -44,15 +52,15 @@ def batch_size(request, monkeypatch):
     Test tables fit one page of the default size. Without this fixture, an operator that loses its state between two
     batches gives correct results on them.
     """
-    size, next_page = request.param, Scan.next
+    size, next_page = request.param, SpanScan.next
     if size is None:
         return None
 
     def next_small_page(scan):
-        scan._page = min(scan._page or size, size)
+        scan._page_size = min(scan._page_size or size, size)
         return next_page(scan)
 
-    monkeypatch.setattr(Scan, "next", next_small_page)
+    monkeypatch.setattr(SpanScan, "next", next_small_page)
     for module, *names in BATCH_LIMITS:
         for name in names:
             monkeypatch.setattr(f"{module}.{name}", size)

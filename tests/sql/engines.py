@@ -9,27 +9,27 @@ from typing import Any
 import pytest
 
 import argosy
-from argosy.testing.entries import entries_of
+from argosy.testing.entries import expected_index_entries
 from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.keys import index_prefix, past
-from sql_lite_frontend.session import Engine, Session
+from sql_lite_frontend.keys import index_prefix, prefix_end
+from sql_lite_frontend.session import Session, SqlEngine
 
 
-class Plain:
+class SyncSession:
     """A session whose statements are carried out at once."""
 
-    def __init__(self, engine: Engine, run: Any) -> None:
+    def __init__(self, engine: SqlEngine, run: Any) -> None:
         self.engine, self._run = engine, run
         self.session: Session = engine.session()
 
-    def another(self) -> "Plain":
-        return Plain(self.engine, self._run)
+    def new_session(self) -> "SyncSession":
+        return SyncSession(self.engine, self._run)
 
     def __call__(self, text: str, parameters: Any = ()) -> Any:
         """All rows of a query; the count of a write."""
         result = self._run(self.session.execute(text, parameters))
         rows: list[Any] = []
-        while not result.over:
+        while not result.exhausted:
             rows += self._run(result.next()) or []
         return rows if result.columns else result.count
 
@@ -37,11 +37,11 @@ class Plain:
         """Return the number of rows in each batch of a query's result."""
         result = self._run(self.session.execute(text, ()))
         sizes = []
-        while not result.over:
+        while not result.exhausted:
             sizes.append(len(self._run(result.next()) or []))
         return sizes
 
-    def many(self, text: str, rows: Any) -> int:
+    def execute_many(self, text: str, rows: Any) -> int:
         """The count of a write for many rows of parameters."""
         return int(self._run(self.session.execute_many(text, rows)))
 
@@ -51,27 +51,27 @@ class Plain:
 
     def control(self, message: Any) -> Any:
         """Group 0's answer."""
-        return self._run(self.engine.database.router.control(message, 10.0))
+        return self._run(self.engine.database.router.call_pd(message, 10.0))
 
-    def entries(self, table: str) -> dict[str, int]:
+    def verify_indexes(self, table: str) -> dict[str, int]:
         """How many entries each index of a table has. Raises AssertionError if any is missing, wrong or too many."""
 
         def look(transaction: Any) -> Any:
-            schema = yield from self.engine.schemas.now(transaction)
-            described = yield from schema.table(transaction, table)
-            rows = yield from transaction.scan(described.prefix, past(described.prefix))
+            schema = yield from self.engine.schemas.current(transaction)
+            descriptor = yield from schema.table(transaction, table)
+            rows = yield from transaction.scan(descriptor.prefix, prefix_end(descriptor.prefix))
             counts = {}
-            for index in described.indexes:
-                prefix = index_prefix(described.id, index.number)
-                found = yield from transaction.scan(prefix, past(prefix))
-                assert set(found) == entries_of(described, index, dict(rows)), index.name
+            for index in descriptor.indexes:
+                prefix = index_prefix(descriptor.id, index.id)
+                found = yield from transaction.scan(prefix, prefix_end(prefix))
+                assert set(found) == expected_index_entries(descriptor, index, dict(rows)), index.name
                 counts[index.name] = len(found)
             return counts
 
         return self._run(self.engine.database.run(look))
 
 
-def failed(run: Plain, text: str, parameters: Any = ()) -> SqlError:
+def expect_error(run: SyncSession, text: str, parameters: Any = ()) -> SqlError:
     """The error of a statement that must have one."""
     with pytest.raises(SqlError) as caught:
         run(text, parameters)
@@ -79,7 +79,7 @@ def failed(run: Plain, text: str, parameters: Any = ()) -> SqlError:
 
 
 @contextmanager
-def opened(path: Path) -> Iterator[Plain]:
+def open_session(path: Path) -> Iterator[SyncSession]:
     """A fresh database."""
     with argosy.open(path) as database:
-        yield Plain(Engine(database.router), database.runner.run)
+        yield SyncSession(SqlEngine(database.router), database.runner.run)

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
-HASHED_FROM = 8  # values, unless the file sets hash-threshold
+DEFAULT_HASH_THRESHOLD = 8  # values, unless the file sets hash-threshold
 
 
 @dataclass(frozen=True)
@@ -21,30 +21,30 @@ class Record:
     expected: tuple[str, ...]
 
 
-def records(text: str) -> Iterator[Record]:
+def parse_records(text: str) -> Iterator[Record]:
     lines = text.splitlines()
-    at = 0
-    while at < len(lines):
-        words = lines[at].split("#")[0].split()
+    position = 0
+    while position < len(lines):
+        words = lines[position].split("#")[0].split()
         if not words:
-            at += 1
+            position += 1
             continue
-        start, body = at, []
-        at += 1
+        start, body = position, []
+        position += 1
         if words[0] in ("statement", "query"):
-            while at < len(lines) and lines[at].strip() and lines[at] != "----":
-                body.append(lines[at])
-                at += 1
+            while position < len(lines) and lines[position].strip() and lines[position] != "----":
+                body.append(lines[position])
+                position += 1
         expected = []
-        if at < len(lines) and lines[at] == "----":
-            at += 1
-            while at < len(lines) and lines[at].strip():
-                expected.append(lines[at])
-                at += 1
+        if position < len(lines) and lines[position] == "----":
+            position += 1
+            while position < len(lines) and lines[position].strip():
+                expected.append(lines[position])
+                position += 1
         yield Record(start + 1, tuple(words), "\n".join(body), tuple(expected))
 
 
-def shown(value: Any, kind: str) -> str:
+def format_cell(value: Any, kind: str) -> str:
     """A value in a result, by the letter of its column."""
     if value is None:
         return "NULL"
@@ -56,15 +56,15 @@ def shown(value: Any, kind: str) -> str:
     return "".join(each if " " <= each <= "~" else "@" for each in text) or "(empty)"
 
 
-def cells(rows: list[tuple[Any, ...]], kinds: str, mode: str) -> list[str]:
-    made = [[shown(value, kind) for value, kind in zip(row, kinds, strict=True)] for row in rows]
+def format_cells(rows: list[tuple[Any, ...]], kinds: str, mode: str) -> list[str]:
+    made = [[format_cell(value, kind) for value, kind in zip(row, kinds, strict=True)] for row in rows]
     if mode == "rowsort":
         made.sort()
     flat = [cell for row in made for cell in row]
     return sorted(flat) if mode == "valuesort" else flat
 
 
-def answer(values: list[str], threshold: int) -> list[str]:
+def hash_if_long(values: list[str], threshold: int) -> list[str]:
     """The values, or how many they are and their hash."""
     if not threshold or len(values) <= threshold:
         return values
@@ -72,33 +72,33 @@ def answer(values: list[str], threshold: int) -> list[str]:
     return [f"{len(values)} values hashing to {digest}"]
 
 
-def play(text: str, run: Callable[[str], Any], failure: type[Exception]) -> None:
+def run_script(text: str, run: Callable[[str], Any], error_type: type[Exception]) -> None:
     """Carry a file out. Raises AssertionError that names the line."""
-    threshold = HASHED_FROM
-    for record in records(text):
+    threshold = DEFAULT_HASH_THRESHOLD
+    for record in parse_records(text):
         match record.words:
             case ("hash-threshold", count):
                 threshold = int(count)
             case ("statement", "ok"):
                 run(record.sql)
             case ("statement", "count", count):
-                found = run(record.sql)
-                assert found == int(count), f"line {record.line}: {found} rows"
+                actual = run(record.sql)
+                assert actual == int(count), f"line {record.line}: {actual} rows"
             case ("statement", "error", *pattern):
                 try:
-                    found = run(record.sql)
-                except failure as error:
+                    actual = run(record.sql)
+                except error_type as error:
                     assert " ".join(pattern) in str(error), f"line {record.line}: {error}"
                 else:
-                    raise AssertionError(f"line {record.line}: no error, but {found}")
+                    raise AssertionError(f"line {record.line}: no error, but {actual}")
             case ("query", kinds, *rest):
                 mode = rest[0] if rest else "nosort"
-                found = answer(cells(run(record.sql), kinds, mode), threshold)
+                actual = hash_if_long(format_cells(run(record.sql), kinds, mode), threshold)
                 # Values stand one a line, or a row a line with spaces between.
-                wanted = list(record.expected)
-                if len(wanted) != len(found):
-                    wanted = [cell for line in wanted for cell in line.split()]
-                assert found == wanted, f"line {record.line}: {found}"
+                expected = list(record.expected)
+                if len(expected) != len(actual):
+                    expected = [cell for line in expected for cell in line.split()]
+                assert actual == expected, f"line {record.line}: {actual}"
             case ("halt",):
                 return
             case _:

@@ -21,11 +21,11 @@ Columns = dict[str, str]  # the kinds of columns by how they are written
 TEXTS = ("", "a", "b", "B", "ab", "ba", "é", "%", "_a", " a ", "😀")
 BLOBS = (b"", b"\x00", b"\x01", b"a", b"\xff\x00", b"a\x01")
 PATTERNS = ("%", "a%", "%b", "_", "_%_", "%a%b%", "", "!%", "é_", "%!_%")
-NEW = sqlite3.sqlite_version_info >= (3, 39)
+MODERN_SQLITE = sqlite3.sqlite_version_info >= (3, 39)
 
 KINDS = ("int", "text", "real", "bool", "date", "num", "time", "blob")
 CHAIN = "({k}{more}{more}{more})"
-COMMON = (
+COMMON_TEMPLATES = (
     CHAIN,
     "coalesce({k}, {k})",
     "nullif({k}, {k})",
@@ -36,7 +36,7 @@ COMMON = (
     "min({k}, {k})",
     "max({k}, {k}, {k})",
 )
-FORMS: dict[str, tuple[str, ...]] = {
+TEMPLATES: dict[str, tuple[str, ...]] = {
     "int": (
         "({int} + {int})",
         "({int} - {int})",
@@ -95,14 +95,14 @@ FORMS: dict[str, tuple[str, ...]] = {
         "({text} NOT LIKE {pattern} ESCAPE '!')",
         "({bool} IS TRUE)",
         "({bool} IS NOT FALSE)",
-        *("({x} IS NOT DISTINCT FROM {x})", "({x} IS DISTINCT FROM {x})") * NEW,
+        *("({x} IS NOT DISTINCT FROM {x})", "({x} IS DISTINCT FROM {x})") * MODERN_SQLITE,
         *("({bool} AND {bool})", "({bool} OR {bool})", "(NOT {bool})") * 3,
     ),
     "date": ("date({time})",),
     "time": ("datetime({date})",),
 }
 # What may stand behind an expression of its kind, and behind each other: it matters what binds more tightly.
-MORE: dict[str, tuple[str, ...]] = {
+SUFFIX_TEMPLATES: dict[str, tuple[str, ...]] = {
     "int": (" + {int}", " - {int}", " * 3", " / 2", " % 3"),
     "real": (" + {real}", " - {int}", " * 0.5", " / 4"),
     "num": (" + {num}", " - {int}", " * 3"),
@@ -110,11 +110,11 @@ MORE: dict[str, tuple[str, ...]] = {
     "bool": (
         *(" AND {bool}", " OR {bool}", " = {bool}", " <> {bool}"),
         *(" IS NULL", " IS NOT NULL", " IS TRUE", " ISNULL", " NOTNULL", " NOT NULL"),
-        *(" IS DISTINCT FROM {bool}", " IS NOT DISTINCT FROM {bool}") * NEW,
+        *(" IS DISTINCT FROM {bool}", " IS NOT DISTINCT FROM {bool}") * MODERN_SQLITE,
     ),
 }
 # What is said of a column alone becomes spans of keys and indexes.
-PLAIN = (
+SARGABLE_TEMPLATES = (
     *("{column} = {value}",) * 4,
     "{column} >= {value}",
     "{column} > {value}",
@@ -131,14 +131,14 @@ PLAIN = (
 )
 
 
-def plain(value: Any) -> Any:
+def to_sqlite(value: Any) -> Any:
     """A value as sqlite3 has it."""
     if isinstance(value, Decimal):
         return float(value)
     return str(value) if isinstance(value, date) else value
 
 
-def written(value: Any) -> str:
+def to_literal(value: Any) -> str:
     """A value as a statement has it."""
     if value is None:
         return "NULL"
@@ -153,82 +153,82 @@ class Scope:
     """Columns by how they are written; `around`: what subqueries may use of them, None where there may be none."""
 
     columns: Columns
-    around: Columns | None = None
+    outer: Columns | None = None
 
 
 @dataclass
-class Terms:
+class ExpressionGenerator:
     """Makes the expressions of one statement; `given` are its parameters by name, None where it may have none."""
 
-    chance: Random
-    given: dict[str, Any] | None = field(default_factory=dict)
+    rng: Random
+    params: dict[str, Any] | None = field(default_factory=dict)
 
-    def once(self, many: int) -> bool:
+    def one_in(self, n: int) -> bool:
         """True once in so many times."""
-        return self.chance.randrange(many) == many - 1
+        return self.rng.randrange(n) == n - 1
 
-    def some(self, least: int, most: int) -> range:
+    def repeat(self, low: int, high: int) -> range:
         """So many times."""
-        return range(self.chance.randint(least, most))
+        return range(self.rng.randint(low, high))
 
     def kind(self, columns: Columns) -> str:
         """A kind, most often that of a column."""
-        return self.chance.choice(KINDS if not columns or self.once(4) else list(columns.values()))
+        return self.rng.choice(KINDS if not columns or self.one_in(4) else list(columns.values()))
 
-    def plain_value(self, kind: str) -> Any:
+    def random_value(self, kind: str) -> Any:
         """A value of this kind."""
-        chance = self.chance
+        rng = self.rng
         match kind:
             case "int":
-                return chance.randint(-1, 4)
+                return rng.randint(-1, 4)
             case "real":
-                return chance.randint(-2, 4) / 2
+                return rng.randint(-2, 4) / 2
             case "num":
-                return Decimal(chance.randint(-1, 5)) / 4
+                return Decimal(rng.randint(-1, 5)) / 4
             case "bool":
-                return chance.choice((False, True))
+                return rng.choice((False, True))
             case "date":
-                return date(2024, 2, 27) + timedelta(chance.randrange(5))
+                return date(2024, 2, 27) + timedelta(rng.randrange(5))
             case "time":
-                return datetime(1969, 12, 31, 23, 59, 58) + timedelta(seconds=chance.randrange(5))
-        return chance.choice(TEXTS if kind == "text" else BLOBS)
+                return datetime(1969, 12, 31, 23, 59, 58) + timedelta(seconds=rng.randrange(5))
+        return rng.choice(TEXTS if kind == "text" else BLOBS)
 
     def value(self, kind: str) -> str:
         """A value of this kind, or NULL."""
-        return self.given_as(None if self.once(10) else self.plain_value(kind))
+        return self.literal_or_parameter(None if self.one_in(10) else self.random_value(kind))
 
-    def given_as(self, value: Any) -> str:
+    def literal_or_parameter(self, value: Any) -> str:
         """A value in the text, or a parameter."""
-        if self.given is None or not self.once(3):
-            return written(value)
-        name = f"p{len(self.given)}"
-        self.given[name] = value
+        if self.params is None or not self.one_in(3):
+            return to_literal(value)
+        name = f"p{len(self.params)}"
+        self.params[name] = value
         return f":{name}"
 
-    def parameters(self, text: str) -> tuple[str, dict[str, Any] | tuple[Any, ...]]:
+    def bind_parameters(self, text: str) -> tuple[str, dict[str, Any] | tuple[Any, ...]]:
         """A statement and its parameters, by name or in their order; what was made and not taken has others."""
-        assert self.given is not None, "there are parameters"
+        assert self.params is not None, "there are parameters"
         names = re.findall(r":(p\d+)", text)
-        if self.once(2):
-            return re.sub(r":p\d+", "?", text), tuple(self.given[name] for name in names)
-        return text, {name: self.given[name] for name in names}
+        if self.one_in(2):
+            return re.sub(r":p\d+", "?", text), tuple(self.params[name] for name in names)
+        return text, {name: self.params[name] for name in names}
 
-    def term(self, scope: Scope, kind: str, depth: int = 2) -> str:
+    def expression(self, scope: Scope, kind: str, depth: int = 2) -> str:
         """An expression of this kind."""
         own = [name for name, each in scope.columns.items() if each == kind]
-        if depth <= 0 or self.once(3):
-            return self.chance.choice(own) if own and not self.once(4) else self.value(kind)
-        if kind == "bool" and scope.columns and not self.once(3):
-            return f"({self.form(scope, kind, self.chance.choice(PLAIN), depth)})"
-        return self.form(scope, kind, self.chance.choice(FORMS[kind] + COMMON), depth)
+        if depth <= 0 or self.one_in(3):
+            return self.rng.choice(own) if own and not self.one_in(4) else self.value(kind)
+        if kind == "bool" and scope.columns and not self.one_in(3):
+            return f"({self.fill_template(scope, kind, self.rng.choice(SARGABLE_TEMPLATES), depth)})"
+        return self.fill_template(scope, kind, self.rng.choice(TEMPLATES[kind] + COMMON_TEMPLATES), depth)
 
-    def form(self, scope: Scope, kind: str, form: str, depth: int) -> str:
+    def fill_template(self, scope: Scope, kind: str, template: str, depth: int) -> str:
         """A template, filled."""
         column, other = "", ""
-        if "{column}" in form:
-            column = self.chance.choice(list(scope.columns))
+        if "{column}" in template:
+            column = self.rng.choice(list(scope.columns))
             other = scope.columns[column]
-        elif "{x}" in form:
+        elif "{x}" in template:
             other = self.kind(scope.columns)
 
         def part(found: re.Match[str]) -> str:
@@ -236,15 +236,15 @@ class Terms:
                 case "column":
                     return column
                 case "value":
-                    return self.value("int" if other in ("real", "num") and self.once(3) else other)
+                    return self.value("int" if other in ("real", "num") and self.one_in(3) else other)
                 case "more":
-                    return self.form(scope, kind, self.chance.choice(MORE.get(kind, ("",))), depth)
+                    return self.fill_template(scope, kind, self.rng.choice(SUFFIX_TEMPLATES.get(kind, ("",))), depth)
                 case "pattern":
-                    return written(self.chance.choice(PATTERNS))
+                    return to_literal(self.rng.choice(PATTERNS))
                 case "k":
-                    return self.term(scope, kind, depth - 1)
+                    return self.expression(scope, kind, depth - 1)
                 case "x":
-                    return self.term(scope, other, depth - 1)
-            return self.term(scope, found[1], depth - 1)
+                    return self.expression(scope, other, depth - 1)
+            return self.expression(scope, found[1], depth - 1)
 
-        return re.sub(r"{(\w+)}", part, form)
+        return re.sub(r"{(\w+)}", part, template)

@@ -117,7 +117,7 @@ def test_random_expressions_match_decimal(run, many):
     run("CREATE TABLE results (id INTEGER PRIMARY KEY, n NUMERIC, r REAL)")
     run("CREATE INDEX by_n ON results (n)")
     run("CREATE INDEX by_r ON results (r)")
-    run.many("INSERT INTO t VALUES (?, ?, ?, NULL)", zip(IDS, CENTS, PRICES, strict=True))
+    run.execute_many("INSERT INTO t VALUES (?, ?, ?, NULL)", zip(IDS, CENTS, PRICES, strict=True))
 
     @many(EXAMPLES)
     @given(st.randoms(use_true_random=False))
@@ -140,7 +140,7 @@ def test_tpch_q6_matches_decimal(run, indexed, discount, parameters):
     run("CREATE TABLE lineitem (k INTEGER PRIMARY KEY, price NUMERIC(15, 2), discount NUMERIC(15, 2), quantity INT)")
     if indexed:
         run("CREATE INDEX by_discount ON lineitem (discount)")
-    run.many("INSERT INTO lineitem VALUES (?, ?, ?, ?)", rows)
+    run.execute_many("INSERT INTO lineitem VALUES (?, ?, ?, ?)", rows)
     query = (
         "SELECT sum(price * discount) FROM lineitem"
         f" WHERE discount BETWEEN {discount} - 0.01 AND {discount} + 0.01 AND quantity < 24"

@@ -17,10 +17,10 @@ from hypothesis import given, note
 from hypothesis import strategies as st
 
 from sql_lite_frontend.errors import SqlError
-from tests.sql.engines import Plain
-from tests.sql.random_queries import quoted
-from tests.sql.random_tables import Changes, Table
-from tests.sql.random_terms import CHAIN, KINDS, MORE, Scope, Terms, plain
+from tests.sql.engines import SyncSession
+from tests.sql.random_queries import quote_name
+from tests.sql.random_tables import Table, WriteGenerator
+from tests.sql.random_terms import CHAIN, KINDS, SUFFIX_TEMPLATES, ExpressionGenerator, Scope, to_sqlite
 
 EXAMPLES = 50
 Given = dict[str, Any] | tuple[Any, ...]
@@ -50,7 +50,7 @@ def cells(found: Any, ordered: bool) -> Any:
 class Both:
     """Two databases with the same tables. `said`: all that was done in them."""
 
-    def __init__(self, run: Plain) -> None:
+    def __init__(self, run: SyncSession) -> None:
         self.run = run
         self.lite = sqlite3.connect(":memory:", isolation_level=None)
         self.lite.execute("PRAGMA case_sensitive_like = ON")
@@ -58,7 +58,7 @@ class Both:
         if run.session.transaction is not None:
             run("ROLLBACK")
         for (name,) in run("SHOW TABLES"):
-            run(f"DROP TABLE {quoted(name)}")
+            run(f"DROP TABLE {quote_name(name)}")
 
     def close(self) -> None:
         """Python 3.13 warns of a connection that nobody closes."""
@@ -82,7 +82,7 @@ class Both:
             agree(state, "")
             same(found, self.lite.execute(text, plainly(given)).fetchall(), ordered)
 
-    def change(self, table: Table, text: str, given: Given) -> None:
+    def dml_statement(self, table: Table, text: str, given: Given) -> None:
         """A statement that writes gives the same rows, or their number."""
         self.said.append(f"{text}  -- {given}")
         found, state = self._ours(text, given)
@@ -107,12 +107,12 @@ class Both:
         """A statement for many rows of parameters: all or nothing."""
         self.said.append(f"{text}  -- many: {rows}")
         try:
-            found, state = self.run.many(text, rows), ""
+            found, state = self.run.execute_many(text, rows), ""
         except SqlError as error:
             found, state = None, error.state
         self.lite.execute("SAVEPOINT before")
         try:
-            wanted, wrong = self.lite.executemany(text, [tuple(map(plain, row)) for row in rows]).rowcount, ""
+            wanted, wrong = self.lite.executemany(text, [tuple(map(to_sqlite, row)) for row in rows]).rowcount, ""
         except sqlite3.IntegrityError as error:
             wanted, wrong = None, str(error)
             self.lite.execute("ROLLBACK TO before")
@@ -129,7 +129,7 @@ class Both:
 
     def compare(self, table: Table) -> None:
         """The whole table."""
-        text = f"SELECT * FROM {quoted(table.name)}"
+        text = f"SELECT * FROM {quote_name(table.name)}"
         same(self.run(text), self.lite.execute(text).fetchall(), False)
 
     def _ours(self, text: str, given: Given) -> tuple[Any, str]:
@@ -142,16 +142,18 @@ class Both:
             return None, error.state
 
     def _fill(self, table: Table) -> None:
-        rows = [tuple(map(plain, row)) for row in self.run(f"SELECT * FROM {quoted(table.name)}")]
-        self.lite.execute(f"DELETE FROM {quoted(table.name)}")
-        self.lite.executemany(f"INSERT INTO {quoted(table.name)} VALUES ({', '.join('?' * len(table.columns))})", rows)
+        rows = [tuple(map(to_sqlite, row)) for row in self.run(f"SELECT * FROM {quote_name(table.name)}")]
+        self.lite.execute(f"DELETE FROM {quote_name(table.name)}")
+        self.lite.executemany(
+            f"INSERT INTO {quote_name(table.name)} VALUES ({', '.join('?' * len(table.columns))})", rows
+        )
 
 
 def plainly(given: Given) -> Given:
     """Parameters as sqlite3 takes them."""
     if isinstance(given, tuple):
-        return tuple(map(plain, given))
-    return {name: plain(value) for name, value in given.items()}
+        return tuple(map(to_sqlite, given))
+    return {name: to_sqlite(value) for name, value in given.items()}
 
 
 def agree(state: str, wrong: str) -> None:
@@ -163,28 +165,28 @@ def same(found: Any, wanted: Any, ordered: bool) -> None:
     assert found == wanted, f"{found}, in sqlite3 {wanted}"
 
 
-def play(run: Plain, chance: Random) -> None:
+def play(run: SyncSession, chance: Random) -> None:
     """Some tables, and what is done with them."""
-    both, made = Both(run), Changes(chance)
+    both, made = Both(run), WriteGenerator(chance)
     kinds = chance.sample(KINDS, 3)
     tables = tuple(made.table(name, kinds) for name in ("t", "u", "a table")[: chance.randint(1, 3)])
     try:
         for table in tables:
-            both.plainly(table.made, own=" WITHOUT ROWID")
-        for place in made.some(0, 2):
+            both.plainly(table.ddl, own=" WITHOUT ROWID")
+        for place in made.repeat(0, 2):
             both.plainly(made.index(chance.choice(tables), f"i{place}"))
         for table in tables:
-            for _ in made.some(0, 10):
-                both.change(table, *made.row(table))
-        for place in made.some(0, 2):
+            for _ in made.repeat(0, 10):
+                both.dml_statement(table, *made.insert_row(table))
+        for place in made.repeat(0, 2):
             both.plainly(made.index(chance.choice(tables), f"j{place}"))
-        for _ in made.some(1, 16):
-            step(both, Changes(chance, {}, tables), chance.choice(tables))
+        for _ in made.repeat(1, 16):
+            step(both, WriteGenerator(chance, {}, tables), chance.choice(tables))
         if run.session.transaction is not None:
             both.turn(chance)
         for table in tables:
             both.compare(table)
-            run.entries(table.name)
+            run.verify_indexes(table.name)
     except Exception as error:
         error.add_note(";\n".join(both.said))
         raise
@@ -192,19 +194,19 @@ def play(run: Plain, chance: Random) -> None:
         both.close()
 
 
-def step(both: Both, made: Changes, table: Table) -> None:
+def step(both: Both, made: WriteGenerator, table: Table) -> None:
     """A statement, or where a transaction begins or ends."""
-    if made.once(8):
-        both.turn(made.chance)
-    elif made.once(8):
-        both.change_many(table, *made.many(table))
+    if made.one_in(8):
+        both.turn(made.rng)
+    elif made.one_in(8):
+        both.change_many(table, *made.bulk_statement(table))
         both.compare(table)
-    elif made.once(3):
-        both.change(table, *made.parameters(made.change(table)))
+    elif made.one_in(3):
+        both.dml_statement(table, *made.bind_parameters(made.dml_statement(table)))
         both.compare(table)
     else:
-        text, ordered = made.whole()
-        both.query(*made.parameters(text), ordered)
+        text, ordered = made.statement()
+        both.query(*made.bind_parameters(text), ordered)
 
 
 @pytest.mark.parametrize("batch_size", [None, 2], indirect=True)
@@ -217,12 +219,12 @@ def test_random_statements_do_the_same(run, batch_size, many):
     check()
 
 
-@pytest.mark.parametrize("kind", MORE)
+@pytest.mark.parametrize("kind", SUFFIX_TEMPLATES)
 def test_without_brackets_the_same_binds_more_tightly(run, many, kind):
     @many(EXAMPLES)
     @given(st.randoms(use_true_random=False))
     def check(chance: Random) -> None:
-        text = f"SELECT {Terms(chance, None).form(Scope({}), kind, CHAIN, 1)}"
+        text = f"SELECT {ExpressionGenerator(chance, None).fill_template(Scope({}), kind, CHAIN, 1)}"
         note(text)
         with closing(Both(run)) as both:
             both.query(text, (), True)

@@ -8,7 +8,7 @@ from node.flow import Gather
 from sql_lite_frontend.errors import SqlError
 from sql_lite_frontend.keys import NEXT_ID_KEY, VERSION_KEY, index_key
 from txn.errors import Aborted, OutcomeUnknown, Unavailable
-from txn.transaction import Transaction
+from txn.transaction import KvTransaction
 
 
 class CutOff(Exception):
@@ -23,7 +23,7 @@ def failed(run, text) -> str:
 
 def building(run) -> list[bool]:
     def look(transaction):
-        schema = yield from run.engine.schemas.now(transaction)
+        schema = yield from run.engine.schemas.current(transaction)
         table = yield from schema.table(transaction, "t")
         return [each.building for each in table.indexes]
 
@@ -33,9 +33,9 @@ def building(run) -> list[bool]:
 @pytest.fixture
 def table(run, monkeypatch):
     """A table of fifty rows, which are filled in by seven."""
-    monkeypatch.setattr("sql_lite_frontend.indexes.FILLED_AT_ONCE", 7)
+    monkeypatch.setattr("sql_lite_frontend.indexes.BACKFILL_BATCH_ROWS", 7)
     run("CREATE TABLE t (k INTEGER PRIMARY KEY, a INTEGER, b TEXT)")
-    run.many("INSERT INTO t VALUES (?, ?, 'x')", [(k, k * 10) for k in range(50)])
+    run.execute_many("INSERT INTO t VALUES (?, ?, 'x')", [(k, k * 10) for k in range(50)])
     return run
 
 
@@ -55,7 +55,7 @@ def test_an_index_is_filled_in_portions(table, unique):
     table.session.progress = lambda done, total: told.append((done, total))
     table(f"CREATE {unique}INDEX i ON t (a)")
     assert told == [(done, None) for done in range(14, 50, 7)] + [(50, 50)]
-    assert table.entries("t") == {"i": 50}
+    assert table.verify_indexes("t") == {"i": 50}
     assert building(table) == [False]
 
 
@@ -65,14 +65,14 @@ def test_a_small_table_has_its_index_at_once_also_in_a_transaction(table):
     table("CREATE UNIQUE INDEX i ON t (b, a)")
     assert failed(table, "CREATE UNIQUE INDEX j ON t (b)") == "23505"
     table("COMMIT")
-    assert table.entries("t") == {"i": 6}
+    assert table.verify_indexes("t") == {"i": 6}
 
 
 def test_a_large_table_has_none_within_a_transaction(table):
     table("BEGIN")
     assert failed(table, "CREATE INDEX i ON t (a)") == "25001"
     table("COMMIT")
-    assert table.entries("t") == {}
+    assert table.verify_indexes("t") == {}
     cut_off(table, "CREATE INDEX i ON t (a)")
     table("BEGIN")
     assert failed(table, "CREATE INDEX i ON t (a)") == "25001"
@@ -81,7 +81,7 @@ def test_a_large_table_has_none_within_a_transaction(table):
 
 def test_large_rows_are_fewer_in_a_portion(run):
     run("CREATE TABLE t (k INTEGER PRIMARY KEY, b TEXT)")
-    run.many("INSERT INTO t VALUES (?, ?)", [(k, "x" * 400_000) for k in range(7)])
+    run.execute_many("INSERT INTO t VALUES (?, ?)", [(k, "x" * 400_000) for k in range(7)])
     told = []
     run.session.progress = lambda done, total: told.append((done, total))
     run("CREATE INDEX i ON t (k)")
@@ -89,14 +89,14 @@ def test_large_rows_are_fewer_in_a_portion(run):
     run("BEGIN")
     run("CREATE INDEX j ON t (k)")
     run("COMMIT")
-    assert run.entries("t") == {"i": 7, "j": 7}
+    assert run.verify_indexes("t") == {"i": 7, "j": 7}
     told.clear()
     run("DROP TABLE t")
     assert (3, None) in told
 
 
 def test_an_index_is_built_on_rows_that_others_write_to_all_the_time(table, monkeypatch):
-    database, page = table.engine.database, Transaction.page
+    database, page = table.engine.database, KvTransaction.scan_page
 
     def busy(self, *given):
         """Whoever reads more than two rows at once comes too late with them."""
@@ -107,9 +107,9 @@ def test_an_index_is_built_on_rows_that_others_write_to_all_the_time(table, monk
         return found
 
     with monkeypatch.context() as busily:
-        busily.setattr(Transaction, "page", busy)
+        busily.setattr(KvTransaction, "scan_page", busy)
         table("CREATE INDEX i ON t (a)")
-    assert table.entries("t") == {"i": 50}
+    assert table.verify_indexes("t") == {"i": 50}
 
 
 def test_a_build_that_was_cut_off_goes_on_or_is_dropped(table):
@@ -125,12 +125,12 @@ def test_a_build_that_was_cut_off_goes_on_or_is_dropped(table):
     table("CREATE INDEX IF NOT EXISTS i ON t (a)")
     assert told[0] == 21
     assert building(table) == [False]
-    assert table.entries("t") == {"i": 49}
+    assert table.verify_indexes("t") == {"i": 49}
     assert failed(table, "CREATE INDEX i ON t (a)") == "42P07"
     cut_off(table, "CREATE INDEX j ON t (b)")
     table("DROP INDEX j")
     table("CREATE INDEX j ON t (b)")
-    assert table.entries("t") == {"i": 49, "j": 49}
+    assert table.verify_indexes("t") == {"i": 49, "j": 49}
 
 
 @pytest.mark.parametrize("error", [Aborted, OutcomeUnknown, Unavailable])
@@ -147,7 +147,7 @@ def test_a_portion_that_fails_leaves_an_index_to_be_gone_on_with(table, monkeypa
     assert building(table) == [True]
     table("CREATE INDEX i ON t (a)")
     assert building(table) == [False]
-    assert table.entries("t") == {"i": 50}
+    assert table.verify_indexes("t") == {"i": 50}
 
 
 def test_nothing_is_left_of_a_table_that_was_dropped_while_an_index_was_built(table):
@@ -161,17 +161,17 @@ def test_nothing_is_left_of_a_table_that_was_dropped_while_an_index_was_built(ta
 def test_a_value_that_is_there_twice_is_told_and_the_index_removed(table, twin):
     table("UPDATE t SET a = 0 WHERE k = ?", (twin,))
     assert failed(table, "CREATE UNIQUE INDEX i ON t (a)") == "23505"
-    assert table.entries("t") == {}
+    assert table.verify_indexes("t") == {}
     assert failed(table, "DROP INDEX i") == "42704"
     table("UPDATE t SET a = NULL WHERE a = 0")
     table("CREATE UNIQUE INDEX i ON t (a)")
-    assert table.entries("t") == {"i": 50}
+    assert table.verify_indexes("t") == {"i": 50}
 
 
 def test_a_value_that_is_too_long_for_an_entry_is_told_and_the_index_removed(table):
     table("UPDATE t SET b = ? WHERE k = 30", ("x" * 500,))
     assert failed(table, "CREATE INDEX i ON t (b)") == "54000"
-    assert table.entries("t") == {}
+    assert table.verify_indexes("t") == {}
     table("INSERT INTO t VALUES (50, 1, ?)", ("y" * 500,))
     assert table("DELETE FROM t WHERE k IN (30, 50)") == 2
 
@@ -181,7 +181,7 @@ def test_a_write_meets_the_entries_that_are_there(table):
     assert failed(table, "UPDATE t SET a = 10 WHERE k = 40") == "23505"
     table("UPDATE t SET a = 400 WHERE k = 5")  # row 40 has no entry yet: the build finds both
     assert failed(table, "CREATE UNIQUE INDEX i ON t (a)") == "23505"
-    assert table.entries("t") == {}
+    assert table.verify_indexes("t") == {}
 
 
 @pytest.mark.parametrize(
@@ -201,7 +201,7 @@ def test_a_row_takes_no_other_rows_entry_with_it(table, text):
     table("CREATE UNIQUE INDEX i ON t (a)")
     assert table("SELECT k FROM t WHERE a = 10") == [(1,)]
     assert failed(table, "INSERT INTO t VALUES (70, 10, 'y')") == "23505"
-    table.entries("t")
+    table.verify_indexes("t")
 
 
 @pytest.mark.parametrize("key", [-1, 3, 70])
@@ -213,11 +213,11 @@ def test_a_row_with_another_key_takes_no_other_rows_entry(table, key):
     table("DELETE FROM t WHERE a = 10")  # both, and the entry
     table("CREATE UNIQUE INDEX i ON t (a)")
     table("INSERT INTO t VALUES (1, 10, 'y')")
-    table.entries("t")
+    table.verify_indexes("t")
 
 
 def test_an_index_that_is_dropped_meanwhile_is_told(table):
-    other = table.another()
+    other = table.new_session()
 
     def both():
         flow = table.session.execute("CREATE INDEX i ON t (a)")
@@ -235,7 +235,7 @@ def test_an_index_that_is_dropped_meanwhile_is_told(table):
     with pytest.raises(SqlError) as caught:
         table._run(both())
     assert caught.value.state == "42704"
-    assert table.entries("t") == {}
+    assert table.verify_indexes("t") == {}
 
 
 @pytest.mark.parametrize("seed", range(4))
@@ -268,9 +268,9 @@ def test_writers_beside_a_build(table, seed, unique):
             assert error.state == "42P07", error  # the other one has built it
 
     def all_at_once():
-        some = [table.another().session for _ in range(4)]
+        some = [table.new_session().session for _ in range(4)]
         yield from Gather((writer(some[0]), writer(some[1]), builder(some[2]), builder(some[3])))
 
     table._run(all_at_once())
     assert building(table) == [False]
-    table.entries("t")
+    table.verify_indexes("t")

@@ -7,13 +7,13 @@ import pytest
 import argosy
 from sql_lite_frontend.errors import SqlError
 from sql_lite_frontend.schema import decode_table, encode_table
-from sql_lite_frontend.session import Engine
-from tests.sql.engines import Plain, failed
+from sql_lite_frontend.session import SqlEngine
+from tests.sql.engines import SyncSession, expect_error
 
 
 def described(run, name):
     def look(transaction):
-        schema = yield from run.engine.schemas.now(transaction)
+        schema = yield from run.engine.schemas.current(transaction)
         return (yield from schema.table(transaction, name))
 
     return run._run(run.engine.database.run(look))
@@ -42,7 +42,7 @@ def table(run):
 )
 def test_a_row_that_breaks_one_is_refused_with_its_name_and_key(table, text, name, key):
     before = table("SELECT * FROM t")
-    error = failed(table, text)
+    error = expect_error(table, text)
     assert error.state == "23514"
     assert f"table t breaks CHECK {name}: {key}" in error.message
     assert table("SELECT * FROM t") == before
@@ -51,9 +51,9 @@ def test_a_row_that_breaks_one_is_refused_with_its_name_and_key(table, text, nam
 def test_many_rows_of_parameters_are_looked_at_too(table):
     rows = [(k, 1.0, 2.0, "a") for k in range(5, -1, -1)]
     with pytest.raises(SqlError, match="t_k_check"):
-        table.many("INSERT INTO t VALUES (?, ?, ?, ?)", rows[:-2] + rows[-1:])
+        table.execute_many("INSERT INTO t VALUES (?, ?, ?, ?)", rows[:-2] + rows[-1:])
     with pytest.raises(SqlError, match="ordered"):
-        table.many("UPDATE t SET low = ? WHERE k = ?", [(0.5, 1), (9.0, 1)])
+        table.execute_many("UPDATE t SET low = ? WHERE k = ?", [(0.5, 1), (9.0, 1)])
     assert table("SELECT low FROM t") == [(1.0,), (None,)]
 
 
@@ -68,14 +68,14 @@ def test_an_update_looks_only_at_what_it_changes(run):
     run("INSERT INTO t VALUES (1, 2, 3)")
     assert [name for name, _ in plan_of(run, "UPDATE t SET b = 4")] == ["t_b_check"]
     assert plan_of(run, "UPDATE t SET k = 4") == []
-    assert failed(run, "UPDATE t SET a = 0").state == "22012"
-    assert failed(run, "UPDATE t SET b = 4 + a").state == "23514"
+    assert expect_error(run, "UPDATE t SET a = 0").state == "22012"
+    assert expect_error(run, "UPDATE t SET b = 4 + a").state == "23514"
 
 
 def plan_of(run, text):
     run(text)
     (found,) = [each for name, each in run.engine.schemas.latest.plans.items() if name[0] == text]
-    guard = found.prepared.root.guard
+    guard = found.prepared.root.checks
     return [] if guard is None else [(each.name, condition) for each, condition in guard.conditions]
 
 
@@ -99,16 +99,16 @@ def test_every_type_and_quoted_names_can_stand_in_one(run):
     )
     run("INSERT INTO t VALUES (1, 'it', '2024-02-29', 1.10, TRUE)")
     for column, value in (("A b", "it's"), ("A b", ""), ("d", dt.date(2023, 12, 31)), ("n", 1.5), ("f", False)):
-        assert failed(run, f'UPDATE t SET "{column}" = ?', (value,)).state == "23514", column
+        assert expect_error(run, f'UPDATE t SET "{column}" = ?', (value,)).state == "23514", column
 
 
 def test_they_are_there_when_the_node_is_opened_again(tmp_path):
     with argosy.open(tmp_path / "node") as database:
-        run = Plain(Engine(database.router), database.runner.run)
+        run = SyncSession(SqlEngine(database.router), database.runner.run)
         run("CREATE TABLE t (k INTEGER PRIMARY KEY, CONSTRAINT few CHECK (k <\n 9))")
     with argosy.open(tmp_path / "node") as database:
-        run = Plain(Engine(database.router), database.runner.run)
-        assert "few" in failed(run, "INSERT INTO t VALUES (9)").message
+        run = SyncSession(SqlEngine(database.router), database.runner.run)
+        assert "few" in expect_error(run, "INSERT INTO t VALUES (9)").message
         run("INSERT INTO t VALUES (8)")
         (check,) = described(run, "t").checks
         assert check.text == "(k <\n 9)"
@@ -123,6 +123,6 @@ def test_a_descriptor_comes_back_as_it_was(table):
 def test_a_varchar_has_a_check_of_its_length(run):
     run('CREATE TABLE v (k INTEGER PRIMARY KEY, "a""b" VARCHAR(3) NOT NULL, c VARCHAR)')
     run("INSERT INTO v VALUES (1, 'äöü', 'abcd')")
-    error = failed(run, 'UPDATE v SET "a""b" = \'abcd\'')
+    error = expect_error(run, 'UPDATE v SET "a""b" = \'abcd\'')
     assert (error.state, error.hint) == ("23514", 'CHECK (length("a""b") <= 3)')
-    assert failed(run, "CREATE TABLE w (k VARCHAR(MAX) PRIMARY KEY)").position == (1, 17)
+    assert expect_error(run, "CREATE TABLE w (k VARCHAR(MAX) PRIMARY KEY)").position == (1, 17)

@@ -21,7 +21,7 @@ def sql(tmp_path_factory):
         return CliRunner(charset=charset).invoke(main, ["sql", "--data", data, *arguments], input=given)
 
     made = run(given=FRUIT)
-    assert made.exit_code == 0, made.output
+    assert made.exit_code == 0, made.uncommon_ready
     assert made.output == ""
     return run
 

@@ -5,7 +5,7 @@ import pytest
 from sql_lite_frontend import pending
 from sql_lite_frontend.errors import SqlError
 from sql_lite_frontend.operators import BATCH_ROWS
-from tests.sql.engines import failed
+from tests.sql.engines import expect_error
 
 
 @pytest.fixture
@@ -20,7 +20,7 @@ def table(run):
 
 
 def rows(table):
-    table.entries("t")
+    table.verify_indexes("t")
     return table("SELECT * FROM t ORDER BY k")
 
 
@@ -52,7 +52,7 @@ OLD = [(1, 10, "x", 1), (2, 20, "y", 2), (3, None, "z", 3)]
 )
 def test_rows_in_conflict_are_left_out(table, text, count, new):
     if count is None:
-        assert failed(table, f"INSERT INTO t {text}").state == "23505"
+        assert expect_error(table, f"INSERT INTO t {text}").state == "23505"
         assert rows(table) == OLD
         return
     assert table(f"INSERT INTO t {text}") == count
@@ -65,7 +65,7 @@ def test_a_conflict_with_another_key_than_the_one_that_is_named_is_an_error(tabl
         "(1, 40, 'q', 0) ON CONFLICT (a) DO UPDATE SET n = 0",
         "(3, NULL, 'q', 0) ON CONFLICT (a) DO NOTHING",
     ):
-        assert failed(table, f"INSERT INTO t VALUES {text}").state == "23505"
+        assert expect_error(table, f"INSERT INTO t VALUES {text}").state == "23505"
         assert rows(table) == OLD
 
 
@@ -117,7 +117,7 @@ def test_no_row_is_written_twice(table, values, rest):
 
 def upsert_fails(table, values, rest, parameters=()):
     before = rows(table)
-    error = failed(table, f"INSERT INTO t VALUES {values} ON CONFLICT {rest}", parameters)
+    error = expect_error(table, f"INSERT INTO t VALUES {values} ON CONFLICT {rest}", parameters)
     assert rows(table) == before
     return error.state
 
@@ -141,8 +141,8 @@ def test_what_is_written_is_held_to_all_that_holds(table):
 
 def test_what_was_looked_for_is_not_asked_for_again(table, monkeypatch):
     asked = []
-    plain = pending.values_of
-    monkeypatch.setattr(pending, "values_of", lambda of, keys: asked.append(len(keys)) or plain(of, keys))
+    plain = pending.get_values
+    monkeypatch.setattr(pending, "get_values", lambda of, keys: asked.append(len(keys)) or plain(of, keys))
     assert upsert(table, "(4, 40, 'q', 0)", "DO NOTHING") == 1
     assert upsert(table, "(5, 50, 'q', 1)", "(k) DO NOTHING") == 1
     assert asked == [0, 2]
@@ -176,7 +176,7 @@ def test_subqueries_and_parameters_stand_in_all_of_it(table):
     )
     assert upsert(table, "(?, 5, 'q', 0), (2, 6, 'q', 0)", text, (1, 3, "new", 5)) == 1
     assert rows(table)[0] == (1, 10, "new", 4)
-    error = failed(
+    error = expect_error(
         table,
         "INSERT INTO t (k) VALUES (1) ON CONFLICT (k) DO UPDATE SET n = (SELECT max(x.n) FROM t AS x "
         "WHERE x.k = excluded.k)",
@@ -195,33 +195,33 @@ def test_statements_of_one_transaction_meet_each_others_rows(table):
 
 def test_many_rows_of_parameters(table):
     text = "INSERT INTO t (k, n) VALUES (?, ?) ON CONFLICT"
-    assert table.many(f"{text} DO NOTHING", [(1, 5), (4, 5), (4, 6), (5, 5)]) == 1
+    assert table.execute_many(f"{text} DO NOTHING", [(1, 5), (4, 5), (4, 6), (5, 5)]) == 1
     assert rows(table)[3:] == [(4, None, "d", 5)]
-    assert table.many(f"{text} (k) DO UPDATE SET n = t.n + excluded.n", [(4, 1), (4, 1), (6, 1)]) == 3
+    assert table.execute_many(f"{text} (k) DO UPDATE SET n = t.n + excluded.n", [(4, 1), (4, 1), (6, 1)]) == 3
     assert [row[3] for row in rows(table)[3:]] == [7, 1]
     with pytest.raises(SqlError, match="23514"):
-        table.many(f"{text} (k) DO UPDATE SET n = t.n + excluded.n", [(6, 1), (7, 1), (4, 2)])
+        table.execute_many(f"{text} (k) DO UPDATE SET n = t.n + excluded.n", [(6, 1), (7, 1), (4, 2)])
     assert [row[3] for row in rows(table)[3:]] == [7, 1]
 
 
 def test_conflicts_over_several_batches(run):
     run("CREATE TABLE t (k INTEGER PRIMARY KEY, a INTEGER UNIQUE, n INTEGER)")
     count = BATCH_ROWS + 300
-    run.many("INSERT INTO t VALUES (?, ?, 0)", [(k, -k) for k in range(0, count, 2)])
+    run.execute_many("INSERT INTO t VALUES (?, ?, 0)", [(k, -k) for k in range(0, count, 2)])
     listed = ", ".join(f"({k}, {-k}, 1)" for k in range(count))
     assert run(f"INSERT INTO t VALUES {listed} ON CONFLICT (a) DO UPDATE SET n = excluded.n + 1") == count
     assert run("SELECT n, count(*) FROM t GROUP BY n ORDER BY n") == [(1, count // 2), (2, count // 2)]
     twice = f"{listed}, (0, 5, 7)"
-    assert failed(run, f"INSERT INTO t VALUES {twice} ON CONFLICT (k) DO UPDATE SET n = 0").state == "21000"
+    assert expect_error(run, f"INSERT INTO t VALUES {twice} ON CONFLICT (k) DO UPDATE SET n = 0").state == "21000"
     assert run(f"INSERT INTO t VALUES {twice} ON CONFLICT DO NOTHING") == 0
-    assert set(run.entries("t").values()) == {count}
+    assert set(run.verify_indexes("t").values()) == {count}
 
 
 def test_an_index_that_is_being_built_is_no_target(table, monkeypatch):
-    monkeypatch.setattr("sql_lite_frontend.indexes.FILLED_AT_ONCE", 1)
-    monkeypatch.setattr("sql_lite_frontend.session.fill", lambda *_: iter(()))
+    monkeypatch.setattr("sql_lite_frontend.indexes.BACKFILL_BATCH_ROWS", 1)
+    monkeypatch.setattr("sql_lite_frontend.session.run_backfill", lambda *_: iter(()))
     table("CREATE UNIQUE INDEX slow ON t (n)")
-    assert failed(table, "INSERT INTO t (k) VALUES (1) ON CONFLICT (n) DO NOTHING").state == "42P10"
+    assert expect_error(table, "INSERT INTO t (k) VALUES (1) ON CONFLICT (n) DO NOTHING").state == "42P10"
     assert upsert(table, "(5, 50, 'q', 1)", "DO NOTHING") == 0
 
 
@@ -242,13 +242,14 @@ def test_an_index_that_is_being_built_is_no_target(table, monkeypatch):
     ],
 )
 def test_errors_have_a_place(table, text, state, place):
-    error = failed(table, f"INSERT INTO t (k) {text}")
+    error = expect_error(table, f"INSERT INTO t (k) {text}")
     assert (error.state, error.position) == (state, place), error
 
 
 def test_a_wrong_target_is_told_what_there_is(table):
     assert (
-        failed(table, "INSERT INTO t (k) VALUES (1) ON CONFLICT (n) DO NOTHING").hint == "there are: (k), (a), (b, n)"
+        expect_error(table, "INSERT INTO t (k) VALUES (1) ON CONFLICT (n) DO NOTHING").hint
+        == "there are: (k), (a), (b, n)"
     )
 
 

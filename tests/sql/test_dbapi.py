@@ -21,14 +21,14 @@ def fill(connection, count: int) -> None:
 
 def noted_pages(monkeypatch) -> list[int]:
     pages: list[int] = []
-    real = sources.Scan.next
+    real = sources.SpanScan.next
 
     def noted(self):
         rows = yield from real(self)
         pages.append(len(rows or ()))
         return rows
 
-    monkeypatch.setattr(sources.Scan, "next", noted)
+    monkeypatch.setattr(sources.SpanScan, "next", noted)
     return pages
 
 
@@ -79,8 +79,8 @@ def test_to_commit_after_reading_alone_asks_nobody(connect, monkeypatch):
 
 def test_a_row_by_its_key_is_told_at_once_and_is_what_stands_there_now(connect, monkeypatch):
     one, other = connect(autocommit=True), connect(autocommit=True)
-    replies, ask = [], one._runner.ask
-    monkeypatch.setattr(one._runner, "ask", lambda wish: replies.append(ask(wish)) or replies[-1])
+    replies, ask = [], one._runner.try_read
+    monkeypatch.setattr(one._runner, "try_read", lambda wish: replies.append(ask(wish)) or replies[-1])
     text = "SELECT v FROM t WHERE k = ?"
 
     def told(key: int) -> list[tuple[object, ...]]:
@@ -207,8 +207,8 @@ class Interrupted:
     def __init__(self, error):
         self.error = error
 
-    def run(self, flow):
-        next(flow)
+    def run(self, coroutine):
+        next(coroutine)
         raise self.error
 
 
@@ -222,10 +222,10 @@ def test_a_call_within_a_call_leaves_the_transaction_open(connect, monkeypatch):
             one.execute("SELECT 1")
         refused.append(one.in_transaction)
 
-    engine = one._runner.engine
-    begin = engine.begin
+    engine = one._runner.loop
+    begin = engine.spawn
     with monkeypatch.context() as patched:
-        patched.setattr(engine, "begin", lambda *flow: refused or handler() or begin(*flow))
+        patched.setattr(engine, "spawn", lambda *flow: refused or handler() or begin(*flow))
         one.execute("INSERT INTO t VALUES (2, 'b')")
     assert refused == [True]
     one.commit()
@@ -310,7 +310,7 @@ def test_rows_end_with_their_transaction(connect, end):
     read, begun, untouched, half = (one.execute(f"SELECT k FROM t WHERE {each}") for each in conditions)
     assert len(read.fetchall()) == 1
     assert begun.fetchone() == half.fetchone() == (0,)
-    assert half._result.over
+    assert half._result.exhausted
     getattr(one, end)()
     one.execute("SELECT 1")
     assert read.fetchone() is None

@@ -13,15 +13,15 @@ import argosy
 import argosy.testing
 from argosy import dbapi
 from argosy.cli import main
-from argosy.dbapi.errors import translated
+from argosy.dbapi.errors import translate_error
 from bench.processes import free_ports
 from node.errors import NodeError
-from sql_lite_frontend.errors import STATES, SqlError
-from sql_lite_frontend.session import Engine
+from sql_lite_frontend.errors import SQLSTATE_NAMES, SqlError
+from sql_lite_frontend.session import SqlEngine
 
 
 def address_of(database) -> str:
-    return database.runner.engine.links._listener.address
+    return database.runner.loop.transport._listener.address
 
 
 def counted(connection) -> int:
@@ -129,15 +129,15 @@ def test_an_error_knows_its_place_and_what_would_help(connect):
 
 def test_an_error_comes_whole_out_of_another_process():
     for state in ("23505", "40001"):
-        error = translated(SqlError(state, "it failed", 3, "help").locate("SELECT"))
+        error = translate_error(SqlError(state, "it failed", 3, "help").with_text("SELECT"))
         copied = pickle.loads(pickle.dumps(error))
         assert (type(copied), str(copied), vars(copied)) == (type(error), str(error), vars(error))
         assert copied.position == (1, 4)
 
 
 def test_every_state_has_a_class():
-    for state in STATES:
-        error = translated(SqlError(state, "it failed", hint="help"))
+    for state in SQLSTATE_NAMES:
+        error = translate_error(SqlError(state, "it failed", hint="help"))
         assert isinstance(error, dbapi.DatabaseError)
         assert (error.sqlstate, error.hint) == (state, "help")
     assert not issubclass(dbapi.Warning, dbapi.Error)
@@ -168,7 +168,7 @@ def test_what_cannot_be_reached_and_what_is_not_known_are_told_apart():
 def test_a_node_that_has_stopped_is_told_and_left(tmp_path):
     one = dbapi.connect(tmp_path / "node")
     one.execute("SELECT 1")
-    one._runner.engine.stopped = "the disk is gone"
+    one._runner.engine.stop_reason = "the disk is gone"
     with pytest.raises(dbapi.OperationalError, match="the disk is gone") as caught:
         one.execute("CREATE TABLE t (k INTEGER PRIMARY KEY)")
     assert caught.value.sqlstate == "58000"
@@ -230,7 +230,9 @@ def test_a_client_of_a_cluster(connect, database, scheme):
 
 def test_who_answers_reads_is_the_engines_to_know(connect, monkeypatch):
     asked = []
-    monkeypatch.setattr(dbapi, "Engine", lambda router, nearest, _: asked.append(nearest) or Engine(router, nearest))
+    monkeypatch.setattr(
+        dbapi, "SqlEngine", lambda router, nearest, _: asked.append(nearest) or SqlEngine(router, nearest)
+    )
     for reads in ("leader", "nearest"):
         assert connect(reads=reads).execute("SELECT count(*) FROM t").fetchone() == (0,)
     assert asked == [False, True]

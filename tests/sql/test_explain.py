@@ -4,11 +4,11 @@ import re
 
 import pytest
 
-from ranges.keys import SQL
-from ranges.placement.messages import SplitRange
+from ranges.keys import SQL_SPACE
+from ranges.placement.messages import AdminSplit
 from sql_lite_frontend.errors import SqlError
 from sql_lite_frontend.keys import encode_value
-from tests.sql.engines import opened
+from tests.sql.engines import open_session
 
 
 @pytest.fixture
@@ -49,11 +49,11 @@ def test_a_plan_is_told_without_parameters(filled):
 
 
 def test_a_table_in_several_ranges(tmp_path):
-    with opened(tmp_path / "node") as run:
+    with open_session(tmp_path / "node") as run:
         run("CREATE TABLE t (k INTEGER PRIMARY KEY)")
         run("INSERT INTO t VALUES (1), (2), (3)")
         table = run.engine.schemas.latest.tables["t"]
-        run.control(SplitRange(SQL + table.prefix + encode_value(2)))
+        run.control(AdminSplit(SQL_SPACE + table.prefix + encode_value(2)))
         (line,) = [each for each in plan(run, "EXPLAIN SELECT k FROM t") if "scan" in each]
         assert re.search(r"\(2 ranges: \d+, \d+\)$", line)
         rows = run("SHOW RANGES FROM TABLE t")

@@ -4,7 +4,7 @@ from uuid import uuid4
 
 import pytest
 
-from tests.sql.engines import failed
+from tests.sql.engines import expect_error
 
 
 @pytest.mark.parametrize(
@@ -85,8 +85,8 @@ from tests.sql.engines import failed
 )
 def test_an_error_says_what_would_do(run, text, given, told):
     run("CREATE TABLE t (k INTEGER PRIMARY KEY, v TEXT)")
-    assert told in str(failed(run, text, given))
+    assert told in str(expect_error(run, text, given))
 
 
 def test_a_function_that_is_not_there_is_not_taken_for_any_other(run):
-    assert str(failed(run, "SELECT median(1)")).endswith("(line 1, column 8); \\df in argosy sql lists all")
+    assert str(expect_error(run, "SELECT median(1)")).endswith("(line 1, column 8); \\df in argosy sql lists all")

@@ -21,8 +21,8 @@ def table(run):
         (k, k % 5 if k % 7 else None, f"b{k % 3}", None if k % 4 == 0 else k / 2, k * 2 if k % 9 else None)
         for k in range(40)
     ]
-    run.many("INSERT INTO t VALUES (?, ?, ?, ?, ?)", rows)
-    run.many("INSERT INTO w VALUES (?, ?, ?)", [(k % 6, k, f"b{k % 4}") for k in range(30)])
+    run.execute_many("INSERT INTO t VALUES (?, ?, ?, ?, ?)", rows)
+    run.execute_many("INSERT INTO w VALUES (?, ?, ?)", [(k % 6, k, f"b{k % 4}") for k in range(30)])
     return run
 
 
@@ -175,7 +175,7 @@ def test_the_first_or_last_row_has_the_extreme(table):
 def test_a_pattern_with_a_beginning_is_a_span(run, pattern, said):
     texts = ["", "a", "ab", "abc", "abcd", "ab\U0010ffff", "ac", "aB", "b", "é", "éa", "ê", "a\ud7ffx", "\U0010ffffx"]
     run("CREATE TABLE s (k TEXT PRIMARY KEY)")
-    run.many("INSERT INTO s VALUES (?)", [(each,) for each in texts])
+    run.execute_many("INSERT INTO s VALUES (?)", [(each,) for each in texts])
     text = f"SELECT k FROM s WHERE k LIKE '{pattern}'"
     assert read(run, text) == ("scan s [all]" if said is None else f"scan s [k {said}]")
     assert run(text) == run("SELECT k FROM s WHERE k LIKE ?", (pattern,))
@@ -213,8 +213,8 @@ def test_writes_find_their_rows_by_an_index(table):
     count = table("SELECT count(*) FROM t WHERE a = 3")[0][0]
     assert table("UPDATE t SET a = a + 1 WHERE a = 3") == count
     assert table("DELETE FROM w WHERE z = 'b1'") == 8
-    table.entries("t")
-    table.entries("w")
+    table.verify_indexes("t")
+    table.verify_indexes("w")
 
 
 def test_rows_that_changed_since_their_entries_were_read_are_asked_again(table, monkeypatch):
@@ -223,12 +223,12 @@ def test_rows_that_changed_since_their_entries_were_read_are_asked_again(table, 
     result = table._run(table.session.execute("SELECT * FROM t WHERE a = 3"))
     assert len(table._run(result.next())) == 2
     assert table("UPDATE t SET a = 4 WHERE a = 3") == 7
-    while not result.over:
+    while not result.exhausted:
         assert not table._run(result.next())
 
 
 def test_an_index_that_is_building_is_not_read(table, monkeypatch):
-    monkeypatch.setattr("sql_lite_frontend.indexes.FILLED_AT_ONCE", 7)
+    monkeypatch.setattr("sql_lite_frontend.indexes.BACKFILL_BATCH_ROWS", 7)
 
     def stop(done, total):
         raise KeyError
@@ -243,7 +243,7 @@ def test_an_index_that_is_building_is_not_read(table, monkeypatch):
 def test_an_integer_is_compared_with_reals_although_it_is_rounded_to_one(run):
     run("CREATE TABLE r (k REAL PRIMARY KEY)")
     last = 2**53  # the next INTEGER is no REAL
-    run.many("INSERT INTO r VALUES (?)", [(float(each),) for each in (1, last, last + 2)])
+    run.execute_many("INSERT INTO r VALUES (?)", [(float(each),) for each in (1, last, last + 2)])
     for sign, found in (("=", []), ("<", [1, last]), ("<=", [1, last]), (">", [last + 2]), (">=", [last + 2])):
         assert run(f"SELECT k FROM r WHERE k {sign} ?", (last + 1,)) == [(each,) for each in found], sign
         assert run(f"SELECT k FROM r WHERE k {sign} {last + 1}") == [(each,) for each in found], sign
@@ -273,7 +273,7 @@ def test_numbers_of_all_types_are_found_by_a_key_as_they_compare(run, kind):
     given = [1, 1.0, 0.5, 1.5, 2.5, -0.5, -1.5, 0.1, Decimal("0.1"), 2**53 + 1, 2.0**53, 2.0**63, 1e300, -1e300, 5e-324]
     given += [Decimal("1E+400"), Decimal("-1E+400"), Decimal(most), Decimal("2.50")]
     run(f"CREATE TABLE n (k {kind} PRIMARY KEY)")
-    run.many("INSERT INTO n VALUES (?)", [(each,) for each in keys])
+    run.execute_many("INSERT INTO n VALUES (?)", [(each,) for each in keys])
     for sign, compare in {"=": eq, "<": lt, "<=": le, ">": gt, ">=": ge}.items():
         for each in given:
             meant = Decimal(repr(each)) if kind == "NUMERIC" and isinstance(each, float) else each
@@ -319,8 +319,8 @@ def test_what_both_sides_have_in_common_is_no_reason_to_read_all_of_it(run):
     run("CREATE TABLE customers (firm INTEGER, id INTEGER, PRIMARY KEY (firm, id))")
     run("CREATE TABLE orders (firm INTEGER, id INTEGER, customer INTEGER, PRIMARY KEY (firm, id))")
     run("CREATE INDEX by_customer ON orders (firm, customer)")
-    run.many("INSERT INTO customers VALUES (?, ?)", [(each % 2, each) for each in range(10)])
-    run.many("INSERT INTO orders VALUES (?, ?, ?)", [(each % 2, each, each % 10) for each in range(50)])
+    run.execute_many("INSERT INTO customers VALUES (?, ?)", [(each % 2, each) for each in range(10)])
+    run.execute_many("INSERT INTO orders VALUES (?, ?, ?)", [(each % 2, each, each % 10) for each in range(50)])
     both = "o.firm = c.firm AND o.customer = c.id"
     text = f"SELECT o.id FROM customers c JOIN orders o ON {both} WHERE c.firm = 1 AND c.id > 6"
     assert run.plan(text)[1].strip() == "lookup join on c.firm = o.firm and c.id = o.customer"

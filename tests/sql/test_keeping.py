@@ -13,9 +13,9 @@ def tables(run):
     """Five customers, and 3,000 orders of four of them."""
     run("CREATE TABLE customers (id INTEGER PRIMARY KEY, least REAL)")
     run("CREATE TABLE orders (id INTEGER PRIMARY KEY, customer INTEGER, price REAL, divisor INTEGER)")
-    run.many("INSERT INTO customers VALUES (?, ?)", [(each, each * 100.0) for each in range(5)])
+    run.execute_many("INSERT INTO customers VALUES (?, ?)", [(each, each * 100.0) for each in range(5)])
     rows = [(each, None if each == 7 else each % 4, each / 2, each % 1000) for each in range(3_000)]
-    run.many("INSERT INTO orders VALUES (?, ?, ?, ?)", rows)
+    run.execute_many("INSERT INTO orders VALUES (?, ?, ?, ?)", rows)
     return run
 
 
@@ -77,7 +77,7 @@ def test_a_table_too_large_to_be_kept_is_read_anew(tables, monkeypatch):
         "SELECT (SELECT o.id FROM orders o WHERE o.customer = c.id ORDER BY o.id LIMIT 1 OFFSET 700) FROM customers c"
     )
     for rows in (0, 1_100):
-        monkeypatch.setattr(operators, "HELD_BYTES_MAX", rows * operators.row_bytes((1, 1.0)))
+        monkeypatch.setattr(operators, "OPERATOR_MEMORY_MAX", rows * operators.estimate_row_bytes((1, 1.0)))
         assert tables(COUNTS) == found
         assert tables(late) == [(2_800,), (2_801,), (2_802,), (2_807,), (None,)]
 

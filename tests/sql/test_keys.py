@@ -10,10 +10,10 @@ from hypothesis import strategies as st
 
 from ranges.config import KEY_BYTES_MAX
 from sql_lite_frontend.bound import Field
-from sql_lite_frontend.keys import ROWS, encode_tuple, encode_value, index_prefix, past, table_key
-from sql_lite_frontend.rows import Layout
-from sql_lite_frontend.scans import scanned
-from sql_lite_frontend.sources import shortened
+from sql_lite_frontend.keys import PRIMARY_INDEX_ID, encode_tuple, encode_value, index_prefix, prefix_end, table_key
+from sql_lite_frontend.rows import RowLayout
+from sql_lite_frontend.scans import compile_decoder
+from sql_lite_frontend.sources import truncate_bound
 from sql_lite_frontend.types import Type
 from sql_lite_frontend.values import INTEGER_MAX, INTEGER_MIN
 
@@ -70,22 +70,22 @@ def test_tuples_sort_by_their_first_difference(pair):
 @given(texts, integers)
 def test_what_begins_with_a_tuple_is_one_span(text, number):
     prefix = encode_tuple((text,))
-    assert prefix < encode_tuple((text, number)) < past(prefix)
-    assert not prefix < encode_tuple((text + "\x00", number)) < past(prefix)
+    assert prefix < encode_tuple((text, number)) < prefix_end(prefix)
+    assert not prefix < encode_tuple((text + "\x00", number)) < prefix_end(prefix)
 
 
 @given(st.binary(max_size=1_200), st.binary(max_size=1_200))
 def test_a_bound_that_is_too_long_is_moved_outwards(key, bound):
     key, bound = b"\x20" + key, b"\x20" + bound
-    assert shortened(bound, upwards=False) <= bound <= shortened(bound, upwards=True)
+    assert truncate_bound(bound, round_up=False) <= bound <= truncate_bound(bound, round_up=True)
     for upwards in (True, False):
-        made = shortened(bound, upwards)
+        made = truncate_bound(bound, upwards)
         assert len(made) + made.count(0) <= KEY_BYTES_MAX
 
 
 def test_tables_do_not_touch():
-    assert past(index_prefix(16, ROWS)) < index_prefix(17, ROWS)
-    assert past(index_prefix(255, ROWS)) < index_prefix(256, ROWS)
+    assert prefix_end(index_prefix(16, PRIMARY_INDEX_ID)) < index_prefix(17, PRIMARY_INDEX_ID)
+    assert prefix_end(index_prefix(255, PRIMARY_INDEX_ID)) < index_prefix(256, PRIMARY_INDEX_ID)
     assert table_key("a") < index_prefix(1, 0)
 
 
@@ -94,19 +94,19 @@ def test_tables_do_not_touch():
 def test_rows_come_back(data):
     kinds = data.draw(st.lists(st.sampled_from(list(STRATEGIES)), min_size=1, max_size=20))
     row = tuple(data.draw(st.none() | STRATEGIES[kind]) for kind in kinds)
-    fields = [Field(f"c{place}", kind, True, place=place) for place, kind in enumerate(kinds)]
+    fields = [Field(f"c{place}", kind, True, position=place) for place, kind in enumerate(kinds)]
     wanted = data.draw(st.lists(st.sampled_from(fields), unique=True))
-    layout = Layout(kinds)
-    (found,) = scanned(layout, wanted, None)([(b"", layout.encode(row))], ())
-    assert found == tuple(row[each.place] for each in wanted)
-    assert list(map(type, found)) == [type(row[each.place]) for each in wanted]
+    layout = RowLayout(kinds)
+    (found,) = compile_decoder(layout, wanted, None)([(b"", layout.encode(row))], ())
+    assert found == tuple(row[each.position] for each in wanted)
+    assert list(map(type, found)) == [type(row[each.position]) for each in wanted]
 
 
 def test_a_row_of_another_format_is_not_read():
-    layout = Layout([Type.INTEGER])
+    layout = RowLayout([Type.INTEGER])
     stored = b"\x02" + layout.encode((1,))[1:]
     with pytest.raises(AssertionError, match="format 2"):
-        scanned(layout, [Field("c", Type.INTEGER, True, place=0)], None)([(b"", stored)], ())
+        compile_decoder(layout, [Field("c", Type.INTEGER, True, position=0)], None)([(b"", stored)], ())
 
 
 def test_the_forms_are_fixed():
@@ -115,6 +115,6 @@ def test_the_forms_are_fixed():
     assert encode_value(Decimal("-1.50")) == b"\x40" + bytes(0xFF - each for each in b"\x80\x00\x03\x07\x01")
     assert encode_value(-0.0) == encode_value(0.0) == b"\x38" + struct.pack(">Q", 1 << 63)
     assert encode_value(dt.date(1970, 1, 2)) == encode_value(1)
-    assert Layout([Type.INTEGER, Type.TEXT, Type.NUMERIC]).encode((1, None, Decimal("2.5"))) == (
+    assert RowLayout([Type.INTEGER, Type.TEXT, Type.NUMERIC]).encode((1, None, Decimal("2.5"))) == (
         b"\x01\x02" + struct.pack("<qII", 1, 0, 3) + b"2.5"
     )

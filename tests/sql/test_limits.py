@@ -3,7 +3,7 @@
 import pytest
 
 from sql_lite_frontend import limits, parse
-from sql_lite_frontend.errors import STATES, SqlError
+from sql_lite_frontend.errors import SQLSTATE_NAMES, SqlError
 
 
 def refused(text: str) -> SqlError:
@@ -255,4 +255,4 @@ def test_errors_of_names_and_types_have_a_place(run, text, state, place):
         run(text)
     assert caught.value.state == state
     assert caught.value.position == place
-    assert STATES[state] in str(caught.value)
+    assert SQLSTATE_NAMES[state] in str(caught.value)

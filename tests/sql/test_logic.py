@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from sql_lite_frontend.errors import SqlError
-from tests.sql.logic import answer, play
+from tests.sql.logic import hash_if_long, run_script
 
 FILES = sorted(Path(__file__).with_name("logic_files").glob("*.test"))
 
@@ -13,7 +13,7 @@ FILES = sorted(Path(__file__).with_name("logic_files").glob("*.test"))
 @pytest.mark.parametrize("batch_size", [None, 1, 2], indirect=True)
 @pytest.mark.parametrize("file", FILES, ids=lambda file: file.stem)
 def test_file(run, file, batch_size):
-    play(file.read_text(), run, SqlError)
+    run_script(file.read_text(), run, SqlError)
 
 
 @pytest.mark.parametrize(
@@ -30,9 +30,9 @@ def test_file(run, file, batch_size):
 def test_what_is_not_as_expected_is_told(run, text):
     run("CREATE TABLE only (k INTEGER PRIMARY KEY)")
     with pytest.raises(AssertionError, match="line 1"):
-        play(text, run, SqlError)
+        run_script(text, run, SqlError)
 
 
 def test_long_results_are_hashed():
-    assert answer(["1", "2"], 2) == ["1", "2"]
-    assert answer(["1", "2", "3"], 2) == ["3 values hashing to c0710d6b4f15dfa88f600b0e6b624077"]
+    assert hash_if_long(["1", "2"], 2) == ["1", "2"]
+    assert hash_if_long(["1", "2", "3"], 2) == ["3 values hashing to c0710d6b4f15dfa88f600b0e6b624077"]

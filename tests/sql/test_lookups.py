@@ -11,8 +11,8 @@ def tables(run):
     run("CREATE TABLE planes (id INTEGER PRIMARY KEY, model TEXT)")
     run("CREATE TABLE flights (id INTEGER PRIMARY KEY, plane INTEGER, miles INTEGER)")
     run("CREATE INDEX by_plane ON flights (plane)")
-    run.many("INSERT INTO planes VALUES (?, ?)", [(each, f"model {each % 7}") for each in range(20)])
-    run.many("INSERT INTO flights VALUES (?, ?, ?)", [(each, each % 21 or None, each) for each in range(600)])
+    run.execute_many("INSERT INTO planes VALUES (?, ?)", [(each, f"model {each % 7}") for each in range(20)])
+    run.execute_many("INSERT INTO flights VALUES (?, ?, ?)", [(each, each % 21 or None, each) for each in range(600)])
     return run
 
 
@@ -28,8 +28,8 @@ def asked(monkeypatch):
 
         return count
 
-    for name in ("found", "rows"):
-        monkeypatch.setattr(joins.Lookup, name, counted(getattr(joins.Lookup, name)))
+    for name in ("fetch", "scan"):
+        monkeypatch.setattr(joins.KeyLookup, name, counted(getattr(joins.KeyLookup, name)))
     return counts
 
 
@@ -75,7 +75,7 @@ def test_a_key_is_looked_up_once_as_long_as_there_is_room(tables, asked, monkeyp
     assert tables(text) == wanted
     assert asked == [20, 0, 0]
     asked.clear()
-    monkeypatch.setattr(joins, "LOOKUPS_KEPT", 0)
+    monkeypatch.setattr(joins, "LOOKUP_CACHE_SIZE", 0)
     assert tables(text) == wanted
     assert asked == [20, 20, 20]
 
@@ -123,7 +123,7 @@ def test_few_right_keys_with_many_left_rows_are_not_looked_up(tables, asked, mon
 def test_left_rows_are_not_held_wherever_they_are_read(tables, asked, monkeypatch):
     monkeypatch.setattr(joins, "LOOKUP_ROWS", 20)
     found = tables(BY_MODEL)
-    monkeypatch.setattr(operators, "HELD_BYTES_MAX", 10 * operators.row_bytes(found[0]))
+    monkeypatch.setattr(operators, "OPERATOR_MEMORY_MAX", 10 * operators.estimate_row_bytes(found[0]))
     assert tables(BY_MODEL) == found
     assert asked == [3, 3]
 
@@ -133,7 +133,7 @@ def test_left_rows_of_few_keys_come_in_several_messages(run, asked, monkeypatch)
     run("CREATE TABLE pieces (file INTEGER, part INTEGER, body TEXT, PRIMARY KEY (file, part))")
     run("INSERT INTO files VALUES (1, 'a'), (2, 'b'), (3, 'a')")
     for file in (1, 2, 3):
-        run.many("INSERT INTO pieces VALUES (?, ?, ?)", [(file, part, "x" * 400_000) for part in range(4)])
+        run.execute_many("INSERT INTO pieces VALUES (?, ?, ?)", [(file, part, "x" * 400_000) for part in range(4)])
     text = "SELECT p.file, p.part, length(p.body) FROM pieces p JOIN files f ON f.id = p.file WHERE f.name = 'a'"
     monkeypatch.setattr(joins, "LOOKUP_ROWS", 3)
     assert sorted(run(text)) == [(file, part, 400_000) for file in (1, 3) for part in range(4)]

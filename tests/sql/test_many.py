@@ -8,7 +8,7 @@ import pytest
 from sql_lite_frontend import many
 from sql_lite_frontend.errors import SqlError
 from sql_lite_frontend.schema import Schema
-from sql_lite_frontend.writes import Writing
+from sql_lite_frontend.writes import WriteExecutor
 
 
 @pytest.fixture
@@ -19,29 +19,29 @@ def table(run):
 
 def failed(run, text, rows) -> str:
     with pytest.raises(SqlError) as caught:
-        run.many(text, rows)
+        run.execute_many(text, rows)
     return caught.value.state
 
 
 def test_every_row_of_parameters_becomes_a_row(table):
-    assert table.many("INSERT INTO t (k, v) VALUES (?, ?)", ((k, f"v{k}") for k in range(3_000))) == 3_000
+    assert table.execute_many("INSERT INTO t (k, v) VALUES (?, ?)", ((k, f"v{k}") for k in range(3_000))) == 3_000
     assert table("SELECT count(*), min(v), max(n) FROM t") == [(3_000, "v0", 0.5)]
-    assert table.many("INSERT INTO t VALUES (?, 'a', 1), (-?, 'b', 2)", [(5_000, 5_000), (5_001, 5_001)]) == 4
+    assert table.execute_many("INSERT INTO t VALUES (?, 'a', 1), (-?, 'b', 2)", [(5_000, 5_000), (5_001, 5_001)]) == 4
     assert table("SELECT k, v FROM t WHERE k < 0") == [(-5_001, "b"), (-5_000, "b")]
 
 
 def test_names_may_stand_for_places(table):
-    assert table.many("INSERT INTO t VALUES (:k, :v, :k)", [{"k": 1, "v": "a"}, {"v": "b", "k": 2}]) == 2
+    assert table.execute_many("INSERT INTO t VALUES (:k, :v, :k)", [{"k": 1, "v": "a"}, {"v": "b", "k": 2}]) == 2
     assert table("SELECT * FROM t") == [(1, "a", 1.0), (2, "b", 2.0)]
     assert failed(table, "INSERT INTO t VALUES (:k, :v, :k)", [{"k": 3}]) == "22023"
 
 
 def test_a_column_may_hold_null_and_several_types(table):
     rows = [(1, None, 1), (2, "b", None), (3, None, 2.5), (4, "d", Decimal("0.5")), (5, None, None), (6, "f", 7)]
-    assert table.many("INSERT INTO t VALUES (?, ?, ?)", rows) == 6
+    assert table.execute_many("INSERT INTO t VALUES (?, ?, ?)", rows) == 6
     told = [(1, None, 1.0), (2, "b", None), (3, None, 2.5), (4, "d", 0.5), (5, None, None), (6, "f", 7.0)]
     assert table("SELECT * FROM t") == told
-    assert table.many("UPDATE t SET v = ? WHERE n = ?", [("one", 1), (None, 7.0), ("none", None)]) == 2
+    assert table.execute_many("UPDATE t SET v = ? WHERE n = ?", [("one", 1), (None, 7.0), ("none", None)]) == 2
     assert table("SELECT k, v FROM t WHERE k IN (1, 6)") == [(1, "one"), (6, None)]
 
 
@@ -52,7 +52,7 @@ def test_values_of_every_type_come_back(run):
         (2, b"", False, dt.date(1, 1, 1), dt.datetime(9999, 12, 31), Decimal("-9.50")),
         (3, None, None, None, None, None),
     ]
-    assert run.many("INSERT INTO a VALUES (?, ?, ?, ?, ?, ?)", rows) == 3
+    assert run.execute_many("INSERT INTO a VALUES (?, ?, ?, ?, ?, ?)", rows) == 3
     assert run("SELECT * FROM a") == rows
 
 
@@ -61,15 +61,15 @@ def test_numbers_are_rounded_as_those_of_a_single_row(run):
     long = Decimal("0." + "123456789" * 6)
     run("INSERT INTO a VALUES (?)", (long,))
     assert failed(run, "INSERT INTO a VALUES (?)", [(long,)]) == "23505"
-    assert run.many("DELETE FROM a WHERE x = ?", [(None,), (long,)]) == 1
+    assert run.execute_many("DELETE FROM a WHERE x = ?", [(None,), (long,)]) == 1
 
 
 def test_updates_and_deletes_meet_what_earlier_rows_did(table):
     table("INSERT INTO t VALUES (1, 'a', 1), (2, 'b', 2)")
-    assert table.many("UPDATE t SET n = n + ? WHERE k = ?", [(1, 1), (1, 1), (5, 2), (5, 3)]) == 3
+    assert table.execute_many("UPDATE t SET n = n + ? WHERE k = ?", [(1, 1), (1, 1), (5, 2), (5, 3)]) == 3
     assert table("SELECT k, n FROM t") == [(1, 3.0), (2, 7.0)]
-    assert table.many("DELETE FROM t WHERE k = ?", [(1,), (1,)]) == 1
-    assert table.many("INSERT INTO t (k) SELECT k + ? FROM t", [(1,), (2,)]) == 1 + 2
+    assert table.execute_many("DELETE FROM t WHERE k = ?", [(1,), (1,)]) == 1
+    assert table.execute_many("INSERT INTO t (k) SELECT k + ? FROM t", [(1,), (2,)]) == 1 + 2
     assert table("SELECT k FROM t") == [(2,), (3,), (4,), (5,)]
 
 
@@ -90,9 +90,9 @@ def test_a_row_updates_what_an_earlier_one_wrote(run, monkeypatch, conflict, sta
     rows = [row + (row[1],) * conflict.count("?") for row in rows]
     text = f"INSERT INTO t (k, n) VALUES (?, ?) ON CONFLICT {conflict}"
     carried_out = []
-    carry_out = Writing.carry_out
-    monkeypatch.setattr(Writing, "carry_out", lambda *some: carried_out.append(some) or carry_out(*some))
-    run.many(text, rows)
+    carry_out = WriteExecutor.execute
+    monkeypatch.setattr(WriteExecutor, "execute", lambda *some: carried_out.append(some) or carry_out(*some))
+    run.execute_many(text, rows)
     assert len(carried_out) == statements
     found = run("SELECT k, n FROM t")
     run("DELETE FROM t")
@@ -143,12 +143,12 @@ def test_values_that_are_none_of_sql_are_told(table):
     assert failed(table, text, [(1, "a", 1.0), (2, "b")]) == "22023"
     assert failed(table, text, [(1, "a", 1.0), (2, 7, 1.0)]) == "42804"
     assert table("SELECT * FROM t") == []
-    assert table.many(text, [(1, "ä", -1.5)]) == 1
+    assert table.execute_many(text, [(1, "ä", -1.5)]) == 1
 
 
 def test_only_writes_take_many_rows_and_no_rows_are_nothing(table):
     assert failed(table, "SELECT ?", [(1,)]) == "0A000"
-    assert table.many("INSERT INTO t (k) VALUES (?)", []) == 0
+    assert table.execute_many("INSERT INTO t (k) VALUES (?)", []) == 0
 
 
 def test_the_rows_of_parameters_have_a_limit(table, monkeypatch):
@@ -163,11 +163,11 @@ def test_the_rows_of_parameters_have_a_limit(table, monkeypatch):
 
 def test_a_plan_is_made_once_for_all_rows(table, monkeypatch):
     made = []
-    keep = Schema.keep
-    monkeypatch.setattr(Schema, "keep", lambda self, name, plan: made.append(name) or keep(self, name, plan))
+    keep = Schema.cache_plan
+    monkeypatch.setattr(Schema, "cache_plan", lambda self, name, plan: made.append(name) or keep(self, name, plan))
     text = "INSERT INTO t VALUES (?, ?, ?)"
-    table.many(text, [(k, None if k % 3 else "v", k % 5 or None) for k in range(100)])
-    table.many(text, [(k, None if k % 3 else "v", k % 5 or None) for k in range(100, 200)])
+    table.execute_many(text, [(k, None if k % 3 else "v", k % 5 or None) for k in range(100)])
+    table.execute_many(text, [(k, None if k % 3 else "v", k % 5 or None) for k in range(100, 200)])
     assert [name for name, _ in made] == [text]
 
 
@@ -177,5 +177,5 @@ def test_times_with_a_zone_are_none_of_sqls(table):
     assert (
         failed(table, "INSERT INTO u VALUES (?, ?, NULL)", [(1, moment), (2, moment.replace(tzinfo=dt.UTC))]) == "22023"
     )
-    assert table.many("INSERT INTO u VALUES (?, ?, ?)", [(1, moment, moment.date()), (2, None, None)]) == 2
+    assert table.execute_many("INSERT INTO u VALUES (?, ?, ?)", [(1, moment, moment.date()), (2, None, None)]) == 2
     assert table("SELECT at, day FROM u ORDER BY k") == [(moment, moment.date()), (None, None)]

@@ -6,7 +6,7 @@ from sql_lite_frontend import limits
 from sql_lite_frontend.errors import SqlError
 from sql_lite_frontend.operators import BATCH_ROWS
 from sql_lite_frontend.types import Type
-from tests.sql.engines import failed
+from tests.sql.engines import expect_error
 
 
 @pytest.fixture
@@ -39,7 +39,7 @@ def test_a_delete_gives_rows_as_they_were(table):
     assert table("SELECT k FROM t") == [(1,)]
     assert table("DELETE FROM t RETURNING *") == [(1, 10, "x", 1)]
     assert table("DELETE FROM t RETURNING *") == []
-    table.entries("t")
+    table.verify_indexes("t")
 
 
 def test_a_conflict_gives_what_was_written_in_the_order_of_the_rows(table):
@@ -56,7 +56,7 @@ def test_a_conflict_gives_what_was_written_in_the_order_of_the_rows(table):
 def test_a_result_has_columns_kinds_and_a_count(table):
     result = result_of(table, "UPDATE t SET n = n + ? RETURNING k, b AS name, n + 1, length(b)", (1,))
     assert result.columns == ("k", "name", "column3", "length")
-    assert [(kind.type, kind.nullable) for kind in result.kinds] == [
+    assert [(kind.type, kind.nullable) for kind in result.column_types] == [
         (Type.INTEGER, False),
         (Type.TEXT, True),
         (Type.INTEGER, True),
@@ -64,7 +64,7 @@ def test_a_result_has_columns_kinds_and_a_count(table):
     ]
     assert result.count == 3
     assert table._run(result.next()) == [(1, "x", 3, 1), (2, "y", 4, 1), (3, None, 5, None)]
-    assert result.over
+    assert result.exhausted
     none = result_of(table, "DELETE FROM t WHERE k > 9 RETURNING k")
     assert (none.columns, none.count) == (("k",), 0)
 
@@ -73,17 +73,17 @@ def test_parameters_and_subqueries_stand_in_it(table):
     text = "UPDATE t SET n = ? WHERE k = ? RETURNING n + ?, (SELECT sum(n) FROM t), k IN (SELECT 1)"
     assert table(text, (7, 1, 100)) == [(107, 6, True)]
     assert table("DELETE FROM t WHERE k = 1 RETURNING (SELECT count(*) FROM t)") == [(3,)]
-    error = failed(table, "DELETE FROM t RETURNING k, (SELECT count(*) FROM t AS u WHERE u.k < t.k)")
+    error = expect_error(table, "DELETE FROM t RETURNING k, (SELECT count(*) FROM t AS u WHERE u.k < t.k)")
     assert error.state == "0A000" and "RETURNING" in error.message
 
 
 def test_what_fails_in_it_undoes_the_statement(table):
     before = table("SELECT * FROM t")
     for text in ("UPDATE t SET n = 0", "DELETE FROM t", "INSERT INTO t VALUES (7, 7, 'q', 0)"):
-        assert failed(table, f"{text} RETURNING 1 / (n - n)").state == "22012"
+        assert expect_error(table, f"{text} RETURNING 1 / (n - n)").state == "22012"
         assert table("SELECT * FROM t") == before
-    assert failed(table, "UPDATE t SET a = 5 RETURNING a").state == "23505"
-    assert failed(table, "INSERT INTO t VALUES (1, 7, 'q', 0) RETURNING k").state == "23505"
+    assert expect_error(table, "UPDATE t SET a = 5 RETURNING a").state == "23505"
+    assert expect_error(table, "INSERT INTO t VALUES (1, 7, 'q', 0) RETURNING k").state == "23505"
 
 
 def test_rows_are_given_when_the_changes_are_handed_over(table):
@@ -97,7 +97,7 @@ def test_rows_are_given_when_the_changes_are_handed_over(table):
 
 def test_many_rows_of_parameters_give_none(table):
     with pytest.raises(SqlError) as caught:
-        table.many("INSERT INTO t (k) VALUES (?) RETURNING a, k", [(7,)])
+        table.execute_many("INSERT INTO t (k) VALUES (?) RETURNING a, k", [(7,)])
     assert caught.value.state == "0A000" and "RETURNING" in caught.value.message
     assert caught.value.position == (1, 40)
     assert table("SELECT count(*) FROM t") == [(3,)]
@@ -107,9 +107,9 @@ def test_what_it_holds_is_bounded(table, monkeypatch):
     count = BATCH_ROWS + 10
     listed = ", ".join(f"({k})" for k in range(10, 10 + count))
     assert len(table(f"INSERT INTO t (k) VALUES {listed} RETURNING k")) == count
-    monkeypatch.setattr("sql_lite_frontend.operators.HELD_BYTES_MAX", 1 << 16)
-    assert limits.HELD_BYTES_MAX > 1 << 16
-    assert failed(table, "DELETE FROM t WHERE k >= 10 RETURNING *").state == "53200"
+    monkeypatch.setattr("sql_lite_frontend.operators.OPERATOR_MEMORY_MAX", 1 << 16)
+    assert limits.OPERATOR_MEMORY_MAX > 1 << 16
+    assert expect_error(table, "DELETE FROM t WHERE k >= 10 RETURNING *").state == "53200"
     assert table("SELECT count(*) FROM t") == [(count + 3,)]
 
 
@@ -124,7 +124,7 @@ def test_what_it_holds_is_bounded(table, monkeypatch):
     ],
 )
 def test_errors_have_a_place(table, text, state, place):
-    error = failed(table, f"DELETE FROM t {text}")
+    error = expect_error(table, f"DELETE FROM t {text}")
     assert (error.state, error.position) == (state, place)
 
 

@@ -8,12 +8,12 @@ import pytest
 from sql_lite_frontend import operators, sources
 from sql_lite_frontend.errors import SqlError
 from sql_lite_frontend.keys import NEXT_ID_KEY, VERSION_KEY
-from sql_lite_frontend.session import Engine
+from sql_lite_frontend.session import SqlEngine
 from txn import database, transaction
-from txn.database import Database
+from txn.database import KvDatabase
 from txn.errors import Aborted, OutcomeUnknown, Unavailable
-from txn.queries import Read
-from txn.transaction import Transaction
+from txn.queries import ReadRequest
+from txn.transaction import KvTransaction
 
 
 def failed(run, text, parameters=()) -> str:
@@ -29,7 +29,7 @@ def table(run):
 
 
 def test_a_transaction_is_seen_as_a_whole_or_not_at_all(table):
-    other = table.another()
+    other = table.new_session()
     table("BEGIN")
     table("INSERT INTO t VALUES (1, 'a')")
     table("INSERT INTO t VALUES (2, 'b')")
@@ -53,7 +53,7 @@ def test_a_statement_that_fails_leaves_the_transaction_as_it_was(table):
 
 
 def test_of_two_that_write_what_the_other_read_one_is_aborted(table):
-    other = table.another()
+    other = table.new_session()
     table("INSERT INTO t VALUES (1, 'a'), (2, 'b')")
     for session in (table, other):
         session("BEGIN")
@@ -74,7 +74,7 @@ def test_begin_and_its_partners_are_told_apart(run):
 
 
 def test_a_change_of_the_catalog_conflicts_with_a_statement_under_the_older_one(table):
-    other = table.another()
+    other = table.new_session()
     other("BEGIN")
     other("INSERT INTO t VALUES (1, 'lost')")
     table("DROP TABLE t")
@@ -104,7 +104,7 @@ def test_a_commit_stands_although_what_it_dropped_cannot_be_removed_now(table, m
     table("INSERT INTO t VALUES (1, 'a')")
     table("CREATE INDEX i ON t (v)")
     with monkeypatch.context() as broken:
-        broken.setattr(Database, "scan", fails)
+        broken.setattr(KvDatabase, "scan", fails)
         table("BEGIN")
         table("DROP INDEX i")
         table("INSERT INTO t VALUES (2, 'b')")
@@ -123,18 +123,18 @@ def test_what_a_statement_would_have_left_to_be_done_is_forgotten_when_it_fails(
         yield from body(table.engine.database.begin())
         raise Aborted("others were faster")
 
-    monkeypatch.setattr("sql_lite_frontend.indexes.FILLED_AT_ONCE", 2)
-    table.many("INSERT INTO t VALUES (?, 'a')", [(k,) for k in range(5)])
+    monkeypatch.setattr("sql_lite_frontend.indexes.BACKFILL_BATCH_ROWS", 2)
+    table.execute_many("INSERT INTO t VALUES (?, 'a')", [(k,) for k in range(5)])
     with monkeypatch.context() as broken:
         broken.setattr(table.engine.database, "run", fails)
         assert failed(table, "CREATE INDEX i ON t (v)") == "40001"
     for text in later.split("; "):
         table(text)
-    assert table.entries("t") == {}
+    assert table.verify_indexes("t") == {}
 
 
 def test_rows_of_a_dropped_table_are_removed(table, monkeypatch):
-    monkeypatch.setattr("sql_lite_frontend.ddl.REMOVED_AT_ONCE", 2)
+    monkeypatch.setattr("sql_lite_frontend.ddl.PURGE_BATCH_ROWS", 2)
     table("INSERT INTO t VALUES (1, 'a'), (2, 'b'), (3, 'c'), (4, 'd'), (5, 'e')")
     database = table.engine.database
 
@@ -142,13 +142,13 @@ def test_rows_of_a_dropped_table_are_removed(table, monkeypatch):
         return table._run(database.scan(b"\x21"))
 
     assert len(left()) == 5
-    starts, real = [], Transaction.page
+    starts, real = [], KvTransaction.scan_page
 
     def page(self, start, *given):
         starts.append(start)
         return real(self, start, *given)
 
-    monkeypatch.setattr(Transaction, "page", page)
+    monkeypatch.setattr(KvTransaction, "scan_page", page)
     told = []
     table.session.progress = lambda done, total: told.append((done, total))
     table("DROP TABLE t")
@@ -234,9 +234,9 @@ def test_rows_stream_from_one_snapshot(table):
     result = table._run(table.session.execute("SELECT k FROM t"))
     first = table._run(result.next())
     assert 0 < len(first) < 9_000
-    table.another()("DELETE FROM t WHERE k > 8000")
+    table.new_session()("DELETE FROM t WHERE k > 8000")
     rest = []
-    while not result.over:
+    while not result.exhausted:
         rest += table._run(result.next()) or []
     assert len(first) + len(rest) == 9_000
 
@@ -244,13 +244,13 @@ def test_rows_stream_from_one_snapshot(table):
 def test_a_limit_reads_little(table, monkeypatch):
     table("INSERT INTO t VALUES " + ", ".join(["(?, 'x')"] * 1_500), tuple(range(1_500)))
     pages = []
-    real = sources.Scan.next
+    real = sources.SpanScan.next
 
     def noted(self):
-        pages.append(self._page)
+        pages.append(self._page_size)
         return real(self)
 
-    monkeypatch.setattr(sources.Scan, "next", noted)
+    monkeypatch.setattr(sources.SpanScan, "next", noted)
     assert table("SELECT k FROM t WHERE k >= 10 ORDER BY k LIMIT 3") == [(10,), (11,), (12,)]
     assert table("SELECT k FROM t ORDER BY k DESC LIMIT 2 OFFSET 1") == [(1498,), (1497,)]
     assert pages == [3, 3]
@@ -277,7 +277,7 @@ def test_a_join_makes_few_pairs_at_once(table):
 def test_what_is_held_has_a_limit(table, monkeypatch, text):
     table("INSERT INTO t VALUES " + ", ".join(["(?, 'x')"] * 1_000), tuple(range(1_000)))
     table(text)
-    monkeypatch.setattr(operators, "HELD_BYTES_MAX", 50_000)
+    monkeypatch.setattr(operators, "OPERATOR_MEMORY_MAX", 50_000)
     assert failed(table, text) == "53200"
     assert len(table("SELECT k FROM t")) == 1_000
     assert len(table("SELECT k FROM t ORDER BY v LIMIT 5")) == 5
@@ -311,8 +311,8 @@ def test_plans_say_what_is_read(run):
 def noted_reads(monkeypatch):
     """The numbers of keys of all messages that read keys."""
     counts = []
-    for place in ((database, "Read"), (transaction, "Read")):
-        monkeypatch.setattr(*place, lambda keys, at: counts.append(len(keys)) or Read(keys, at))
+    for place in ((database, "ReadRequest"), (transaction, "ReadRequest")):
+        monkeypatch.setattr(*place, lambda keys, at: counts.append(len(keys)) or ReadRequest(keys, at))
     return counts
 
 
@@ -337,7 +337,7 @@ def test_a_row_by_its_key_in_another_range_than_the_version_is_read_all_the_same
     table("INSERT INTO t VALUES (1, 'a')")
     text = "SELECT v FROM t WHERE k = ?"
     assert table(text, (1,)) == [("a",)]
-    monkeypatch.setattr(Database, "get_together", lambda *_: nothing())
+    monkeypatch.setattr(KvDatabase, "get_pair", lambda *_: nothing())
     assert table(text, (1,)) == [("a",)]
     assert table(text, (2,)) == []
 
@@ -370,8 +370,8 @@ def test_only_a_single_whole_key_comes_along(run, monkeypatch):
 
 
 def test_what_came_along_for_an_older_plan_is_not_taken_for_the_row(table):
-    text, other = "SELECT v FROM t WHERE k = ?", table.another()
-    other.engine = Engine(table.engine.database.router)
+    text, other = "SELECT v FROM t WHERE k = ?", table.new_session()
+    other.engine = SqlEngine(table.engine.database.router)
     other.session = other.engine.session()
     table("INSERT INTO t VALUES (1, 'a')")
     divided = "SELECT v FROM t WHERE k = 1 / ?"

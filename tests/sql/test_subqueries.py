@@ -10,15 +10,15 @@ from sql_lite_frontend.errors import SqlError
 def asked(run, monkeypatch):
     """A table of 40 rows with four values of b; the forms of all answers that were worked out."""
     run("CREATE TABLE t (a INTEGER PRIMARY KEY, b INTEGER)")
-    run.many("INSERT INTO t VALUES (?, ?)", [(a, a % 4) for a in range(40)])
+    run.execute_many("INSERT INTO t VALUES (?, ?)", [(a, a % 4) for a in range(40)])
     forms = []
-    answer = answers.answer
+    answer = answers.evaluate_subquery
 
     def counted(form, source):
         forms.append(form)
         return answer(form, source)
 
-    monkeypatch.setattr(answers, "answer", counted)
+    monkeypatch.setattr(answers, "evaluate_subquery", counted)
     return forms
 
 
@@ -43,17 +43,17 @@ def test_parameters_are_those_of_the_statement(run, asked):
         (39,),
     ]
     assert run("DELETE FROM t WHERE a = (SELECT :n) OR a IN (SELECT :n + 1)", {"n": 3}) == 2
-    assert run.many("INSERT INTO t VALUES (?, (SELECT count(*) FROM t WHERE a < ?))", [(3, 9), (4, 9)]) == 2
+    assert run.execute_many("INSERT INTO t VALUES (?, (SELECT count(*) FROM t WHERE a < ?))", [(3, 9), (4, 9)]) == 2
     assert run("SELECT b FROM t WHERE a IN (SELECT 3 UNION SELECT 4)") == [(7,), (8,)]
 
 
 def test_answers_that_are_not_needed_any_more_give_way(run, asked, monkeypatch):
     """Two sides of a UNION ALL are two batches, and each batch alone has room."""
     text = "SELECT (SELECT sum(v.a) FROM t AS v WHERE v.a = d.a) FROM (SELECT * FROM t UNION ALL SELECT * FROM t) AS d"
-    monkeypatch.setattr(answers, "HELD_BYTES_MAX", 60 * 500)
+    monkeypatch.setattr(answers, "OPERATOR_MEMORY_MAX", 60 * 500)
     assert [each for (each,) in run(text)] == [*range(40), *range(40)]
     assert len(asked) == 40
-    monkeypatch.setattr(answers, "HELD_BYTES_MAX", 5 * 500)
+    monkeypatch.setattr(answers, "OPERATOR_MEMORY_MAX", 5 * 500)
     with pytest.raises(SqlError) as caught:
         run(text)
     assert caught.value.state == "53200"
@@ -62,7 +62,7 @@ def test_answers_that_are_not_needed_any_more_give_way(run, asked, monkeypatch):
 def test_older_answers_give_way_to_newer_ones(run, asked, monkeypatch):
     both = "(SELECT a FROM t UNION ALL SELECT a + 40 FROM t)"
     text = f"SELECT (SELECT v.a FROM t AS v WHERE v.a = d.a % 40) FROM {both} AS d"
-    room = 40 * (answers.row_bytes((1,)) * 2) + 1
-    monkeypatch.setattr(answers, "HELD_BYTES_MAX", room)
+    room = 40 * (answers.estimate_row_bytes((1,)) * 2) + 1
+    monkeypatch.setattr(answers, "OPERATOR_MEMORY_MAX", room)
     assert [each for (each,) in run(text)] == [*range(40), *range(40)]
     assert len(asked) == 80

@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from sql_lite_frontend.errors import SqlError
-from tests.sql.random_tables import Changes
+from tests.sql.random_tables import WriteGenerator
 from tests.sql.random_terms import KINDS
 
 EXAMPLES = 200
@@ -22,18 +22,20 @@ def test_wrong_words_are_refused(run, many):
     @many(EXAMPLES)
     @given(st.randoms(use_true_random=False))
     def check(chance):
-        made = Changes(chance)
+        made = WriteGenerator(chance)
         table = made.table("t", chance.sample(KINDS, 3))
-        some = Changes(chance, {}, (table,))
-        words = WORD.findall(chance.choice([lambda: table.made, lambda: some.change(table), lambda: some.whole()[0]])())
-        for _ in some.some(1, 3):
+        some = WriteGenerator(chance, {}, (table,))
+        words = WORD.findall(
+            chance.choice([lambda: table.ddl, lambda: some.dml_statement(table), lambda: some.statement()[0]])()
+        )
+        for _ in some.repeat(1, 3):
             place = chance.randrange(len(words))
             words[place : place + chance.randrange(2)] = chance.sample((*words, *MORE), chance.randrange(2))
         text = " ".join(words)
         run("DROP TABLE IF EXISTS t")
-        run(table.made)
+        run(table.ddl)
         try:
-            run(text, {name: some.given.get(name) for name in re.findall(r":(p\d+)", text)})
+            run(text, {name: some.params.get(name) for name in re.findall(r":(p\d+)", text)})
         except SqlError as error:
             assert error.state[:2] != "40", "nobody else is at work"
 

@@ -6,94 +6,97 @@ Owns what each does with what reaches it. Does not own messages under way. Read 
 from typing import Any
 
 from node.codec import decode, encode
-from node.flow import Flows, Send
+from node.flow import CoroutineRunner, Send
 from node.heartbeat import ALIVE
 from node.machine import Request
-from node.passing import PassOn, pass_on
-from node.ports import Frame, Hello, Kind, LinkDown, LinkUp, Role
+from node.passing import ProxyRequest, serve_proxy_request
+from node.ports import Connected, Disconnected, Frame, FrameKind, Hello, PeerRole
 from ranges.router import Router
 from txn.client import Client
-from txn.coordinator import Coordinator
-from txn.settling import Settling
+from txn.coordinator import TxnCoordinator
+from txn.settling import IntentResolver
 
 NODES = (1, 2, 3)
 
 
-class Node:
+class InMemoryNode:
     """A process: its flows, and whom they ask. A crash takes all of that."""
 
-    def __init__(self, world: Any, number: int) -> None:
-        self.world, self.number = world, number
+    def __init__(self, cluster: Any, node_id: int) -> None:
+        self.cluster, self.node_id = cluster, node_id
         self.boot()
 
     def boot(self) -> None:
-        self.flows = Flows(self.send)
-        self.flows.now = self.world.now
-        self.router = Router(self.world.directory(), self.world.rng.random, lambda: self.flows.now)
-        self.settling = Settling(self.router, self.world.patience)
-        self.coordinator = Coordinator(self.router, self.settling)
-        self.services = {PassOn: lambda request: pass_on(request, NODES.__contains__), **self.coordinator.services()}
+        self.coroutines = CoroutineRunner(self.send)
+        self.coroutines.now = self.cluster.now
+        self.router = Router(self.cluster.new_range_cache(), self.cluster.rng.random, lambda: self.coroutines.now)
+        self.resolver = IntentResolver(self.router, self.cluster.liveness_timeout)
+        self.coordinator = TxnCoordinator(self.router, self.resolver)
+        self.services = {
+            ProxyRequest: lambda request: serve_proxy_request(request, NODES.__contains__),
+            **self.coordinator.services(),
+        }
 
-    def send(self, copy: int, wish: Send) -> None:
-        target, body, flows = wish.node or self.number, encode(wish.message), self.flows
-        request = Request(0, copy, wish.group, wish.span, body, decode(body), 0.0)
+    def send(self, request_id: int, instruction: Send) -> None:
+        target, body, coroutines = instruction.node or self.node_id, encode(instruction.message), self.coroutines
+        request = Request(0, request_id, instruction.group_id, instruction.range_version, body, decode(body), 0.0)
 
         def answered(reply: Any) -> None:
-            if self.flows is flows:
-                flows.replied(copy, reply)
+            if self.coroutines is coroutines:
+                coroutines.on_reply(request_id, reply)
 
-        self.world.carry(lambda: self.world.arrive(target, request, answered))
+        self.cluster.transmit(lambda: self.cluster.deliver(target, request, answered))
 
 
-class Person:
+class InMemoryClient:
     """A client's process: the world is its driver. One link to each node, lost when the node crashes."""
 
-    def __init__(self, world: Any, number: int) -> None:
-        self.world, self.number, self.events = world, number, []
-        self.client = Client(["seed"], world.rng.random)
-        self.links: dict[int, int] = {}
+    def __init__(self, cluster: Any, client_id: int) -> None:
+        self.cluster, self.client_id, self.events = cluster, client_id, []
+        self.client = Client(["seed"], cluster.rng.random)
+        self.connections: dict[int, int] = {}
         self.dead = False
 
     def step(self) -> None:
         if self.dead:
             return
         events, self.events = self.events, []
-        effects = self.client.step(self.world.now, events)
-        assert not effects.hangups, "a client found a frame malformed"
+        effects = self.client.step(self.cluster.now, events)
+        assert not effects.disconnects, "a client found a frame malformed"
         for node, _ in effects.dials:
-            self.world.after(0.001, lambda node=node: self.dialled(node or self.world.rng.choice(NODES), node))
-        for link, kind, rows in effects.sends:
-            if kind == Kind.HEARTBEAT:
-                self.events += [Frame(link, kind, ALIVE)] if link in self.links else []
+            self.cluster.after(0.001, lambda node=node: self.on_dialed(node or self.cluster.rng.choice(NODES), node))
+        for conn_id, kind, rows in effects.sends:
+            if kind == FrameKind.HEARTBEAT:
+                self.events += [Frame(conn_id, kind, ALIVE)] if conn_id in self.connections else []
                 continue
-            assert kind == Kind.REQUESTS
+            assert kind == FrameKind.REQUESTS
             for row in rows:
-                self.depart(link, row)
+                self.send_request(conn_id, row)
 
-    def dialled(self, node: int, asked: int) -> None:
-        world = self.world
-        if world.rng.random() < world.faults.lost:
-            self.events.append(LinkDown(-1, asked))
+    def on_dialed(self, node: int, dialed_node: int) -> None:
+        cluster = self.cluster
+        if cluster.rng.random() < cluster.faults.lost:
+            self.events.append(Disconnected(-1, dialed_node))
         else:
-            world.links += 1
-            self.links[world.links] = node
+            cluster.connections += 1
+            self.connections[cluster.connections] = node
             routes = tuple((each, f"n{each}") for each in NODES)
-            self.events.append(LinkUp(world.links, Hello(Role.NODE, b"", node, 1, f"n{node}", routes)))
+            self.events.append(Connected(cluster.connections, Hello(PeerRole.NODE, b"", node, 1, f"n{node}", routes)))
 
-    def depart(self, link: int, row: tuple[int, int, int, bytes]) -> None:
-        node = self.links.get(link)
+    def send_request(self, conn_id: int, row: tuple[int, int, int, bytes]) -> None:
+        node = self.connections.get(conn_id)
         if node is None:
             return
-        copy, group, span, body = row
-        request = Request(link, copy, group, span, body, decode(body), 0.0)
+        request_id, group_id, range_version, body = row
+        request = Request(conn_id, request_id, group_id, range_version, body, decode(body), 0.0)
 
         def answered(reply: Any) -> None:
-            if link in self.links:
-                self.events.append(Frame(link, Kind.REPLIES, ((copy, encode(reply)),)))
+            if conn_id in self.connections:
+                self.events.append(Frame(conn_id, FrameKind.REPLIES, ((request_id, encode(reply)),)))
 
-        self.world.carry(lambda: self.world.arrive(node, request, answered))
+        self.cluster.transmit(lambda: self.cluster.deliver(node, request, answered))
 
-    def cut(self, node: int) -> None:
-        for link in [each for each, end in self.links.items() if end == node]:
-            del self.links[link]
-            self.events.append(LinkDown(link))
+    def disconnect(self, node: int) -> None:
+        for conn_id in [each for each, end in self.connections.items() if end == node]:
+            del self.connections[conn_id]
+            self.events.append(Disconnected(conn_id))

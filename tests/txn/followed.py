@@ -10,18 +10,28 @@ from typing import Any
 
 from node.budget import ReplyBudget
 from node.codec import decode, encode
-from node.flow import Flow, Flows, Send
-from node.following import LEAVE_SECONDS, Following
-from node.joining import outcomes
-from node.machine import Answer, Permit, Request, StopGroup, Wait
-from node.messages import NotLeader, Permitted
-from node.raft.messages import AskLeader
-from ranges.marks import Mark
-from ranges.merging import Absorb, Freeze
+from node.flow import Coro, CoroutineRunner, Send
+from node.following import READ_INDEX_TIMEOUT_SECONDS, FollowerReads
+from node.joining import split_outcomes
+from node.machine import Answer, GrantReadIndex, Request, StopGroup, Wait
+from node.messages import NotLeader, ReadIndexGrant
+from node.raft.messages import ProbeLeader
+from ranges.marks import RangeState
+from ranges.merging import CommitMerge, PrepareMerge
 from tests.golden import Verb
-from tests.txn.stage import Replicas, Stage, key_of, parse_time, reply_of, text_of, time_of, title, token_of
-from txn.nearby import Nearby, Permission
-from txn.queries import Read, Scan
+from tests.txn.stage import (
+    ReplicaPair,
+    ScriptHarness,
+    format_key,
+    format_reply,
+    format_request,
+    format_token,
+    format_ts,
+    parse_key,
+    parse_ts,
+)
+from txn.nearby import FollowerQuery, FollowerReadIndex
+from txn.queries import ReadRequest, ScanRequest
 
 VERBS = (
     "split", "merge", "begin", "read", "near", "scan", "put", "prewrite", "end", "permit", "apply", "follow", "elect",
@@ -29,83 +39,83 @@ VERBS = (
 )  # fmt: skip
 
 
-class Follower:
+class FakeFollower:
     """The follower's replica, as its node sees it."""
 
-    restoring, follows = False, True
+    restoring, is_follower = False, True
 
-    def __init__(self, ranges: "Followed") -> None:
-        self.number, self.machine, self.ranges = ranges.group, ranges.follower, ranges
-        self.raft = SimpleNamespace(applied=ranges.applied, leader=1, term=1)
+    def __init__(self, lagging_range: "LaggingRange") -> None:
+        self.group_id, self.machine, self.range = lagging_range.group_id, lagging_range.follower, lagging_range
+        self.raft = SimpleNamespace(applied=lagging_range.applied, leader=1, term=1)
 
-    def node_of(self, replica: int) -> int:
-        return replica
+    def node_of(self, replica_id: int) -> int:
+        return replica_id
 
-    def not_leader(self) -> NotLeader:
-        return NotLeader(self.number, 1)
+    def not_leader_reply(self) -> NotLeader:
+        return NotLeader(self.group_id, 1)
 
 
-class Followed(Replicas):
+class LaggingRange(ReplicaPair):
     """One range: what its leader has applied, and what of it the follower has not."""
 
     applied = 1
 
-    def __init__(self, stage: "FollowedStage", *rest: Any) -> None:
-        super().__init__(stage, *rest)
-        self.group_here = Follower(self)
-        self.behind: list[tuple[bytes, Any]] = []
+    def __init__(self, harness: "FollowerReadHarness", *rest: Any) -> None:
+        super().__init__(harness, *rest)
+        self.follower_replica = FakeFollower(self)
+        self.unapplied: list[tuple[bytes, Any]] = []
         self.present = True  # on the follower's node
 
     def apply(self) -> str:
         body, request = self.log.pop(0)
         applied = self.leader.apply(body, request)
         self.applied += 1
-        self.behind.append((body, applied.reply))
+        self.unapplied.append((body, applied.reply))
         for effect in applied.effects:
             if isinstance(effect, StopGroup):
-                self.stage.ranges = [each for each in self.stage.ranges if each.group != effect.group]
+                self.harness.ranges = [each for each in self.harness.ranges if each.group_id != effect.group_id]
             else:
-                right = Followed(self.stage, effect.group, effect.mark, self.views)
+                right = LaggingRange(self.harness, effect.group_id, effect.machine_state, self.views)
                 right.present = False
-                self.stage.ranges.append(right)
+                self.harness.ranges.append(right)
                 right.elect()
-        wakes = "".join(f", wakes {token_of(token)}" for token in applied.wakes)
-        ((request, applied),) = outcomes(request, applied)
-        self.stage.learn(request.message, applied.reply)
-        return f"r{self.group} ⇨ {title(request.message)}: {reply_of(applied.reply)}{wakes}"
+        wakes = "".join(f", wakes {format_token(token)}" for token in applied.wake_tokens)
+        ((request, applied),) = split_outcomes(request, applied)
+        self.harness.record_prewrite(request.message, applied.reply)
+        return f"r{self.group_id} ⇨ {format_request(request.message)}: {format_reply(applied.reply)}{wakes}"
 
-    def follow(self) -> Iterator[str]:
+    def apply_on_follower(self) -> Iterator[str]:
         """The follower applies one entry, and answers what waited for it."""
-        body, reply = self.behind.pop(0)
+        body, reply = self.unapplied.pop(0)
         applied = self.follower.apply(body, None)
         assert applied.reply == reply
         for effect in applied.effects:
             if not isinstance(effect, StopGroup):
-                next(each for each in self.stage.ranges if each.group == effect.group).present = True
-        self.group_here.raft.applied += 1
-        yield f"r{self.group}' ⇨ {self.group_here.raft.applied}"
-        self.stage.following.cycled(self.group_here)
-        yield from self.stage.told()
-        if not self.behind:
-            assert self.leader.mark() == self.follower.mark()
+                next(each for each in self.harness.ranges if each.group_id == effect.group_id).present = True
+        self.follower_replica.raft.applied += 1
+        yield f"r{self.group_id}' ⇨ {self.follower_replica.raft.applied}"
+        self.harness.following.on_ready_handled(self.follower_replica)
+        yield from self.harness.drain_output()
+        if not self.unapplied:
+            assert self.leader.encode_state() == self.follower.encode_state()
 
 
-class FollowedStage(Stage):
+class FollowerReadHarness(ScriptHarness):
     """As the stage, with a node that only follows."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.ranges = [Followed(self, 1, Mark(key_of(""), key_of("") + b"\xff").packed(), self.views)]
-        self.ranges[0].open()
-        self.questions: list[tuple[int, Send]] = []
+        self.ranges = [LaggingRange(self, 1, RangeState(parse_key(""), parse_key("") + b"\xff").pack(), self.views)]
+        self.ranges[0].become_leader()
+        self.read_index_requests: list[tuple[int, Send]] = []
         self.lines: list[str] = []
-        self.now, self.looks = 0.0, 0
+        self.now, self.keys_scanned = 0.0, 0
         self.postponed: list[Request] = []
-        self.budget = ReplyBudget()
-        self.flows = Flows(self._send)
-        self.replicas = SimpleNamespace(holds=lambda group: group.ranges.present)
-        self.following: Any = Following(self)  # type: ignore[arg-type]
-        self.begun: list[Flow[Any]] = []
+        self.reply_budget = ReplyBudget()
+        self.flows = CoroutineRunner(self._send)
+        self.replicas = SimpleNamespace(contains=lambda group: group.range.present)
+        self.following: Any = FollowerReads(self)  # type: ignore[arg-type]
+        self.starting: list[Coro[Any]] = []
         self.merges = 0
 
     @property
@@ -114,119 +124,123 @@ class FollowedStage(Stage):
 
     # -- the follower's host ---------------------------------------------------------------------------------------
 
-    def start(self, flow: Flow[Any]) -> None:
-        self.begun.append(flow)
+    def start_task(self, coroutine: Coro[Any]) -> None:
+        self.starting.append(coroutine)
 
     def reply(self, request: Request, reply: Any) -> None:
         reply = decode(encode(reply))
-        self.answered(request, reply)
-        self.lines.append(f"r{request.group}' → {title(request.message.query)}: {reply_of(reply)}")
+        self.record_reply(request, reply)
+        self.lines.append(f"r{request.group_id}' → {format_request(request.message.query)}: {format_reply(reply)}")
 
-    def answered(self, request: Request, reply: Any) -> None:
+    def record_reply(self, request: Request, reply: Any) -> None:
         """For whoever watches."""
 
-    def postpones(self, request: Request) -> bool:
+    def try_defer(self, request: Request) -> bool:
         if request.message.is_long:
             self.postponed.append(request)
         return request.message.is_long
 
-    def send_raft(self, group: Follower, target: int, message: Any) -> None:
-        assert (target, message) == (1, AskLeader(1))
-        self.lines.append(f"r{group.number}' waits, and asks who leads")
+    def send_raft(self, replica: FakeFollower, target: int, message: Any) -> None:
+        assert (target, message) == (1, ProbeLeader(1))
+        self.lines.append(f"r{replica.group_id}' waits, and asks who leads")
 
-    def _send(self, copy: int, wish: Send) -> None:
-        self.questions.append((copy, wish))
-        asked: Permission = decode(encode(wish.message))
-        words = [f"{text_of(key)} at {time_of(at)}" for key, at in asked.keys]
-        words += [f"{text_of(start)}-{text_of(end)} at {time_of(at)}" for start, end, at in asked.spans]
-        words += [f"quiet at {time_of(asked.quiet)}"] if asked.quiet else []
-        self.lines.append(f"r{wish.group}' asks for {', '.join(words)}")
+    def _send(self, request_id: int, instruction: Send) -> None:
+        self.read_index_requests.append((request_id, instruction))
+        asked: FollowerReadIndex = decode(encode(instruction.message))
+        words = [f"{format_key(key)} at {format_ts(read_ts)}" for key, read_ts in asked.write_keys]
+        words += [
+            f"{format_key(start)}-{format_key(end)} at {format_ts(read_ts)}" for start, end, read_ts in asked.spans
+        ]
+        words += [f"quiet at {format_ts(asked.closed_ts)}"] if asked.closed_ts else []
+        self.lines.append(f"r{instruction.group_id}' asks for {', '.join(words)}")
 
-    def told(self) -> Iterator[str]:
+    def drain_output(self) -> Iterator[str]:
         """What the follower's node has done since; the flows of a step run when all that came has been taken."""
-        while self.begun:
-            self.flows.start(self.begun.pop(0))
+        while self.starting:
+            self.flows.start(self.starting.pop(0))
         lines, self.lines = self.lines, []
         yield from lines
 
     # -- verbs -----------------------------------------------------------------------------------------------------
 
-    def _near(self, query: Any, key: bytes, past: bool, late: bool) -> None:
-        where = self.at(key)
-        if late:  # routed as the follower would, if it still has a range there
+    def _follower_read(self, query: Any, key: bytes, stale_read: bool, stale_route: bool) -> None:
+        where = self.range_for(key)
+        if stale_route:  # routed as the follower would, if it still has a range there
             spans = ((each, each.follower.start, each.follower.end) for each in self.ranges)
             where = next((each for each, start, end in spans if start <= key < end), where)
-        tick = 0 if query.at else self.next_tick()
-        span = (where.follower if late else where.leader).span_version
-        request = Request(0, 1, where.group, span, b"", Nearby(query, past), self.now, tick)
-        self.following.take(where.group_here, request)
+        request_ts = 0 if query.read_ts else self.next_ts()
+        span = (where.follower if stale_route else where.leader).range_version
+        request = Request(0, 1, where.group_id, span, b"", FollowerQuery(query, stale_read), self.now, request_ts)
+        self.following.handle_read(where.follower_replica, request)
 
     def on_near(self, name: str, *words: str) -> Iterator[str]:
         """`near T1 x` at its S, `near - x` a one-shot, `near @12 x` in the past; `late` by an older route."""
-        late, keys = "late" in words, [key_of(word) for word in words if word != "late"]
-        at = 0 if name == "-" else parse_time(name[1:]) if name[0] == "@" else self.attempts[name].S
+        stale_route, keys = "late" in words, [parse_key(word) for word in words if word != "late"]
+        read_ts = 0 if name == "-" else parse_ts(name[1:]) if name[0] == "@" else self.txns[name].start_ts
         for key in keys:
-            self._near(Read((key,), at), key, name[0] == "@", late)
-        yield from self.told()
+            self._follower_read(ReadRequest((key,), read_ts), key, name[0] == "@", stale_route)
+        yield from self.drain_output()
 
     def on_scan(self, name: str, span: str, *options: str) -> Iterator[str]:
         """`scan T1 a-f limit=2 reverse`, nearby."""
-        start, end = map(key_of, span.split("-"))
+        start, end = map(parse_key, span.split("-"))
         limit = next((int(word[6:]) for word in options if word.startswith("limit=")), 0)
-        at = parse_time(name[1:]) if name[0] == "@" else self.attempts[name].S
-        self._near(Scan(start, end, at, limit, 0, "reverse" in options), start, name[0] == "@", False)
-        yield from self.told()
+        read_ts = parse_ts(name[1:]) if name[0] == "@" else self.txns[name].start_ts
+        self._follower_read(
+            ScanRequest(start, end, read_ts, limit, 0, "reverse" in options), start, name[0] == "@", False
+        )
+        yield from self.drain_output()
 
     def on_permit(self) -> Iterator[str]:
         """Every question comes to its leader; one that has to wait stays."""
-        questions, self.questions = self.questions, []
-        for copy, wish in questions:
-            where = next((each for each in self.ranges if each.group == wish.group), None)
+        requests, self.read_index_requests = self.read_index_requests, []
+        for request_id, instruction in requests:
+            where = next((each for each in self.ranges if each.group_id == instruction.group_id), None)
             if where is None:
-                yield f"r{wish.group} is no more"
+                yield f"r{instruction.group_id} is no more"
                 continue
-            request = Request(0, 1, wish.group, wish.span, b"", wish.message, self.now)
+            request = Request(0, 1, instruction.group_id, instruction.range_version, b"", instruction.message, self.now)
             outcome = where.leader.read(request, self.now)
-            if type(outcome) is Permit:
-                yield f"r{wish.group} permits from {where.applied} on"
-                self.flows.replied(copy, Permitted(where.applied))
+            if type(outcome) is GrantReadIndex:
+                yield f"r{instruction.group_id} permits from {where.applied} on"
+                self.flows.on_reply(request_id, ReadIndexGrant(where.applied))
             elif type(outcome) is Wait:
-                yield f"r{wish.group} parks it on {token_of(outcome.token)}"
-                self.questions.append((copy, wish))
+                yield f"r{instruction.group_id} parks it on {format_token(outcome.token)}"
+                self.read_index_requests.append((request_id, instruction))
             else:
                 assert type(outcome) is Answer
-                yield f"r{wish.group} answers {reply_of(outcome.reply)}"
-                self.flows.replied(copy, outcome.reply)
-        yield from self.told()
+                yield f"r{instruction.group_id} answers {format_reply(outcome.reply)}"
+                self.flows.on_reply(request_id, outcome.reply)
+        yield from self.drain_output()
 
     def on_follow(self, *counts: str) -> Iterator[str]:
         """The follower applies all that its leader has applied, or so many entries of each range."""
         for each in list(self.ranges):
             if each.present:  # a right side comes with the follower's own split
-                for _ in range(min(int(counts[0]), len(each.behind)) if counts else len(each.behind)):
-                    yield from each.follow()
+                for _ in range(min(int(counts[0]), len(each.unapplied)) if counts else len(each.unapplied)):
+                    yield from each.apply_on_follower()
 
     def on_merge(self, key: str) -> Iterator[str]:
         """The range that begins at the key freezes, the follower has it whole, and its left neighbour absorbs it."""
-        right = self.at(key_of(key))
+        right = self.range_for(parse_key(key))
         left = next(each for each in self.ranges if each.leader.end == right.leader.start)
         self.merges += 1
-        yield right.send(Freeze(self.merges, left.group))
-        frozen = self.reply_to(right)
+        yield right.send(PrepareMerge(self.merges, left.group_id))
+        frozen = self.prepare_merge_response(right)
         yield right.apply()
         yield from self.on_follow()
         configuration = left.leader.configuration.version
         bounds = frozen.closed, frozen.safe, frozen.size
-        yield left.send(Absorb(self.merges, right.leader.descriptor, *bounds, configuration))
+        yield left.send(CommitMerge(self.merges, right.leader.descriptor, *bounds, configuration))
         yield left.apply()
 
-    def reply_to(self, where: Replicas) -> Any:
+    def prepare_merge_response(self, where: ReplicaPair) -> Any:
         """`Frozen`, of the range as it will be."""
         machine = where.leader
-        return SimpleNamespace(closed=machine.closed, safe=machine.safe, size=machine.size)
+        return SimpleNamespace(closed=machine.min_start_ts, safe=machine.safe_point, size=machine.size)
 
     def on_wait(self) -> Iterator[str]:
         """Longer than a replica waits for its leader."""
-        self.now += LEAVE_SECONDS
+        self.now += READ_INDEX_TIMEOUT_SECONDS
         self.flows.step(self.now)
-        yield from self.told()
+        yield from self.drain_output()

@@ -2,58 +2,58 @@
 
 from typing import Any
 
-from node.codec import encode, tags
-from node.joining import entries, outcomes
-from node.machine import Applied, Proposal, Request
-from ranges.keys import TICK, USER
-from ranges.machine import RangeMachine
-from tests.ranges.fakes import alone
-from txn.puts import Put, join_puts
+from node.codec import encode, message_tags
+from node.joining import build_entries, split_outcomes
+from node.machine import ApplyResult, Proposal, Request
+from ranges.keys import TIMESTAMP_STEP, USER_SPACE
+from ranges.machine import RangeStateMachine
+from tests.ranges.fakes import standalone_range
+from txn.puts import Put, batch_puts
 
-ONE, TWO, THREE, FOUR = (bytes([49 + place]) * 16 for place in range(4))
-KEY, OTHER = USER + b"k", USER + b"l"
-NOW = 9 * TICK
+TXN_1, TXN_2, TXN_3, TXN_4 = (bytes([49 + place]) * 16 for place in range(4))
+KEY, OTHER_KEY = USER_SPACE + b"k", USER_SPACE + b"l"
+NOW_TS = 9 * TIMESTAMP_STEP
 
 
-def leader() -> RangeMachine:
-    machine = alone()
-    machine.lead(1)
-    machine.leading.open = True
+def make_leader() -> RangeStateMachine:
+    machine = standalone_range()
+    machine.on_become_leader(1)
+    machine.active_leader_state.writes_enabled = True
     return machine
 
 
-def asked(machine: RangeMachine, message: Any, tick: int = NOW) -> Request:
-    return Request(0, 1, 1, machine.span_version, encode(message), message, 0.0, tick)
+def make_request(machine: RangeStateMachine, message: Any, request_ts: int = NOW_TS) -> Request:
+    return Request(0, 1, 1, machine.range_version, encode(message), message, 0.0, request_ts)
 
 
-def admit(machine: RangeMachine, message: Any, tick: int = NOW) -> Any:
-    return machine.admit(asked(machine, message, tick), 0.0)
+def admit(machine: RangeStateMachine, message: Any, request_ts: int = NOW_TS) -> Any:
+    return machine.admit(make_request(machine, message, request_ts), 0.0)
 
 
-def run(machine: RangeMachine, message: Any, tick: int = NOW) -> Any:
-    request = asked(machine, message, tick)
+def execute(machine: RangeStateMachine, message: Any, request_ts: int = NOW_TS) -> Any:
+    request = make_request(machine, message, request_ts)
     outcome = machine.admit(request, 0.0)
     if type(outcome) is not Proposal:
         return outcome.reply
-    return carried_out(machine, [(outcome, request)])[0].reply
+    return apply_admitted(machine, [(outcome, request)])[0].reply
 
 
-def carried_out(machine: RangeMachine, rows: list[Any]) -> list[Applied]:
+def apply_admitted(machine: RangeStateMachine, admitted: list[Any]) -> list[ApplyResult]:
     """The outcomes of what was admitted, applied as by a replica that decodes each entry."""
-    made = entries(rows)
-    return [one for body, request in made for _, one in outcomes(request, machine.apply(body, None))]
+    made = build_entries(admitted)
+    return [one for body, request in made for _, one in split_outcomes(request, machine.apply(body, None))]
 
 
-def applied(machine: RangeMachine, message: Any, commit: int) -> Any:
+def apply_directly(machine: RangeStateMachine, message: Any, commit_ts: int) -> Any:
     """The reply of the state machine alone to an entry that no leader may have proposed."""
     if type(message) is not Put:
-        return message.apply(machine, commit, NOW, (commit,)).reply
-    request = asked(machine, message)
-    _, joint = join_puts([(Proposal(commit.to_bytes(8, "big"), join_puts), request)])
-    (outcome,) = joint.outcomes(joint.apply(machine, 0, 0, ()), [request])
+        return message.apply(machine, commit_ts, NOW_TS, (commit_ts,)).reply
+    request = make_request(machine, message)
+    _, batch = batch_puts([(Proposal(commit_ts.to_bytes(8, "big"), batch_puts), request)])
+    (outcome,) = batch.split_results(batch.apply(machine, 0, 0, ()), [request])
     return outcome.reply
 
 
-def class_tag(make: Any) -> int:
+def class_tag(message_class: Any) -> int:
     """The class tag, from the table of tags."""
-    return next(tag for tag, name in tags().items() if name == make.__qualname__)
+    return next(tag for tag, name in message_tags().items() if name == message_class.__qualname__)

@@ -9,74 +9,74 @@ from node.codec import encode
 from node.machine import Proposal, Request
 from ranges.admin import Split
 from tests.txn.actors import NODES
-from txn.collection import Collection
+from txn.collection import GcWorker
 
 
-class Strikes:
+class FaultInjector:
     """The part of a world that breaks things; the rest of the world is its other half."""
 
     faults: Any
     rng: Any
     groups: dict[int, Any]
     nodes: dict[int, Any]
-    people: list[Any]
+    clients: list[Any]
     after: Any
-    lead: Any
-    tick: Any
+    elect: Any
+    allocate_ts: Any
     propose: Any
 
-    def plan_faults(self) -> None:
+    def schedule_faults(self) -> None:
         for name in ("elections", "crashes", "splits", "collections"):
-            self.plan(name)
+            self.schedule_fault(name)
 
-    def plan(self, name: str) -> None:
+    def schedule_fault(self, name: str) -> None:
         rate = getattr(self.faults, name)
         if rate:
-            self.after(self.rng.expovariate(rate), lambda: self.strike(name))
+            self.after(self.rng.expovariate(rate), lambda: self.inject(name))
 
-    def strike(self, name: str) -> None:
+    def inject(self, name: str) -> None:
         if getattr(self.faults, name):
-            getattr(self, "strike_" + name)()
-            self.plan(name)
+            getattr(self, "inject_" + name)()
+            self.schedule_fault(name)
 
-    def strike_elections(self) -> None:
-        self.lead(self.groups[self.rng.choice(sorted(self.groups))], self.rng.choice(NODES))
+    def inject_elections(self) -> None:
+        self.elect(self.groups[self.rng.choice(sorted(self.groups))], self.rng.choice(NODES))
 
-    def strike_crashes(self) -> None:
+    def inject_crashes(self) -> None:
         """A node loses all that it had in memory, and is back at once; others lead its ranges."""
-        number = self.rng.choice(NODES)
-        self.nodes[number].boot()
-        for person in self.people:
-            person.cut(number)
+        node_id = self.rng.choice(NODES)
+        self.nodes[node_id].boot()
+        for client in self.clients:
+            client.disconnect(node_id)
         for group in self.groups.values():
-            if group.leader == number:
-                self.lead(group, self.rng.choice([each for each in NODES if each != number]))
+            if group.leader == node_id:
+                self.elect(group, self.rng.choice([each for each in NODES if each != node_id]))
 
-    def strike_splits(self) -> None:
+    def inject_splits(self) -> None:
         group = self.groups[self.rng.choice(sorted(self.groups))]
         keys = sorted(self.split_keys())
         inside = [key for key in keys if group.machine.start < key < group.machine.end]
-        if inside and group.serves:
-            self.newest_group += 1  # never used twice, whatever becomes of the order
-            order = Split(self.rng.choice(inside), self.newest_group)
+        if inside and group.serving:
+            self.last_group_id += 1  # never used twice, whatever becomes of the order
+            command = Split(self.rng.choice(inside), self.last_group_id)
             self.sequence += 1
             request = Request(
-                self.sequence, 0, group.number, group.machine.span_version, encode(order), order, self.now
+                self.sequence, 0, group.group_id, group.machine.range_version, encode(command), command, self.now
             )
-            self.answers[self.sequence] = lambda _: None
+            self.reply_callbacks[self.sequence] = lambda _: None
             outcome = group.machine.admit(request, self.now)
             if type(outcome) is Proposal:
                 self.propose(group, outcome, request)
 
-    def strike_collections(self) -> None:
+    def inject_collections(self) -> None:
         """F5, up to this moment, by any node: whatever is under way is too old from then on."""
-        node, until = self.nodes[self.rng.choice(NODES)], self.tick()
-        node.flows.now = self.now
-        node.flows.start(
-            Collection(node.router, node.settling).collect(until), lambda result, error: self.raised(error)
+        node, until = self.nodes[self.rng.choice(NODES)], self.allocate_ts()
+        node.coroutines.now = self.now
+        node.coroutines.start(
+            GcWorker(node.router, node.resolver).collect(until), lambda result, error: self.reraise(error)
         )
 
-    def raised(self, error: BaseException | None) -> None:
+    def reraise(self, error: BaseException | None) -> None:
         if error is not None:
             raise error
 

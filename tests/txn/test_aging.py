@@ -3,11 +3,11 @@
 import pytest
 
 from node.flow import Sleep
-from tests.txn.world import World
-from txn.aging import KEEP_SECONDS, Aging
-from txn.collection import BEGINNING
+from tests.txn.world import InMemoryCluster
+from txn.aging import CHECKPOINT_SECONDS, SafePointTracker
+from txn.collection import GC_START
 from txn.config import Retention
-from txn.database import Database
+from txn.database import KvDatabase
 from txn.errors import Unavailable
 
 
@@ -16,30 +16,30 @@ class Collected:
 
     def __init__(self) -> None:
         self.until, self.ends = [], True
-        self.begun, self.place = BEGINNING, BEGINNING
+        self.begun, self.place = GC_START, GC_START
 
-    def collect(self, until, begun, told):
-        self.until.append(until)
-        self.begun = begun
-        if self.place != BEGINNING:
-            yield Sleep(2 * KEEP_SECONDS)
-            yield from told(self.place)
+    def collect(self, safe_point, resume_from, on_progress):
+        self.until.append(safe_point)
+        self.begun = resume_from
+        if self.place != GC_START:
+            yield Sleep(2 * CHECKPOINT_SECONDS)
+            yield from on_progress(self.place)
         return self.ends
 
 
 @pytest.fixture
 def look():
     """Opens a database for one look at a time of day: up to which ticks it collected, and the newest tick."""
-    world = World(3)
-    person = world.person()
+    world = InMemoryCluster(3)
+    person = world.add_client()
     router, collected = person.client.router, Collected()
 
     def session(day: float, ends: bool = True, cluster: bytes = b"c") -> tuple[list[int], int]:
         collected.until, collected.ends = [], ends
         looks = iter((True, False))
-        aging = Aging(router, collected, Retention(100.0, 10.0), lambda: day, cluster)
-        world.wait(aging.run(lambda: next(looks)), person)
-        return collected.until, world.wait(router.ticks(), person)
+        aging = SafePointTracker(router, collected, Retention(100.0, 10.0), lambda: day, cluster)
+        world.run_until_done(aging.run(lambda: next(looks)), person)
+        return collected.until, world.run_until_done(router.get_timestamps(), person)
 
     session.collected = collected
     return session
@@ -83,25 +83,25 @@ def test_the_next_one_goes_on_where_a_collection_was_if_it_is_the_same_cluster(l
     collected = look.collected
     collected.place = 1, b"\x10k"
     (first,), _ = look(1_100.0, ends=False)
-    assert collected.begun == BEGINNING
+    assert collected.begun == GC_START
     assert look(1_151.0, ends=False)[0] == [first], "though a newer sample is old enough"
     assert collected.begun == (1, b"\x10k")
     look(1_151.0, cluster=b"recovered")
-    assert collected.begun == BEGINNING
+    assert collected.begun == GC_START
 
 
 def test_a_collection_goes_on_though_its_place_cannot_be_written_down(look, monkeypatch):
     """Else one election in the middle of it would cost all that is left of it, for ten minutes."""
     look(1_000.0)
     look.collected.place = 1, b"\x10k"
-    put, errors = Database.put, [Unavailable("an election")]
+    put, errors = KvDatabase.put, [Unavailable("an election")]
 
     def failing(*given):
         if errors:
             raise errors.pop()
         yield from put(*given)
 
-    monkeypatch.setattr(Database, "put", failing)
+    monkeypatch.setattr(KvDatabase, "put", failing)
     assert look(1_100.0)[0] and not errors
     assert look(1_101.0)[0] == [], "it came to its end"
 

@@ -5,34 +5,34 @@ import pytest
 from node.codec import encode
 from node.machine import Request
 from node.messages import Done
-from ranges.messages import Intent, StaleSpan
-from ranges.pieces import FIRST_SECONDS, KEYS_AT_ONCE
-from tests.ranges.played import Played, whole
+from ranges.messages import EpochNotMatch, Intent
+from ranges.pieces import FIRST_BATCH_DELAY_SECONDS, KEYS_IN_FLIGHT
+from tests.ranges.played import RouterHarness, make_range
 from txn import coordinator as module
 from txn.commands import Prewrite
-from txn.coordinator import Coordinator
-from txn.endings import Settle, Verdict
-from txn.messages import Commit, OutcomeIsUnknown
-from txn.queries import Check, Fate
+from txn.coordinator import TxnCoordinator
+from txn.endings import PutTxnRecord, ResolveIntents
+from txn.messages import AmbiguousCommit, CommitRequest
+from txn.queries import CheckTxnStatus, Refresh
 from txn.replies import (
     Committed,
-    Conflict,
-    FateIs,
-    HoldsTo,
-    IsAborted,
+    IntentMissing,
     Locked,
-    NoIntent,
-    Prewritten,
-    Pushed,
-    TooOld,
-    VerdictIs,
+    PrewriteResponse,
+    ReadConflict,
+    RefreshResume,
+    StartTsTooOld,
+    TimestampPushed,
+    TxnAborted,
+    TxnRecordResponse,
+    TxnStatusResponse,
 )
-from txn.settling import LOOKS_AT_ONCE, Settling
+from txn.settling import QUERY_INTENT_CONCURRENCY, IntentResolver
 
 S, C = 20 << 16, (20 << 16) + 7
 A, B, Z = b"\x10a", b"\x10b", b"\x10z"
 NAME = b"n" * 16
-SIDES = (whole(1, end=b"\x10m"), whole(2, b"\x10m"))
+SIDES = (make_range(1, end=b"\x10m"), make_range(2, b"\x10m"))
 
 
 class Ranges:
@@ -42,24 +42,24 @@ class Ranges:
 
     def __init__(self, **replies) -> None:
         self.replies = {
-            "Settle": Done(),
-            "Check": Done(),
-            "Fate": FateIs(None, None),
-            "VerdictC": VerdictIs(C),
-            "Verdict0": VerdictIs(0),
+            "ResolveIntents": Done(),
+            "Refresh": Done(),
+            "CheckTxnStatus": TxnStatusResponse(None, None),
+            "VerdictC": TxnRecordResponse(C),
+            "Verdict0": TxnRecordResponse(0),
             **replies,
         }
-        self.stage = Played(self.answer, *SIDES)
+        self.stage = RouterHarness(self.answer, *SIDES)
         for each in SIDES if self.leaders_known else ():
-            self.stage.directory.lead(each.group, 1)
-        self.coordinator = Coordinator(self.stage.router, Settling(self.stage.router))
+            self.stage.range_cache.set_leader(each.group_id, 1)
+        self.coordinator = TxnCoordinator(self.stage.router, IntentResolver(self.stage.router))
 
     def answer(self, send):
         message, name = send.message, type(send.message).__name__
         key = message.writes[0][0] if name == "Prewrite" else b""
         name += {A: "A", Z: "Z"}.get(key, "")
-        if name == "Verdict":
-            name += "C" if message.commit else "0"
+        if name == "PutTxnRecord":
+            name += "C" if message.commit_ts else "0"
         reply = self.replies.get(name)
         if isinstance(reply, list):
             reply = reply.pop(0)
@@ -71,14 +71,16 @@ class Ranges:
         return self.stage.run(service(Request(1, 1, 0, 0, body, message, 0.0)))
 
     def commit(self, reads=(), spans=(), keys=(A, Z), start: int = S, seconds: float = 8.0, name: bytes = NAME):
-        return self.serve(Commit(name, start, start, seconds, 0, reads, spans, tuple((key, b"v") for key in keys)))
+        return self.serve(
+            CommitRequest(name, start, start, seconds, 0, reads, spans, tuple((key, b"v") for key in keys))
+        )
 
     def sent(self, kind):
         return self.stage.messages(kind)
 
 
 def intents(first: int = S, second: int = C) -> dict[str, object]:
-    return {"PrewriteA": Prewritten((first,)), "PrewriteZ": Prewritten((second,))}
+    return {"PrewriteA": PrewriteResponse((first,)), "PrewriteZ": PrewriteResponse((second,))}
 
 
 @pytest.fixture(autouse=True, params=(True, False), ids=("leaders known", "leaders not known"))
@@ -88,98 +90,108 @@ def leaders_known(request, monkeypatch):
 
 
 def test_c3_one_message_a_range_and_all_keys_on_the_primary_alone():
-    ranges = Ranges(PrewriteA=Prewritten((S, S)), PrewriteZ=Prewritten((C,)))
+    ranges = Ranges(PrewriteA=PrewriteResponse((S, S)), PrewriteZ=PrewriteResponse((C,)))
     assert ranges.commit(reads=(B,), keys=(A, B, Z)) == Committed(C)
     first, second = ranges.sent(Prewrite)
-    assert (first.keys, second.keys) == ((A, B, Z), ())
+    assert (first.write_keys, second.write_keys) == ((A, B, Z), ())
     assert (first.writes, second.writes) == (((A, b"v", False), (B, b"v", True)), ((Z, b"v", False),))
-    assert first.primary == second.primary == A and first.inside and second.inside
+    assert first.primary == second.primary == A and first.reads_in_write_set and second.reads_in_write_set
 
 
 def test_c4_an_implicit_commit_is_told_before_it_is_settled_and_takes_no_verdict():
     ranges = Ranges(**intents(), Settle=None)
     assert ranges.commit() == Committed(C)
-    assert {each.keys for each in ranges.sent(Settle)} == {(Z,)}, "the primary is not settled before all others are"
-    ranges.replies["Settle"] = Done()
-    ranges.stage.rest()
-    assert ranges.sent(Settle)[-2:] == [Settle((Z,), NAME, (C,), S), Settle((A,), NAME, (C,), S)]
-    assert not ranges.sent(Verdict)
+    assert {each.write_keys for each in ranges.sent(ResolveIntents)} == {(Z,)}, (
+        "the primary is not settled before all others are"
+    )
+    ranges.replies["ResolveIntents"] = Done()
+    ranges.stage.run_until_idle()
+    assert ranges.sent(ResolveIntents)[-2:] == [
+        ResolveIntents((Z,), NAME, (C,), S),
+        ResolveIntents((A,), NAME, (C,), S),
+    ]
+    assert not ranges.sent(PutTxnRecord)
 
 
 def test_what_is_decided_meanwhile_is_settled_together():
     ranges = Ranges(**intents(), Settle=None)
-    many = module.SETTLERS_MAX + 3
+    many = module.RESOLVE_WORKERS_MAX + 3
     for place in range(many):
         name = bytes([place]) * 16
         assert ranges.commit(name=name) == Committed(C)
-    ranges.replies["Settle"] = Done()
-    ranges.stage.rest()
-    together = [each for each in ranges.sent(Settle) if len(each.keys) == 3]
-    assert [each.keys for each in together] == [(Z,) * 3, (A,) * 3]
-    assert together[0].ids == b"".join(bytes([place]) * 16 for place in range(many - 3, many))
+    ranges.replies["ResolveIntents"] = Done()
+    ranges.stage.run_until_idle()
+    together = [each for each in ranges.sent(ResolveIntents) if len(each.write_keys) == 3]
+    assert [each.write_keys for each in together] == [(Z,) * 3, (A,) * 3]
+    assert together[0].txn_ids == b"".join(bytes([place]) * 16 for place in range(many - 3, many))
 
 
-@pytest.mark.parametrize("refusal", [TooOld(0), StaleSpan((whole(1, end=b"\x10m"), whole(2, b"\x10m", span=2)))])
+@pytest.mark.parametrize(
+    "refusal",
+    [StartTsTooOld(0), EpochNotMatch((make_range(1, end=b"\x10m"), make_range(2, b"\x10m", range_version=2)))],
+)
 def test_one_that_is_refused_does_not_keep_others_from_being_settled(refusal):
     ranges = Ranges(**intents(), Settle=None)
-    many = module.SETTLERS_MAX + 2
+    many = module.RESOLVE_WORKERS_MAX + 2
     for place in range(many):
         ranges.commit(name=bytes([place]) * 16, start=S - place)
-    ranges.replies["Settle"] = lambda send: refusal if len(send.message.keys) > 1 else Done()
-    ranges.stage.rest()
-    alone = {(each.keys[0], each.ids) for each in ranges.sent(Settle) if len(each.keys) == 1}
+    ranges.replies["ResolveIntents"] = lambda send: refusal if len(send.message.write_keys) > 1 else Done()
+    ranges.stage.run_until_idle()
+    alone = {(each.write_keys[0], each.txn_ids) for each in ranges.sent(ResolveIntents) if len(each.write_keys) == 1}
     assert alone == {(key, bytes([place]) * 16) for key in (A, Z) for place in range(many)}
 
 
 def test_c4_at_its_start_an_attempt_is_implicit_wherever_it_read():
-    ranges = Ranges(**intents(S, S), VerdictC=VerdictIs(S))
+    ranges = Ranges(**intents(S, S), VerdictC=TxnRecordResponse(S))
     assert ranges.commit(reads=(B,)) == Committed(S)
-    assert not ranges.sent(Check)
+    assert not ranges.sent(Refresh)
 
 
 def test_c4_at_its_start_takes_a_verdict_where_a_copy_was_not_answered():
     """Somebody may have aborted it between the two copies, and removed an intent that stood above S."""
-    ranges = Ranges(PrewriteA=Prewritten((S,)), PrewriteZ=[None, Prewritten((S,))], VerdictC=VerdictIs(0))
-    assert ranges.commit(reads=(B,)) == IsAborted()
-    assert ranges.sent(Verdict) == [Verdict(A, NAME, S, S, True)]
+    ranges = Ranges(
+        PrewriteA=PrewriteResponse((S,)), PrewriteZ=[None, PrewriteResponse((S,))], VerdictC=TxnRecordResponse(0)
+    )
+    assert ranges.commit(reads=(B,)) == TxnAborted()
+    assert ranges.sent(PutTxnRecord) == [PutTxnRecord(A, NAME, S, S, True)]
 
 
 def test_c5_otherwise_v_outside_w_is_checked_and_the_verdict_is_the_commit():
     ranges = Ranges(**intents())
     assert ranges.commit(reads=(A, B), spans=((b"\x10c", b"\x10p"),)) == Committed(C)
-    assert {(each.reads, each.spans) for each in ranges.sent(Check)} == {
+    assert {(each.reads, each.spans) for each in ranges.sent(Refresh)} == {
         ((B,), ()),
         ((), ((b"\x10c", b"\x10m"),)),
         ((), ((b"\x10m", b"\x10p"),)),
     }
-    assert all(each.at == C for each in ranges.sent(Check))
+    assert all(each.commit_ts == C for each in ranges.sent(Refresh))
     kinds = [type(each) for each in ranges.stage.messages()]
-    assert kinds.index(Verdict) > max(place for place, kind in enumerate(kinds) if kind is Check)
-    assert ranges.sent(Verdict) == [Verdict(A, NAME, S, C, True)]
+    assert kinds.index(PutTxnRecord) > max(place for place, kind in enumerate(kinds) if kind is Refresh)
+    assert ranges.sent(PutTxnRecord) == [PutTxnRecord(A, NAME, S, C, True)]
 
 
 def test_c5_a_long_span_is_checked_a_part_at_a_time():
-    ranges = Ranges(**intents(), Check=[HoldsTo(b"\x10d"), HoldsTo(b"\x10f"), Done()])
+    ranges = Ranges(**intents(), Check=[RefreshResume(b"\x10d"), RefreshResume(b"\x10f"), Done()])
     assert ranges.commit(spans=((b"\x10c", b"\x10k"),)) == Committed(C)
-    assert [each.spans[0][0] for each in ranges.sent(Check)] == [b"\x10c", b"\x10d", b"\x10f"]
-    assert {each.spans[0][1] for each in ranges.sent(Check)} == {b"\x10k"}
+    assert [each.spans[0][0] for each in ranges.sent(Refresh)] == [b"\x10c", b"\x10d", b"\x10f"]
+    assert {each.spans[0][1] for each in ranges.sent(Refresh)} == {b"\x10k"}
 
 
 def test_c5_a_span_over_a_key_of_w_puts_it_into_v_and_is_never_inside():
     ranges = Ranges(**intents())
     ranges.commit(spans=((A, B),))
     assert [each.writes[0][2] for each in ranges.sent(Prewrite)] == [True, False]
-    assert not ranges.sent(Prewrite)[0].inside
-    assert ranges.sent(Verdict)[0].explicit
+    assert not ranges.sent(Prewrite)[0].reads_in_write_set
+    assert ranges.sent(PutTxnRecord)[0].explicit
 
 
 @pytest.mark.parametrize(
     ("reply", "told"),
     [
-        (VerdictIs(0), IsAborted()),
-        (NoIntent(), OutcomeIsUnknown()),
-        (None, OutcomeIsUnknown()),
-        (TooOld(0), OutcomeIsUnknown()),
+        (TxnRecordResponse(0), TxnAborted()),
+        (IntentMissing(), AmbiguousCommit()),
+        (None, AmbiguousCommit()),
+        (StartTsTooOld(0), AmbiguousCommit()),
     ],
 )
 def test_c5_what_is_told_is_what_the_verdict_says(reply, told):
@@ -188,10 +200,10 @@ def test_c5_what_is_told_is_what_the_verdict_says(reply, told):
 
 
 def test_c5_a_conflict_aborts():
-    ranges = Ranges(**intents(), Check=Conflict(B))
-    assert ranges.commit(reads=(B,)) == Conflict(B)
-    ranges.stage.rest()
-    assert ranges.sent(Verdict) == [Verdict(A, NAME, S, 0, False)]
+    ranges = Ranges(**intents(), Check=ReadConflict(B))
+    assert ranges.commit(reads=(B,)) == ReadConflict(B)
+    ranges.stage.run_until_idle()
+    assert ranges.sent(PutTxnRecord) == [PutTxnRecord(A, NAME, S, 0, False)]
 
 
 def locked_by(age: int) -> Locked:
@@ -200,67 +212,69 @@ def locked_by(age: int) -> Locked:
 
 def test_c5_a_check_held_up_by_an_older_attempt_gives_way():
     ranges = Ranges(**intents(), Check=locked_by(S - 1))
-    assert ranges.commit(reads=(B,)) == IsAborted()
-    assert ranges.sent(Verdict) == [Verdict(A, NAME, S, 0, False)]
+    assert ranges.commit(reads=(B,)) == TxnAborted()
+    assert ranges.sent(PutTxnRecord) == [PutTxnRecord(A, NAME, S, 0, False)]
 
 
 def test_c6_an_older_one_that_has_an_end_is_waited_for_until_it_is_settled():
     """Else the next transaction after a large one would be aborted, though nobody else is there."""
     ranges = Ranges(
-        PrewriteA=Prewritten((C,)), PrewriteZ=[*[locked_by(S - 1)] * 3, Prewritten((C,))], Fate=FateIs(C, None)
+        PrewriteA=PrewriteResponse((C,)),
+        PrewriteZ=[*[locked_by(S - 1)] * 3, PrewriteResponse((C,))],
+        Fate=TxnStatusResponse(C, None),
     )
     assert ranges.commit() == Committed(C)
 
 
 def test_c6_who_is_in_the_way_does_not_hide_a_conflict():
-    ranges = Ranges(PrewriteA=Conflict(A), PrewriteZ=locked_by(S - 1))
-    assert ranges.commit() == Conflict(A)
+    ranges = Ranges(PrewriteA=ReadConflict(A), PrewriteZ=locked_by(S - 1))
+    assert ranges.commit() == ReadConflict(A)
 
 
 def test_c6_one_that_this_coordinator_has_ended_is_waited_for_without_a_question():
     """Where ranges are far apart, settling takes longer than the grace: the next transaction would be aborted."""
-    some = [Prewritten((C,)), locked_by(S), Prewritten((C,))]
-    ranges = Ranges(PrewriteA=Prewritten((C,)), PrewriteZ=some, Settle=None)
+    some = [PrewriteResponse((C,)), locked_by(S), PrewriteResponse((C,))]
+    ranges = Ranges(PrewriteA=PrewriteResponse((C,)), PrewriteZ=some, Settle=None)
     assert ranges.commit(name=b"o" * 16) == ranges.commit(start=S + 1) == Committed(C)
-    assert not ranges.sent(Fate)
+    assert not ranges.sent(CheckTxnStatus)
 
 
 def test_c6_one_that_could_not_be_settled_in_many_tries_is_waited_for_no_more():
-    ranges = Ranges(PrewriteA=Prewritten((C,)), PrewriteZ=[Prewritten((C,)), locked_by(S)], Settle=None)
+    ranges = Ranges(PrewriteA=PrewriteResponse((C,)), PrewriteZ=[PrewriteResponse((C,)), locked_by(S)], Settle=None)
     assert ranges.commit(name=b"o" * 16) == Committed(C)
-    ranges.stage.rest()
-    assert ranges.commit(start=S + 1) == IsAborted()
-    assert ranges.sent(Fate)
+    ranges.stage.run_until_idle()
+    assert ranges.commit(start=S + 1) == TxnAborted()
+    assert ranges.sent(CheckTxnStatus)
 
 
 def test_c4_of_a_large_attempt_the_verdict_is_written_before_it_is_settled():
-    ranges = Ranges(Prewrite=lambda send: Prewritten((C,) * len(send.message.writes)))
-    ranges.commit(keys=tuple(b"\x10a%05d" % number for number in range(LOOKS_AT_ONCE + 1)))
-    ranges.stage.rest()
-    assert [type(each) for each in ranges.stage.messages()] == [Prewrite, Verdict, Settle, Settle]
+    ranges = Ranges(Prewrite=lambda send: PrewriteResponse((C,) * len(send.message.writes)))
+    ranges.commit(keys=tuple(b"\x10a%05d" % number for number in range(QUERY_INTENT_CONCURRENCY + 1)))
+    ranges.stage.run_until_idle()
+    assert [type(each) for each in ranges.stage.messages()] == [Prewrite, PutTxnRecord, ResolveIntents, ResolveIntents]
 
 
 def test_c4_where_a_range_of_w_is_away_the_verdict_is_written_for_those_who_meet_the_rest():
     """They cannot see that all intents were there, and would wait until that range is back."""
-    ranges = Ranges(**intents(), Settle=lambda send: None if Z in send.message.keys else Done())
+    ranges = Ranges(**intents(), Settle=lambda send: None if Z in send.message.write_keys else Done())
     assert ranges.commit() == Committed(C)
-    ranges.stage.rest()
-    assert ranges.sent(Verdict) == [Verdict(A, NAME, S, C, False)]
+    ranges.stage.run_until_idle()
+    assert ranges.sent(PutTxnRecord) == [PutTxnRecord(A, NAME, S, C, False)]
 
 
 def test_c6_an_older_one_in_the_way_makes_it_give_up_a_younger_one_does_not():
-    ranges = Ranges(PrewriteA=Prewritten((S,)), PrewriteZ=locked_by(S - 1))
-    assert ranges.commit() == IsAborted()
-    ranges.stage.rest()
-    assert {each.commits for each in ranges.sent(Settle)} == {(0,)}
-    ranges = Ranges(PrewriteA=Prewritten((S,)), PrewriteZ=[locked_by(S + 1), Prewritten((C,))])
+    ranges = Ranges(PrewriteA=PrewriteResponse((S,)), PrewriteZ=locked_by(S - 1))
+    assert ranges.commit() == TxnAborted()
+    ranges.stage.run_until_idle()
+    assert {each.key_commit_ts for each in ranges.sent(ResolveIntents)} == {(0,)}
+    ranges = Ranges(PrewriteA=PrewriteResponse((S,)), PrewriteZ=[locked_by(S + 1), PrewriteResponse((C,))])
     assert ranges.commit() == Committed(C)
 
 
 def test_f1_pushed_is_sent_again_with_a_fresh_a():
-    ranges = Ranges(PrewriteA=Prewritten((S,)), PrewriteZ=[Pushed(), Prewritten((C,))])
+    ranges = Ranges(PrewriteA=PrewriteResponse((S,)), PrewriteZ=[TimestampPushed(), PrewriteResponse((C,))])
     assert ranges.commit() == Committed(C)
-    assert [each.A for each in ranges.sent(Prewrite) if each.writes[0][0] == Z] == [S, 10 << 16]
+    assert [each.min_commit_ts for each in ranges.sent(Prewrite) if each.writes[0][0] == Z] == [S, 10 << 16]
 
 
 def test_f1_where_no_tick_is_late_enough_it_is_over_in_time():
@@ -268,30 +282,30 @@ def test_f1_where_no_tick_is_late_enough_it_is_over_in_time():
 
     def pushed(_):
         assert len(ranges.sent(Prewrite)) < 1_000, "it is sent again and again without a wait"
-        return Pushed()
+        return TimestampPushed()
 
-    ranges = Ranges(PrewriteA=Prewritten((S,)), PrewriteZ=pushed)
-    assert ranges.commit(seconds=1.0) == IsAborted()
+    ranges = Ranges(PrewriteA=PrewriteResponse((S,)), PrewriteZ=pushed)
+    assert ranges.commit(seconds=1.0) == TxnAborted()
 
 
 def test_an_id_that_was_committed_before_is_left_alone():
     """Only a client that makes up its messages uses one twice."""
-    ranges = Ranges(PrewriteA=Prewritten((S,)), PrewriteZ=Conflict(Z), Verdict0=VerdictIs(C))
-    assert ranges.commit() == Conflict(Z)
-    ranges.stage.rest()
-    assert not ranges.sent(Settle)
+    ranges = Ranges(PrewriteA=PrewriteResponse((S,)), PrewriteZ=ReadConflict(Z), Verdict0=TxnRecordResponse(C))
+    assert ranges.commit() == ReadConflict(Z)
+    ranges.stage.run_until_idle()
+    assert not ranges.sent(ResolveIntents)
 
 
 def test_f2_silence_is_sent_again_with_the_same_id():
-    ranges = Ranges(PrewriteA=Prewritten((S,)), PrewriteZ=[None, Prewritten((C,))])
+    ranges = Ranges(PrewriteA=PrewriteResponse((S,)), PrewriteZ=[None, PrewriteResponse((C,))])
     assert ranges.commit() == Committed(C)
 
 
 def test_f2_a_large_attempt_is_given_time_before_any_of_it_is_sent_again():
     """Each copy is as much work as the first, which only comes later by it; and all of them may be for one range."""
-    ranges = Ranges(Prewrite=lambda send: Prewritten((S,) * len(send.message.writes)))
+    ranges = Ranges(Prewrite=lambda send: PrewriteResponse((S,) * len(send.message.writes)))
     ranges.commit(keys=tuple(b"\x10a%05d" % number for number in range(20_000)))
-    assert all(each.seconds > 2.0 for each in ranges.stage.sent if type(each.message) is Prewrite)
+    assert all(each.timeout > 2.0 for each in ranges.stage.sent if type(each.message) is Prewrite)
     assert len(ranges.sent(Prewrite)) > 1
 
 
@@ -300,15 +314,15 @@ def test_a_large_attempt_is_written_a_few_keys_at_a_time_in_all_of_its_ranges():
     under_way: list[list[int]] = []
 
     def answer(send):
-        under_way.append([len(each.writes) for each in (send.message, *ranges.stage.waiting())])
-        return Prewritten((S,) * len(send.message.writes))
+        under_way.append([len(each.writes) for each in (send.message, *ranges.stage.in_flight_messages())])
+        return PrewriteResponse((S,) * len(send.message.writes))
 
     ranges = Ranges(Prewrite=answer, PrewriteA=answer)
     ranges.commit(keys=tuple(b"\x10%c%05d" % (side, number) for side in b"az" for number in range(10_000)))
-    assert max(map(sum, under_way)) <= KEYS_AT_ONCE
+    assert max(map(sum, under_way)) <= KEYS_IN_FLIGHT
     assert len(under_way[0]) == 2
-    assert [each.group for each in ranges.stage.sent[:2]] == [1, 2]
-    first = [place for place, each in enumerate(ranges.sent(Prewrite)) if each.keys]
+    assert [each.group_id for each in ranges.stage.sent[:2]] == [1, 2]
+    first = [place for place, each in enumerate(ranges.sent(Prewrite)) if each.write_keys]
     assert first[0] >= len(under_way) - 2, "others wait for as long as the intent of the primary stands"
 
 
@@ -316,41 +330,42 @@ def test_the_primary_of_a_large_attempt_does_not_wait_for_long():
     """Who meets another key would miss it, and abort the attempt in the middle of its work."""
 
     def answer(send):
-        ranges.stage.flows.now += FIRST_SECONDS / 3
-        return Prewritten((S,) * len(send.message.writes))
+        ranges.stage.coroutines.now += FIRST_BATCH_DELAY_SECONDS / 3
+        return PrewriteResponse((S,) * len(send.message.writes))
 
     ranges = Ranges(Prewrite=answer)
     ranges.commit(keys=tuple(b"\x10a%05d" % number for number in range(20_000)))
-    first = [bool(each.keys) for each in ranges.sent(Prewrite)].index(True)
+    first = [bool(each.write_keys) for each in ranges.sent(Prewrite)].index(True)
     assert 2 <= first <= 4 < len(ranges.sent(Prewrite))
 
 
-@pytest.mark.parametrize("refusal", [Conflict(Z), IsAborted(), TooOld(0)])
+@pytest.mark.parametrize("refusal", [ReadConflict(Z), TxnAborted(), StartTsTooOld(0)])
 def test_f3_what_is_for_ever_is_told_at_once_and_cleared_behind(refusal):
-    ranges = Ranges(PrewriteA=Prewritten((S,)), PrewriteZ=refusal, Verdict0=None)
+    ranges = Ranges(PrewriteA=PrewriteResponse((S,)), PrewriteZ=refusal, Verdict0=None)
     assert ranges.commit() == refusal
-    ranges.replies["Verdict0"] = VerdictIs(0)
-    ranges.stage.rest()
-    assert [each.keys for each in ranges.sent(Settle)] == [(Z,), (A,)]
+    ranges.replies["Verdict0"] = TxnRecordResponse(0)
+    ranges.stage.run_until_idle()
+    assert [each.write_keys for each in ranges.sent(ResolveIntents)] == [(Z,), (A,)]
 
 
 @pytest.mark.parametrize(
-    ("reply", "told"), [(VerdictIs(0), IsAborted()), (VerdictIs(C), Committed(C)), (None, OutcomeIsUnknown())]
+    ("reply", "told"),
+    [(TxnRecordResponse(0), TxnAborted()), (TxnRecordResponse(C), Committed(C)), (None, AmbiguousCommit())],
 )
-@pytest.mark.parametrize("later", [None, TooOld(0)])
+@pytest.mark.parametrize("later", [None, StartTsTooOld(0)])
 def test_f3_giving_up_believes_only_the_verdict(reply, told, later):
     first = iter([None])
-    ranges = Ranges(PrewriteA=Prewritten((S,)), PrewriteZ=lambda _: next(first, later), Verdict0=reply)
+    ranges = Ranges(PrewriteA=PrewriteResponse((S,)), PrewriteZ=lambda _: next(first, later), Verdict0=reply)
     assert ranges.commit(seconds=2.0) == told
 
 
 def test_a_split_on_the_way_cuts_the_message_in_two():
-    sides = (SIDES[0], whole(2, b"\x10m", b"\x10y", span=2), whole(3, b"\x10y", span=2))
+    sides = (SIDES[0], make_range(2, b"\x10m", b"\x10y", range_version=2), make_range(3, b"\x10y", range_version=2))
 
     def apart(send):
         keys = [key for key, _, _ in send.message.writes]
-        return StaleSpan(sides[1:]) if len(keys) > 1 else Prewritten((C,))
+        return EpochNotMatch(sides[1:]) if len(keys) > 1 else PrewriteResponse((C,))
 
-    ranges = Ranges(PrewriteA=Prewritten((S,)), Prewrite=apart, PrewriteZ=apart)
+    ranges = Ranges(PrewriteA=PrewriteResponse((S,)), Prewrite=apart, PrewriteZ=apart)
     assert ranges.commit(keys=(A, b"\x10x", Z)) == Committed(C)
     assert [len(each.writes) for each in ranges.sent(Prewrite)] == [1, 2, 1, 1]

@@ -8,30 +8,30 @@ from node.codec import encode
 from node.config import ENTRY_BYTES_MAX
 from node.frame import encode_frame
 from node.messages import Busy, Done, Refused
-from node.ports import Kind
+from node.ports import FrameKind
 from ranges.config import VALUE_BYTES_MAX
-from ranges.pieces import PIECE_BYTES_MAX
+from ranges.pieces import BATCH_BYTES_MAX
 from tests.txn.test_coordinator import NAME, A, B, C, Ranges, S, Z
 from txn import parts as module
 from txn.commands import Prewrite
-from txn.config import TRANSACTION_KEYS_MAX, WRITTEN_KEYS_BYTES_MAX
-from txn.messages import Commit, Part
-from txn.replies import Committed, Prewritten
+from txn.config import TRANSACTION_KEYS_MAX, WRITE_SET_KEY_BYTES_MAX
+from txn.messages import CommitChunk, CommitRequest
+from txn.replies import Committed, PrewriteResponse
 
 
-def part(number: int, *keys: bytes) -> Part:
-    return Part(NAME, number, (B,), (), tuple((key, b"v") for key in keys))
+def part(number: int, *keys: bytes) -> CommitChunk:
+    return CommitChunk(NAME, number, (B,), (), tuple((key, b"v") for key in keys))
 
 
-def whole_commit(parts: int, *keys: bytes) -> Commit:
-    return Commit(NAME, S, S, 8.0, parts, (), (), tuple((key, b"v") for key in keys))
+def whole_commit(parts: int, *keys: bytes) -> CommitRequest:
+    return CommitRequest(NAME, S, S, 8.0, parts, (), (), tuple((key, b"v") for key in keys))
 
 
 def test_parts_come_before_the_commit_and_are_joined():
-    ranges = Ranges(PrewriteA=Prewritten((C, C)), PrewriteZ=Prewritten((C,)))
+    ranges = Ranges(PrewriteA=PrewriteResponse((C, C)), PrewriteZ=PrewriteResponse((C,)))
     assert ranges.serve(part(0, A)) == ranges.serve(part(1, B)) == ranges.serve(part(0, A)) == Done()
     assert ranges.serve(whole_commit(2, Z)) == Committed(C)
-    assert ranges.sent(Prewrite)[0].keys == (A, B, Z)
+    assert ranges.sent(Prewrite)[0].write_keys == (A, B, Z)
 
 
 def test_a_commit_whose_parts_are_missing_or_out_of_order_is_not_begun():
@@ -53,56 +53,56 @@ def test_parts_that_together_write_too_many_keys_are_refused():
 
 
 def test_parts_whose_keys_no_entry_holds_are_refused(monkeypatch):
-    monkeypatch.setattr(module, "WRITTEN_KEYS_BYTES_MAX", len(A + Z) - 1)
+    monkeypatch.setattr(module, "WRITE_SET_KEY_BYTES_MAX", len(A + Z) - 1)
     ranges = Ranges()
     ranges.serve(part(0, A))
     assert type(ranges.serve(whole_commit(1, Z))) is Refused
     assert not ranges.stage.sent
 
 
-@pytest.mark.parametrize("values", [(bytes(VALUE_BYTES_MAX),), (b"v" * 8,) * (PIECE_BYTES_MAX // 60)])
+@pytest.mark.parametrize("values", [(bytes(VALUE_BYTES_MAX),), (b"v" * 8,) * (BATCH_BYTES_MAX // 60)])
 def test_the_largest_prewrite_fits_into_an_entry_and_a_frame(values):
     """That of the primary names all keys of the attempt."""
     keys = tuple(b"\x10" + b"%d" % number for number in range(100_000, 100_000 + TRANSACTION_KEYS_MAX))
-    keys = tuple(key.ljust(WRITTEN_KEYS_BYTES_MAX // TRANSACTION_KEYS_MAX, b".") for key in keys)
+    keys = tuple(key.ljust(WRITE_SET_KEY_BYTES_MAX // TRANSACTION_KEYS_MAX, b".") for key in keys)
     writes = tuple((key, value, True) for key, value in zip(keys, values, strict=False))
     body = encode(Prewrite(NAME, S, S, S, writes, keys[0], keys, False))
     assert len(body) < ENTRY_BYTES_MAX
-    encode_frame(Kind.REQUESTS, ((1, 2, 3, body),))
+    encode_frame(FrameKind.REQUESTS, ((1, 2, 3, body),))
 
 
 def test_parts_are_kept_within_a_limit_and_for_a_while(monkeypatch):
-    monkeypatch.setattr(module, "PARTS_BYTES_MAX", len(encode(part(0, A))))
+    monkeypatch.setattr(module, "BUFFER_BYTES_MAX", len(encode(part(0, A))))
     ranges = Ranges()
     assert (ranges.serve(part(0, A)), ranges.serve(part(1, B))) == (Done(), Busy())
-    ranges.stage.rest()
+    ranges.stage.run_until_idle()
     assert ranges.serve(part(1, B)) == Done()
     assert type(ranges.serve(whole_commit(1, Z))) is Refused
 
 
 def test_parts_are_kept_as_long_as_more_of_them_come():
     """The largest commits take a minute by a slow link."""
-    ranges = Ranges(PrewriteA=Prewritten((C, C)), PrewriteZ=Prewritten((C,)))
+    ranges = Ranges(PrewriteA=PrewriteResponse((C, C)), PrewriteZ=PrewriteResponse((C,)))
     for number, key in enumerate((A, B)):
         assert ranges.serve(part(number, key)) == Done()
-        ranges.stage.flows.step(ranges.stage.flows.now + module.PARTS_SECONDS * 0.9)
+        ranges.stage.coroutines.step(ranges.stage.coroutines.now + module.CHUNK_EXPIRY_SECONDS * 0.9)
     assert ranges.serve(whole_commit(2, Z)) == Committed(C)
 
 
 def test_nothing_holds_the_parts_of_what_was_committed():
     """Those of 64 MB, one after another, would soon be all of the memory."""
-    ranges = Ranges(PrewriteA=Prewritten((C,)), PrewriteZ=Prewritten((C,)))
-    first = part(0, A).but(id=b"p" * 16)
+    ranges = Ranges(PrewriteA=PrewriteResponse((C,)), PrewriteZ=PrewriteResponse((C,)))
+    first = part(0, A).replace(txn_id=b"p" * 16)
     alone = getrefcount(first)
     ranges.serve(first)
     assert getrefcount(first) > alone
-    assert ranges.serve(whole_commit(1, Z).but(id=b"p" * 16)) == Committed(C)
+    assert ranges.serve(whole_commit(1, Z).replace(txn_id=b"p" * 16)) == Committed(C)
     assert getrefcount(first) == alone
 
 
 def test_what_was_committed_makes_room_for_parts_of_others(monkeypatch):
-    monkeypatch.setattr(module, "PARTS_BYTES_MAX", len(encode(part(0, A))))
-    ranges = Ranges(PrewriteA=Prewritten((C,)), PrewriteZ=Prewritten((C,)))
+    monkeypatch.setattr(module, "BUFFER_BYTES_MAX", len(encode(part(0, A))))
+    ranges = Ranges(PrewriteA=PrewriteResponse((C,)), PrewriteZ=PrewriteResponse((C,)))
     for _ in range(2):
         assert ranges.serve(part(0, A)) == Done()
         assert ranges.serve(whole_commit(1, Z)) == Committed(C)

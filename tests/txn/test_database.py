@@ -3,103 +3,113 @@
 import pytest
 
 from node.messages import Busy, NotLeader, Refused
-from ranges.keys import SUBSTEP_LAST
+from ranges.keys import LOGICAL_MAX
 from ranges.messages import Intent
-from ranges.placement.messages import Ticks
-from ranges.router import RESTED_SECONDS
-from tests.ranges.played import Played, scripted, whole
-from tests.txn.world import Faults, World
-from txn.database import LOAD_ROWS, Database, backoff
-from txn.endings import Bar
+from ranges.placement.messages import GetTimestamps
+from ranges.router import TIMESTAMP_STALE_SECONDS
+from tests.ranges.played import RouterHarness, make_range, scripted_responder
+from tests.txn.world import FaultRates, InMemoryCluster
+from txn.database import BULK_BATCH_ROWS, KvDatabase, backoff_seconds
+from txn.endings import RollbackKey
 from txn.errors import Aborted, BadInput, OutcomeUnknown, Unavailable
 from txn.puts import Put
-from txn.queries import Read, Scan
-from txn.replies import Barred, BarRefused, BelowSafe, Committed, IsAborted, Locked, Pushed, TooOld, Values
-from txn.transaction import Transaction
+from txn.queries import ReadRequest, ScanRequest
+from txn.replies import (
+    BelowSafePoint,
+    Committed,
+    Locked,
+    ReadResponse,
+    RollbackRefused,
+    RolledBack,
+    StartTsTooOld,
+    TimestampPushed,
+    TxnAborted,
+)
+from txn.transaction import KvTransaction
 
 
-def played(*replies, **options) -> tuple[Played, Database]:
-    stage = Played(scripted(*replies))
-    return stage, Database(stage.router, **options)
+def played(*replies, **options) -> tuple[RouterHarness, KvDatabase]:
+    stage = RouterHarness(scripted_responder(*replies))
+    return stage, KvDatabase(stage.router, **options)
 
 
-def puts(stage: Played) -> list[Put]:
+def puts(stage: RouterHarness) -> list[Put]:
     return stage.messages(Put)
 
 
-def led(stage: Played) -> Played:
-    stage.directory.lead(1, 1)
+def led(stage: RouterHarness) -> RouterHarness:
+    stage.range_cache.set_leader(1, 1)
     return stage
 
 
 def test_the_same_on_another_space_asks_as_the_first_one_does():
-    stage, database = played(Committed(77 << 16), seconds=3.0)
-    other = database.within(b"\x20")
+    stage, database = played(Committed(77 << 16), timeout=3.0)
+    other = database.with_keyspace(b"\x20")
     assert led(stage).run(other.put(b"k", b"v")) == 77 << 16
     assert puts(stage)[0].key == b"\x20k"
-    assert (other.router, other.seconds) == (database.router, 3.0)
-    assert database.space.prefix == b"\x10"
+    assert (other.router, other.timeout) == (database.router, 3.0)
+    assert database.keyspace.prefix == b"\x10"
 
 
 def test_a_put_with_a_known_route_is_one_message():
     stage, database = played(Committed(77 << 16))
-    stage.router.hear(5 << 16)
+    stage.router.observe_timestamp(5 << 16)
     assert led(stage).run(database.put(b"k", b"v")) == 77 << 16
     assert len(stage.sent) == 1 and stage.sent[0].node == 1
     assert (puts(stage)[0].key, puts(stage)[0].value) == (b"\x10k", b"v")
-    assert stage.router.told == 77 << 16
+    assert stage.router.latest_ts == 77 << 16
 
 
 def test_two_keys_of_one_range_are_one_message():
-    stage, database = played(Values(77 << 16, (b"1", None)))
-    assert led(stage).run(database.get_together(b"b", b"a")) == (b"1", None)
-    assert [(each.keys, each.at) for each in stage.messages()] == [((b"\x10b", b"\x10a"), 0)]
-    assert stage.router.told == 77 << 16
+    stage, database = played(ReadResponse(77 << 16, (b"1", None)))
+    assert led(stage).run(database.get_pair(b"b", b"a")) == (b"1", None)
+    assert [(each.write_keys, each.read_ts) for each in stage.messages()] == [((b"\x10b", b"\x10a"), 0)]
+    assert stage.router.latest_ts == 77 << 16
 
 
 def test_two_keys_of_two_ranges_or_without_a_known_leader_are_no_message():
-    stage = Played(scripted(), whole(1, end=b"\x10c"), whole(2, b"\x10c"))
-    assert stage.run(Database(stage.router).get_together(b"a", b"b")) is None
+    stage = RouterHarness(scripted_responder(), make_range(1, end=b"\x10c"), make_range(2, b"\x10c"))
+    assert stage.run(KvDatabase(stage.router).get_pair(b"a", b"b")) is None
     for group in (1, 2):
-        stage.directory.lead(group, 2)
-    assert stage.run(Database(stage.router).get_together(b"a", b"c")) is None
-    assert stage.run(Database(stage.router).get_together(b"c", b"a")) is None
-    assert stage.run(Database(stage.router, nearest=True).get_together(b"a", b"b")) is None
+        stage.range_cache.set_leader(group, 2)
+    assert stage.run(KvDatabase(stage.router).get_pair(b"a", b"c")) is None
+    assert stage.run(KvDatabase(stage.router).get_pair(b"c", b"a")) is None
+    assert stage.run(KvDatabase(stage.router, nearest=True).get_pair(b"a", b"b")) is None
 
 
-@pytest.mark.parametrize("refusal", [None, NotLeader(1, 3), BelowSafe(5)])
+@pytest.mark.parametrize("refusal", [None, NotLeader(1, 3), BelowSafePoint(5)])
 def test_two_keys_that_one_message_does_not_bring_are_not_asked_for_again(refusal):
     stage, database = played(refusal)
-    assert led(stage).run(database.get_together(b"a", b"b")) is None
-    assert (stage.directory.leaders[1] == 1) is (type(refusal) is BelowSafe)
+    assert led(stage).run(database.get_pair(b"a", b"b")) is None
+    assert (stage.range_cache.leaders[1] == 1) is (type(refusal) is BelowSafePoint)
 
 
 def test_every_copy_has_the_same_id_and_born():
-    stage, database = played(None, Pushed(), NotLeader(1, 3), Busy(), Committed(9 << 16))
-    stage.router.hear(5 << 16)
+    stage, database = played(None, TimestampPushed(), NotLeader(1, 3), Busy(), Committed(9 << 16))
+    stage.router.observe_timestamp(5 << 16)
     assert led(stage).run(database.put(b"k", b"v")) == 9 << 16
-    assert len({(each.id, each.born) for each in puts(stage)}) == 1 and len(puts(stage)) == 5
-    assert puts(stage)[0].born == 5 << 16
+    assert len({(each.txn_id, each.created_ts) for each in puts(stage)}) == 1 and len(puts(stage)) == 5
+    assert puts(stage)[0].created_ts == 5 << 16
 
 
 @pytest.mark.parametrize("told", [0, 5 << 16])
 def test_who_has_rested_or_begins_asks_for_a_tick_before_it_makes_an_id(told: int):
     """With an old one nobody could bar the put, and a replica would look through all versions of the key since then."""
     stage, database = played(Committed(20 << 16), Committed(30 << 16))
-    stage.router.hear(told)
-    led(stage).flows.step(RESTED_SECONDS + 0.5)
+    stage.router.observe_timestamp(told)
+    led(stage).coroutines.step(TIMESTAMP_STALE_SECONDS + 0.5)
     stage.run(database.put(b"k", b"v"))
     stage.run(database.put(b"k", b"v"))
-    assert [each.born for each in puts(stage)] == [10 << 16, 20 << 16]
-    assert [type(each.message) for each in stage.sent] == [Ticks, Put, Put]
+    assert [each.created_ts for each in puts(stage)] == [10 << 16, 20 << 16]
+    assert [type(each.message) for each in stage.sent] == [GetTimestamps, Put, Put]
 
 
 def test_who_has_rested_and_is_given_no_tick_has_written_nothing():
-    stage = Played(lambda send: Busy() if type(send.message) is Ticks else None)
-    stage.router.hear(5 << 16)
-    stage.flows.step(60.0)
+    stage = RouterHarness(lambda send: Busy() if type(send.message) is GetTimestamps else None)
+    stage.router.observe_timestamp(5 << 16)
+    stage.coroutines.step(60.0)
     with pytest.raises(Unavailable):
-        stage.run(Database(stage.router, seconds=3.0).put(b"k", b"v"))
+        stage.run(KvDatabase(stage.router, timeout=3.0).put(b"k", b"v"))
     assert not puts(stage)
 
 
@@ -107,41 +117,41 @@ def test_two_puts_have_two_ids():
     stage, database = played(Committed(1), Committed(2))
     led(stage).run(database.put(b"k", b"v"))
     stage.run(database.delete(b"k"))
-    assert len({each.id for each in puts(stage)}) == 2
+    assert len({each.txn_id for each in puts(stage)}) == 2
     assert puts(stage)[1].value is None
 
 
 def test_a_put_that_f4_refuses_is_made_anew_from_the_tick_it_is_told():
-    stage, database = played(TooOld(49 << 16), TooOld(50 << 16), Committed(51 << 16))
+    stage, database = played(StartTsTooOld(49 << 16), StartTsTooOld(50 << 16), Committed(51 << 16))
     assert led(stage).run(database.put(b"k", b"v")) == 51 << 16
     first, second = puts(stage)[0], puts(stage)[-1]
-    assert first.id != second.id and second.born == 50 << 16
+    assert first.txn_id != second.txn_id and second.created_ts == 50 << 16
 
 
 def test_a_put_that_f4_refuses_while_a_copy_is_open_is_barred_first():
-    stage, database = played(None, TooOld(50 << 16), Barred(), Committed(51 << 16))
+    stage, database = played(None, StartTsTooOld(50 << 16), RolledBack(), Committed(51 << 16))
     assert led(stage).run(database.put(b"k", b"v")) == 51 << 16
-    (bar,) = stage.messages(Bar)
-    assert (bar.id, bar.S, bar.primary) == (puts(stage)[0].id, puts(stage)[0].born, False)
+    (bar,) = stage.messages(RollbackKey)
+    assert (bar.txn_id, bar.start_ts, bar.is_primary) == (puts(stage)[0].txn_id, puts(stage)[0].created_ts, False)
 
 
 def test_an_open_copy_that_cannot_be_barred_was_carried_out():
-    stage, database = played(None, TooOld(50 << 16), BarRefused(40 << 16))
+    stage, database = played(None, StartTsTooOld(50 << 16), RollbackRefused(40 << 16))
     assert led(stage).run(database.put(b"k", b"v")) == 40 << 16
 
 
 def test_an_open_copy_that_nobody_bars_is_unknown():
-    stage, database = played(None, TooOld(50 << 16), *[None] * 20)
+    stage, database = played(None, StartTsTooOld(50 << 16), *[None] * 20)
     with pytest.raises(OutcomeUnknown):
         led(stage).run(database.put(b"k", b"v"))
-    assert len({each.id for each in puts(stage)}) == 1
+    assert len({each.txn_id for each in puts(stage)}) == 1
 
 
 def test_silence_at_the_deadline_is_unknown():
-    stage, database = played(*[None] * 20, seconds=3.0)
+    stage, database = played(*[None] * 20, timeout=3.0)
     with pytest.raises(OutcomeUnknown):
         led(stage).run(database.put(b"k", b"v"))
-    assert stage.flows.now < 5.0
+    assert stage.coroutines.now < 5.0
 
 
 def refusing(refusal, first=None):
@@ -151,14 +161,18 @@ def refusing(refusal, first=None):
 
 
 def test_refusals_alone_say_that_nothing_was_written():
-    stage = led(Played(refusing(NotLeader(1, 0))))
+    stage = led(RouterHarness(refusing(NotLeader(1, 0))))
     with pytest.raises(Unavailable):
-        stage.run(Database(stage.router, seconds=1.0).put(b"k", b"v"))
+        stage.run(KvDatabase(stage.router, timeout=1.0).put(b"k", b"v"))
 
 
 def test_who_is_refused_a_read_is_told_why():
-    stage = led(Played(lambda send: Refused("ask for less") if type(send.message) in (Read, Scan) else None))
-    database = Database(stage.router)
+    stage = led(
+        RouterHarness(
+            lambda send: Refused("ask for less") if type(send.message) in (ReadRequest, ScanRequest) else None
+        )
+    )
+    database = KvDatabase(stage.router)
     for reading in (database.get(b"k"), database.get_many([b"k"]), database.scan()):
         with pytest.raises(Unavailable, match="ask for less"):
             stage.run(reading)
@@ -168,66 +182,66 @@ def locked() -> Locked:
     return Locked(Intent(b"\x10k", bytes(16), 1, 1, 1, b"\x10k", (b"\x10k",), True))
 
 
-def slowly(stage: Played, reply):
+def slowly(stage: RouterHarness, reply):
     def answer(send):
-        stage.flows.now += 0.3
+        stage.coroutines.now += 0.3
         return reply(send) if type(send.message) is Put else None
 
     return answer
 
 
 def test_who_meets_a_busy_leader_to_the_end_is_told_so():
-    stage = led(Played(lambda send: Busy() if type(send.message) in (Read, Scan, Put) else None))
-    database = Database(stage.router, seconds=1.0)
+    stage = led(RouterHarness(lambda send: Busy() if type(send.message) in (ReadRequest, ScanRequest, Put) else None))
+    database = KvDatabase(stage.router, timeout=1.0)
     for work in (database.get(b"k"), database.scan(), database.put(b"k", b"v")):
         with pytest.raises(Unavailable, match="too much to do"):
             stage.run(work)
 
 
 def test_locks_to_the_end_are_aborted_if_every_copy_was_answered():
-    stage = led(Played(lambda send: None))
-    stage.answer = slowly(stage, lambda send: locked())
+    stage = led(RouterHarness(lambda send: None))
+    stage.responder = slowly(stage, lambda send: locked())
     with pytest.raises(Aborted):
-        stage.run(Database(stage.router, seconds=2.0).put(b"k", b"v"))
+        stage.run(KvDatabase(stage.router, timeout=2.0).put(b"k", b"v"))
 
 
 def test_locks_to_the_end_are_unknown_while_a_copy_is_open():
-    stage = led(Played(lambda send: None))
-    stage.router.hear(5 << 16)
-    stage.answer = slowly(stage, lambda send: locked() if len(stage.sent) > 1 else None)
+    stage = led(RouterHarness(lambda send: None))
+    stage.router.observe_timestamp(5 << 16)
+    stage.responder = slowly(stage, lambda send: locked() if len(stage.sent) > 1 else None)
     with pytest.raises(OutcomeUnknown):
-        stage.run(Database(stage.router, seconds=2.0).put(b"k", b"v"))
+        stage.run(KvDatabase(stage.router, timeout=2.0).put(b"k", b"v"))
 
 
 def test_a_barred_put_is_aborted():
-    stage, database = played(IsAborted(), IsAborted())
+    stage, database = played(TxnAborted(), TxnAborted())
     with pytest.raises(Aborted):
         led(stage).run(database.put(b"k", b"v"))
 
 
 def test_a_get_with_a_known_route_is_one_message():
-    stage, database = played(Values(3 << 16, (b"v",)))
+    stage, database = played(ReadResponse(3 << 16, (b"v",)))
     assert led(stage).run(database.get(b"k")) == b"v"
-    assert stage.messages() == [Read((b"\x10k",), 0)]
-    assert stage.router.told == 3 << 16
+    assert stage.messages() == [ReadRequest((b"\x10k",), 0)]
+    assert stage.router.latest_ts == 3 << 16
 
 
 def test_a_get_whose_time_was_collected_is_sent_again():
-    stage, database = played(BelowSafe(9), BelowSafe(9), Values(3 << 16, (None,)))
+    stage, database = played(BelowSafePoint(9), BelowSafePoint(9), ReadResponse(3 << 16, (None,)))
     assert led(stage).run(database.get(b"k")) is None
 
 
 def test_a_get_that_nobody_answers_is_unavailable():
-    stage, database = played(*[None] * 20, seconds=2.0)
+    stage, database = played(*[None] * 20, timeout=2.0)
     with pytest.raises(Unavailable):
         led(stage).run(database.get(b"k"))
 
 
 def test_a_dead_leader_is_not_asked_again_by_the_next_operation():
-    stage, database = played(None, Values(1, (b"a",)), Values(2, (b"b",)))
+    stage, database = played(None, ReadResponse(1, (b"a",)), ReadResponse(2, (b"b",)))
     led(stage).run(database.get(b"k"))
     stage.run(database.get(b"k"))
-    asked = [each.node for each in stage.sent if type(each.message) is Read]
+    asked = [each.node for each in stage.sent if type(each.message) is ReadRequest]
     assert asked[0] == 1 and asked[2] == asked[1] != 1
 
 
@@ -251,14 +265,14 @@ def test_a_value_beyond_the_limit_is_named():
 # -- over several ranges -----------------------------------------------------------------------------------------------
 
 
-def cluster(seed: int = 1, faults: Faults | None = None) -> tuple[World, Database]:
-    world = World(seed, (b"\x10c", b"\x10e"), faults)
-    person = world.person()
-    world.wait_for = lambda flow: world.wait(flow, person)
-    return world, Database(person.client.router)
+def cluster(seed: int = 1, faults: FaultRates | None = None) -> tuple[InMemoryCluster, KvDatabase]:
+    world = InMemoryCluster(seed, (b"\x10c", b"\x10e"), faults)
+    person = world.add_client()
+    world.wait_for = lambda flow: world.run_until_done(flow, person)
+    return world, KvDatabase(person.client.router)
 
 
-def filled(**options) -> tuple[World, Database]:
+def filled(**options) -> tuple[InMemoryCluster, KvDatabase]:
     world, database = cluster(**options)
     for name in "abcdef":
         world.wait_for(database.put(name.encode(), name.upper().encode()))
@@ -285,7 +299,7 @@ def test_many_keys_come_in_the_order_asked():
 
 def test_spaces_do_not_see_each_other():
     world, database = filled()
-    other = Database(database.router, b"\x20")
+    other = KvDatabase(database.router, b"\x20")
     world.wait_for(other.put(b"a", b"other"))
     assert world.wait_for(other.scan()) == [(b"a", b"other")]
     assert world.wait_for(database.get(b"a")) == b"A"
@@ -293,15 +307,15 @@ def test_spaces_do_not_see_each_other():
 
 def test_a_load_writes_everything():
     world, database = cluster()
-    rows = [(b"%c%05d" % (97 + number % 6, number), b"v") for number in range(2 * LOAD_ROWS)]
-    assert world.wait_for(database.load(iter(rows))) == len(rows)
+    rows = [(b"%c%05d" % (97 + number % 6, number), b"v") for number in range(2 * BULK_BATCH_ROWS)]
+    assert world.wait_for(database.bulk_load(iter(rows))) == len(rows)
     assert world.wait_for(database.scan()) == sorted(rows)
 
 
 def test_a_load_ends_with_what_it_cannot_write():
     world, database = cluster()
     with pytest.raises(BadInput):
-        world.wait_for(database.load([(b"a", b"v"), (b"x" * 500, b"v")]))
+        world.wait_for(database.bulk_load([(b"a", b"v"), (b"x" * 500, b"v")]))
 
 
 def test_a_past_time_is_read_as_it_was_and_a_future_one_refused():
@@ -309,7 +323,7 @@ def test_a_past_time_is_read_as_it_was_and_a_future_one_refused():
     first = world.wait_for(database.put(b"a", b"1"))
     world.wait_for(database.put(b"a", b"2"))
     past = world.wait_for(database.snapshot(first))
-    assert first | SUBSTEP_LAST == past.S
+    assert first | LOGICAL_MAX == past.start_ts
     assert world.wait_for(past.get(b"a")) == b"1"
     with pytest.raises(BadInput, match="not come"):
         world.wait_for(database.snapshot(1 << 60))
@@ -323,13 +337,13 @@ def test_a_snapshot_shows_a_later_commit_of_the_same_tick_and_says_where_it_stan
     writer.put(b"a", b"1")
     world.wait_for(writer.commit())
     past = world.wait_for(database.snapshot(reader.timestamp))
-    assert reader.timestamp < writer.timestamp <= past.timestamp == reader.timestamp | SUBSTEP_LAST
+    assert reader.timestamp < writer.timestamp <= past.timestamp == reader.timestamp | LOGICAL_MAX
     assert (world.wait_for(reader.get(b"a")), world.wait_for(past.get(b"a"))) == (None, b"1")
 
 
 def test_only_what_was_aborted_is_tried_again_and_keeps_its_age():
     world, database = filled()
-    tried: list[Transaction] = []
+    tried: list[KvTransaction] = []
 
     def body(transaction):
         value = yield from transaction.get(b"a")
@@ -340,7 +354,7 @@ def test_only_what_was_aborted_is_tried_again_and_keeps_its_age():
         return value
 
     assert world.wait_for(database.run(body)) == b"2"
-    assert len({each.age for each in tried}) == 1 and len({each.S for each in tried}) == 3
+    assert len({each.priority for each in tried}) == 1 and len({each.start_ts for each in tried}) == 3
     assert world.wait_for(database.get(b"a")) == b"2!"
 
 
@@ -373,6 +387,6 @@ def test_trying_again_ends_at_the_deadline():
 
 
 def test_backoff_grows_to_a_limit():
-    waits = [backoff(failures, lambda: 0.5) for failures in range(40)]
+    waits = [backoff_seconds(failures, lambda: 0.5) for failures in range(40)]
     assert waits == sorted(waits) and waits[-1] == waits[-2] <= 0.5
-    assert backoff(3, lambda: 0.0) < backoff(3, lambda: 0.9)
+    assert backoff_seconds(3, lambda: 0.0) < backoff_seconds(3, lambda: 0.9)

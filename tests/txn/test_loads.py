@@ -6,14 +6,14 @@ from typing import Any
 
 import pytest
 
-from ranges.admin import FindLoadKey, SplitKeyIs
+from ranges.admin import FindLoadSplitKey, SplitKeyResponse
 from tests.golden import Verb, run_script, scripts
-from tests.txn.stage import Stage, text_of
+from tests.txn.stage import ScriptHarness, format_key
 
 VERBS = ("split", "begin", "elect", "load", "watch")
 
 
-class Loaded(Stage):
+class Loaded(ScriptHarness):
     """A range that is asked for much, and asked where the middle of that lies."""
 
     def __init__(self) -> None:
@@ -24,7 +24,7 @@ class Loaded(Stage):
     def verbs(self) -> dict[str, Verb]:
         return {name: verb for name, verb in super().verbs.items() if name in VERBS}
 
-    def learn(self, message: Any, reply: Any) -> None:
+    def record_prewrite(self, message: Any, reply: Any) -> None:
         self.last = reply
 
     def on_load(self, count: str, how: str, *words: str) -> None:
@@ -39,9 +39,9 @@ class Loaded(Stage):
 
     def on_watch(self, now: str) -> Iterator[str]:
         """The driver's question to the first range, at that second: `watch 3`."""
-        said = self.ranges[0].send(FindLoadKey(), float(now))
-        if type(self.last) is SplitKeyIs:
-            said += " not known yet" if self.last.key is None else f" {text_of(self.last.key)}"
+        said = self.ranges[0].send(FindLoadSplitKey(), float(now))
+        if type(self.last) is SplitKeyResponse:
+            said += " not known yet" if self.last.key is None else f" {format_key(self.last.key)}"
         yield said
 
 

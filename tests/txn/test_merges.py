@@ -6,14 +6,14 @@ from typing import Any
 
 import pytest
 
-from ranges.merging import Absorb, Forgo, Freeze, Frozen, Thaw
+from ranges.merging import AbortMerge, CommitMerge, PrepareMerge, PrepareMergeResponse, RollbackMerge
 from tests.golden import Verb, run_script, scripts
-from tests.txn.stage import Stage, key_of
+from tests.txn.stage import ScriptHarness, parse_key
 
 VERBS = ("split", "begin", "read", "write", "again", "apply", "elect", "rows", "freeze", "absorb", "forgo", "thaw")
 
 
-class Joining(Stage):
+class Joining(ScriptHarness):
     """Two ranges that meet at m, and merges of them, each by its id."""
 
     def __init__(self) -> None:
@@ -27,11 +27,11 @@ class Joining(Stage):
     def verbs(self) -> dict[str, Verb]:
         return {name: verb for name, verb in super().verbs.items() if name in VERBS}
 
-    def learn(self, message: Any, reply: Any) -> None:
+    def record_prewrite(self, message: Any, reply: Any) -> None:
         self.last = reply
-        if type(reply) is Frozen:
+        if type(reply) is PrepareMergeResponse:
             self.frozen = reply
-        super().learn(message, reply)
+        super().record_prewrite(message, reply)
 
     def do(self, *lines: str) -> list[str]:
         said: list[str] = []
@@ -46,20 +46,22 @@ class Joining(Stage):
 
     def on_freeze(self, merge: str) -> Iterator[str]:
         """To the right side."""
-        yield self.right.send(Freeze(int(merge), self.left.group))
+        yield self.right.send(PrepareMerge(int(merge), self.left.group_id))
 
     def on_absorb(self, merge: str) -> Iterator[str]:
         """To the left side, with what the last `Frozen` said."""
         frozen = self.frozen
-        yield self.left.send(Absorb(int(merge), frozen.right, frozen.closed, frozen.safe, frozen.size, 0))
+        yield self.left.send(
+            CommitMerge(int(merge), frozen.right, frozen.min_start_ts, frozen.safe_point, frozen.size, 0)
+        )
 
     def on_forgo(self, merge: str) -> Iterator[str]:
         """To the left side."""
-        yield self.left.send(Forgo(int(merge)))
+        yield self.left.send(AbortMerge(int(merge)))
 
     def on_thaw(self, merge: str) -> Iterator[str]:
         """To the right side."""
-        yield self.right.send(Thaw(int(merge)))
+        yield self.right.send(RollbackMerge(int(merge)))
 
 
 @pytest.mark.parametrize("path", scripts(Path(__file__).parent / "merges"), ids=lambda path: path.stem)
@@ -74,9 +76,9 @@ def test_no_write_slips_below_a_read_that_the_right_served():
     stage.merge()
     stage.do("begin T3")
     (said, applied) = stage.do("write T1 z=1", "apply")
-    commit = stage.last.commit
-    assert commit > stage.attempts["T2"].S, (said, applied)
-    assert commit < stage.attempts["T3"].S
+    commit = stage.last.commit_ts
+    assert commit > stage.txns["T2"].start_ts, (said, applied)
+    assert commit < stage.txns["T3"].start_ts
     assert stage.do("read T2 z") == ["r1 → Read: - at 12"]
     assert stage.do("read T3 z") == ["r1 → Read: 1 at 14"]
 
@@ -98,15 +100,15 @@ def test_a_write_that_was_sent_before_the_freeze_is_never_applied():
     """M4: asked under the merged range's span version, its absence is final."""
     stage = Joining()
     stage.do("begin T1", "write T1 z=1")
-    right = stage.at(key_of("z"))
+    right = stage.range_for(parse_key("z"))
     late, right.log = right.log, []
     stage.do("freeze 1", "apply")
     right.log = late
-    assert "StaleSpan" in stage.do("apply")[0]
-    assert "StaleSpan" in stage.do("again T1 routed")[0]
+    assert "EpochNotMatch" in stage.do("apply")[0]
+    assert "EpochNotMatch" in stage.do("again T1 routed")[0]
     stage.do("absorb 1", "apply")
     assert stage.do("ask T1 z") == ["r1 → Attempt T1: missing"]
-    assert "StaleSpan" in stage.do("again T1 routed")[0]
+    assert "EpochNotMatch" in stage.do("again T1 routed")[0]
 
 
 def test_a_write_that_was_applied_before_the_freeze_is_found_after_the_merge():
@@ -126,9 +128,9 @@ def test_an_attempt_that_one_side_had_closed_out_writes_on_neither():
     """F5: a merged range keeps the larger of both."""
     stage = Joining()
     stage.do("begin T1", "begin T2")
-    right = stage.at(key_of("z"))
+    right = stage.range_for(parse_key("z"))
     for each in (right.leader, right.follower):
-        each.raise_closed(stage.attempts["T1"].S)
+        each.raise_min_start_ts(stage.txns["T1"].start_ts)
     stage.merge()
-    assert "TooOld" in stage.do("write T1 a=1", "apply")[-1]
+    assert "StartTsTooOld" in stage.do("write T1 a=1", "apply")[-1]
     assert "Committed" in stage.do("write T2 z=1", "apply")[-1]

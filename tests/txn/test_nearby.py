@@ -12,16 +12,16 @@ from typing import Any
 import pytest
 
 from node import following
-from node.following import ASKED_AT_ONCE, Following
+from node.following import READS_PER_BATCH_MAX, FollowerReads
 from node.machine import Request
-from ranges.keys import USER
+from ranges.keys import USER_SPACE
 from tests.golden import run_script, scripts
-from tests.txn.followed import FollowedStage
-from tests.txn.stage import key_of
+from tests.txn.followed import FollowerReadHarness
+from tests.txn.stage import parse_key
 from tests.txn.test_snapshots import finish
 from txn import replies
-from txn.nearby import Nearby, Permission
-from txn.queries import Read
+from txn.nearby import FollowerQuery, FollowerReadIndex
+from txn.queries import ReadRequest
 
 ATTEMPTS, KEYS = ["T1", "T2", "T3", "T4"], ["b", "d", "n", "p"]
 SCRIPTS = 300
@@ -32,7 +32,7 @@ VERBS = (
 )  # fmt: skip
 
 
-class Watched(FollowedStage):
+class Watched(FollowerReadHarness):
     """A stage that writes down what reads nearby were told."""
 
     def __init__(self) -> None:
@@ -40,26 +40,26 @@ class Watched(FollowedStage):
         self.told_values: dict[tuple[bytes, int], set[bytes | None]] = {}
         self.count = 0
 
-    def answered(self, request: Request, reply: Any) -> None:
+    def record_reply(self, request: Request, reply: Any) -> None:
         query = request.message.query
-        if type(reply) is replies.Values:
-            for key, value in zip(query.keys, reply.values, strict=True):
-                self.told_values.setdefault((key, reply.at), set()).add(value)
-        elif type(reply) is replies.Rows:
+        if type(reply) is replies.ReadResponse:
+            for key, value in zip(query.write_keys, reply.values, strict=True):
+                self.told_values.setdefault((key, reply.read_ts), set()).add(value)
+        elif type(reply) is replies.ScanResponse:
             found = dict(reply.rows)
-            for key in map(key_of, KEYS):
-                if query.start <= key < (query.end if reply.more is None else reply.more):
-                    self.told_values.setdefault((key, reply.at), set()).add(found.get(key))
+            for key in map(parse_key, KEYS):
+                if query.start <= key < (query.end if reply.resume_key is None else reply.resume_key):
+                    self.told_values.setdefault((key, reply.read_ts), set()).add(found.get(key))
 
 
 def carry_out(stage: Watched, step: tuple[Any, ...]) -> None:
     stage.count += 1
     value = f"={stage.count}"
     match step:
-        case (("near" | "scan"), name, *_) if stage.attempts[name].writes:
+        case (("near" | "scan"), name, *_) if stage.txns[name].writes:
             pass
         case "past", back, key:
-            list(stage.on_near(f"@{max(1, stage.tick - back)}.65535", key, "late"))
+            list(stage.on_near(f"@{max(1, stage.last_ts - back)}.65535", key, "late"))
         case "near", name, key:
             list(stage.on_near(name, key, "late"))
         case "shot", key:
@@ -67,23 +67,23 @@ def carry_out(stage: Watched, step: tuple[Any, ...]) -> None:
         case "put", key:
             list(stage.on_put(f"P{stage.count}", key + value))
         case "prewrite", name, one, other:
-            if not stage.attempts[name].writes:
+            if not stage.txns[name].writes:
                 list(stage.on_prewrite(name, *sorted({one + value, other + value})))
         case "end", name, how:
-            finish(stage, stage.attempts[name], how)
+            finish(stage, stage.txns[name], how)
         case ("elect",):
             list(stage.on_apply())
             list(stage.on_elect())
         case "split", key:
-            if stage.at(key_of(key)).leader.start != key_of(key):
+            if stage.range_for(parse_key(key)).leader.start != parse_key(key):
                 list(stage.on_apply())
                 list(stage.on_split(key))
         case ("merge",):
-            starts = [each.leader.start for each in stage.ranges if each.leader.start != key_of("")]
+            starts = [each.leader.start for each in stage.ranges if each.leader.start != parse_key("")]
             if starts:
                 list(stage.on_apply())
                 list(stage.on_follow())
-                list(stage.on_merge(starts[0].removeprefix(USER).decode()))
+                list(stage.on_merge(starts[0].removeprefix(USER_SPACE).decode()))
         case verb, *words:
             list(getattr(stage, f"on_{verb}")(*words))
 
@@ -96,10 +96,10 @@ def false_answers(script: list[tuple[Any, ...]]) -> list[Any]:
     for step in script:
         carry_out(stage, step)
     list(stage.on_apply())
-    own = {(key, attempt.S) for attempt in stage.attempts.values() for key in attempt.writes}
+    own = {(key, attempt.start_ts) for attempt in stage.txns.values() for key in attempt.writes}
     found = []
     for (key, at), told in stage.told_values.items():
-        line = next(stage.on_read(f"@{at >> 16}.{at & 0xFFFF}", key.removeprefix(USER).decode()))
+        line = next(stage.on_read(f"@{at >> 16}.{at & 0xFFFF}", key.removeprefix(USER_SPACE).decode()))
         values = {"-" if value is None else value.decode() for value in told}
         if (key, at) not in own and "parks" not in line and values != {line.split(": ")[1].split(" at ")[0]}:
             found.append((key, at, values, line))
@@ -108,7 +108,7 @@ def false_answers(script: list[tuple[Any, ...]]) -> list[Any]:
 
 @pytest.mark.parametrize("path", scripts(Path(__file__).parent / "nearby"), ids=lambda path: path.stem)
 def test_script(path: Path, rewrite: bool) -> None:
-    run_script(path, FollowedStage().verbs, rewrite)
+    run_script(path, FollowerReadHarness().verbs, rewrite)
 
 
 def chosen(chance: Random) -> tuple[Any, ...]:
@@ -145,12 +145,12 @@ def test_what_was_told_nearby_stays_true() -> None:
 
 
 RULES = {
-    "the index is waited for": (Following, "_use", "group.raft.applied < leave.index or ", ""),
-    "R2 for the past: the low-water mark": (Permission, "read", "memory.raise_low(self.quiet)", "pass"),
-    "R2 for a key": (Permission, "read", "memory.raise_key(key, at)", "pass"),
-    "R2 for a span": (Permission, "read", "memory.raise_span(first, last, at)", "pass"),
-    "R1": (Permission, "read", "if blocked is not None:", "if False:"),
-    "quiet is a time": (Nearby, "answer", "at > machine.quiet_until", "not machine.quiet_until"),
+    "the index is waited for": (FollowerReads, "_use", "group.raft.applied < leave.index or ", ""),
+    "R2 for the past: the low-water mark": (FollowerReadIndex, "read", "memory.raise_low(self.quiet)", "pass"),
+    "R2 for a key": (FollowerReadIndex, "read", "memory.raise_key(key, at)", "pass"),
+    "R2 for a span": (FollowerReadIndex, "read", "memory.raise_span(first, last, at)", "pass"),
+    "R1": (FollowerReadIndex, "read", "if blocked is not None:", "if False:"),
+    "quiet is a time": (FollowerQuery, "answer", "at > machine.quiet_until", "not machine.quiet_until"),
 }
 
 
@@ -173,37 +173,39 @@ def test_the_schedules_notice_when_a_rule_is_off(monkeypatch, rule):
 
 
 def test_nothing_is_read_while_a_snapshot_replaces_the_rows() -> None:
-    stage = FollowedStage()
+    stage = FollowerReadHarness()
     list(stage.on_put("P1", "x=1"))
     list(stage.on_apply())
-    here = stage.ranges[0].group_here
+    here = stage.ranges[0].follower_replica
     assert list(stage.on_near("-", "x")) == ["r1' asks for x at 11"]
     here.restoring = True
     assert list(stage.on_near("-", "x")) == ["r1' → Read: NotLeader"]
     assert list(stage.on_permit())[1:] == ["r1' waits, and asks who leads"]
     assert list(stage.on_follow()) == ["r1' ⇨ 2"]
     here.restoring = False
-    stage.following.cycled(here)
-    assert list(stage.told()) == ["r1' → Read: 1 at 11"]
+    stage.following.on_ready_handled(here)
+    assert list(stage.drain_output()) == ["r1' → Read: 1 at 11"]
 
 
 def test_a_question_stands_for_so_many_reads_and_all_are_answered() -> None:
-    stage = FollowedStage()
+    stage = FollowerReadHarness()
     list(stage.on_begin("T1"))
-    count = ASKED_AT_ONCE + 5
+    count = READS_PER_BATCH_MAX + 5
     for number in range(count):
-        stage._near(Read((key_of(f"k{number}"),), stage.attempts["T1"].S), key_of("k"), False, False)
-    assert len(list(stage.told())) == 2
+        stage._follower_read(
+            ReadRequest((parse_key(f"k{number}"),), stage.txns["T1"].start_ts), parse_key("k"), False, False
+        )
+    assert len(list(stage.drain_output())) == 2
     told = list(stage.on_permit())
     assert told[:2] == ["r1 permits from 1 on"] * 2
     assert told[2:] == ["r1' → Read: - at 10"] * count
-    assert not stage.following.awaited
+    assert not stage.following.awaiting_apply
 
 
 def test_long_reads_that_come_together_are_spread_over_steps(monkeypatch: pytest.MonkeyPatch) -> None:
     """Of those that one leave is for, and of those that need none: a crowd of scans would be one step here, too."""
-    monkeypatch.setattr(following, "LOOKS_PER_STEP", 1)
-    stage = FollowedStage()
+    monkeypatch.setattr(following, "KEYS_SCANNED_PER_STEP", 1)
+    stage = FollowerReadHarness()
     list(stage.on_begin("T1"))
     for _ in range(3):
         assert list(stage.on_scan("T1", "a-c")) == ["r1' asks for a-c at 10"]
@@ -214,21 +216,21 @@ def test_long_reads_that_come_together_are_spread_over_steps(monkeypatch: pytest
 
 
 def test_a_replica_that_leads_by_now_answers_as_a_leader() -> None:
-    stage = FollowedStage()
-    here, taken = stage.ranges[0].group_here, []
+    stage = FollowerReadHarness()
+    here, taken = stage.ranges[0].follower_replica, []
     here.take = taken.append
-    here.follows = False
+    here.is_follower = False
     assert list(stage.on_near("-", "x")) == [] and len(taken) == 1
-    here.follows, here.raft.leader = True, 0  # nobody leads: the group wakes, and says so
+    here.is_follower, here.raft.leader = True, 0  # nobody leads: the group wakes, and says so
     assert list(stage.on_near("-", "x")) == [] and len(taken) == 2
 
 
 def test_what_is_quiet_is_answered_though_nobody_leads() -> None:
-    stage = FollowedStage()
+    stage = FollowerReadHarness()
     list(stage.on_put("P1", "x=1"))
     list(stage.on_apply())
     list(stage.on_follow())
     list(stage.on_near("@10", "x"))
     assert list(stage.on_permit())[1:] == ["r1' → Read: 1 at 10"]
-    stage.ranges[0].group_here.raft.leader = 0
+    stage.ranges[0].follower_replica.raft.leader = 0
     assert list(stage.on_near("@10", "x")) == ["r1' → Read: 1 at 10"]

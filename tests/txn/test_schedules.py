@@ -9,19 +9,19 @@ from typing import Any
 
 import pytest
 
-from tests.txn.history import schedule, violations
-from txn.collection import Collection
-from txn.committing import Committing
-from txn.coordinator import Coordinator
+from tests.txn.history import find_violations, run_schedule
+from txn.collection import GcWorker
+from txn.committing import TxnCommitter
+from txn.coordinator import TxnCoordinator
 from txn.errors import Unavailable
-from txn.transaction import Transaction
+from txn.transaction import KvTransaction
 
 
 @pytest.mark.parametrize("focus", ["", "shots", "splits", "ends"])
 @pytest.mark.parametrize("first", range(0, 60, 20))
 def test_every_schedule_has_a_serial_order_and_every_outcome_is_true(focus, first):
     for seed in range(first, first + 20):
-        found = violations(*schedule(seed, focus))
+        found = find_violations(*run_schedule(seed, focus))
         assert not found, f"seed {seed} {focus}: {found}"
 
 
@@ -35,31 +35,31 @@ def without(monkeypatch: pytest.MonkeyPatch, owner: Any, name: str, line: str, i
 
 
 RULES = {
-    "F5: settled before safe": (Collection, "collect", "self._close, self._settle, ", "self._close, "),
-    "V is kept": (Transaction, "_read", "self._reads.update(dict.fromkeys(keys))", "pass"),
+    "F5: settled before safe": (GcWorker, "collect", "self._close, self._settle, ", "self._close, "),
+    "V is kept": (KvTransaction, "_read", "self._reads.update(dict.fromkeys(keys))", "pass"),
     "C3: C is the largest C_k": (
-        Coordinator,
+        TxnCoordinator,
         "commit",
         "max(attempt.commits.values())",
         "attempt.commits[attempt.keys[0]]",
     ),
-    "C4: implicit only where V cannot change": (Coordinator, "commit", "attempt.inside or (", "True or ("),
+    "C4: implicit only where V cannot change": (TxnCoordinator, "commit", "attempt.inside or (", "True or ("),
     "C5: V outside W is checked": (
-        Coordinator,
+        TxnCoordinator,
         "_commit_explicitly",
         "yield from self._check(attempt, commit)",
         "Done()",
     ),
-    "F1: the same id": (Committing, "_write", "reply = call.reply", "reply = call.reply; name = self._names.next()"),
-    "F2: silence is not aborted": (Committing, "_write", "raise out_of_time(call, refused)", "raise Aborted('')"),
+    "F1: the same id": (TxnCommitter, "_write", "reply = call.reply", "reply = call.reply; name = self._names.next()"),
+    "F2: silence is not aborted": (TxnCommitter, "_write", "raise out_of_time(call, refused)", "raise Aborted('')"),
     "9.1: a coordinator's silence": (
-        Committing,
+        TxnCommitter,
         "_told",
         "if fate is None:",
         "if reply is None: raise Aborted('')\n    if fate is None:",
     ),
     "F3: giving up takes a verdict": (
-        Coordinator,
+        TxnCoordinator,
         "_give_up",
         "return (yield from self._settled_by(attempt, 0))",
         "yield from ()\n    return IsAborted()",
@@ -72,7 +72,7 @@ def test_the_schedules_notice_when_a_rule_is_off(monkeypatch, rule):
     without(monkeypatch, *RULES[rule])
     for seed in range(400):
         try:
-            if violations(*schedule(seed)):
+            if find_violations(*run_schedule(seed)):
                 return
         except (AssertionError, Unavailable):
             return  # of the project's own; or an intent that nobody can settle any more

@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from tests.golden import run_script, scripts
-from tests.txn.stage import Stage
+from tests.txn.stage import ScriptHarness
 
 
 @pytest.mark.parametrize("path", scripts(Path(__file__).parent), ids=lambda path: path.stem)
 def test_script(path: Path, rewrite: bool) -> None:
-    run_script(path, Stage().verbs, rewrite)
+    run_script(path, ScriptHarness().verbs, rewrite)

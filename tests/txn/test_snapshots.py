@@ -6,8 +6,8 @@ But for what the reader itself writes: it may stand at its own S, and reads noth
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ranges.keys import USER
-from tests.txn.stage import Attempted, Stage, key_of
+from ranges.keys import USER_SPACE
+from tests.txn.stage import ScriptHarness, ScriptTxn, parse_key
 from txn import replies
 
 ATTEMPTS, KEYS = ["T1", "T2", "T3", "T4"], ["b", "d", "n", "p"]
@@ -26,26 +26,26 @@ steps = st.one_of(
 )
 
 
-class Watched(Stage):
+class Watched(ScriptHarness):
     """A stage that writes down all that reads were told."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.told: dict[tuple[bytes, int], bytes | None] = {}
+        self.drain_output: dict[tuple[bytes, int], bytes | None] = {}
         self.scanned: dict[tuple[bytes, bytes, int], tuple[tuple[bytes, bytes], ...]] = {}
         self.count = 0
         self.changed: list[object] = []
 
-    def learn(self, message: object, reply: object) -> None:
-        super().learn(message, reply)
-        if type(reply) is replies.Values:
-            ((key, value),) = zip(message.keys, reply.values, strict=True)
-            self._keep(self.told, (key, reply.at), value)
-        elif type(reply) is replies.Rows:
-            self._keep(self.scanned, (message.start, message.end, reply.at), tuple(sorted(reply.rows)))
-            inside = [key_of(text) for text in KEYS if message.start <= key_of(text) < message.end]
+    def record_prewrite(self, message: object, reply: object) -> None:
+        super().record_prewrite(message, reply)
+        if type(reply) is replies.ReadResponse:
+            ((key, value),) = zip(message.write_keys, reply.values, strict=True)
+            self._keep(self.drain_output, (key, reply.read_ts), value)
+        elif type(reply) is replies.ScanResponse:
+            self._keep(self.scanned, (message.start, message.end, reply.read_ts), tuple(sorted(reply.rows)))
+            inside = [parse_key(text) for text in KEYS if message.start <= parse_key(text) < message.end]
             for key in inside:
-                self._keep(self.told, (key, reply.at), dict(reply.rows).get(key))
+                self._keep(self.drain_output, (key, reply.read_ts), dict(reply.rows).get(key))
 
     def _keep(self, kept: dict, place: tuple, found: object) -> None:
         if kept.setdefault(place, found) != found:
@@ -56,18 +56,18 @@ def carry_out(stage: Watched, step: tuple[str, ...]) -> None:
     stage.count += 1
     value = f"={stage.count}"
     match step:
-        case (("read" | "scan"), name, *_) if stage.attempts[name].writes:
+        case (("read" | "scan"), name, *_) if stage.txns[name].writes:
             pass
         case "put", key:
             list(stage.on_put(f"P{stage.count}", key + value))
         case "write", name, key:
-            if not stage.attempts[name].writes:
+            if not stage.txns[name].writes:
                 list(stage.on_write(name, key + value))
         case "prewrite", name, one, other:
-            if not stage.attempts[name].writes:
+            if not stage.txns[name].writes:
                 list(stage.on_prewrite(name, *sorted({one + value, other + value})))
         case "end", name, how:
-            finish(stage, stage.attempts[name], how)
+            finish(stage, stage.txns[name], how)
         case ("elect",):
             list(stage.on_apply())
             list(stage.on_elect())
@@ -75,13 +75,13 @@ def carry_out(stage: Watched, step: tuple[str, ...]) -> None:
             list(getattr(stage, f"on_{verb}")(*words))
 
 
-def finish(stage: Watched, attempt: Attempted, how: str) -> None:
+def finish(stage: Watched, attempt: ScriptTxn, how: str) -> None:
     """Commit an attempt whose keys are all prewritten, or abort one; its intents are settled."""
     list(stage.on_apply())
-    if attempt.writes and set(attempt.commits) == set(attempt.writes):
+    if attempt.writes and set(attempt.key_commit_ts) == set(attempt.writes):
         list(stage.on_end(attempt.name, how))
         list(stage.on_end(attempt.name, "remove" if how == "abort" else "settle"))
-        attempt.commits.clear()  # once
+        attempt.key_commit_ts.clear()  # once
 
 
 @settings(max_examples=100, deadline=None)
@@ -94,7 +94,7 @@ def test_a_served_read_never_changes(script: list[tuple[str, ...]]) -> None:
     for step in script:
         carry_out(stage, step)
     list(stage.on_apply())
-    own = {(key, attempt.S) for attempt in stage.attempts.values() for key in attempt.writes}
-    for key, at in [each for each in stage.told if each not in own]:
-        list(stage.on_read(f"@{at >> 16}.{at & 0xFFFF}", key.removeprefix(USER).decode()))
+    own = {(key, attempt.start_ts) for attempt in stage.txns.values() for key in attempt.writes}
+    for key, at in [each for each in stage.drain_output if each not in own]:
+        list(stage.on_read(f"@{at >> 16}.{at & 0xFFFF}", key.removeprefix(USER_SPACE).decode()))
     assert not stage.changed

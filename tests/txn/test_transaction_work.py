@@ -3,32 +3,32 @@
 import pytest
 
 from node.flow import Send
-from tests.ranges.played import Played
+from tests.ranges.played import RouterHarness
 from tests.work import lines_of
-from txn.database import Database
-from txn.queries import Scan
-from txn.replies import Rows
-from txn.transaction import Transaction
+from txn.database import KvDatabase
+from txn.queries import ScanRequest
+from txn.replies import ScanResponse
+from txn.transaction import KvTransaction
 
 S = 30 << 16
 
 
-def begun(rows: int = 0) -> tuple[Played, Transaction]:
+def begun(rows: int = 0) -> tuple[RouterHarness, KvTransaction]:
     """A transaction over a range that holds so many rows."""
     there = [(b"\x10%06d" % number, b"") for number in range(rows)]
 
-    def answer(send: Send) -> Rows | None:
+    def answer(send: Send) -> ScanResponse | None:
         scan = send.message
-        if type(scan) is not Scan:
+        if type(scan) is not ScanRequest:
             return None
         found = sorted((row for row in there if scan.start <= row[0] < scan.end), reverse=scan.reverse)
         if not 0 < scan.limit < len(found):
-            return Rows(S, tuple(found), None)
+            return ScanResponse(S, tuple(found), None)
         last = found[scan.limit - 1][0]
-        return Rows(S, tuple(found[: scan.limit]), last if scan.reverse else last + b"\0")
+        return ScanResponse(S, tuple(found[: scan.limit]), last if scan.reverse else last + b"\0")
 
-    stage = Played(answer)
-    return stage, Database(stage.router).begin()
+    stage = RouterHarness(answer)
+    return stage, KvDatabase(stage.router).begin()
 
 
 @pytest.mark.parametrize("reverse", [False, True])
@@ -51,7 +51,7 @@ def test_own_deletions_do_not_cost_a_message_each(reverse: bool) -> None:
         if number != kept:
             transaction.delete(b"%06d" % number)
     assert stage.run(transaction.scan(limit=1, reverse=reverse)) == [(b"%06d" % kept, b"")]
-    assert len(stage.messages(Scan)) <= 11
+    assert len(stage.messages(ScanRequest)) <= 11
 
 
 def test_many_scans_apart_cost_as_many_times_what_one_does() -> None:
@@ -69,12 +69,12 @@ def test_many_scans_apart_cost_as_many_times_what_one_does() -> None:
 
 def test_a_part_remembers_what_it_has_changed_and_no_more_and_nothing_when_it_is_over() -> None:
     stage, transaction = begun()
-    transaction.write({b"%06d" % number: b"" for number in range(1000)})
+    transaction.write_many({b"%06d" % number: b"" for number in range(1000)})
 
     def part():
-        transaction.write({b"000001": b"new", b"a": b""})
-        return len(transaction._savepoint._before)
+        transaction.write_many({b"000001": b"new", b"a": b""})
+        return len(transaction._savepoint._undo_log)
         yield
 
-    assert stage.run(transaction.whole(part())) == 2
+    assert stage.run(transaction.with_savepoint(part())) == 2
     assert transaction._savepoint is None

@@ -6,15 +6,15 @@ import pytest
 
 from node.codec import decode, encode
 from node.config import DIAL_SLOW_SECONDS
-from node.flow import Flow, Send
-from node.heartbeat import ALIVE, BEAT_SECONDS, RECEIVING, SUSPECT_AFTER
+from node.flow import Coro, Send
+from node.heartbeat import ALIVE, HEARTBEAT_INTERVAL_SECONDS, RECEIVING, SUSPECT_AFTER
 from node.messages import OVERLOADED, Done
-from node.passing import PassOn
-from node.ports import Effects, Frame, Kind, LinkDown, Receiving
+from node.passing import ProxyRequest
+from node.ports import Disconnected, Effects, Frame, FrameKind, PartialFrame
 from tests.txn.test_client import QUESTION, Played, reply
 from txn.client import FRAME_BYTES
 from txn.puts import Put
-from txn.window import BYTES_MAX, GROW_SECONDS, LIFO_AFTER_SECONDS, QUEUE_SECONDS, REQUESTS_MAX
+from txn.window import GROW_SECONDS, LIFO_AFTER_SECONDS, QUEUE_TIMEOUT_SECONDS, WINDOW_BYTES_MAX, WINDOW_REQUESTS_MAX
 
 MIB = 1 << 20
 
@@ -26,16 +26,16 @@ class Caller(Played):
         super().__init__()
         self.up(1, 11)
         self.results: dict[int, Any] = {}
-        self.flows: list[Flow[Any]] = []
+        self.flows: list[Coro[Any]] = []
 
     def submit(self, count: int, message: Any = QUESTION, seconds: float = 0.8) -> list[int]:
         """Start requests to node 1, and return the copies that leave at once."""
         for _ in range(count):
             self.flows.append(self._request(len(self.flows) + 1, message, seconds))
-            self.client.start(self.flows[-1])
+            self.client.start_task(self.flows[-1])
         return sent(self.step())
 
-    def _request(self, number: int, message: Any, seconds: float) -> Flow[None]:
+    def _request(self, number: int, message: Any, seconds: float) -> Coro[None]:
         self.results[number] = yield Send(1, 4, 2, message, seconds)
 
     def answer(self, served: list[int], rejected: list[int], after: float = 0.0) -> list[int]:
@@ -44,20 +44,20 @@ class Caller(Played):
 
 
 def sent(effects: Effects) -> list[int]:
-    return [row[0] for _, kind, rows in effects.sends if kind == Kind.REQUESTS for row in rows]
+    return [row[0] for _, kind, rows in effects.sends if kind == FrameKind.REQUESTS for row in rows]
 
 
 def test_requests_beyond_the_window_wait_for_replies() -> None:
     caller = Caller()
-    assert len(caller.submit(REQUESTS_MAX + 5)) == REQUESTS_MAX
-    assert caller.answer([1, 2], []) == [REQUESTS_MAX + 1, REQUESTS_MAX + 2]
+    assert len(caller.submit(WINDOW_REQUESTS_MAX + 5)) == WINDOW_REQUESTS_MAX
+    assert caller.answer([1, 2], []) == [WINDOW_REQUESTS_MAX + 1, WINDOW_REQUESTS_MAX + 2]
 
 
 def test_large_requests_are_limited_by_bytes_and_travel_in_frames_of_their_own() -> None:
     caller = Caller()
     caller.ask(*[1] * 100, question=Put(bytes(16), 0, b"\x10k", bytes(MIB)))
     assert MIB > FRAME_BYTES
-    assert [len(rows) for _, _, rows in caller.step().sends] == [1] * (BYTES_MAX // MIB)
+    assert [len(rows) for _, _, rows in caller.step().sends] == [1] * (WINDOW_BYTES_MAX // MIB)
 
 
 def test_a_burst_completes_with_few_repeats_against_a_node_that_takes_eight_at_a_time() -> None:
@@ -77,7 +77,7 @@ def test_a_node_that_takes_nothing_is_asked_rarely_and_the_callers_get_a_definit
         pending = caller.answer([], pending, after=0.01)
         transmissions += len(pending)
     assert transmissions < 20
-    assert QUEUE_SECONDS <= caller.now < QUEUE_SECONDS + 0.1
+    assert QUEUE_TIMEOUT_SECONDS <= caller.now < QUEUE_TIMEOUT_SECONDS + 0.1
     assert set(caller.results.values()) == {OVERLOADED}
 
 
@@ -85,50 +85,50 @@ def test_the_requests_of_a_returned_frame_are_sent_again() -> None:
     caller = Caller()
     caller.ask(1, 1)
     ((_, _, rows),) = caller.step().sends
-    assert not sent(caller.step(Frame(11, Kind.RETURNED, encode(rows))))
+    assert not sent(caller.step(Frame(11, FrameKind.RETURNED, encode(rows))))
     assert sent(caller.step(after=4 * GROW_SECONDS)) == [1, 2] and not caller.told
 
 
 def test_the_timeout_of_a_queued_request_starts_when_it_leaves_and_frees_its_slot() -> None:
     caller = Caller()
-    caller.submit(REQUESTS_MAX + 1)
-    assert sent(caller.step(after=0.8)) == [REQUESTS_MAX + 1]
+    caller.submit(WINDOW_REQUESTS_MAX + 1)
+    assert sent(caller.step(after=0.8)) == [WINDOW_REQUESTS_MAX + 1]
     caller.step(after=0.79)
-    assert len(caller.results) == REQUESTS_MAX
+    assert len(caller.results) == WINDOW_REQUESTS_MAX
     caller.step(after=0.02)
-    assert caller.results[REQUESTS_MAX + 1] is None
+    assert caller.results[WINDOW_REQUESTS_MAX + 1] is None
 
 
 def test_a_standing_queue_serves_the_newest_request_and_skips_cancelled_ones() -> None:
     caller = Caller()
-    caller.submit(REQUESTS_MAX + 10, seconds=5.0)
+    caller.submit(WINDOW_REQUESTS_MAX + 10, seconds=5.0)
     caller.flows[-1].close()
-    assert caller.answer([1], [], after=LIFO_AFTER_SECONDS + 0.01) == [REQUESTS_MAX + 9]
+    assert caller.answer([1], [], after=LIFO_AFTER_SECONDS + 0.01) == [WINDOW_REQUESTS_MAX + 9]
 
 
 def test_a_queued_request_survives_the_loss_of_its_link() -> None:
     caller = Caller()
     caller.up(2, 12)
     caller.answer([], caller.submit(1))
-    ((link, _, ((_, _, _, body),)),) = caller.step(LinkDown(11, 1), after=3 * GROW_SECONDS).sends
-    assert (link, type(decode(body)), caller.results) == (12, PassOn, {})
+    ((link, _, ((_, _, _, body),)),) = caller.step(Disconnected(11, 1), after=3 * GROW_SECONDS).sends
+    assert (link, type(decode(body)), caller.results) == (12, ProxyRequest, {})
 
 
 def links_of_requests(effects: Effects) -> list[int]:
-    return [link for link, kind, _ in effects.sends if kind == Kind.REQUESTS]
+    return [link for link, kind, _ in effects.sends if kind == FrameKind.REQUESTS]
 
 
 def test_a_silent_node_is_bypassed_until_it_answers_again() -> None:
     caller = Caller()
     caller.up(2, 12)
     caller.submit(1, seconds=60.0)
-    caller.step(Frame(11, Kind.HEARTBEAT, ALIVE))  # The request is still in flight, so the link stays watched.
+    caller.step(Frame(11, FrameKind.HEARTBEAT, ALIVE))  # The request is still in flight, so the link stays watched.
     for _ in range(SUSPECT_AFTER):
-        caller.step(after=BEAT_SECONDS + 1e-6)
+        caller.step(after=HEARTBEAT_INTERVAL_SECONDS + 1e-6)
     caller.ask(1)
     assert links_of_requests(caller.step()) == [12]
     caller.ask(1)
-    assert links_of_requests(caller.step(Frame(11, Kind.HEARTBEAT, ALIVE))) == [11]
+    assert links_of_requests(caller.step(Frame(11, FrameKind.HEARTBEAT, ALIVE))) == [11]
     assert not caller.results, "the node may only have been paused, so its first request has not failed"
 
 
@@ -140,7 +140,9 @@ def test_a_client_that_was_idle_for_long_suspects_nobody() -> None:
     assert links_of_requests(caller.step(after=3600.0))[-1] == 11
 
 
-@pytest.mark.parametrize("progress", [Receiving(11), Frame(11, Kind.HEARTBEAT, RECEIVING)], ids=["reply", "request"])
+@pytest.mark.parametrize(
+    "progress", [PartialFrame(11), Frame(11, FrameKind.HEARTBEAT, RECEIVING)], ids=["reply", "request"]
+)
 def test_a_large_frame_on_a_slow_link_is_waited_for(progress: Any) -> None:
     caller = Caller()
     caller.submit(1)

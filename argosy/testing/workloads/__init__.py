@@ -20,27 +20,39 @@ Read next: argosy/testing/workloads/workload.py.
 from collections.abc import Callable
 from random import Random
 
-from argosy.testing.workloads.bank import Bank
-from argosy.testing.workloads.counters import Counters
-from argosy.testing.workloads.crowd import Crowd
-from argosy.testing.workloads.cycle import Cycle
-from argosy.testing.workloads.followers import Followers
-from argosy.testing.workloads.lists import Lists
-from argosy.testing.workloads.registers import Registers
-from argosy.testing.workloads.sets import Sets
+from argosy.testing.workloads.bank import BankWorkload
+from argosy.testing.workloads.counters import CounterWorkload
+from argosy.testing.workloads.crowd import ContentionWorkload
+from argosy.testing.workloads.cycle import CycleWorkload
+from argosy.testing.workloads.followers import FollowerReadWorkload
+from argosy.testing.workloads.lists import ListAppendWorkload
+from argosy.testing.workloads.registers import RegisterWorkload
+from argosy.testing.workloads.sets import SetWorkload
 from argosy.testing.workloads.workload import Workload
 
 __all__ = ["WORKLOADS", "Workload"]
 
 
-def _sql(chance: Random, clock: Callable[[], float]) -> Workload:
+def _create_sql_workload(rng: Random, clock: Callable[[], float]) -> Workload:
     """Imported when it is wanted: it needs a parser that users of simulated clusters may lack."""
-    from argosy.testing.workloads.sql import Sql
+    from argosy.testing.workloads.sql import SqlWorkload
 
-    return Sql(chance, clock)
+    return SqlWorkload(rng, clock)
 
 
 WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
-    **{each.name: each for each in (Bank, Counters, Crowd, Cycle, Followers, Lists, Registers, Sets)},
-    "sql": _sql,
+    **{
+        each.name: each
+        for each in (
+            BankWorkload,
+            CounterWorkload,
+            ContentionWorkload,
+            CycleWorkload,
+            FollowerReadWorkload,
+            ListAppendWorkload,
+            RegisterWorkload,
+            SetWorkload,
+        )
+    },
+    "sql": _create_sql_workload,
 }

@@ -7,60 +7,62 @@ What is checked is owned by argosy/testing/growing.py. Read next: argosy/testing
 from collections.abc import Callable
 from random import Random
 
-from argosy.testing.growing import Count, Counts, Increment
+from argosy.testing.growing import CounterChecker, CounterIncrement, CounterRead
 from argosy.testing.workloads.workload import Workload
-from node.flow import Flow
-from txn.database import Database
-from txn.transaction import Transaction
+from node.flow import Coro
+from txn.database import KvDatabase
+from txn.transaction import KvTransaction
 
 COUNTERS = 6
 AMOUNT_MAX = 5
 
 
-class Counters(Workload):
+class CounterWorkload(Workload):
     """Few counters, so that everybody is in everybody's way."""
 
     name = "counters"
 
-    def __init__(self, chance: Random, clock: Callable[[], float]) -> None:
-        super().__init__(chance, clock)
+    def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
+        super().__init__(rng, clock)
         self.keys = [b"counter-%02d" % number for number in range(COUNTERS)]
-        self._counts = Counts()
+        self._checker = CounterChecker()
 
-    def step(self, client: int, database: Database) -> Flow[None]:
+    def step(self, client: int, database: KvDatabase) -> Coro[None]:
         """Count up, or look."""
-        lot = self.chance.random()
-        keys = self.chance.sample(self.keys, 2 if lot < 0.2 else 1)
-        if lot < 0.6:
-            yield from self._add(client, database, keys)
-        elif lot < 0.85:
-            told, value = yield from self.attempt(client, database.get(keys[0]))
-            self._counts.note(Count(*told, keys[0], int(value or 0)))
+        roll = self.rng.random()
+        keys = self.rng.sample(self.keys, 2 if roll < 0.2 else 1)
+        if roll < 0.6:
+            yield from self._increment(client, database, keys)
+        elif roll < 0.85:
+            op_fields, value = yield from self.run_operation(client, database.get(keys[0]))
+            self._checker.record(CounterRead(*op_fields, keys[0], int(value or 0)))
         else:
-            told, values = yield from self.attempt(client, database.get_many(self.keys))
+            op_fields, values = yield from self.run_operation(client, database.get_many(self.keys))
             for key, value in zip(self.keys, values or [None] * COUNTERS, strict=True):
-                self._counts.note(Count(*told, key, int(value or 0)))
+                self._checker.record(CounterRead(*op_fields, key, int(value or 0)))
 
-    def finish(self, database: Database) -> Flow[None]:
+    def finish(self, database: KvDatabase) -> Coro[None]:
         """Read every counter once more."""
-        told, values = yield from self.insist(lambda: database.get_many(self.keys))
+        op_fields, values = yield from self.retry_until_ok(lambda: database.get_many(self.keys))
         for key, value in zip(self.keys, values, strict=True):
-            self._counts.note(Count(*told, key, int(value or 0)))
+            self._checker.record(CounterRead(*op_fields, key, int(value or 0)))
 
     def check(self) -> None:
         """Within bounds, never back, no step twice."""
-        self._counts.check()
+        self._checker.check()
 
-    def _add(self, client: int, database: Database, keys: list[bytes]) -> Flow[None]:
-        amount = self.chance.randint(1, AMOUNT_MAX)
+    def _increment(self, client: int, database: KvDatabase, keys: list[bytes]) -> Coro[None]:
+        amount = self.rng.randint(1, AMOUNT_MAX)
 
-        def body(transaction: Transaction) -> Flow[dict[bytes, int]]:
-            reached = {}
+        def body(transaction: KvTransaction) -> Coro[dict[bytes, int]]:
+            new_values = {}
             for key in keys:
-                reached[key] = int((yield from transaction.get(key)) or 0) + amount
-                transaction.put(key, b"%d" % reached[key])
-            return reached
+                new_values[key] = int((yield from transaction.get(key)) or 0) + amount
+                transaction.put(key, b"%d" % new_values[key])
+            return new_values
 
-        told, reached = yield from self.attempt(client, database.run(body))
+        op_fields, new_values = yield from self.run_operation(client, database.run(body))
         for key in keys:
-            self._counts.note(Increment(*told, key, amount, None if reached is None else reached[key]))
+            self._checker.record(
+                CounterIncrement(*op_fields, key, amount, None if new_values is None else new_values[key])
+            )

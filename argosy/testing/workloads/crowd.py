@@ -12,97 +12,100 @@ from typing import Any
 from argosy.testing.history import Outcome
 from argosy.testing.linear import Violation
 from argosy.testing.workloads.workload import Workload
-from node.flow import Flow, Gather, Sleep
-from txn.database import Database
-from txn.transaction import Transaction
+from node.flow import Coro, Gather, Sleep
+from txn.database import KvDatabase
+from txn.transaction import KvTransaction
 
 KEYS = 8
-AT_ONCE_MAX = 6  # operations of one client
-TOUCHED_MAX = 3  # keys of one transaction
-THOUGHT_SECONDS = (0.0, 0.0, 0.0, 1.0)  # after each of its reads, at most: others come between
-MIXES = ((3, 2, 5, 1),) * 3 + ((6, 0, 3, 6),)  # puts, reads, changes, looks; with many looks, they push puts back (C1)
+CONCURRENT_OPS_MAX = 6  # operations of one client
+KEYS_PER_TXN_MAX = 3  # keys of one transaction
+THINK_SECONDS = (0.0, 0.0, 0.0, 1.0)  # after each of its reads, at most: others come between
+# puts, reads, changes, looks; with many looks, they push puts back (C1)
+OPERATION_MIXES = ((3, 2, 5, 1),) * 3 + ((6, 0, 3, 6),)
 
 
-class Crowd(Workload):
+class ContentionWorkload(Workload):
     """Every write has a value of its own."""
 
     name = "crowd"
 
-    def __init__(self, chance: Random, clock: Callable[[], float]) -> None:
-        super().__init__(chance, clock)
+    def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
+        super().__init__(rng, clock)
         self.keys = [b"crowd-%d" % number for number in range(KEYS)]
-        self._mix = chance.choice(MIXES)
-        self._seen: set[bytes | None] = {None}
-        self._written: dict[bytes | None, Outcome] = {None: Outcome.OK}
-        self._moments: list[int] = []  # timestamps of commits
+        self._mix = rng.choice(OPERATION_MIXES)
+        self._observed: set[bytes | None] = {None}
+        self._write_outcomes: dict[bytes | None, Outcome] = {None: Outcome.OK}
+        self._commit_timestamps: list[int] = []  # timestamps of commits
 
-    def step(self, client: int, database: Database) -> Flow[None]:
+    def step(self, client: int, database: KvDatabase) -> Coro[None]:
         """Some operations at once."""
-        near = Database(database.router, seconds=database.seconds, nearest=True)
-        makers = self.chance.choices((self._put, self._read, self._change, self._look), self._mix, k=AT_ONCE_MAX)
-        flows = [make(client, self.chance.choice((database, near))) for make in makers]
-        yield from Gather(tuple(flows[: self.chance.randint(1, AT_ONCE_MAX)]))
+        nearest_database = KvDatabase(database.router, timeout=database.timeout, nearest=True)
+        operations = self.rng.choices(
+            (self._put, self._read, self._read_modify_write, self._read_snapshot), self._mix, k=CONCURRENT_OPS_MAX
+        )
+        coroutines = [operation(client, self.rng.choice((database, nearest_database))) for operation in operations]
+        yield from Gather(tuple(coroutines[: self.rng.randint(1, CONCURRENT_OPS_MAX)]))
 
-    def finish(self, database: Database) -> Flow[None]:
+    def finish(self, database: KvDatabase) -> Coro[None]:
         """Read every key once more."""
-        _, values = yield from self.insist(lambda: database.get_many(self.keys))
-        self._seen.update(values)
+        _, values = yield from self.retry_until_ok(lambda: database.get_many(self.keys))
+        self._observed.update(values)
 
     def check(self) -> None:
         """All that was seen was written."""
-        for value in self._seen:
-            if self._written.get(value, Outcome.FAILED) is Outcome.FAILED:
+        for value in self._observed:
+            if self._write_outcomes.get(value, Outcome.FAILED) is Outcome.FAILED:
                 raise Violation(f"{value!r} was seen, but nobody wrote it, or who did was told that he had not")
 
-    def _put(self, client: int, database: Database) -> Flow[None]:
-        key, value = self.chance.choice(self.keys), self._value()
-        (_, _, self._written[value], _), _ = yield from self.attempt(client, database.put(key, value))
+    def _put(self, client: int, database: KvDatabase) -> Coro[None]:
+        key, value = self.rng.choice(self.keys), self._new_value()
+        (_, _, self._write_outcomes[value], _), _ = yield from self.run_operation(client, database.put(key, value))
 
-    def _read(self, client: int, database: Database) -> Flow[None]:
+    def _read(self, client: int, database: KvDatabase) -> Coro[None]:
         """One key, several, or a scan."""
-        first, last = sorted(self.chance.sample(self.keys, 2))
-        if self.chance.random() < 0.5:
-            _, value = yield from self.attempt(client, database.get(first))
-            self._seen.add(value)
+        first, last = sorted(self.rng.sample(self.keys, 2))
+        if self.rng.random() < 0.5:
+            _, value = yield from self.run_operation(client, database.get(first))
+            self._observed.add(value)
         else:
-            _, rows = yield from self.attempt(client, self.scan(database, first, last))
-            self._see(rows)
+            _, rows = yield from self.run_operation(client, self.random_scan(database, first, last))
+            self._record_rows(rows)
 
-    def _look(self, client: int, database: Database) -> Flow[None]:
+    def _read_snapshot(self, client: int, database: KvDatabase) -> Coro[None]:
         """As it is, or was at a commit of a moment ago: others that began before it may still be at work."""
-        at = self.chance.choice([None, *self._moments[-3:]])
+        read_ts = self.rng.choice([None, *self._commit_timestamps[-3:]])
 
-        def look() -> Flow[Any]:
-            snapshot = yield from database.snapshot(at)
+        def look() -> Coro[Any]:
+            snapshot = yield from database.snapshot(read_ts)
             return (yield from snapshot.scan(self.keys[0], self.keys[-1] + b"\x00"))
 
-        _, rows = yield from self.attempt(client, look())
-        self._see(rows)
+        _, rows = yield from self.run_operation(client, look())
+        self._record_rows(rows)
 
-    def _change(self, client: int, database: Database) -> Flow[None]:
+    def _read_modify_write(self, client: int, database: KvDatabase) -> Coro[None]:
         """Read some keys, write some: the same ones, or others."""
-        read = self.chance.sample(self.keys, self.chance.randint(0, TOUCHED_MAX))
-        write = self.chance.sample(read or self.keys, 1) + self.chance.sample(self.keys, self.chance.randint(0, 2))
-        values = {key: self._value() for key in write}
-        thought = self.chance.random() * self.chance.choice(THOUGHT_SECONDS)
+        read = self.rng.sample(self.keys, self.rng.randint(0, KEYS_PER_TXN_MAX))
+        write = self.rng.sample(read or self.keys, 1) + self.rng.sample(self.keys, self.rng.randint(0, 2))
+        values = {key: self._new_value() for key in write}
+        think_seconds = self.rng.random() * self.rng.choice(THINK_SECONDS)
 
-        def body(transaction: Transaction) -> Flow[None]:
+        def body(transaction: KvTransaction) -> Coro[None]:
             for key in read:
-                self._seen.add((yield from transaction.get(key)))
-                yield Sleep(thought)
+                self._observed.add((yield from transaction.get(key)))
+                yield Sleep(think_seconds)
             for key, value in values.items():
                 transaction.put(key, value)
 
-        (_, _, outcome, _), commit = yield from self.attempt(client, self.once(database, body))
-        self._written.update(dict.fromkeys(values.values(), outcome))
-        if commit:
-            self._moments.append(commit)
+        (_, _, outcome, _), commit_ts = yield from self.run_operation(client, self.run_txn_once(database, body))
+        self._write_outcomes.update(dict.fromkeys(values.values(), outcome))
+        if commit_ts:
+            self._commit_timestamps.append(commit_ts)
 
-    def _value(self) -> bytes:
+    def _new_value(self) -> bytes:
         """A fresh one, which somebody may see before its writer is told anything."""
-        value = b"%d" % self.unique()
-        self._written[value] = Outcome.UNKNOWN
+        value = b"%d" % self.next_unique_id()
+        self._write_outcomes[value] = Outcome.UNKNOWN
         return value
 
-    def _see(self, rows: Iterable[tuple[bytes, bytes]] | None) -> None:
-        self._seen.update(value for _, value in rows or ())
+    def _record_rows(self, rows: Iterable[tuple[bytes, bytes]] | None) -> None:
+        self._observed.update(value for _, value in rows or ())

@@ -8,69 +8,69 @@ argosy/testing/workloads/counters.py.
 from collections.abc import Callable
 from random import Random
 
-from argosy.testing.snapshots import Look, Ring
+from argosy.testing.snapshots import RingChecker, SnapshotRead
 from argosy.testing.workloads.workload import Workload
-from node.flow import Flow
-from txn.database import Database
-from txn.transaction import Row, Transaction
+from node.flow import Coro
+from txn.database import KvDatabase
+from txn.transaction import KvTransaction, Row
 
-NODES = 16
+RING_SIZE = 16
 
 
-class Cycle(Workload):
+class CycleWorkload(Workload):
     """One ring of all keys, in any order."""
 
     name = "cycle"
 
-    def __init__(self, chance: Random, clock: Callable[[], float]) -> None:
-        super().__init__(chance, clock)
-        self.keys = [b"ring-%02d" % number for number in range(NODES)]
-        self._looks = Ring(self.keys)
+    def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
+        super().__init__(rng, clock)
+        self.keys = [b"ring-%02d" % number for number in range(RING_SIZE)]
+        self._checker = RingChecker(self.keys)
 
-    def prepare(self, database: Database) -> Flow[None]:
+    def prepare(self, database: KvDatabase) -> Coro[None]:
         """Close the ring, in one transaction."""
 
-        def closing() -> Flow[int]:
+        def closing() -> Coro[int]:
             transaction = database.begin()
-            for key, following in zip(self.keys, [*self.keys[1:], self.keys[0]], strict=True):
-                transaction.put(key, following)
+            for key, successor in zip(self.keys, [*self.keys[1:], self.keys[0]], strict=True):
+                transaction.put(key, successor)
             return (yield from transaction.commit())
 
-        yield from self.insist(closing)
+        yield from self.retry_until_ok(closing)
 
-    def step(self, client: int, database: Database) -> Flow[None]:
+    def step(self, client: int, database: KvDatabase) -> Coro[None]:
         """Swap two neighbours, or look at the ring."""
-        if self.chance.random() < 0.75:
-            yield from self.attempt(client, database.run(self._swap))
+        if self.rng.random() < 0.75:
+            yield from self.run_operation(client, database.run(self._swap))
             return
-        told, rows = yield from self.attempt(client, self._rows(database))
-        self._looks.note(Look(*told, tuple(rows or ())))
+        op_fields, rows = yield from self.run_operation(client, self._read_ring(database))
+        self._checker.record(SnapshotRead(*op_fields, tuple(rows or ())))
 
-    def finish(self, database: Database) -> Flow[None]:
+    def finish(self, database: KvDatabase) -> Coro[None]:
         """A last look, which must succeed."""
-        told, rows = yield from self.insist(lambda: self._rows(database))
-        self._looks.note(Look(*told, tuple(rows)))
+        op_fields, rows = yield from self.retry_until_ok(lambda: self._read_ring(database))
+        self._checker.record(SnapshotRead(*op_fields, tuple(rows)))
 
     def check(self) -> None:
         """Every look showed one ring."""
-        self._looks.check()
+        self._checker.check()
 
-    def _swap(self, transaction: Transaction) -> Flow[None]:
+    def _swap(self, transaction: KvTransaction) -> Coro[None]:
         """first → second → third → fourth becomes first → third → second → fourth."""
-        first = self.chance.choice(self.keys)
-        second = yield from self._after(transaction, first)
-        third = yield from self._after(transaction, second)
-        fourth = yield from self._after(transaction, third)
+        first = self.rng.choice(self.keys)
+        second = yield from self._read_successor(transaction, first)
+        third = yield from self._read_successor(transaction, second)
+        fourth = yield from self._read_successor(transaction, third)
         transaction.put(first, third)
         transaction.put(third, second)
         transaction.put(second, fourth)
 
-    def _after(self, transaction: Transaction, key: bytes) -> Flow[bytes]:
+    def _read_successor(self, transaction: KvTransaction, key: bytes) -> Coro[bytes]:
         """An absent key closes the ring too early, which the last look tells."""
         return (yield from transaction.get(key)) or key
 
-    def _rows(self, database: Database) -> Flow[list[Row]]:
-        if self.chance.random() < 0.5:
-            return (yield from self.scan(database, self.keys[0], self.keys[-1] + b"\x00"))
+    def _read_ring(self, database: KvDatabase) -> Coro[list[Row]]:
+        if self.rng.random() < 0.5:
+            return (yield from self.random_scan(database, self.keys[0], self.keys[-1] + b"\x00"))
         values = yield from database.get_many(self.keys)
         return [(key, value) for key, value in zip(self.keys, values, strict=True) if value is not None]

@@ -10,63 +10,67 @@ from random import Random
 
 from argosy.testing.history import Outcome
 from argosy.testing.linear import Violation
-from argosy.testing.serial import Attempt
-from argosy.testing.workloads.lists import LAST, Lists, scanned
-from node.flow import Flow
-from txn.database import Database
+from argosy.testing.serial import TxnAttempt
+from argosy.testing.workloads.lists import LISTS_END, ListAppendWorkload, to_scan_step
+from node.flow import Coro
+from txn.database import KvDatabase
 from txn.transaction import Row
 
 STALENESS_SECONDS = (0.0, 0.3, 1.0, 4.0)
-CLOCKS_ERROR = 0.07  # of the seconds of a staleness: more than any two clocks of a world differ by
-REMEMBERED = 50  # times that somebody may look at again
+CLOCK_ERROR_MARGIN = 0.07  # of the seconds of a staleness: more than any two clocks of a world differ by
+RECENT_SNAPSHOTS_MAX = 50  # times that somebody may look at again
 
-Seen = tuple[int, list[Row]]  # the time, and all rows in key order
+SnapshotResult = tuple[int, list[Row]]  # the time, and all rows in key order
 
 
-class Followers(Lists):
+class FollowerReadWorkload(ListAppendWorkload):
     """Lists, and looks at all of them as of some time; reads are answered by whoever is near."""
 
     name = "followers"
 
-    def __init__(self, chance: Random, clock: Callable[[], float]) -> None:
-        super().__init__(chance, clock)
-        self._looks: dict[int, list[Row]] = {}
+    def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
+        super().__init__(rng, clock)
+        self._snapshots: dict[int, list[Row]] = {}
 
-    def step(self, client: int, database: Database) -> Flow[None]:
+    def step(self, client: int, database: KvDatabase) -> Coro[None]:
         """One transaction or look; now and then one is read at the leaders."""
-        near = Database(database.router, seconds=database.seconds, nearest=self.chance.random() < 0.8)
-        if self.chance.random() < 0.6:
-            yield from super().step(client, near)
+        nearest_database = KvDatabase(database.router, timeout=database.timeout, nearest=self.rng.random() < 0.8)
+        if self.rng.random() < 0.6:
+            yield from super().step(client, nearest_database)
         else:
-            yield from self._look(client, near)
+            yield from self._check_snapshot(client, nearest_database)
 
     def check(self) -> None:
         """That of the lists, with all looks in it."""
         super().check()
-        if not self._looks:
+        if not self._snapshots:
             raise Violation("nobody took a snapshot even once")
 
-    def _look(self, client: int, database: Database) -> Flow[None]:
+    def _check_snapshot(self, client: int, database: KvDatabase) -> Coro[None]:
         """At a time at which somebody has looked, or as stale as may be."""
-        at, staleness = None, self.chance.choice(STALENESS_SECONDS)
-        if self._looks and self.chance.random() < 0.3:
-            at, staleness = self.chance.choice(list(self._looks)[-REMEMBERED:]), 0.0
-        (begin, end, outcome, _), seen = yield from self.attempt(client, self._read(database, at, staleness))
-        if outcome is not Outcome.OK or seen is None:
+        read_ts, staleness = None, self.rng.choice(STALENESS_SECONDS)
+        if self._snapshots and self.rng.random() < 0.3:
+            read_ts, staleness = self.rng.choice(list(self._snapshots)[-RECENT_SNAPSHOTS_MAX:]), 0.0
+        (begin, end, outcome, _), result = yield from self.run_operation(
+            client, self._read_snapshot(database, read_ts, staleness)
+        )
+        if outcome is not Outcome.OK or result is None:
             return
-        time, rows = seen
-        if self._looks.setdefault(time, rows) != rows:
-            raise Violation(f"the time {time} shows {rows}, and has shown {self._looks[time]}")
-        if at is None:
-            least = begin - staleness * (1 + CLOCKS_ERROR) - CLOCKS_ERROR
-            reader = -self.unique()  # it may stand before what its client did before
-            self._attempts.note(Attempt(least, end, outcome, reader, (scanned(self.keys[0], LAST, rows),)))
+        snapshot_ts, rows = result
+        if self._snapshots.setdefault(snapshot_ts, rows) != rows:
+            raise Violation(f"the time {snapshot_ts} shows {rows}, and has shown {self._snapshots[snapshot_ts]}")
+        if read_ts is None:
+            earliest_begin = begin - staleness * (1 + CLOCK_ERROR_MARGIN) - CLOCK_ERROR_MARGIN
+            reader = -self.next_unique_id()  # it may stand before what its client did before
+            self._checker.record(
+                TxnAttempt(earliest_begin, end, outcome, reader, (to_scan_step(self.keys[0], LISTS_END, rows),))
+            )
 
-    def _read(self, database: Database, at: int | None, staleness: float) -> Flow[Seen]:
+    def _read_snapshot(self, database: KvDatabase, read_ts: int | None, staleness: float) -> Coro[SnapshotResult]:
         """Everything that there is, in either order; then a little of it once more."""
-        snapshot = yield from database.snapshot(at, staleness)
-        rows = sorted((yield from snapshot.scan(self.keys[0], LAST, reverse=self.chance.random() < 0.5)))
-        key = self.chance.choice(self.keys)
+        snapshot = yield from database.snapshot(read_ts, staleness)
+        rows = sorted((yield from snapshot.scan(self.keys[0], LISTS_END, reverse=self.rng.random() < 0.5)))
+        key = self.rng.choice(self.keys)
         if (yield from snapshot.get(key)) != dict(rows).get(key):
             raise Violation(f"{key.decode()} changed within a snapshot")
         return snapshot.timestamp, rows

@@ -8,75 +8,79 @@ argosy/testing/workloads/lists.py.
 from collections.abc import Callable
 from random import Random
 
-from argosy.testing.growing import Add, Elements, Members
+from argosy.testing.growing import SetAdd, SetChecker, SetRead
 from argosy.testing.workloads.workload import Workload
-from node.flow import Flow
-from txn.database import Database
+from node.flow import Coro
+from txn.database import KvDatabase
 from txn.transaction import Row
 
 SETS = 4
 ELEMENTS_MAX = 100  # of a set, about
-DIGITS = 4  # of an element's place in the key, shuffled so that neighbours come at different times
-PLACES = 10**DIGITS
+POSITION_DIGITS = 4  # of an element's place in the key, shuffled so that neighbours come at different times
+POSITIONS = 10**POSITION_DIGITS
 
 
-class Sets(Workload):
+class SetWorkload(Workload):
     """A set's name, a slash, where the element stands, a dash, and the element: `set-2-000/0042-17`."""
 
     name = "sets"
 
-    def __init__(self, chance: Random, clock: Callable[[], float]) -> None:
-        super().__init__(chance, clock)
-        self._current = [b"set-%d-000" % number for number in range(SETS)]
-        self._used = set(self._current)
-        self.keys = [b"%s/%d" % (name, half) for name in self._current for half in (0, 5)]
-        self._members = Members()
+    def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
+        super().__init__(rng, clock)
+        self._current_sets = [b"set-%d-000" % slot for slot in range(SETS)]
+        self._all_sets = set(self._current_sets)
+        self.keys = [b"%s/%d" % (name, half) for name in self._current_sets for half in (0, 5)]
+        self._checker = SetChecker()
 
-    def step(self, client: int, database: Database) -> Flow[None]:
+    def step(self, client: int, database: KvDatabase) -> Coro[None]:
         """Add an element, or read a set."""
-        lot = self.chance.random()
-        number = self.chance.randrange(SETS)
-        if lot < 0.45:
-            yield from self._add(client, database, [number])
-        elif lot < 0.7:
-            yield from self._add(client, database, [number, (number + 1) % SETS])
+        roll = self.rng.random()
+        slot = self.rng.randrange(SETS)
+        if roll < 0.45:
+            yield from self._add(client, database, [slot])
+        elif roll < 0.7:
+            yield from self._add(client, database, [slot, (slot + 1) % SETS])
         else:
-            name = self._current[number]
-            told, rows = yield from self.attempt(client, self.scan(database, name + b"/", name + b"0"))
-            self._members.note(Elements(*told, name, _elements(rows or [])))
-            if rows and len(rows) > ELEMENTS_MAX and self._current[number] == name:
-                self._current[number] = b"%s%03d" % (name[:-3], int(name[-3:]) + 1)
-                self._used.add(self._current[number])
+            name = self._current_sets[slot]
+            op_fields, rows = yield from self.run_operation(
+                client, self.random_scan(database, name + b"/", name + b"0")
+            )
+            self._checker.record(SetRead(*op_fields, name, _decode_elements(rows or [])))
+            if rows and len(rows) > ELEMENTS_MAX and self._current_sets[slot] == name:
+                self._current_sets[slot] = b"%s%03d" % (name[:-3], int(name[-3:]) + 1)
+                self._all_sets.add(self._current_sets[slot])
 
-    def finish(self, database: Database) -> Flow[None]:
+    def finish(self, database: KvDatabase) -> Coro[None]:
         """Read every set that ever was."""
-        told, rows = yield from self.insist(lambda: self.scan(database, b"set-", b"set~"))
-        found: dict[bytes, list[Row]] = {name: [] for name in sorted(self._used)}
+        op_fields, rows = yield from self.retry_until_ok(lambda: self.random_scan(database, b"set-", b"set~"))
+        rows_by_set: dict[bytes, list[Row]] = {name: [] for name in sorted(self._all_sets)}
         for key, value in rows:
-            found[key.partition(b"/")[0]].append((key, value))
-        for name, some in found.items():
-            self._members.note(Elements(*told, name, _elements(some)))
+            rows_by_set[key.partition(b"/")[0]].append((key, value))
+        for name, set_rows in rows_by_set.items():
+            self._checker.record(SetRead(*op_fields, name, _decode_elements(set_rows)))
 
     def check(self) -> None:
         """Nothing lost, nothing from nowhere."""
-        self._members.check()
+        self._checker.check()
 
-    def _add(self, client: int, database: Database, numbers: list[int]) -> Flow[None]:
+    def _add(self, client: int, database: KvDatabase, slots: list[int]) -> Coro[None]:
         """To one set as a one-shot, to several as a transaction that reads nothing."""
-        element = self.unique()
-        names = [self._current[number] for number in numbers]
-        keys = [b"%s/%0*d-%d" % (name, DIGITS, self.chance.randrange(PLACES), element) for name in names]
+        element = self.next_unique_id()
+        names = [self._current_sets[slot] for slot in slots]
+        keys = [b"%s/%0*d-%d" % (name, POSITION_DIGITS, self.rng.randrange(POSITIONS), element) for name in names]
 
-        def together() -> Flow[int]:
+        def together() -> Coro[int]:
             transaction = database.begin()
             for key in keys:
                 transaction.put(key, b"")
             return (yield from transaction.commit())
 
-        told, _ = yield from self.attempt(client, together() if len(keys) > 1 else database.put(keys[0], b""))
+        op_fields, _ = yield from self.run_operation(
+            client, together() if len(keys) > 1 else database.put(keys[0], b"")
+        )
         for name in names:
-            self._members.note(Add(*told, name, element))
+            self._checker.record(SetAdd(*op_fields, name, element))
 
 
-def _elements(rows: list[Row]) -> frozenset[int]:
+def _decode_elements(rows: list[Row]) -> frozenset[int]:
     return frozenset(int(key.rpartition(b"-")[2]) for key, _ in rows)

@@ -9,14 +9,14 @@ from random import Random
 from typing import Any, TypeVar
 
 from argosy.testing.history import Outcome
-from node.flow import Flow
-from ranges.keys import USER
-from txn.database import Database
+from node.flow import Coro
+from ranges.keys import USER_SPACE
+from txn.database import KvDatabase
 from txn.errors import Aborted, OutcomeUnknown, Unavailable
-from txn.transaction import Row, Transaction
+from txn.transaction import KvTransaction, Row
 
 T = TypeVar("T")
-Told = tuple[float, float, Outcome, int]  # the fields of an `Operation`
+OperationFields = tuple[float, float, Outcome, int]  # the fields of an `Operation`
 
 
 class Workload:
@@ -27,27 +27,27 @@ class Workload:
     """
 
     name = ""
-    callers = 1  # in each client's program, all at the same time; to a workload each is a client
-    rests = True  # whether a pause follows each step; else the steps pause as they like
-    space = USER
+    concurrency = 1  # in each client's program, all at the same time; to a workload each is a client
+    has_think_time = True  # whether a pause follows each step; else the steps pause as they like
+    keyspace = USER_SPACE
     keys: list[bytes]
 
-    def __init__(self, chance: Random, clock: Callable[[], float]) -> None:
-        self.chance = chance
+    def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
+        self.rng = rng
         self.clock = clock
         self.outcomes: dict[str, int] = {}
-        self._made = 0
+        self._last_unique_id = 0
 
-    def prepare(self, database: Database) -> Flow[None]:
+    def prepare(self, database: KvDatabase) -> Coro[None]:
         """Write what the steps start from: nothing, unless a workload starts from something."""
         return
         yield
 
-    def step(self, client: int, database: Database) -> Flow[None]:
+    def step(self, client: int, database: KvDatabase) -> Coro[None]:
         """One operation or transaction of one client; never raises an expected failure."""
         raise NotImplementedError
 
-    def finish(self, database: Database) -> Flow[None]:
+    def finish(self, database: KvDatabase) -> Coro[None]:
         """A last look at everything, after all steps have ended and all faults are over."""
         raise NotImplementedError
 
@@ -57,17 +57,17 @@ class Workload:
 
     # -- for its steps -----------------------------------------------------------------------------------------------
 
-    def unique(self) -> int:
+    def next_unique_id(self) -> int:
         """A number that this run has not used yet."""
-        self._made += 1
-        return self._made
+        self._last_unique_id += 1
+        return self._last_unique_id
 
-    def attempt(self, client: int, flow: Flow[T]) -> Generator[Any, Any, tuple[Told, T | None]]:
+    def run_operation(self, client: int, coroutine: Coro[T]) -> Generator[Any, Any, tuple[OperationFields, T | None]]:
         """Run a flow to its end: when it ran, how it ended and whose it was; and its result if it ended well."""
         begin = self.clock()
         result = None
         try:
-            result = yield from flow
+            result = yield from coroutine
             name, outcome = "committed", Outcome.OK
         except Aborted:
             name, outcome = "aborted", Outcome.FAILED
@@ -78,27 +78,27 @@ class Workload:
         self.outcomes[name] = self.outcomes.get(name, 0) + 1
         return (begin, self.clock(), outcome, client), result
 
-    def insist(self, make: Callable[[], Flow[T]]) -> Generator[Any, Any, tuple[Told, T]]:
+    def retry_until_ok(self, make_coroutine: Callable[[], Coro[T]]) -> Generator[Any, Any, tuple[OperationFields, T]]:
         """Try again until it ends well: for what may be done twice, while nothing is broken for long."""
         while True:
-            told, result = yield from self.attempt(0, make())
-            if told[2] is Outcome.OK:
-                return told, result  # type: ignore[return-value]  # None only where T has it
+            op_fields, result = yield from self.run_operation(0, make_coroutine())
+            if op_fields[2] is Outcome.OK:
+                return op_fields, result  # type: ignore[return-value]  # None only where T has it
 
-    def once(self, database: Database, body: Callable[[Transaction], Flow[object]]) -> Flow[int]:
+    def run_txn_once(self, database: KvDatabase, body: Callable[[KvTransaction], Coro[object]]) -> Coro[int]:
         """A transaction in a single attempt, which may be aborted; where it stands."""
         transaction = database.begin()
         yield from body(transaction)
         return (yield from transaction.commit())
 
-    def scan(self, database: Database, start: bytes, end: bytes) -> Flow[list[Row]]:
+    def random_scan(self, database: KvDatabase, start: bytes, end: bytes) -> Coro[list[Row]]:
         """All rows of a span, in either order, at once or in pages of a snapshot; in key order or in reverse."""
-        reverse = self.chance.random() < 0.5
-        if self.chance.random() < 0.5:
+        reverse = self.rng.random() < 0.5
+        if self.rng.random() < 0.5:
             return (yield from database.scan(start, end, reverse=reverse))
         transaction = database.begin()
         rows: list[Row] = []
-        limit = self.chance.randint(1, 9)
+        limit = self.rng.randint(1, 9)
         while True:
             page = yield from transaction.scan(start, end, limit, reverse)
             rows += page

@@ -3,47 +3,47 @@ from typing import Any
 import pytest
 
 from node.codec import encode
-from node.flow import Flow
-from node.machine import Answer, Applied, Proposal, Request
+from node.flow import Coro
+from node.machine import Answer, ApplyResult, Proposal, Request
 from node.messages import Refused
 from node.raft.membership import decode_configuration
 from node.raft.messages import Configuration, Member
-from ranges.admin import FindSplitKey, Split, SplitDone, SplitKeyIs
-from ranges.keys import head, version_tail
-from ranges.machine import RangeMachine
-from ranges.marks import Mark
-from ranges.messages import StaleSpan
-from ranges.placement.moves import SplitLarge
+from ranges.admin import FindSizeSplitKey, Split, SplitKeyResponse, SplitResponse
+from ranges.keys import encode_key, version_suffix
+from ranges.machine import RangeStateMachine
+from ranges.marks import RangeState
+from ranges.messages import EpochNotMatch
+from ranges.placement.moves import SplitBySize
 from tests.ranges.fakes import FakeView
 from tests.ranges.placement.test_driver import Cluster, start
 
 THREE = Configuration(4, 9, (Member(1, 10), Member(2, 20), Member(5, 50)))
 
 
-def _tick() -> Flow[int | None]:
+def _tick() -> Coro[int | None]:
     return 1 << 20
     yield
 
 
-def machine(configuration: Configuration = THREE, *, leads: bool = True) -> RangeMachine:
-    def settle(_: Any) -> Flow[None]:
+def machine(configuration: Configuration = THREE, *, leads: bool = True) -> RangeStateMachine:
+    def settle(_: Any) -> Coro[None]:
         raise AssertionError("nothing to settle")
 
-    made = RangeMachine(3, FakeView(), Mark(b"\x01", b"\xff").packed(), settle, _tick)
+    made = RangeStateMachine(3, FakeView(), RangeState(b"\x01", b"\xff").pack(), settle, _tick)
     made.configuration = configuration
     if leads:
-        made.lead(1)
-        for flow in made.duties(0.0):
+        made.on_become_leader(1)
+        for flow in made.background_tasks(0.0):
             with pytest.raises(StopIteration):
                 flow.send(None)
     return made
 
 
-def admit(each: RangeMachine, message: Any, span: int = 1) -> Any:
+def admit(each: RangeStateMachine, message: Any, span: int = 1) -> Any:
     return each.admit(Request(0, 1, 3, span, encode(message), message, 0.0), 0.0)
 
 
-def apply(each: RangeMachine, message: Any, span: int = 1) -> Applied:
+def apply(each: RangeStateMachine, message: Any, span: int = 1) -> ApplyResult:
     stamp = b"".join(number.to_bytes(size) for number, size in ((0, 8), (0, 8), (span, 4), (0, 4)))
     return each.apply(stamp + encode(message), None)
 
@@ -52,22 +52,22 @@ def test_the_left_keeps_its_start_and_the_right_takes_the_rest() -> None:
     each = machine()
     assert type(admit(each, Split(b"\x10m", 7))) is Proposal
     applied = apply(each, Split(b"\x10m", 7))
-    assert type(applied.reply) is SplitDone
+    assert type(applied.reply) is SplitResponse
     left, right = applied.reply.left, applied.reply.right
-    assert (left.group, left.start, left.end, left.span_version) == (3, b"\x01", b"\x10m", 2)
-    assert (right.group, right.start, right.end, right.span_version) == (7, b"\x10m", b"\xff", 2)
+    assert (left.group_id, left.start, left.end, left.range_version) == (3, b"\x01", b"\x10m", 2)
+    assert (right.group_id, right.start, right.end, right.range_version) == (7, b"\x10m", b"\xff", 2)
     assert left.replicas == right.replicas
-    assert (each.start, each.end, each.span_version) == (b"\x01", b"\x10m", 2)
+    assert (each.start, each.end, each.range_version) == (b"\x01", b"\x10m", 2)
 
 
 def test_the_right_begins_with_the_same_members_and_its_own_mark() -> None:
     each = machine()
     (effect,) = apply(each, Split(b"\x10m", 7)).effects
-    assert (effect.group, effect.replica) == (7, 0), "each node finds its own replica in the configuration"
+    assert (effect.group_id, effect.replica_id) == (7, 0), "each node finds its own replica in the configuration"
     assert decode_configuration(effect.configuration) == THREE
     right = machine(leads=False)
-    right.restore(effect.mark)
-    assert (right.start, right.end, right.span_version) == (b"\x10m", b"\xff", 2)
+    right.restore(effect.machine_state)
+    assert (right.start, right.end, right.range_version) == (b"\x10m", b"\xff", 2)
 
 
 def test_leader_and_follower_split_alike() -> None:
@@ -79,15 +79,15 @@ def test_a_copy_that_comes_twice_splits_nothing() -> None:
     each = machine()
     apply(each, Split(b"\x10m", 7))
     again = apply(each, Split(b"\x10m", 7))
-    assert type(again.reply) is StaleSpan
+    assert type(again.reply) is EpochNotMatch
     assert again.effects == ()
-    assert each.span_version == 2
+    assert each.range_version == 2
 
 
 def test_a_key_at_the_edge_or_outside_splits_nothing() -> None:
     for at in (b"\x01", b"\xff"):
-        assert type(admit(machine(), Split(at, 7)).reply) is StaleSpan
-        assert type(apply(machine(), Split(at, 7)).reply) is StaleSpan
+        assert type(admit(machine(), Split(at, 7)).reply) is EpochNotMatch
+        assert type(apply(machine(), Split(at, 7)).reply) is EpochNotMatch
 
 
 def test_no_split_while_members_change() -> None:
@@ -99,7 +99,7 @@ def test_no_split_while_members_change() -> None:
         assert type(outcome) is Answer
         assert type(outcome.reply) is Refused
         applied = apply(each, Split(b"\x10m", 7))
-        assert (type(applied.reply), applied.effects, each.span_version) == (Refused, (), 1)
+        assert (type(applied.reply), applied.effects, each.range_version) == (Refused, (), 1)
 
 
 def test_a_split_at_no_key_or_into_no_group_is_refused() -> None:
@@ -111,11 +111,11 @@ def test_a_split_at_no_key_or_into_no_group_is_refused() -> None:
 def test_the_key_to_split_at_is_near_the_middle() -> None:
     each = machine()
     for place in range(100):
-        each.rows.view.put(head(b"\x10%02d" % place), version_tail(1), b"x" * 100)
-        each.rows.size += 100
-    request = Request(0, 1, 3, 1, b"", FindSplitKey(), 0.0)
+        each.mvcc.view.put(encode_key(b"\x10%02d" % place), version_suffix(1), b"x" * 100)
+        each.mvcc.size += 100
+    request = Request(0, 1, 3, 1, b"", FindSizeSplitKey(), 0.0)
     answers = [each.read(request, 0.0) for _ in range(3)]
-    keys = [answer.reply.key for answer in answers if type(answer) is Answer and type(answer.reply) is SplitKeyIs]
+    keys = [answer.reply.key for answer in answers if type(answer) is Answer and type(answer.reply) is SplitKeyResponse]
     assert keys[-1] is not None
     assert b"\x1040" < keys[-1] < b"\x1060"
 
@@ -123,17 +123,17 @@ def test_the_key_to_split_at_is_near_the_middle() -> None:
 def test_a_range_of_one_key_is_not_asked_again_where_to_split() -> None:
     each = machine()
     for commit in range(1, 100):
-        each.rows.view.put(head(b"\x10hot"), version_tail(commit), b"x" * 100)
-        each.rows.size += 100
-    answer = each.read(Request(0, 1, 3, 1, b"", FindSplitKey(), 0.0), 0.0)
+        each.mvcc.view.put(encode_key(b"\x10hot"), version_suffix(commit), b"x" * 100)
+        each.mvcc.size += 100
+    answer = each.read(Request(0, 1, 3, 1, b"", FindSizeSplitKey(), 0.0), 0.0)
     assert type(answer) is Answer and type(answer.reply) is Refused
 
 
 def test_others_have_their_turn_between_two_steps_of_a_walk() -> None:
     cluster = Cluster(1, decides=False)
-    cluster.groups[1].steps = 2
-    start(cluster, SplitLarge(1))
+    cluster.groups[1].scan_steps = 2
+    start(cluster, SplitBySize(1))
     for asked in (1, 2):
-        assert cluster.told() == ["FindSplitKey"] * asked
+        assert cluster.told() == ["FindSizeSplitKey"] * asked
         cluster.run(0.25)
-    assert cluster.told() == ["FindSplitKey"] * 3 + ["Split"]
+    assert cluster.told() == ["FindSizeSplitKey"] * 3 + ["Split"]

@@ -6,18 +6,18 @@ import pytest
 
 from node.messages import Done, Refused
 from node.raft.messages import Configuration, Member
-from ranges.merging import Absorb, Forgo, Freeze, Thaw
-from ranges.placement.catalog import Catalog
-from ranges.placement.config import COLD_SECONDS, REST_AFTER_FAILURE_SECONDS, REST_SECONDS
-from ranges.placement.known import Facts
-from ranges.placement.leadership import Leadership
-from ranges.placement.merges import BeginMerge, EndMerge, MergeBegun, MergeRange
-from ranges.placement.messages import Lookup, MoveLeader, Report, Rules, SplitRange
+from ranges.merging import AbortMerge, CommitMerge, PrepareMerge, RollbackMerge
+from ranges.placement.catalog import ClusterCatalog
+from ranges.placement.config import COOLDOWN_SECONDS, FAILURE_COOLDOWN_SECONDS, MERGE_IDLE_SECONDS
+from ranges.placement.known import RangeStats
+from ranges.placement.leadership import LeaderContext
+from ranges.placement.merges import AdminMerge, BeginMerge, BeginMergeResponse, EndMerge
+from ranges.placement.messages import AdminSplit, ClusterSettings, GetRoutes, MoveLeader, NodeHeartbeat
 from ranges.placement.moves import MergeRanges
-from ranges.placement.picture import Picture
-from ranges.placement.policy import decide
+from ranges.placement.picture import ClusterView
+from ranges.placement.policy import schedule
 from tests.ranges.placement.test_driver import EVERYTHING, Cluster
-from tests.ranges.placement.toy import Toy
+from tests.ranges.placement.toy import SchedulerHarness
 from tests.ranges.placement.world import FakeGroup
 
 AT = b"\x10m"
@@ -28,20 +28,23 @@ class Pair(Cluster):
 
     def __init__(self, left: tuple[int, ...] = (1, 2, 3), right: tuple[int, ...] = (1, 2, 3), nodes: int = 3) -> None:
         super().__init__(nodes, *left, decides=False)
-        self.driver._leadership = Leadership(self.catalog, 1, self)
-        self.sides = EVERYTHING.but(end=AT, span_version=2), EVERYTHING.but(group=2, start=AT, span_version=2)
+        self.driver._context = LeaderContext(self.catalog, 1, self)
+        self.sides = (
+            EVERYTHING.replace(end=AT, range_version=2),
+            EVERYTHING.replace(group_id=2, start=AT, range_version=2),
+        )
         for group, side, voters in zip((1, 2), self.sides, (left, right), strict=True):
             members = tuple(Member(node, node) for node in voters)
             self.groups[group] = FakeGroup(side, Configuration(2, 10, members), voters[0])
         self.report_all()
 
     def merge(self) -> list[Any]:
-        return self.serve(MergeRange(AT))
+        return self.serve(AdminMerge(AT))
 
     def spans(self) -> list[tuple[int, bytes, bytes]]:
-        return [(each.group, each.start, each.end) for each in self.ask(Lookup(b"\x01", 9)).descriptors]
+        return [(each.group_id, each.start, each.end) for each in self.call(GetRoutes(b"\x01", 9)).descriptors]
 
-    def seen(self, group: int) -> list[str]:
+    def received(self, group: int) -> list[str]:
         return [each for each in self.told(group) if not each.startswith(("members", "leader"))]
 
 
@@ -54,49 +57,51 @@ JOINED = [(1, b"\x01", b"\xff")]
 
 def test_ids_of_merges_rise_and_a_group_is_in_one_at_a_time() -> None:
     pair = Pair()
-    assert pair.ask(BeginMerge(1, 2)) == MergeBegun(1)
-    assert type(pair.ask(BeginMerge(1, 2))) is Refused
-    assert pair.ask(EndMerge(1, False)) == Done()
-    assert pair.ask(BeginMerge(1, 2)) == MergeBegun(2), "no id is used twice"
-    assert pair.ask(EndMerge(1, True)) == Done(), "which is over already"
-    assert list(pair.catalog.merges.under_way) == [2]
+    assert pair.call(BeginMerge(1, 2)) == BeginMergeResponse(1)
+    assert type(pair.call(BeginMerge(1, 2))) is Refused
+    assert pair.call(EndMerge(1, False)) == Done()
+    assert pair.call(BeginMerge(1, 2)) == BeginMergeResponse(2), "no id is used twice"
+    assert pair.call(EndMerge(1, True)) == Done(), "which is over already"
+    assert list(pair.catalog.merges.pending) == [2]
     assert not pair.catalog.merges.merged
 
 
 @pytest.mark.parametrize(("left", "right"), [(2, 1), (1, 1), (1, 7), (7, 2)])
 def test_only_neighbours_merge_to_the_left(left: int, right: int) -> None:
-    assert type(Pair().ask(BeginMerge(left, right))) is Refused
+    assert type(Pair().call(BeginMerge(left, right))) is Refused
 
 
 def test_a_catalog_read_anew_knows_merges_and_who_is_no_more() -> None:
     pair = Pair()
-    pair.ask(BeginMerge(1, 2))
-    again = Catalog(pair.view)
-    assert again.merges.under_way == pair.catalog.merges.under_way
-    pair.ask(EndMerge(1, True))
-    again = Catalog(pair.view)
-    assert not again.merges.under_way
+    pair.call(BeginMerge(1, 2))
+    again = ClusterCatalog(pair.view)
+    assert again.merges.pending == pair.catalog.merges.pending
+    pair.call(EndMerge(1, True))
+    again = ClusterCatalog(pair.view)
+    assert not again.merges.pending
     assert again.merges.merged == {2}
-    assert again.ids == pair.catalog.ids
-    assert [again.picture.neighbours.left(group) for group in (1, 2)] == [0, 1]
+    assert again.next_ids == pair.catalog.next_ids
+    assert [again.cluster_view.merge_candidates.left_neighbor(group) for group in (1, 2)] == [0, 1]
 
 
 def test_what_is_left_of_a_merged_group_is_dropped() -> None:
     pair = Pair()
     assert pair.merge() == [Done()]
-    memory = pair.catalog.memory
+    memory = pair.catalog.leader_state
     assert memory is not None
-    report = Report(3, 0, pair.catalog.nodes[3].address, memory.term, memory.seen, holding=((1, 3), (2, 3)))
-    drops = pair.ask(report).drops
-    assert [(each.group, each.replica) for each in drops] == [(2, 3)]
+    report = NodeHeartbeat(
+        3, 0, pair.catalog.nodes[3].address, memory.term, memory.address_version, replicas=((1, 3), (2, 3))
+    )
+    drops = pair.call(report).drops
+    assert [(each.group_id, each.replica_id) for each in drops] == [(2, 3)]
 
 
 def test_the_picture_follows_who_is_whose_neighbour() -> None:
     pair = Pair()
-    neighbours = pair.catalog.picture.neighbours
-    assert [neighbours.left(group) for group in (1, 2)] == [0, 1]
+    neighbours = pair.catalog.cluster_view.merge_candidates
+    assert [neighbours.left_neighbor(group) for group in (1, 2)] == [0, 1]
     assert pair.merge() == [Done()]
-    assert [neighbours.left(group) for group in (1, 2)] == [0, 0]
+    assert [neighbours.left_neighbor(group) for group in (1, 2)] == [0, 0]
 
 
 # -- the driver --------------------------------------------------------------------------------------------------------
@@ -108,8 +113,8 @@ def test_people_merge_a_range_into_its_left_neighbour() -> None:
     assert pair.spans() == APART
     assert pair.merge() == [Done()]
     assert pair.spans() == JOINED
-    assert (pair.seen(1), right.seen) == (["Absorb"], ["Freeze"])
-    assert not pair.catalog.merges.under_way
+    assert (pair.received(1), right.received) == (["CommitMerge"], ["PrepareMerge"])
+    assert not pair.catalog.merges.pending
     assert pair.catalog.merges.merged == {2}
 
 
@@ -119,8 +124,8 @@ def test_the_right_moves_to_the_nodes_of_the_left_first() -> None:
     done = pair.merge()
     pair.live(10)
     assert done == [Done()]
-    moves = [each for each in right.seen if each.startswith(("members", "leader")) or each == "Freeze"]
-    assert moves == ["members n2 n3 n4 n1?", "members n1 n2 n3", "Freeze"]
+    moves = [each for each in right.received if each.startswith(("members", "leader")) or each == "PrepareMerge"]
+    assert moves == ["members n2 n3 n4 n1?", "members n1 n2 n3", "PrepareMerge"]
     assert pair.spans() == JOINED
 
 
@@ -128,29 +133,29 @@ def test_both_sides_are_left_alone_for_a_while() -> None:
     pair = Pair()
     pair.groups[2].lagging = {3}
     pair.merge()
-    for order in (MoveLeader(1, 2), MoveLeader(2, 2), SplitRange(b"\x10a"), SplitRange(b"\x10q"), MergeRange(AT)):
-        assert "is being changed" in pair.serve(order)[0].why
-    pair.live(REST_AFTER_FAILURE_SECONDS + 30)
+    for order in (MoveLeader(1, 2), MoveLeader(2, 2), AdminSplit(b"\x10a"), AdminSplit(b"\x10q"), AdminMerge(AT)):
+        assert "is being changed" in pair.serve(order)[0].reason
+    pair.live(FAILURE_COOLDOWN_SECONDS + 30)
     pair.groups[2].lagging = set()
     done = pair.merge()
-    pair.live(REST_SECONDS + 1)
+    pair.live(COOLDOWN_SECONDS + 1)
     assert done == [Done()]
 
 
 @pytest.mark.parametrize("key", [b"", b"\x01", b"\x10a", b"\x10z"])
 def test_what_does_not_begin_a_range_with_a_left_neighbour_is_refused(key: bytes) -> None:
-    (reply,) = Pair().serve(MergeRange(key))
+    (reply,) = Pair().serve(AdminMerge(key))
     assert type(reply) is Refused
 
 
 @pytest.mark.parametrize("group", [1, 2])
 def test_nothing_is_frozen_while_a_node_is_away(group: int) -> None:
     pair = Pair()
-    pair.groups[group].mute = {3}
+    pair.groups[group].unresponsive = {3}
     done = pair.merge()
     pair.live(5)
     assert type(done[0]) is Refused
-    assert (pair.seen(1), pair.seen(2)) == ([], [])
+    assert (pair.received(1), pair.received(2)) == ([], [])
 
 
 def test_a_freeze_that_is_not_durable_everywhere_is_thawed() -> None:
@@ -159,19 +164,19 @@ def test_a_freeze_that_is_not_durable_everywhere_is_thawed() -> None:
     done = pair.merge()
     pair.live(10)
     assert type(done[0]) is Refused
-    assert (pair.seen(1), pair.seen(2)) == (["Forgo"], ["Freeze", "Thaw"])
-    assert pair.groups[2].frozen == 0
+    assert (pair.received(1), pair.received(2)) == (["AbortMerge"], ["PrepareMerge", "RollbackMerge"])
+    assert pair.groups[2].frozen_merge_id == 0
     assert pair.spans() == APART
-    assert not pair.catalog.merges.under_way
+    assert not pair.catalog.merges.pending
 
 
 def test_a_node_that_falls_silent_meanwhile_ends_the_merge_soon() -> None:
     pair = Pair()
     pair.groups[2].lagging = {2}
     pair.merge()
-    pair.groups[2].mute = {1}
+    pair.groups[2].unresponsive = {1}
     pair.live(2)
-    assert pair.seen(2) == ["Freeze", "Thaw"]
+    assert pair.received(2) == ["PrepareMerge", "RollbackMerge"]
 
 
 def test_a_thaw_waits_for_the_left_to_forgo() -> None:
@@ -179,16 +184,16 @@ def test_a_thaw_waits_for_the_left_to_forgo() -> None:
     pair = Pair()
     pair.groups[2].lagging = {2}
     pair.merge()
-    pair.silent = {1}
+    pair.unresponsive_groups = {1}
     pair.live(30)
-    assert pair.seen(2) == ["Freeze"]
-    assert pair.groups[2].frozen == 1
-    pair.silent = set()
+    assert pair.received(2) == ["PrepareMerge"]
+    assert pair.groups[2].frozen_merge_id == 1
+    pair.unresponsive_groups = set()
 
 
 def test_a_merge_whose_answer_was_lost_is_found_done() -> None:
     pair = Pair()
-    pair.lost = {Absorb}
+    pair.dropped_reply_types = {CommitMerge}
     done = pair.merge()
     pair.live(30)
     assert done == [Done()]
@@ -197,39 +202,39 @@ def test_a_merge_whose_answer_was_lost_is_found_done() -> None:
 
 @pytest.mark.parametrize(
     ("lost", "lagging", "spans"),
-    [(Freeze, (), APART), (Absorb, (), JOINED), (Forgo, (2,), APART), (Thaw, (2,), APART)],
+    [(PrepareMerge, (), APART), (CommitMerge, (), JOINED), (AbortMerge, (2,), APART), (RollbackMerge, (2,), APART)],
 )
 def test_a_later_leadership_ends_what_it_finds(lost: type, lagging: tuple[int, ...], spans: object) -> None:
     pair = Pair()
-    pair.lost = {lost}
+    pair.dropped_reply_types = {lost}
     pair.groups[2].lagging = set(lagging)
     pair.merge()
     pair.live(6)
-    pair.catalog.follow()
-    pair.lost = set()
+    pair.catalog.on_step_down()
+    pair.dropped_reply_types = set()
     pair.run(60)
-    assert list(pair.catalog.merges.under_way) == [1], "nothing is sent for a leadership that has ended"
-    pair.catalog.lead(2)
+    assert list(pair.catalog.merges.pending) == [1], "nothing is sent for a leadership that has ended"
+    pair.catalog.on_become_leader(2)
     pair.report_all()
     pair.start(pair.driver.run(pair.catalog, 2))
     pair.live(5)
     assert pair.spans() == spans
-    assert not pair.catalog.merges.under_way
-    assert all(each.frozen == 0 for each in pair.groups.values())
+    assert not pair.catalog.merges.pending
+    assert all(each.frozen_merge_id == 0 for each in pair.groups.values())
 
 
 def test_a_settlement_without_an_answer_is_tried_again() -> None:
     pair = Pair()
-    pair.ask(BeginMerge(1, 2))
-    pair.groups[2].frozen = 1
-    pair.silent = {2}
+    pair.call(BeginMerge(1, 2))
+    pair.groups[2].frozen_merge_id = 1
+    pair.unresponsive_groups = {2}
     pair.start(pair.driver.run(pair.catalog, 1))
     pair.live(20)
-    assert list(pair.catalog.merges.under_way) == [1]
-    pair.silent = set()
-    pair.live(2 * REST_AFTER_FAILURE_SECONDS + 10)
-    assert not pair.catalog.merges.under_way
-    assert pair.groups[2].frozen == 0
+    assert list(pair.catalog.merges.pending) == [1]
+    pair.unresponsive_groups = set()
+    pair.live(2 * FAILURE_COOLDOWN_SECONDS + 10)
+    assert not pair.catalog.merges.pending
+    assert pair.groups[2].frozen_merge_id == 0
 
 
 # -- the policy --------------------------------------------------------------------------------------------------------
@@ -237,73 +242,75 @@ def test_a_settlement_without_an_answer_is_tried_again() -> None:
 SMALL = 1 << 20
 
 
-def cold(sizes: tuple[int, ...] = (SMALL, SMALL), rules: Rules | None = None, nodes: int = 3) -> Toy:
+def cold(
+    sizes: tuple[int, ...] = (SMALL, SMALL), rules: ClusterSettings | None = None, nodes: int = 3
+) -> SchedulerHarness:
     """Ranges 1, 2, … in key order, on the first three nodes, all of them cold."""
-    toy = Toy(nodes, rules)
-    toy.range(0, 1, 2, 3)
+    toy = SchedulerHarness(nodes, rules)
+    toy.add_range(0, 1, 2, 3)
     for group, size in enumerate(sizes, 1):
-        toy.range(group, 1, 2, 3, leader=1 + group % 3, size=size)
-        toy.picture.adjoin(group, group - 1)
-    toy.picture.see(toy.picture.nodes, COLD_SECONDS)
+        toy.add_range(group, 1, 2, 3, leader=1 + group % 3, size=size)
+        toy.cluster_view.set_left_neighbor(group, group - 1)
+    toy.cluster_view.update_nodes(toy.cluster_view.nodes, MERGE_IDLE_SECONDS)
     return toy
 
 
 def test_small_cold_neighbours_merge_one_pair_at_a_time() -> None:
-    assert decide(cold().picture) == (MergeRanges(2, 1),)
-    assert decide(cold((SMALL,) * 6).picture) == (MergeRanges(2, 1),)
+    assert schedule(cold().cluster_view) == (MergeRanges(2, 1),)
+    assert schedule(cold((SMALL,) * 6).cluster_view) == (MergeRanges(2, 1),)
 
 
 @pytest.mark.parametrize(
     ("sizes", "rules"),
     [
-        ((8 << 20, 8 << 20), Rules()),
-        ((SMALL, SMALL), Rules(merge_bytes=0)),
-        ((SMALL, SMALL), Rules(split_bytes=4 * SMALL)),
+        ((8 << 20, 8 << 20), ClusterSettings()),
+        ((SMALL, SMALL), ClusterSettings(merge_bytes=0)),
+        ((SMALL, SMALL), ClusterSettings(split_bytes=4 * SMALL)),
     ],
 )
-def test_what_is_large_together_stays_apart(sizes: tuple[int, ...], rules: Rules) -> None:
+def test_what_is_large_together_stays_apart(sizes: tuple[int, ...], rules: ClusterSettings) -> None:
     """However the rules are set, two that merge are not split again soon."""
-    assert decide(cold(sizes, rules).picture) == ()
+    assert schedule(cold(sizes, rules).cluster_view) == ()
 
 
 def test_ranges_that_are_not_cold_stay_apart() -> None:
     for warm in (1, 2):
         toy = cold()
-        toy.picture.report(warm, Facts(9, 1 + warm % 3, SMALL, 0), since=1.0)
-        assert decide(toy.picture) == ()
+        toy.cluster_view.update_stats(warm, RangeStats(9, 1 + warm % 3, SMALL, 0), idle_since=1.0)
+        assert schedule(toy.cluster_view) == ()
 
 
 def test_a_busy_range_is_not_small() -> None:
     toy = cold()
-    toy.picture.report(2, Facts(9, 3, SMALL, 30))
-    assert not toy.picture.is_small(2)
-    assert toy.picture.is_small(1)
+    toy.cluster_view.update_stats(2, RangeStats(9, 3, SMALL, 30))
+    assert not toy.cluster_view.is_mergeable(2)
+    assert toy.cluster_view.is_mergeable(1)
 
 
 def test_nothing_merges_during_other_moves_of_either_side() -> None:
     for group in (1, 2):
         toy = cold()
-        toy.picture.begin(group, None)
-        assert decide(toy.picture) == ()
+        toy.cluster_view.begin_operator(group, None)
+        assert schedule(toy.cluster_view) == ()
 
 
 def test_nothing_merges_while_a_node_is_silent_or_members_are_missing() -> None:
     toy = cold()
-    toy.node(3, silent=10)
-    assert decide(toy.picture) == ()
+    toy.set_node(3, silent_seconds=10)
+    assert schedule(toy.cluster_view) == ()
     toy = cold(nodes=4)
-    toy.range(2, 1, 2, 3, learners=(4,), size=SMALL)
-    assert not any(isinstance(move, MergeRanges) for move in decide(toy.picture))
+    toy.add_range(2, 1, 2, 3, learners=(4,), size=SMALL)
+    assert not any(isinstance(move, MergeRanges) for move in schedule(toy.cluster_view))
 
 
 def test_something_has_happened_to_a_range_that_is_new_split_written_to_or_busy() -> None:
-    picture = Picture(Rules())
-    picture.place(1, (1,))
+    picture = ClusterView(ClusterSettings())
+    picture.set_members(1, (1,))
 
     def since(now: float, size: int, load: int = 0, span: int = 2) -> float:
-        facts = Facts(1, 1, size, load, span)
-        alone = picture.alone_since(1, facts, now)
-        picture.report(1, facts, alone)
+        facts = RangeStats(1, 1, size, load, span)
+        alone = picture.idle_since(1, facts, now)
+        picture.update_stats(1, facts, alone)
         return alone
 
     assert since(10.0, 5, span=1) == 10.0
@@ -317,7 +324,7 @@ def test_something_has_happened_to_a_range_that_is_new_split_written_to_or_busy(
 def test_cold_neighbours_merge_by_themselves() -> None:
     pair = Pair()
     pair.start(pair.driver.run(pair.catalog, 1))
-    pair.live(COLD_SECONDS - 5)
+    pair.live(MERGE_IDLE_SECONDS - 5)
     assert pair.spans() == APART
     pair.live(15)
     assert pair.spans() == JOINED

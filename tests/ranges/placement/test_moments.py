@@ -6,10 +6,10 @@ from hypothesis import strategies as st
 
 from node.codec import decode, encode
 from node.errors import Malformed
-from ranges.keys import TICK
-from ranges.placement.messages import Ticks
-from ranges.placement.moments import SAMPLES_MAX, MomentAgo, MomentIs, Moments
-from tests.ranges.placement.world import World
+from ranges.keys import TIMESTAMP_STEP
+from ranges.placement.messages import GetTimestamps
+from ranges.placement.moments import SAMPLES_MAX, GetStaleTimestamp, StaleTimestampResponse, TimestampSamples
+from tests.ranges.placement.world import CatalogHarness
 
 
 @given(
@@ -19,63 +19,65 @@ from tests.ranges.placement.world import World
 )
 def test_all_that_was_told_before_is_included(steps: list[tuple[float, int]], seconds: float, later: float) -> None:
     """Whatever was acknowledged when a tick had just been handed out stands at or below that tick."""
-    moments, now, following, acknowledged = Moments(), 0.0, 1, []
+    moments, now, following, acknowledged = TimestampSamples(), 0.0, 1, []
     for pause, count in steps:
         now += pause
-        if now >= moments.due:
-            moments.note(now, following)
+        if now >= moments.next_sample_at:
+            moments.record(now, following)
         following += count
-        acknowledged.append((now, (following - 1) * TICK + TICK - 2))
+        acknowledged.append((now, (following - 1) * TIMESTAMP_STEP + TIMESTAMP_STEP - 2))
     asked = now + later
-    at = moments.ago(asked, seconds, following)
-    assert at < following * TICK
+    at = moments.timestamp_ago(asked, seconds, following)
+    assert at < following * TIMESTAMP_STEP
     assert all(commit <= at for moment, commit in acknowledged if moment < asked - seconds)
 
 
 def test_it_is_about_as_old_as_asked_for() -> None:
-    moments = Moments()
+    moments = TimestampSamples()
     for second in range(100):
-        moments.note(float(second), 10 * second)
-    assert moments.ago(99.0, 10.0, 1000) == 890 * TICK - 1
-    assert moments.ago(99.5, 10.0, 1000) == 900 * TICK - 1
-    assert moments.ago(99.0, 0.0, 1000) == 990 * TICK - 1
-    assert moments.ago(99.5, 0.0, 1000) == 1000 * TICK - 1
+        moments.record(float(second), 10 * second)
+    assert moments.timestamp_ago(99.0, 10.0, 1000) == 890 * TIMESTAMP_STEP - 1
+    assert moments.timestamp_ago(99.5, 10.0, 1000) == 900 * TIMESTAMP_STEP - 1
+    assert moments.timestamp_ago(99.0, 0.0, 1000) == 990 * TIMESTAMP_STEP - 1
+    assert moments.timestamp_ago(99.5, 0.0, 1000) == 1000 * TIMESTAMP_STEP - 1
 
 
 def test_none_is_named_that_may_be_gone_before_it_is_read() -> None:
-    moments = Moments()
+    moments = TimestampSamples()
     for second in range(100):
-        moments.note(float(second), 10 * second)
-    assert moments.answer(99.0, 5.0, 1000, 20.0) == MomentIs(940 * TICK - 1, 20.0)
-    assert moments.answer(99.0, 80.0, 1000, 20.0) == MomentIs(890 * TICK - 1, 20.0), "it serves for ten seconds more"
+        moments.record(float(second), 10 * second)
+    assert moments.respond(99.0, 5.0, 1000, 20.0) == StaleTimestampResponse(940 * TIMESTAMP_STEP - 1, 20.0)
+    assert moments.respond(99.0, 80.0, 1000, 20.0) == StaleTimestampResponse(890 * TIMESTAMP_STEP - 1, 20.0), (
+        "it serves for ten seconds more"
+    )
 
 
 def test_what_is_forgotten_is_the_oldest() -> None:
-    moments = Moments()
+    moments = TimestampSamples()
     for second in range(SAMPLES_MAX + 5):
-        moments.note(float(second), second)
-    assert moments.ago(SAMPLES_MAX + 4.0, 1e6, SAMPLES_MAX + 5) == 5 * TICK - 1
+        moments.record(float(second), second)
+    assert moments.timestamp_ago(SAMPLES_MAX + 4.0, 1e6, SAMPLES_MAX + 5) == 5 * TIMESTAMP_STEP - 1
 
 
 def test_a_leader_notes_ticks_once_a_second_and_a_new_one_begins_anew() -> None:
-    world = World()
-    world.lead(1)
+    world = CatalogHarness()
+    world.become_leader(1)
     told = []
     for _ in range(40):
         world.now += 0.25
-        told.append(world.ask(Ticks(1)).first)
-    assert world.ask(MomentAgo(5.0)).at == told[20] - 1
-    assert world.ask(MomentAgo(0.0)).at == told[-1] + TICK - 1
-    world.catalog.follow()
-    world.lead(2)
-    assert world.ask(MomentAgo(5.0)).at >= told[-1] + TICK - 1
+        told.append(world.call(GetTimestamps(1)).first)
+    assert world.call(GetStaleTimestamp(5.0)).read_ts == told[20] - 1
+    assert world.call(GetStaleTimestamp(0.0)).read_ts == told[-1] + TIMESTAMP_STEP - 1
+    world.catalog.on_step_down()
+    world.become_leader(2)
+    assert world.call(GetStaleTimestamp(5.0)).read_ts >= told[-1] + TIMESTAMP_STEP - 1
 
 
 @pytest.mark.parametrize("seconds", [-1.0, 1e10, float("nan")])
 def test_seconds_that_are_none_are_refused(seconds: float) -> None:
     with pytest.raises(ValueError):
-        MomentAgo(seconds).check()
-    good = encode(MomentAgo(1.5))
-    assert decode(good) == MomentAgo(1.5)
+        GetStaleTimestamp(seconds).check()
+    good = encode(GetStaleTimestamp(1.5))
+    assert decode(good) == GetStaleTimestamp(1.5)
     with pytest.raises(Malformed):
         decode(good + b"\x00")

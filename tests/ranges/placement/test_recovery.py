@@ -6,19 +6,19 @@ import pytest
 
 from node.codec import decode, encode
 from node.raft.membership import decode_configuration, encode_configuration
-from node.raft.messages import Configuration, Kind, Member
-from node.recovery import Amendment
-from ranges.descriptor import Descriptor, Replica
-from ranges.keys import FIRST_KEY, LAST_KEY, TICK
-from ranges.machine import stamp
-from ranges.placement.held import CatalogHeld, NodeHeld, ReplicaHeld
+from node.raft.messages import Configuration, EntryKind, Member
+from node.recovery import LogRewrite
+from ranges.descriptor import RangeDescriptor, ReplicaDescriptor
+from ranges.keys import MAX_KEY, MIN_KEY, TIMESTAMP_STEP
+from ranges.machine import pack_entry_header
+from ranges.placement.held import RecoveryCatalogInfo, RecoveryNodeInfo, RecoveryReplicaInfo
 from ranges.placement.messages import PutDescriptors
-from ranges.placement.recovered import Recovered
-from ranges.placement.recovery import TICKS_SKIPPED, Choice, NoPlan, Plan, make_plan
-from ranges.renewal import Renew
+from ranges.placement.recovered import UnsafeRecoverCluster
+from ranges.placement.recovery import TIMESTAMP_GAP, GroupDecision, RecoveryPlan, RecoveryPlanError, make_plan
+from ranges.renewal import UnsafeRecoverRange
 
 OLD, NEW = b"o" * 16, b"n" * 16
-STAMP = len(stamp(0))
+STAMP = len(pack_entry_header(0))
 
 
 def three(*nodes: int, version: int = 5, outgoing: tuple[int, ...] = ()) -> Configuration:
@@ -29,97 +29,101 @@ def three(*nodes: int, version: int = 5, outgoing: tuple[int, ...] = ()) -> Conf
 
 def held(
     group: int, last: tuple[int, int] = (20, 3), configuration: Configuration | None = None, node: int = 1,
-    start: bytes = FIRST_KEY, end: bytes = LAST_KEY, span_version: int = 1, **facts: Any,
-) -> ReplicaHeld:  # fmt: skip
+    start: bytes = MIN_KEY, end: bytes = MAX_KEY, span_version: int = 1, **facts: Any,
+) -> RecoveryReplicaInfo:  # fmt: skip
     given = {
-        "parent": 0, "sure": True, "anew": False, "base": (5, 1), "journal": last, "journal_term": last[1],
-        "settled": last[0] - 2, "applied": last[0] - 4, "frozen": 0, "heir": 0, "newest": 7 * TICK,
+        "parent": 0, "is_certain": True, "log_reset": False, "log_base": (5, 1), "stored_last": last, "stored_term": last[1],
+        "committed": last[0] - 2, "applied": last[0] - 4, "frozen_merge_id": 0, "merge_target": 0, "max_ts": 7 * TIMESTAMP_STEP,
     } | facts  # fmt: skip
     members = encode_configuration(configuration or three(1, 2, 3))
     if group == 0:
         start, end, span_version = b"", b"", 0
-    return ReplicaHeld(
-        group, 10 * node, last=last, configuration=members, start=start, end=end, span_version=span_version, **given
+    return RecoveryReplicaInfo(
+        group, 10 * node, last=last, configuration=members, start=start, end=end, range_version=span_version, **given
     )
 
 
-def catalog(*descriptors: Descriptor, nodes: tuple[int, ...] = (1, 2, 3), removed: tuple[int, ...] = ()) -> CatalogHeld:
+def catalog(
+    *descriptors: RangeDescriptor, nodes: tuple[int, ...] = (1, 2, 3), removed: tuple[int, ...] = ()
+) -> RecoveryCatalogInfo:
     rows = tuple((node, "removed" if node in removed else "up", f"h{node}:1") for node in nodes)
-    return CatalogHeld(rows, (max(nodes) + 1, 9, 4), 1_000, descriptors, (300,) * len(descriptors), (77,))
+    return RecoveryCatalogInfo(rows, (max(nodes) + 1, 9, 4), 1_000, descriptors, (300,) * len(descriptors), (77,))
 
 
-def node(number: int, *replicas: ReplicaHeld, known: CatalogHeld | None = None, **facts: Any) -> NodeHeld:
+def node(
+    number: int, *replicas: RecoveryReplicaInfo, known: RecoveryCatalogInfo | None = None, **facts: Any
+) -> RecoveryNodeInfo:
     given = {"cluster": OLD, "life": 4, "gone": ()} | facts
-    return NodeHeld(node=number, address=f"h{number}:1", replicas=replicas, catalog=known, **given)
+    return RecoveryNodeInfo(node=number, address=f"h{number}:1", replicas=replicas, catalog=known, **given)
 
 
-def lone(*replicas: ReplicaHeld, known: CatalogHeld | None = None) -> NodeHeld:
+def lone(*replicas: RecoveryReplicaInfo, known: RecoveryCatalogInfo | None = None) -> RecoveryNodeInfo:
     return node(1, held(0), *replicas, known=known or catalog())
 
 
-def plan(*nodes: NodeHeld, lost: tuple[int, ...] = (2, 3)) -> Plan:
+def plan(*nodes: RecoveryNodeInfo, lost: tuple[int, ...] = (2, 3)) -> RecoveryPlan:
     return make_plan(nodes, lost, NEW)
 
 
-def choice(made: Plan, group: int) -> Choice:
-    return next(each for each in made.choices if each.group == group)
+def choice(made: RecoveryPlan, group: int) -> GroupDecision:
+    return next(each for each in made.decisions if each.group_id == group)
 
 
-def amended(made: Plan, number: int, group: int) -> Amendment | None:
+def amended(made: RecoveryPlan, number: int, group: int) -> LogRewrite | None:
     change = next(each for each in made.changes if each.node == number)
-    return next((each for each in change.amendments if each.group == group), None)
+    return next((each for each in change.rewrites if each.group_id == group), None)
 
 
-def told(amendment: Amendment | None, stamped: int = 0) -> list[Any]:
+def told(amendment: LogRewrite | None, stamped: int = 0) -> list[Any]:
     assert amendment is not None
     kinds = [kind for _, kind, _ in amendment.entries]
-    assert kinds == [Kind.CONFIGURATION] + [Kind.COMMAND] * (len(kinds) - 1)
+    assert kinds == [EntryKind.CONFIGURATION] + [EntryKind.COMMAND] * (len(kinds) - 1)
     bodies = [body for _, _, body in amendment.entries]
     return [decode_configuration(bodies[0]), *(decode(body[stamped:]) for body in bodies[1:])]
 
 
 def test_one_of_three_begins_again_alone() -> None:
-    made = plan(lone(held(1, (30, 4), start=FIRST_KEY)))
-    assert (made.cluster, made.successor, made.lost) == (OLD, NEW, (2, 3))
-    assert choice(made, 1) == Choice(1, "anew", FIRST_KEY, LAST_KEY, 1, 10, 30, 4, (), False, False)
+    made = plan(lone(held(1, (30, 4), start=MIN_KEY)))
+    assert (made.cluster, made.new_cluster_id, made.lost) == (OLD, NEW, (2, 3))
+    assert choice(made, 1) == GroupDecision(1, "anew", MIN_KEY, MAX_KEY, 1, 10, 30, 4, (), False, False)
     assert made.changes[0].routes == ((1, "h1:1"),)
     change = amended(made, 1, 1)
     assert change is not None
-    assert (change.last, change.term, change.base, change.first) == ((30, 4), 4, (0, 0), 31)
-    term, vote, commit = change.hard
+    assert (change.last, change.term, change.base, change.first_index) == ((30, 4), 4, (0, 0), 31)
+    term, vote, commit = change.hard_state
     assert term > 1_000_000 and (vote, commit) == (10, 28)
     assert {each[0] for each in change.entries} == {term}
     configuration, renew = told(change, STAMP)
     assert configuration.voters == (Member(10, 1),)
-    assert configuration.version > 5 and configuration.next_replica > 100
-    assert change.entries[1][2][:STAMP] == stamp(1)  # M1: the span version that the log ends with
-    assert type(renew) is Renew and renew.span_version > 1 and renew.end == LAST_KEY
+    assert configuration.version > 5 and configuration.next_replica_id > 100
+    assert change.entries[1][2][:STAMP] == pack_entry_header(1)  # M1: the span version that the log ends with
+    assert type(renew) is UnsafeRecoverRange and renew.range_version > 1 and renew.end == MAX_KEY
 
 
 def test_group_0_hears_of_it_in_its_log() -> None:
-    beyond = Descriptor(1, FIRST_KEY, LAST_KEY, 900, 800, ())
-    range_1 = held(1, frozen=50, newest=5_000 * TICK + 3)
+    beyond = RangeDescriptor(1, MIN_KEY, MAX_KEY, 900, 800, ())
+    range_1 = held(1, frozen_merge_id=50, max_ts=5_000 * TIMESTAMP_STEP + 3)
     made = plan(node(1, held(0), range_1, known=catalog(beyond), gone=(40,)))
     configuration, recovered, put = told(amended(made, 1, 0))
     assert configuration.voters == (Member(10, 1),)
-    assert type(recovered) is Recovered and type(put) is PutDescriptors
-    assert (recovered.cluster, recovered.lost, recovered.left) == (NEW, (2, 3), ((1, "h1:1"),))
-    assert recovered.ceiling > 5_000 + TICKS_SKIPPED
-    assert recovered.ids[0] == 4 and recovered.ids[1] > 41 and recovered.ids[2] > 51
+    assert type(recovered) is UnsafeRecoverCluster and type(put) is PutDescriptors
+    assert (recovered.cluster, recovered.lost, recovered.survivors) == (NEW, (2, 3), ((1, "h1:1"),))
+    assert recovered.upper_bound > 5_000 + TIMESTAMP_GAP
+    assert recovered.next_ids[0] == 4 and recovered.next_ids[1] > 41 and recovered.next_ids[2] > 51
     assert recovered.merged == (40,) and recovered.merges == ()
     (descriptor,) = put.descriptors
-    assert descriptor.replicas == (Replica(1, 10, True),)
-    assert descriptor.span_version > 900 and descriptor.configuration_version > 800
-    assert put.next_replicas[0] > 300
+    assert descriptor.replicas == (ReplicaDescriptor(1, 10, True),)
+    assert descriptor.range_version > 900 and descriptor.configuration_version > 800
+    assert put.next_replica_ids[0] > 300
     renewed = told(amended(made, 1, 1), STAMP)
-    assert renewed[1].span_version == descriptor.span_version
+    assert renewed[1].range_version == descriptor.range_version
     assert renewed[0].version == descriptor.configuration_version
-    assert renewed[1].ended == recovered.ids[2] - 1
+    assert renewed[1].finished_merge_id == recovered.next_ids[2] - 1
 
 
 def test_the_ceiling_is_above_every_catalogs() -> None:
-    made = plan(lone(held(1, newest=0)))
-    assert told(amended(made, 1, 0))[1].ceiling == 1_000 + TICKS_SKIPPED
+    made = plan(lone(held(1, max_ts=0)))
+    assert told(amended(made, 1, 0))[1].upper_bound == 1_000 + TIMESTAMP_GAP
 
 
 def test_a_range_that_keeps_its_majority_is_left_alone() -> None:
@@ -132,8 +136,8 @@ def test_a_range_that_keeps_its_majority_is_left_alone() -> None:
     assert choice(made, 2).outcome == "kept" and choice(made, 1).outcome == "anew"
     assert amended(made, 1, 2) is None and amended(made, 4, 2) is None
     put = told(amended(made, 1, 0))[2]
-    assert [each.group for each in put.descriptors] == [1]
-    assert made.changes[1].successor == NEW  # the fence is for every node
+    assert [each.group_id for each in put.descriptors] == [1]
+    assert made.changes[1].new_cluster == NEW  # the fence is for every node
 
 
 def test_group_0_begins_again_from_its_best_even_with_its_majority() -> None:
@@ -143,7 +147,7 @@ def test_group_0_begins_again_from_its_best_even_with_its_majority() -> None:
     ]
     nodes[0] = node(1, *nodes[0].replicas, held(1), known=nodes[0].catalog)
     made = plan(*nodes, lost=(2, 3, 5))
-    assert choice(made, 0).outcome == "anew" and choice(made, 0).whole and choice(made, 0).node == 4
+    assert choice(made, 0).outcome == "anew" and choice(made, 0).has_quorum and choice(made, 0).node == 4
     assert made.changes[0].routes == ((4, "h4:1"),)
     assert len(told(amended(made, 4, 0))) == 3 and len(told(amended(made, 1, 0))) == 1
 
@@ -165,7 +169,7 @@ def test_the_best_log_has_the_last_term_then_the_last_index() -> None:
         (configuration,) = told(other)
         assert other is not None
         assert configuration.voters == (Member(40, 4),)
-        assert other.first == lasts[number][0] - 1 and other.hard[1:] == (0, other.first - 1)
+        assert other.first_index == lasts[number][0] - 1 and other.hard_state[1:] == (0, other.first_index - 1)
 
 
 @pytest.mark.parametrize(
@@ -194,26 +198,26 @@ def test_a_split_that_only_one_survivor_knows_makes_the_older_side_shorter() -> 
     )
     made = plan(*nodes, lost=(2, 3, 5, 6))
     assert told(amended(made, 1, 1), STAMP)[1].end == b"m"
-    spans = {each.group: (each.start, each.end) for each in told(amended(made, 1, 0))[2].descriptors}
-    assert spans == {1: (FIRST_KEY, b"m"), 2: (b"m", LAST_KEY)}
+    spans = {each.group_id: (each.start, each.end) for each in told(amended(made, 1, 0))[2].descriptors}
+    assert spans == {1: (MIN_KEY, b"m"), 2: (b"m", MAX_KEY)}
 
 
 def test_what_was_merged_away_is_dropped_and_its_replicas_fall_silent() -> None:
     left = held(1, span_version=5)
-    right = held(2, start=b"m", span_version=4, frozen=3, heir=1)
+    right = held(2, start=b"m", span_version=4, frozen_merge_id=3, merge_target=1)
     made = plan(lone(left, right))
     assert choice(made, 2).outcome == "dropped"
     dropped = amended(made, 1, 2)
     (configuration,) = told(dropped)
-    assert dropped is not None and dropped.first == 19
-    assert configuration.voters[0].node in made.lost and configuration.voters[0].replica != 10
+    assert dropped is not None and dropped.first_index == 19
+    assert configuration.voters[0].node in made.lost and configuration.voters[0].replica_id != 10
     _, recovered, put = told(amended(made, 1, 0))
-    assert recovered.merged == (2,) and [each.group for each in put.descriptors] == [1]
+    assert recovered.merged == (2,) and [each.group_id for each in put.descriptors] == [1]
 
 
 def test_a_frozen_range_with_a_majority_is_left_to_group_0() -> None:
     kept = three(1, 2, 4)
-    right = {"start": b"m", "configuration": kept, "frozen": 3, "heir": 1}
+    right = {"start": b"m", "configuration": kept, "frozen_merge_id": 3, "merge_target": 1}
     nodes = (
         lone(held(1, end=b"m"), held(2, **right), known=catalog(nodes=(1, 2, 3, 4))),  # type: ignore[arg-type]
         node(4, held(2, node=4, **right)),  # type: ignore[arg-type]
@@ -222,28 +226,30 @@ def test_a_frozen_range_with_a_majority_is_left_to_group_0() -> None:
 
 
 def test_a_right_side_that_is_still_to_be_made_gets_a_log() -> None:
-    born = held(2, (1, 1), start=b"m", span_version=2, parent=1, sure=False, anew=True, base=(1, 1), settled=1,
-                journal=(0, 0), journal_term=0)  # fmt: skip
+    born = held(2, (1, 1), start=b"m", span_version=2, parent=1, is_certain=False, log_reset=True, log_base=(1, 1), committed=1,
+                stored_last=(0, 0), stored_term=0)  # fmt: skip
     made = plan(lone(held(1, end=b"m", span_version=2), born))
     change = amended(made, 1, 2)
     assert change is not None
-    assert (change.last, change.base, change.first, change.hard[2]) == ((0, 0), (1, 1), 2, 1)
+    assert (change.last, change.base, change.first_index, change.hard_state[2]) == ((0, 0), (1, 1), 2, 1)
 
 
 def test_a_right_side_counts_only_where_its_left_begins_again() -> None:
     five = Configuration(5, 100, tuple(Member(10 * each, each) for each in (1, 2, 3, 4, 5)))
-    born = held(2, (1, 1), five, 4, start=b"m", span_version=2, parent=1, sure=False, anew=True, base=(1, 1))
+    born = held(
+        2, (1, 1), five, 4, start=b"m", span_version=2, parent=1, is_certain=False, log_reset=True, log_base=(1, 1)
+    )
     nodes = (
         lone(held(1, (30, 4), five), known=catalog(nodes=(1, 2, 3, 4, 5))),
         node(4, held(1, (20, 3), five, 4, end=b"m", span_version=2), born),
     )
     made = plan(*nodes, lost=(2, 3, 5))
-    assert [each.group for each in made.choices] == [0, 1]
-    assert amended(made, 4, 2) is None and told(amended(made, 1, 1), STAMP)[1].end == LAST_KEY
+    assert [each.group_id for each in made.decisions] == [0, 1]
+    assert amended(made, 4, 2) is None and told(amended(made, 1, 1), STAMP)[1].end == MAX_KEY
 
 
 def test_old_data_is_told_as_such() -> None:
-    newer = Descriptor(8, b"c", b"d", 6, 2, (Replica(2, 1, True),))
+    newer = RangeDescriptor(8, b"c", b"d", 6, 2, (ReplicaDescriptor(2, 1, True),))
     assert choice(plan(lone(held(1), known=catalog(newer))), 1).outdated
     assert not choice(plan(lone(held(1, span_version=7), known=catalog(newer))), 1).outdated
 
@@ -251,14 +257,14 @@ def test_old_data_is_told_as_such() -> None:
 # -- no plan -------------------------------------------------------------------------------------------------------
 
 
-def refused(*nodes: NodeHeld, lost: tuple[int, ...] = (2, 3)) -> str:
-    with pytest.raises(NoPlan) as caught:
+def refused(*nodes: RecoveryNodeInfo, lost: tuple[int, ...] = (2, 3)) -> str:
+    with pytest.raises(RecoveryPlanError) as caught:
         plan(*nodes, lost=lost)
     return str(caught.value)
 
 
 def test_a_gap_is_refused_and_says_who_had_the_keys() -> None:
-    gone = Descriptor(7, b"\x10m", LAST_KEY, 3, 2, (Replica(2, 1, True), Replica(3, 2, True)))
+    gone = RangeDescriptor(7, b"\x10m", MAX_KEY, 3, 2, (ReplicaDescriptor(2, 1, True), ReplicaDescriptor(3, 2, True)))
     text = refused(lone(held(1, end=b"\x10m"), known=catalog(gone)))
     assert "no survivor holds the keys [m, 0xff:)" in text and "n2 n3" in text and "bring the directory" in text
 

@@ -2,110 +2,119 @@
 
 from collections import Counter
 
-from node.config import CONTROL_GROUP
-from ranges.placement.known import Facts
-from ranges.placement.messages import MoveLeader, Rules
-from ranges.placement.moves import ChangeReplicas, MergeRanges, Move
-from ranges.placement.picture import NodeView, Picture
-from ranges.placement.policy import decide
+from node.config import PD_GROUP_ID
+from ranges.placement.known import RangeStats
+from ranges.placement.messages import ClusterSettings, MoveLeader
+from ranges.placement.moves import ChangeReplicas, MergeRanges, Operator
+from ranges.placement.picture import ClusterView, NodeView
+from ranges.placement.policy import schedule
 
 
-class Toy:
+class SchedulerHarness:
     """Nodes and ranges; `step` decides once and carries every move out."""
 
-    def __init__(self, nodes: int = 0, rules: Rules | None = None, hosts: tuple[str, ...] = ()) -> None:
-        self.picture = Picture(rules or Rules())
+    def __init__(self, nodes: int = 0, settings: ClusterSettings | None = None, hosts: tuple[str, ...] = ()) -> None:
+        self.cluster_view = ClusterView(settings or ClusterSettings())
         self.terms: Counter[int] = Counter()
-        self.next_group = 1
+        self.next_group_id = 1
         for node in range(1, nodes + 1):
-            self.node(node, hosts[node - 1] if hosts else "")
+            self.set_node(node, hosts[node - 1] if hosts else "")
 
-    def node(self, node: int, host: str = "", state: str = "up", silent: float = 0.0, short: str = "") -> None:
-        self.picture.see({**self.picture.nodes, node: NodeView(node, host, state, silent, short)}, self.picture.now)
+    def set_node(
+        self, node: int, host: str = "", state: str = "up", silent_seconds: float = 0.0, write_stall_reason: str = ""
+    ) -> None:
+        self.cluster_view.update_nodes(
+            {**self.cluster_view.nodes, node: NodeView(node, host, state, silent_seconds, write_stall_reason)},
+            self.cluster_view.now,
+        )
 
-    def state(self, node: int, state: str) -> None:
-        self.node(node, self.picture.nodes[node].host, state, self.picture.nodes[node].silent)
+    def set_state(self, node: int, state: str) -> None:
+        self.set_node(node, self.cluster_view.nodes[node].host, state, self.cluster_view.nodes[node].silent_seconds)
 
-    def dies(self, node: int) -> None:
+    def kill(self, node: int) -> None:
         """Silent for longer than the grace; its leaders are elected elsewhere."""
-        self.node(node, self.picture.nodes[node].host, self.picture.nodes[node].state, 1e6)
-        for cell, groups in list(self.picture.cells.items()):
-            live = [each for each in cell.voters if self.is_live(each)]
-            if cell.leader == node and live:
-                for group in list(groups):
-                    self.leader(group, live[group % len(live)])
+        self.set_node(node, self.cluster_view.nodes[node].host, self.cluster_view.nodes[node].state, 1e6)
+        for placement, groups in list(self.cluster_view.groups_by_placement.items()):
+            live = [each for each in placement.voters if self.is_live(each)]
+            if placement.set_leader == node and live:
+                for group_id in list(groups):
+                    self.set_leader(group_id, live[group_id % len(live)])
 
     def is_live(self, node: int) -> bool:
-        return self.picture.nodes[node].silent < 3
+        return self.cluster_view.nodes[node].silent_seconds < 3
 
-    def ranges(self, count: int, *voters: int, leader: int = 0, size: int = 0) -> None:
+    def add_ranges(self, count: int, *voters: int, leader: int = 0, size: int = 0) -> None:
         for _ in range(count):
-            self.range(self.next_group, *voters, leader=leader, size=size)
-            self.next_group += 1
+            self.add_range(self.next_group_id, *voters, leader=leader, size=size)
+            self.next_group_id += 1
 
-    def range(self, group: int, *voters: int, leader: int = 0, size: int = 0, learners: tuple[int, ...] = ()) -> None:
-        self.picture.place(group, voters, learners)
-        self.leader(group, leader or voters[0], size)
+    def add_range(
+        self, group_id: int, *voters: int, leader: int = 0, size: int = 0, learners: tuple[int, ...] = ()
+    ) -> None:
+        self.cluster_view.set_members(group_id, voters, learners)
+        self.set_leader(group_id, leader or voters[0], size)
 
-    def leader(self, group: int, node: int, size: int | None = None) -> None:
-        self.terms[group] += 1
-        size = self.picture.facts(group).size if size is None else size
-        self.picture.report(group, Facts(self.terms[group], node, size, 0))
+    def set_leader(self, group_id: int, node: int, size: int | None = None) -> None:
+        self.terms[group_id] += 1
+        size = self.cluster_view.stats(group_id).size if size is None else size
+        self.cluster_view.update_stats(group_id, RangeStats(self.terms[group_id], node, size, 0))
 
-    def step(self) -> tuple[Move, ...]:
-        moves = decide(self.picture)
-        assert len({move.group for move in moves}) == len(moves), "one move for a group at a time (traps 15)"
-        for move in moves:
-            self.carry_out(move)
-        self.picture.check()
-        return moves
+    def step(self) -> tuple[Operator, ...]:
+        operators = schedule(self.cluster_view)
+        assert len({operator.group_id for operator in operators}) == len(operators), (
+            "one move for a group at a time (traps 15)"
+        )
+        for operator in operators:
+            self.execute(operator)
+        self.cluster_view.check()
+        return operators
 
-    def carry_out(self, move: Move) -> None:
-        cell = self.picture.cell(move.group)
-        assert cell is not None
-        if isinstance(move, ChangeReplicas):
-            self.picture.place(move.group, move.voters)
-            if cell.leader not in move.voters:
-                live = [node for node in move.voters if self.is_live(node)]
-                self.leader(move.group, live[0])
-        elif isinstance(move, MoveLeader):
-            assert move.node in cell.voters, "only a voter may lead"
-            self.leader(move.group, move.node)
-        elif isinstance(move, MergeRanges):
-            size = self.picture.facts(move.group).size + self.picture.facts(move.left).size
-            self.picture.forget(move.group)
-            self.leader(move.left, self.picture.facts(move.left).leader, size)
+    def execute(self, operator: Operator) -> None:
+        placement = self.cluster_view.placement(operator.group_id)
+        assert placement is not None
+        if isinstance(operator, ChangeReplicas):
+            self.cluster_view.set_members(operator.group_id, operator.voters)
+            if placement.set_leader not in operator.voters:
+                live = [node for node in operator.voters if self.is_live(node)]
+                self.set_leader(operator.group_id, live[0])
+        elif isinstance(operator, MoveLeader):
+            assert operator.node in placement.voters, "only a voter may lead"
+            self.set_leader(operator.group_id, operator.node)
+        elif isinstance(operator, MergeRanges):
+            size = self.cluster_view.stats(operator.group_id).size + self.cluster_view.stats(operator.left).size
+            self.cluster_view.remove(operator.group_id)
+            self.set_leader(operator.left, self.cluster_view.stats(operator.left).leader, size)
         else:
-            half = self.picture.facts(move.group).size // 2
-            self.leader(move.group, cell.leader, half)
-            self.range(self.next_group, *cell.voters, leader=cell.leader, size=half)
-            self.next_group += 1
+            half = self.cluster_view.stats(operator.group_id).size // 2
+            self.set_leader(operator.group_id, placement.set_leader, half)
+            self.add_range(self.next_group_id, *placement.voters, leader=placement.set_leader, size=half)
+            self.next_group_id += 1
 
-    def until_quiet(self, most: int = 1000) -> list[Move]:
-        done: list[Move] = []
-        for _ in range(most):
-            moves = self.step()
-            if not moves:
+    def run_until_stable(self, max_steps: int = 1000) -> list[Operator]:
+        done: list[Operator] = []
+        for _ in range(max_steps):
+            operators = self.step()
+            if not operators:
                 return done
-            done += moves
-        raise AssertionError(f"still moving after {most} decisions: {moves}")
+            done += operators
+        raise AssertionError(f"still moving after {max_steps} decisions: {operators}")
 
-    def replicas(self) -> Counter[int]:
+    def replica_counts(self) -> Counter[int]:
         counts: Counter[int] = Counter()
-        for cell, groups in self.picture.cells.items():
-            for node in cell.voters:
-                counts[node] += len(groups - {CONTROL_GROUP})
+        for placement, groups in self.cluster_view.groups_by_placement.items():
+            for node in placement.voters:
+                counts[node] += len(groups - {PD_GROUP_ID})
         return counts
 
-    def leaders(self) -> Counter[int]:
+    def leader_counts(self) -> Counter[int]:
         counts: Counter[int] = Counter()
-        for cell, groups in self.picture.cells.items():
-            counts[cell.leader] += len(groups - {CONTROL_GROUP})
+        for placement, groups in self.cluster_view.groups_by_placement.items():
+            counts[placement.set_leader] += len(groups - {PD_GROUP_ID})
         return counts
 
     def partners(self) -> dict[int, set[int]]:
         found: dict[int, set[int]] = {}
-        for cell in self.picture.cells:
-            for node in cell.voters:
-                found.setdefault(node, set()).update(set(cell.voters) - {node})
+        for placement in self.cluster_view.groups_by_placement:
+            for node in placement.voters:
+                found.setdefault(node, set()).update(set(placement.voters) - {node})
         return found

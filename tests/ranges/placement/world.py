@@ -5,47 +5,49 @@ from collections.abc import Hashable
 from typing import Any
 
 from node.codec import decode, encode
-from node.flow import Flow, Flows, Send
-from node.machine import Answer, Applied, Proposal, Request, Wait
+from node.flow import Coro, CoroutineRunner, Send
+from node.machine import Answer, ApplyResult, Proposal, Request, Wait
 from node.messages import (
-    AskDurable,
-    AskProgress,
     ChangeMembers,
     Done,
-    DurableIs,
-    NoGroup,
+    DurableStateResponse,
+    GetDurableState,
+    GetProgress,
+    GroupNotFound,
     NotLeader,
-    ProgressIs,
+    ProgressResponse,
     Refused,
     TransferLeader,
 )
-from node.raft.membership import changed, left, members
+from node.raft.membership import all_members, leave_joint, next_configuration
 from node.raft.messages import Configuration, Member
-from ranges.admin import FindLoadKey, FindSplitKey, Split, SplitDone, SplitKeyIs
-from ranges.descriptor import Descriptor, Replica, replicas_of
-from ranges.directory import Directory
-from ranges.merging import Absorb, Absorbed, Forgo, Freeze, Frozen, Thaw
-from ranges.placement.catalog import Catalog, Drive
-from ranges.placement.messages import Join, RangeReport, Report, Rules
+from ranges.admin import FindLoadSplitKey, FindSizeSplitKey, Split, SplitKeyResponse, SplitResponse
+from ranges.descriptor import RangeDescriptor, ReplicaDescriptor, replica_descriptors
+from ranges.directory import RangeCache
+from ranges.merging import AbortMerge, CommitMerge, MergeCommitted, PrepareMerge, PrepareMergeResponse, RollbackMerge
+from ranges.placement.catalog import ClusterCatalog, RunController
+from ranges.placement.messages import ClusterSettings, JoinCluster, NodeHeartbeat, RangeReport
 from ranges.placement.rows import bootstrap_rows
 from tests.ranges.fakes import FakeView
 
 CLUSTER = b"c" * 16
 
 
-def descriptor(group: int, start: bytes, end: bytes, span: int, configuration: int, *nodes: int) -> Descriptor:
+def make_descriptor(
+    group_id: int, start: bytes, end: bytes, range_version: int, configuration: int, *nodes: int
+) -> RangeDescriptor:
     """A range on these nodes, with replica ids from 1 on."""
-    replicas = tuple(Replica(node, place + 1, True) for place, node in enumerate(nodes))
-    return Descriptor(group, start, end, span, configuration, replicas)
+    replicas = tuple(ReplicaDescriptor(node, place + 1, True) for place, node in enumerate(nodes))
+    return RangeDescriptor(group_id, start, end, range_version, configuration, replicas)
 
 
-EVERYTHING = descriptor(1, b"\x01", b"\xff", 1, 0, 1)
+FULL_RANGE = make_descriptor(1, b"\x01", b"\xff", 1, 0, 1)
 
 
-def joined(world: "World", nodes: int) -> None:
+def join_nodes(harness: "CatalogHarness", nodes: int) -> None:
     """Nodes 2 to `nodes` join."""
     for node in range(2, nodes + 1):
-        world.ask(Join(bytes((node,)) * 16, f"host{node}:{node}"))
+        harness.call(JoinCluster(bytes((node,)) * 16, f"host{node}:{node}"))
 
 
 class FakeGroup:
@@ -54,7 +56,7 @@ class FakeGroup:
     Nodes in `lagging` do not hold a freeze durably, those in `mute` do not say what they hold.
     """
 
-    def __init__(self, descriptor: Descriptor, configuration: Configuration, leader: int) -> None:
+    def __init__(self, descriptor: RangeDescriptor, configuration: Configuration, leader: int) -> None:
         self.descriptor = descriptor
         self.configuration = configuration
         self.leader = leader
@@ -62,24 +64,24 @@ class FakeGroup:
         self.refusals = 0
         self.slow: set[int] = set()
         self.lagging: set[int] = set()
-        self.mute: set[int] = set()
-        self.frozen = self.ended = self.absorbed = 0
-        self.watched = 0
-        self.middle: bytes | None = None  # of its load; None: one key has most of it
-        self.whole = False  # one key has most of its bytes
-        self.steps = 0  # that a walk for their middle takes before its last one
+        self.unresponsive: set[int] = set()
+        self.frozen_merge_id = self.finished_merge_id = self.committed_merge_id = 0
+        self.load_polls = 0
+        self.load_split_key: bytes | None = None  # of its load; None: one key has most of it
+        self.unsplittable = False  # one key has most of its bytes
+        self.scan_steps = 0  # that a walk for their middle takes before its last one
         self.load = 0
-        self.seen: list[str] = []
+        self.received: list[str] = []
 
-    def current(self) -> Descriptor:
+    def current_descriptor(self) -> RangeDescriptor:
         version = self.configuration.version
-        return self.descriptor.but(configuration_version=version, replicas=replicas_of(self.configuration))
+        return self.descriptor.replace(configuration_version=version, replicas=replica_descriptors(self.configuration))
 
-    def report(self, size: int = 0) -> RangeReport:
-        return RangeReport(self.current(), self.configuration.next_replica, self.term, size, self.load)
+    def range_report(self, size: int = 0) -> RangeReport:
+        return RangeReport(self.current_descriptor(), self.configuration.next_replica_id, self.term, size, self.load)
 
-    def order(self, message: Any) -> Any:
-        self.seen.append(_told(message))
+    def handle(self, message: Any) -> Any:
+        self.received.append(_describe(message))
         if self.refusals and isinstance(message, ChangeMembers | TransferLeader):
             self.refusals -= 1
             return Refused("not now")
@@ -92,183 +94,186 @@ class FakeGroup:
                 assert node in {member.node for member in self.configuration.voters}, "only a voter may lead"
                 self.leader, self.term = node, self.term + 1
                 return Done()
-            case AskProgress():
-                others = [each.node for each in members(self.configuration) if each.node != self.leader]
-                return ProgressIs(500, tuple((node, 3 if node in self.slow else 500) for node in others))
-            case FindLoadKey():
-                self.watched += 1
-                if self.watched < 5:
-                    return SplitKeyIs(None)
-                return Refused("one key") if self.middle is None else SplitKeyIs(self.middle)
-            case FindSplitKey() if self.steps:
-                self.steps -= 1
-                return SplitKeyIs(None)
-            case FindSplitKey():
-                return Refused("one key") if self.whole else SplitKeyIs(b"\x10m")
-            case Split(at, group):
-                return self._split(at, group)
-            case Freeze() | Absorb() | Forgo() | Thaw():
+            case GetProgress():
+                others = [each.node for each in all_members(self.configuration) if each.node != self.leader]
+                return ProgressResponse(500, tuple((node, 3 if node in self.slow else 500) for node in others))
+            case FindLoadSplitKey():
+                self.load_polls += 1
+                if self.load_polls < 5:
+                    return SplitKeyResponse(None)
+                return Refused("one key") if self.load_split_key is None else SplitKeyResponse(self.load_split_key)
+            case FindSizeSplitKey() if self.scan_steps:
+                self.scan_steps -= 1
+                return SplitKeyResponse(None)
+            case FindSizeSplitKey():
+                return Refused("one key") if self.unsplittable else SplitKeyResponse(b"\x10m")
+            case Split(split_key, group):
+                return self._split(split_key, group)
+            case PrepareMerge() | CommitMerge() | AbortMerge() | RollbackMerge():
                 return self._merge(message)
             case _:
                 raise AssertionError(f"a group got {message!r}")
 
-    def durable(self, node: int) -> DurableIs | None:
+    def durable(self, node: int) -> DurableStateResponse | None:
         """What the replica on a node says that it holds."""
-        replica = next((each.replica for each in replicas_of(self.configuration) if each.node == node), 0)
-        if node in self.mute:
+        replica = next((each.replica_id for each in replica_descriptors(self.configuration) if each.node == node), 0)
+        if node in self.unresponsive:
             return None
-        return DurableIs(replica, 500, 0 if node in self.lagging else self.frozen)
+        return DurableStateResponse(replica, 500, 0 if node in self.lagging else self.frozen_merge_id)
 
-    def _merge(self, message: Freeze | Absorb | Forgo | Thaw) -> Any:
+    def _merge(self, message: PrepareMerge | CommitMerge | AbortMerge | RollbackMerge) -> Any:
         """As ranges/merging.py does, in short."""
         match message:
-            case Freeze(merge):
-                if merge <= self.ended:
+            case PrepareMerge(merge_id):
+                if merge_id <= self.finished_merge_id:
                     return Refused("over")
-                self.frozen = merge
-                return Frozen(self.current(), 0, 0, 0)
-            case Absorb(merge, right):
-                if merge <= self.ended or self.descriptor.end != right.start:
+                self.frozen_merge_id = merge_id
+                return PrepareMergeResponse(self.current_descriptor(), 0, 0, 0)
+            case CommitMerge(merge_id, right):
+                if merge_id <= self.finished_merge_id or self.descriptor.end != right.start:
                     return Refused("over")
-                self.ended = self.absorbed = merge
-                version = max(self.descriptor.span_version, right.span_version) + 1
-                self.descriptor = self.descriptor.but(end=right.end, span_version=version)
-                return Absorbed(self.current())
-            case Forgo(merge):
-                if merge == self.absorbed:
-                    return Absorbed(self.current())
-                self.ended = max(self.ended, merge)
-            case Thaw(merge):
-                self.ended = max(self.ended, merge)
-                self.frozen = 0 if self.frozen == merge else self.frozen
+                self.finished_merge_id = self.committed_merge_id = merge_id
+                version = max(self.descriptor.range_version, right.range_version) + 1
+                self.descriptor = self.descriptor.replace(end=right.end, range_version=version)
+                return MergeCommitted(self.current_descriptor())
+            case AbortMerge(merge_id):
+                if merge_id == self.committed_merge_id:
+                    return MergeCommitted(self.current_descriptor())
+                self.finished_merge_id = max(self.finished_merge_id, merge_id)
+            case RollbackMerge(merge_id):
+                self.finished_merge_id = max(self.finished_merge_id, merge_id)
+                self.frozen_merge_id = 0 if self.frozen_merge_id == merge_id else self.frozen_merge_id
         return Done()
 
     def _change(self, voters: tuple[int, ...], learners: tuple[int, ...]) -> Any:
         assert self.leader in voters or len(voters) == 1, "a leader's own replica goes only when it no longer leads"
-        target = changed(self.configuration, voters, learners)
+        target = next_configuration(self.configuration, voters, learners)
         if isinstance(target, str):
             return Refused(target)
-        self.configuration = left(target) if target.outgoing else target
+        self.configuration = leave_joint(target) if target.outgoing else target
         return Done()
 
-    def _split(self, at: bytes, group: int) -> SplitDone:
-        before = self.current()
+    def _split(self, split_key: bytes, group_id: int) -> SplitResponse:
+        before = self.current_descriptor()
         self.load //= 2
-        self.descriptor = before.but(end=at, span_version=before.span_version + 1)
-        return SplitDone(self.current(), before.but(group=group, start=at, span_version=before.span_version + 1))
+        self.descriptor = before.replace(end=split_key, range_version=before.range_version + 1)
+        return SplitResponse(
+            self.current_descriptor(),
+            before.replace(group_id=group_id, start=split_key, range_version=before.range_version + 1),
+        )
 
 
-class World:
+class CatalogHarness:
     """One node, 1, that leads group 0; commands are applied as they come; `run` lets time pass."""
 
-    def __init__(self, rules: Rules | None = None, drive: Drive | None = None) -> None:
+    def __init__(self, settings: ClusterSettings | None = None, run_controller: RunController | None = None) -> None:
         self.view = FakeView()
-        for row in bootstrap_rows(CLUSTER, "host1:1", rules=rules):
+        for row in bootstrap_rows(CLUSTER, "host1:1", settings=settings):
             self.view.put(*row)
-        self.catalog = Catalog(self.view, b"", drive, node=1)
+        self.catalog = ClusterCatalog(self.view, b"", run_controller, node=1)
         self.catalog.configuration = Configuration(1, 2, (Member(1, 1),))
-        self.directory = Directory()
+        self.range_cache = RangeCache()
         self.groups: dict[int, FakeGroup] = {}
-        self.flows = Flows(self._send)
+        self.coroutines = CoroutineRunner(self._send)
         self.now = 0.0
         self.entries: list[Any] = []
         self.replies: list[Any] = []
-        self.silent: set[int] = set()  # groups that do not answer
-        self.lost: set[type] = set()  # messages that are carried out and whose answer does not come
+        self.unresponsive_groups: set[int] = set()  # groups that do not answer
+        self.dropped_reply_types: set[type] = set()  # messages that are carried out and whose answer does not come
         self._queue: deque[tuple[int, Send]] = deque()
         self._parked: dict[Hashable, list[Request]] = {}
-        self._copies = 1_000_000
+        self._next_request_id = 1_000_000
 
     # -- what callers do -------------------------------------------------------------------------------------------
 
-    def lead(self, term: int = 1) -> None:
-        self.catalog.lead(term)
-        self.settle()
+    def become_leader(self, term: int = 1) -> None:
+        self.catalog.on_become_leader(term)
+        self.run_until_idle()
 
-    def ask(self, message: Any) -> Any:
+    def call(self, message: Any) -> Any:
         """The reply to a message to group 0; the last thing that `settle` brought for it, None if it waits."""
-        self._copies += 1
-        request = Request(0, self._copies, 0, 0, encode(message), message, self.now)
+        self._next_request_id += 1
+        request = Request(0, self._next_request_id, 0, 0, encode(message), message, self.now)
         self.replies = []
-        self._take(request)
-        self.settle()
+        self._dispatch(request)
+        self.run_until_idle()
         return self.replies[-1] if self.replies else None
 
     def run(self, seconds: float, step: float = 0.25) -> None:
         until = self.now + seconds
         while self.now < until:
             self.now += step
-            self.flows.step(self.now)
-            self.settle()
+            self.coroutines.step(self.now)
+            self.run_until_idle()
 
-    def start(self, flow: Flow[Any]) -> list[Any]:
+    def start(self, coroutine: Coro[Any]) -> list[Any]:
         """Run a flow; its result comes into the list."""
         done: list[Any] = []
-        self.flows.start(flow, lambda value, error: done.append(error or value))
-        self.settle()
+        self.coroutines.start(coroutine, lambda value, error: done.append(error or value))
+        self.run_until_idle()
         return done
 
-    def report(self, node: int, *leading: RangeReport, **more: Any) -> Any:
-        memory = self.catalog.memory
-        assert memory is not None
+    def heartbeat(self, node: int, *led_ranges: RangeReport, **more: Any) -> Any:
+        leader_state = self.catalog.leader_state
+        assert leader_state is not None
         address = self.catalog.nodes[node].address
-        more = {"generation": memory.term, "seen": memory.seen, **more}
-        return self.ask(Report(node, more.pop("life", 0), address, leading=leading, **more))
+        more = {"pd_term": leader_state.term, "address_version": leader_state.address_version, **more}
+        return self.call(NodeHeartbeat(node, more.pop("life", 0), address, led_ranges=led_ranges, **more))
 
-    def call_group(self, descriptor: Descriptor, message: Any, seconds: float) -> Flow[Any]:
+    def call_group(self, descriptor: RangeDescriptor, message: Any, timeout: float) -> Coro[Any]:
         """As a router does (ranges/router.py)."""
-        return (yield Send(-1, descriptor.group, descriptor.span_version, message, seconds))
+        return (yield Send(-1, descriptor.group_id, descriptor.range_version, message, timeout))
 
     # -- the host's part -------------------------------------------------------------------------------------------
 
-    def settle(self) -> None:
+    def run_until_idle(self) -> None:
         while True:
-            for flow in self.catalog.duties(self.now):
-                self.flows.start(flow)
+            for coroutine in self.catalog.background_tasks(self.now):
+                self.coroutines.start(coroutine)
             if not self._queue:
                 return
-            copy, wish = self._queue.popleft()
-            self._answer(copy, wish)
+            request_id, instruction = self._queue.popleft()
+            self._deliver(request_id, instruction)
 
-    def _send(self, copy: int, wish: Send) -> None:
-        self._queue.append((copy, wish))
+    def _send(self, request_id: int, instruction: Send) -> None:
+        self._queue.append((request_id, instruction))
 
-    def _answer(self, copy: int, wish: Send) -> None:
-        if wish.group in self.silent:
+    def _deliver(self, request_id: int, instruction: Send) -> None:
+        if instruction.group_id in self.unresponsive_groups:
             return
-        if getattr(wish.message, "sort", None) is not None and wish.group == 0:
-            self._take(Request(-2, copy, 0, 0, encode(wish.message), wish.message, self.now))
-        elif wish.group in self.groups:
-            self._order(copy, wish)
-            if wish.group == 0:
+        if getattr(instruction.message, "kind", None) is not None and instruction.group_id == 0:
+            self._dispatch(Request(-2, request_id, 0, 0, encode(instruction.message), instruction.message, self.now))
+        elif instruction.group_id in self.groups:
+            self._deliver_to_group(request_id, instruction)
+            if instruction.group_id == 0:
                 self.catalog.configuration = self.groups[0].configuration
         else:
-            self.flows.replied(copy, NoGroup(wish.group))
+            self.coroutines.on_reply(request_id, GroupNotFound(instruction.group_id))
 
-    def _order(self, copy: int, wish: Send) -> None:
-        group, message = self.groups[wish.group], wish.message
-        if type(message) is AskDurable:
-            reply = group.durable(wish.node)
+    def _deliver_to_group(self, request_id: int, instruction: Send) -> None:
+        group, message = self.groups[instruction.group_id], instruction.message
+        if type(message) is GetDurableState:
+            reply = group.durable(instruction.node)
             if reply is not None:
-                self.flows.replied(copy, reply)
+                self.coroutines.on_reply(request_id, reply)
             return
-        reply = group.order(message)
-        if type(message) is Absorb and type(reply) is Absorbed:
-            del self.groups[message.right.group]
-        if type(message) not in self.lost:
-            self.flows.replied(copy, reply)
+        reply = group.handle(message)
+        if type(message) is CommitMerge and type(reply) is MergeCommitted:
+            del self.groups[message.right.group_id]
+        if type(message) not in self.dropped_reply_types:
+            self.coroutines.on_reply(request_id, reply)
 
-    def _take(self, request: Request) -> None:
-        if self.catalog.memory is None:
+    def _dispatch(self, request: Request) -> None:
+        if self.catalog.leader_state is None:
             self._reply(request, NotLeader(0, 0))
-        elif request.message.sort == "command":
+        elif request.message.kind == "command":
             outcome = self.catalog.admit(request, self.now)
             if type(outcome) is Proposal:
                 self.entries.append(decode(request.body))
-                applied = self.catalog.apply(outcome.stamp + request.body, request)
-                assert type(applied) is Applied
+                applied = self.catalog.apply(outcome.header + request.body, request)
+                assert type(applied) is ApplyResult
                 self._reply(request, applied.reply)
-                for token in applied.wakes:
+                for token in applied.wake_tokens:
                     self._wake(token)
             else:
                 assert type(outcome) is Answer
@@ -283,21 +288,21 @@ class World:
             return
         assert type(outcome) is Wait
         self._parked.setdefault(outcome.token, []).append(request)
-        if outcome.flow is not None:
-            self.flows.start(outcome.flow, lambda _, __: self._wake(outcome.token))
+        if outcome.coroutine is not None:
+            self.coroutines.start(outcome.coroutine, lambda _, __: self._wake(outcome.token))
 
     def _wake(self, token: Hashable) -> None:
         for request in self._parked.pop(token, []):
-            self._take(request)
+            self._dispatch(request)
 
     def _reply(self, request: Request, reply: Any) -> None:
-        if request.link == -2:
-            self.flows.replied(request.copy, reply)
+        if request.conn_id == -2:
+            self.coroutines.on_reply(request.request_id, reply)
         else:
             self.replies.append(reply)
 
 
-def _told(message: Any) -> str:
+def _describe(message: Any) -> str:
     match message:
         case ChangeMembers(voters, learners, _):
             plus = "".join(f" n{node}?" for node in learners)

@@ -8,26 +8,26 @@ import io
 import pytest
 
 import argosy
-from sql_lite_frontend.session import Engine
+from sql_lite_frontend.session import SqlEngine
 from sql_lite_frontend.shell.scanning import Statement
 from sql_lite_frontend.shell.screen import Screen
 from sql_lite_frontend.shell.shell import Shell
-from tests.sql.engines import Plain
+from tests.sql.engines import SyncSession
 
 
-class Told(Shell):
+class ShellHarness(Shell):
     """A shell, and what a test asks of it."""
 
     def rows(self, text):
-        with self.cancelling.listening():
+        with self.canceller.catch_interrupts():
             result = self.run(self.session.execute(text))
             return [row for batch in self.batches(result) for row in batch]
 
-    def told(self, line):
+    def run_command(self, line):
         """What a command tells on standard error; `ok` before it if it was carried out."""
         before = len(self.screen.err.getvalue())
-        well = self.attempt(Statement(line, 1))
-        return ("ok " if well else "") + self.screen.err.getvalue()[before:]
+        succeeded = self.try_execute(Statement(line, 1))
+        return ("ok " if succeeded else "") + self.screen.err.getvalue()[before:]
 
 
 @pytest.fixture(scope="module")
@@ -39,7 +39,7 @@ def node(tmp_path_factory):
 @pytest.fixture
 def database(node):
     """A database without tables."""
-    run = Plain(Engine(node.router), node.runner.run)
+    run = SyncSession(SqlEngine(node.router), node.runner.run)
     for (name,) in run("SHOW TABLES"):
         run(f'DROP TABLE "{name}"')
     return node
@@ -47,7 +47,9 @@ def database(node):
 
 @pytest.fixture
 def shell(database):
-    return Told(Engine(database.router), database.runner, Screen(io.StringIO(), io.StringIO(), person=False))
+    return ShellHarness(
+        SqlEngine(database.router), database.runner, Screen(io.StringIO(), io.StringIO(), interactive=False)
+    )
 
 
 @pytest.fixture
@@ -57,6 +59,6 @@ def load(shell, tmp_path):
     def carried_out(name, text, rest):
         path = tmp_path / name
         path.write_bytes(text if isinstance(text, bytes) else text.encode())
-        return shell.told(f".import '{path}' {rest}")
+        return shell.run_command(f".import '{path}' {rest}")
 
     return carried_out

@@ -5,7 +5,7 @@ import signal
 
 import pytest
 
-from sql_lite_frontend.session import Engine
+from sql_lite_frontend.session import SqlEngine
 from sql_lite_frontend.shell.scanning import Statement
 from sql_lite_frontend.shell.screen import Screen
 from sql_lite_frontend.shell.shell import Shell
@@ -18,8 +18,8 @@ class Runner:
         self._runner = runner
         self.presses = 0
 
-    def run(self, flow):
-        return self._runner.run(self._pressed(flow))
+    def run(self, coroutine):
+        return self._runner.run(self._pressed(coroutine))
 
     def _pressed(self, flow):
         try:
@@ -36,14 +36,14 @@ class Runner:
 @pytest.fixture
 def shell(database):
     runner = Runner(database.runner)
-    made = Shell(Engine(database.router), runner, Screen(io.StringIO(), io.StringIO(), person=False))
+    made = Shell(SqlEngine(database.router), runner, Screen(io.StringIO(), io.StringIO(), interactive=False))
     made.runner = runner
     assert attempt(made, "CREATE TABLE t (k INTEGER PRIMARY KEY)")
     return made
 
 
 def attempt(shell, text):
-    return shell.attempt(Statement(text, 1))
+    return shell.try_execute(Statement(text, 1))
 
 
 def test_a_statement_that_waits_is_given_up_and_nothing_of_it_has_happened(shell):
@@ -67,7 +67,7 @@ def test_a_commit_under_way_is_not_given_up_at_the_first_ctrl_c(shell):
     assert attempt(shell, "BEGIN") and attempt(shell, "INSERT INTO t VALUES (1)")
     shell.runner.presses = 1
     assert attempt(shell, "COMMIT")
-    assert shell.cancelling.asked == 1, "it was pressed"
+    assert shell.canceller.interrupts == 1, "it was pressed"
     assert attempt(shell, "SELECT count(*) FROM t")
     assert shell.screen.out.getvalue() == "1\n"
 

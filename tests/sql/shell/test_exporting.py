@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.sql.shell.told import well
+from tests.sql.shell.told import import_succeeded
 
 COLUMNS = "k INTEGER PRIMARY KEY, r REAL, n NUMERIC, t TEXT, b BLOB, o BOOLEAN, d DATE, s TIMESTAMP"
 FILLED = r"""INSERT INTO a VALUES
@@ -28,8 +28,8 @@ def filled(shell):
 def test_an_import_of_an_export_is_the_same(filled, tmp_path, ending):
     path = tmp_path / f"with space.{ending}"
     filled.rows(f"CREATE TABLE b ({COLUMNS})")
-    assert filled.told(f".export '{path}' a") == "ok "
-    assert well(filled.told(f".import '{path}' b"))
+    assert filled.run_command(f".export '{path}' a") == "ok "
+    assert import_succeeded(filled.run_command(f".import '{path}' b"))
     found, wanted = filled.rows("SELECT * FROM b ORDER BY k"), filled.rows("SELECT * FROM a ORDER BY k")
     assert found == wanted and len(found) == 7
     assert [list(map(type, row)) for row in found] == [list(map(type, row)) for row in wanted]
@@ -41,19 +41,24 @@ def test_a_name_with_what_stands_between_fields_is_one_name(filled, tmp_path, co
     quoted = '"' + column.replace('"', '""') + '"'
     filled.rows(f"CREATE TABLE c ({quoted} INTEGER PRIMARY KEY)")
     filled.rows("INSERT INTO c VALUES (7)")
-    assert filled.told(f".export {tmp_path}/c.csv c") == "ok "
+    assert filled.run_command(f".export {tmp_path}/c.csv c") == "ok "
     filled.rows("DELETE FROM c")
-    assert well(filled.told(f".import {tmp_path}/c.csv c")) and filled.rows("SELECT * FROM c") == [(7,)]
+    assert import_succeeded(filled.run_command(f".import {tmp_path}/c.csv c")) and filled.rows("SELECT * FROM c") == [
+        (7,)
+    ]
 
 
 def test_what_a_query_gives(filled, tmp_path):
     path = tmp_path / "f.csv"
-    filled.screen.person = True
-    assert filled.told(f".export {path} SELECT k, t AS text FROM a WHERE k BETWEEN 2 AND 4 ORDER BY k DESC;") == "ok "
+    filled.screen.interactive = True
+    assert (
+        filled.run_command(f".export {path} SELECT k, t AS text FROM a WHERE k BETWEEN 2 AND 4 ORDER BY k DESC;")
+        == "ok "
+    )
     assert path.read_text() == "k,text\n4,007\n3,NULL\n2,\n"
     assert f"3 rows in {path}" in filled.screen.out.getvalue()
     path = tmp_path / "f.md"
-    assert filled.told(f".export {path} SELECT 1 AS one, 'a|b' AS two") == "ok "
+    assert filled.run_command(f".export {path} SELECT 1 AS one, 'a|b' AS two") == "ok "
     assert path.read_text() == "| one | two |\n| --- | --- |\n| 1 | a\\|b |\n"
 
 
@@ -61,8 +66,8 @@ def test_a_file_stays_as_it_was_until_all_rows_are_there(filled, tmp_path):
     path = tmp_path / "f.csv"
     path.write_text("before")
     path.chmod(0o640)
-    assert "is there already" in filled.told(f".export {path} a")
-    assert "22012" in filled.told(f".export OVERWRITE {path} SELECT 1 / (k - 3) FROM a WHERE k > 0")
+    assert "is there already" in filled.run_command(f".export {path} a")
+    assert "22012" in filled.run_command(f".export OVERWRITE {path} SELECT 1 / (k - 3) FROM a WHERE k > 0")
     real = filled.batches
 
     def broken(result):
@@ -70,32 +75,32 @@ def test_a_file_stays_as_it_was_until_all_rows_are_there(filled, tmp_path):
         raise OSError("no more")
 
     filled.batches = broken
-    assert "no more" in filled.told(f".export overwrite {path} a")
+    assert "no more" in filled.run_command(f".export overwrite {path} a")
     filled.batches = real
     assert path.read_text() == "before"
     assert [each.name for each in tmp_path.iterdir()] == ["f.csv"]
-    assert filled.told(f".export OVERWRITE {path} SELECT 1 AS one") == "ok "
+    assert filled.run_command(f".export OVERWRITE {path} SELECT 1 AS one") == "ok "
     assert path.read_text() == "one\n1\n"
     assert path.stat().st_mode & 0o777 == 0o640
 
 
 def test_a_link_is_followed(filled, tmp_path):
     (tmp_path / "link.csv").symlink_to(tmp_path / "f.csv")
-    assert filled.told(f".export {tmp_path / 'link.csv'} SELECT 1 AS one") == "ok "
+    assert filled.run_command(f".export {tmp_path / 'link.csv'} SELECT 1 AS one") == "ok "
     assert (tmp_path / "f.csv").read_text() == "one\n1\n"
     assert (tmp_path / "link.csv").is_symlink()
 
 
 def test_what_cannot_be_exported(filled, tmp_path):
     path = tmp_path / "f.csv"
-    assert "what is to be exported" in filled.told(f".export {path}")
-    assert "ends with none of .csv" in filled.told(f".export {tmp_path / 'f.xls'} a")
-    assert "only the rows of a table or a query" in filled.told(f".export {path} DELETE FROM a")
-    assert "two columns are called k" in filled.told(f".export {path} SELECT k, k FROM a")
-    assert "42P01" in filled.told(f".export {path} nope")
-    assert f"there is no directory {tmp_path}/nowhere\n" in filled.told(f".export {tmp_path}/nowhere/f.csv a")
+    assert "what is to be exported" in filled.run_command(f".export {path}")
+    assert "ends with none of .csv" in filled.run_command(f".export {tmp_path / 'f.xls'} a")
+    assert "only the rows of a table or a query" in filled.run_command(f".export {path} DELETE FROM a")
+    assert "two columns are called k" in filled.run_command(f".export {path} SELECT k, k FROM a")
+    assert "42P01" in filled.run_command(f".export {path} nope")
+    assert f"there is no directory {tmp_path}/nowhere\n" in filled.run_command(f".export {tmp_path}/nowhere/f.csv a")
     (tmp_path / "folder.csv").mkdir()
-    assert "is a directory" in filled.told(f".export OVERWRITE {tmp_path / 'folder.csv'} a")
+    assert "is a directory" in filled.run_command(f".export OVERWRITE {tmp_path / 'folder.csv'} a")
     assert len(filled.rows("SELECT k FROM a")) == 7
     assert not path.exists()
 
@@ -103,5 +108,5 @@ def test_what_cannot_be_exported(filled, tmp_path):
 def test_an_open_transaction_is_seen(filled, tmp_path):
     filled.rows("BEGIN")
     filled.rows("DELETE FROM a WHERE k <> 1")
-    assert filled.told(f".export {tmp_path / 'f.jsonl'} SELECT k FROM a") == "ok "
+    assert filled.run_command(f".export {tmp_path / 'f.jsonl'} SELECT k FROM a") == "ok "
     assert (tmp_path / "f.jsonl").read_text() == '{"k": 1}\n'

@@ -6,7 +6,7 @@ import pytest
 
 from node.errors import DiskError
 from sql_lite_frontend.shell import records
-from tests.sql.shell.told import refused, well
+from tests.sql.shell.told import import_succeeded, rejected_lines
 from txn.errors import OutcomeUnknown, Unavailable
 
 
@@ -22,8 +22,8 @@ def test_files_that_cannot_be_read(shell, load, tmp_path):
     assert "what is to be imported" in load("f.csv", "a\n1\n", "")
     assert "what is to be imported" in load("f.csv", "a\n1\n", "t KEY a")
     (tmp_path / "folder.csv").mkdir()
-    assert "missing.csv: No such file or directory\n" in shell.told(f".import '{tmp_path / 'missing.csv'}' t")
-    assert "is a directory" in shell.told(f".import '{tmp_path / 'folder.csv'}' t")
+    assert "missing.csv: No such file or directory\n" in shell.run_command(f".import '{tmp_path / 'missing.csv'}' t")
+    assert "is a directory" in shell.run_command(f".import '{tmp_path / 'folder.csv'}' t")
     assert shell.rows("SHOW TABLES") == []
 
 
@@ -35,15 +35,15 @@ def test_an_import_is_no_part_of_a_transaction(shell, load):
 def test_a_field_that_is_too_long_and_quotes_that_stay_open(shell, load):
     shell.rows("CREATE TABLE t (k INTEGER PRIMARY KEY, v TEXT)")
     told = load("f.csv", f"k,v\n1,{'x' * (2 << 20)}\n2,b\n", "t")
-    assert refused(told) == [2] and "a field has more than 1,048,576 characters" in told
+    assert rejected_lines(told) == [2] and "a field has more than 1,048,576 characters" in told
     told = load("f.csv", 'k,v\n3,"c\n4,d\n5,e\n', "t")
-    assert refused(told) == [2] and "up to line 4: is a quote open?" in told
+    assert rejected_lines(told) == [2] and "up to line 4: is a quote open?" in told
     assert shell.rows("SELECT k FROM t") == [(2,)]
 
 
 def test_a_line_without_an_end_ends_the_import(shell, load, monkeypatch):
     monkeypatch.setattr(records, "LINE_CHARACTERS_MAX", 100)
-    monkeypatch.setattr(records, "PART_ROWS", 1)
+    monkeypatch.setattr(records, "READ_CHUNK_ROWS", 1)
     monkeypatch.setattr(records, "BATCH_ROWS", 1)
     shell.rows("CREATE TABLE t (k TEXT PRIMARY KEY)")
     told = load("f.csv", f"k\n1\n{'x' * 200}\n", "t")
@@ -53,7 +53,7 @@ def test_a_line_without_an_end_ends_the_import(shell, load, monkeypatch):
 @pytest.fixture
 def five(shell, monkeypatch):
     """A file of five batches and a table for it; the transaction of the third batch ends as is said."""
-    monkeypatch.setattr(records, "PART_ROWS", 2)
+    monkeypatch.setattr(records, "READ_CHUNK_ROWS", 2)
     monkeypatch.setattr(records, "BATCH_ROWS", 2)
     shell.rows("CREATE TABLE t (k INTEGER PRIMARY KEY)")
     database = shell.engine.database
@@ -87,7 +87,7 @@ def test_whatever_ends_it_the_line_is_told_and_from_there_it_goes_on(shell, load
     assert f"{line - 2} rows came in, up to line {line - 1}." in told and "may be in" not in told
     assert f"The same command with FROM LINE {line} goes on." in told
     assert shell.rows("SELECT count(*) FROM t") == [(line - 2,)]
-    assert well(load("f.csv", text, f"t FROM LINE {line}"))
+    assert import_succeeded(load("f.csv", text, f"t FROM LINE {line}"))
     assert shell.rows("SELECT count(*) FROM t") == [(10,)]
 
 
@@ -101,14 +101,14 @@ def test_a_refused_row_is_behind_it_as_well(shell, load, five):
 
 def test_a_file_that_cannot_be_read_to_its_end(shell, load, five, monkeypatch):
     text, _ = five
-    real = records.CsvFile.batches
+    real = records.CsvReader.batches
 
     def broken(self, *given):
         batches = real(self, *given)
         yield next(batches)
         raise OSError(5, "Input/output error")
 
-    monkeypatch.setattr(records.CsvFile, "batches", broken)
+    monkeypatch.setattr(records.CsvReader, "batches", broken)
     told = load("f.csv", text, "t FROM LINE 5")
     assert (
         "0 rows came in, up to line 4." in told
@@ -128,14 +128,14 @@ def test_rows_that_may_be_in_are_told(shell, load, five, failure):
     else:
         told = load("f.csv", text, "t")
     assert "4 rows came in, up to line 5." in told and "lines 6 to 7 may be in, too" in told
-    assert refused(load("f.csv", text, "t FROM LINE 6")) == [6, 7]
+    assert rejected_lines(load("f.csv", text, "t FROM LINE 6")) == [6, 7]
     assert shell.rows("SELECT count(*) FROM t") == [(10,)]
 
 
 def test_ctrl_c_while_a_table_is_guessed_leaves_no_table(shell, load, monkeypatch):
-    monkeypatch.setattr(records, "PART_ROWS", 1)
+    monkeypatch.setattr(records, "READ_CHUNK_ROWS", 1)
     monkeypatch.setattr(records, "BATCH_ROWS", 1)
-    real, read = records.CsvFile.batches, []
+    real, read = records.CsvReader.batches, []
 
     def pressed(self, *given):
         for batch in real(self, *given):
@@ -143,7 +143,7 @@ def test_ctrl_c_while_a_table_is_guessed_leaves_no_table(shell, load, monkeypatc
             read.append(batch)
             yield batch
 
-    monkeypatch.setattr(records.CsvFile, "batches", pressed)
+    monkeypatch.setattr(records.CsvReader, "batches", pressed)
     assert "57014" in load("f.csv", "k\n1\n2\n", "t")
     assert len(read) == 1
     assert shell.rows("SHOW TABLES") == []

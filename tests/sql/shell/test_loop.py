@@ -8,9 +8,9 @@ from prompt_toolkit.document import Document
 from prompt_toolkit.input import create_pipe_input
 from prompt_toolkit.output import DummyOutput
 
-from sql_lite_frontend.session import Engine
+from sql_lite_frontend.session import SqlEngine
 from sql_lite_frontend.shell import loop, progress
-from sql_lite_frontend.shell.completion import Words
+from sql_lite_frontend.shell.completion import SqlCompleter
 from sql_lite_frontend.shell.screen import Screen
 from sql_lite_frontend.shell.shell import Shell
 
@@ -19,7 +19,7 @@ from sql_lite_frontend.shell.shell import Shell
 def shell(database, tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     monkeypatch.setenv("PAGER", "")
-    return Shell(Engine(database.router), database.runner, Screen(io.StringIO(), io.StringIO(), person=True))
+    return Shell(SqlEngine(database.router), database.runner, Screen(io.StringIO(), io.StringIO(), interactive=True))
 
 
 def typed(shell, text):
@@ -83,7 +83,7 @@ def test_a_command_within_a_statement_has_a_hint(shell):
 def test_lines_go_back_to_the_form_that_was_set(shell):
     typed(shell, ".mode csv\r\\x\r\\q\r")
     assert shell.mode == "line"
-    shell.over = False
+    shell.quit_requested = False
     typed(shell, "\\x\r\\q\r")
     assert shell.mode == "csv"
 
@@ -130,10 +130,10 @@ def test_a_history_that_cannot_be_kept_is_told(shell, tmp_path):
 
 
 def test_a_bar_shows_how_far_an_index_is(shell, monkeypatch):
-    monkeypatch.setattr("sql_lite_frontend.indexes.FILLED_AT_ONCE", 2)
+    monkeypatch.setattr("sql_lite_frontend.indexes.BACKFILL_BATCH_ROWS", 2)
     monkeypatch.setattr(shell.screen.err, "isatty", lambda: True, raising=False)
     shown = []
-    monkeypatch.setattr(progress.Bar, "at", lambda self, done, what: shown.append(what))
+    monkeypatch.setattr(progress.ProgressBar, "update", lambda self, done, what: shown.append(what))
     _, err = typed(
         shell, "CREATE TABLE t (k INTEGER PRIMARY KEY, v TEXT);\rINSERT INTO t VALUES (1, 'a'), (2, 'b');\r\x04"
     )
@@ -143,7 +143,7 @@ def test_a_bar_shows_how_far_an_index_is(shell, monkeypatch):
 
 
 def offered(shell, text):
-    words = Words(shell.catalog)
+    words = SqlCompleter(shell.catalog)
     return [each.text for each in words.get_completions(Document(text), CompleteEvent())]
 
 

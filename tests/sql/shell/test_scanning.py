@@ -2,7 +2,7 @@
 
 import pytest
 
-from sql_lite_frontend.shell.scanning import Scanner, finished, is_command
+from sql_lite_frontend.shell.scanning import StatementSplitter, is_command, is_complete
 
 
 @pytest.mark.parametrize(
@@ -20,14 +20,14 @@ from sql_lite_frontend.shell.scanning import Scanner, finished, is_command
     ],
 )
 def test_statements_end_at_a_semicolon_outside_of_quotes_and_comments(lines, found):
-    scanner = Scanner()
-    made = [each for line in lines for each in scanner.feed(line)] + scanner.rest()
+    scanner = StatementSplitter()
+    made = [each for line in lines for each in scanner.feed(line)] + scanner.flush()
     assert [each.line for each in made] == [line for _, line in found]
     assert all(text is None or each.text == text for each, (text, _) in zip(made, found, strict=True))
 
 
 def test_what_is_finished_and_what_is_a_command():
-    assert finished("SELECT 1;") and finished("SELECT 1; -- so") and not finished("SELECT 1")
-    assert finished("SELECT 1 -- it\u2028's\n;")  # only a line break ends a comment
-    assert not finished("SELECT ';") and not finished("SELECT 1 /* ;")
+    assert is_complete("SELECT 1;") and is_complete("SELECT 1; -- so") and not is_complete("SELECT 1")
+    assert is_complete("SELECT 1 -- it\u2028's\n;")  # only a line break ends a comment
+    assert not is_complete("SELECT ';") and not is_complete("SELECT 1 /* ;")
     assert is_command("\\d t") and is_command(".mode csv") and not is_command(".5") and not is_command("SELECT")

@@ -1,11 +1,11 @@
 """What `.import` has told on standard error."""
 
 
-def well(told):
+def import_succeeded(stderr):
     """Is all in?"""
-    return told.startswith("ok ")
+    return stderr.startswith("ok ")
 
 
-def refused(told):
+def rejected_lines(stderr):
     """The lines of refused rows."""
-    return [int(line.split(":")[1]) for line in told.splitlines() if ": refused: " in line]
+    return [int(line.split(":")[1]) for line in stderr.splitlines() if ": refused: " in line]

@@ -29,7 +29,7 @@ $(READY): pyproject.toml
 	@touch $(READY)
 
 demo: $(READY)
-	$(BIN)/python -m bench.demo
+	$(BIN)/python -m argosy.bench.demo
 
 # Three processes for two cores: some tests wait for nodes, while others simulate them. TESTS=tests/raft runs a part.
 test: $(READY)
@@ -55,7 +55,7 @@ check-format: $(READY)
 check-lint: $(READY)
 	$(BIN)/ruff check --no-cache $(SOURCES) tests
 check-types: $(READY)
-	$(BIN)/mypy --strict --cache-dir $(VENV)/mypy $(SOURCES)
+	$(BIN)/mypy --strict --cache-dir $(VENV)/mypy
 check-floors: $(READY)
 	$(BIN)/lint-imports --no-cache
 check-tidy: $(READY)
@@ -67,7 +67,7 @@ fix: $(READY)
 
 # Ends with one file to read, bench-report/report.html (OUTPUT=folder). Ctrl-C reports what was measured by then.
 bench: $(READY)
-	$(BIN)/python -m bench suite $(if $(OUTPUT),--output $(OUTPUT))
+	$(BIN)/python -m argosy.bench suite $(if $(OUTPUT),--output $(OUTPUT))
 
 # `make bench` and `python -m bench` then measure this form. What lay in build/ before would get into it.
 compiled: $(READY)

@@ -2,23 +2,25 @@
 
     import argosy
 
-    with argosy.open("dir") as db:                      # one node, in this process; plain and synchronous
+    with argosy.open("dir") as db:                      # one node in this process, with the sync API
         db[b"fruit"] = b"apple"
 
-    async with argosy.connect("10.0.0.1:4480") as db:   # a client of a cluster, under trio
+    async with argosy.connect("10.0.0.1:4480") as db:   # a client of a cluster, with the async API (trio)
         await db.put(b"fruit", b"pear")
 
-`open` and `connect` give the same methods in both forms (`Database` and `AsyncDatabase`). Keys and values are
-bytes; text is taken as UTF-8. Only three things can go wrong with an operation: `Aborted` (it certainly did not
-happen), `OutcomeUnknown` (it may have happened), `Unavailable` (nobody could be asked in time; nothing was
-written). What keeps a database from opening, or stops its node, is a `NodeError`. This package decides nothing: it
-puts a node or a client together and hands their names on.
-Read next: argosy/blocking.py.
+`with` returns a `Database` and `async with` an `AsyncDatabase`. Both have the same methods. Keys and values are
+bytes, and text is encoded as UTF-8. A valid operation can fail in three ways:
+
+- `Aborted`: the transaction did not commit, and can be retried.
+- `OutcomeUnknown`: the transaction may have committed.
+- `Unavailable`: the cluster did not respond in time, and nothing was written.
+
+A `NodeError` means that a database could not be opened, or that its node has stopped.
 """
 
-import importlib.util
 import sys
-from pathlib import Path
+from importlib import import_module
+from typing import TYPE_CHECKING
 
 if sys.platform == "win32":
     raise ImportError("argosy does not run on Windows: it needs POSIX file locks and signals; use Linux, such as WSL 2")
@@ -26,29 +28,13 @@ if sys.platform == "win32":
 if not __debug__:
     raise ImportError("argosy does not run under python -O: its safety checks are assert statements (unset -O)")
 
-
-def _check_package_conflicts() -> None:
-    """Our root packages have plain names: say so clearly where a foreign package stands in for one of them."""
-    root = Path(__file__).resolve().parent.parent
-    for name in ("node", "ranges", "txn", "sql_lite_frontend", "bench"):
-        spec = importlib.util.find_spec(name)
-        locations = [Path(each).resolve().parent for each in (spec.submodule_search_locations or ())] if spec else []
-        if root not in locations:
-            where = (spec.origin or str(list(spec.submodule_search_locations or ()))) if spec else "nowhere"
-            raise ImportError(
-                f"argosy needs its own package {name!r} from {root}, but finds {name!r} at {where}: "
-                "rename or uninstall the other one, or change the order of sys.path"
-            )
-
-
-_check_package_conflicts()
-
-from argosy.asynchronous import AsyncDatabase, AsyncTransaction  # noqa: E402
-from argosy.blocking import Database, Transaction  # noqa: E402
-from argosy.decorating import transactional  # noqa: E402
-from argosy.opening import connect, open  # noqa: E402
-from node.errors import AddressError, DirectoryError, NodeError  # noqa: E402
-from txn.errors import Aborted, BadInput, OutcomeUnknown, Unavailable  # noqa: E402
+if TYPE_CHECKING:
+    from argosy.asynchronous import AsyncDatabase, AsyncTransaction
+    from argosy.blocking import Database, Transaction
+    from argosy.decorating import transactional
+    from argosy.node.errors import AddressError, DirectoryError, NodeError
+    from argosy.opening import connect, open
+    from argosy.txn.errors import Aborted, BadInput, OutcomeUnknown, Unavailable
 
 __all__ = [
     "Aborted",
@@ -66,3 +52,27 @@ __all__ = [
     "open",
     "transactional",
 ]
+
+# This module runs before every other one, also in a node's helper processes, which do not need the client API.
+# The public names are therefore imported on first use.
+_EXPORTS = {
+    "argosy.asynchronous": ("AsyncDatabase", "AsyncTransaction"),
+    "argosy.blocking": ("Database", "Transaction"),
+    "argosy.decorating": ("transactional",),
+    "argosy.node.errors": ("AddressError", "DirectoryError", "NodeError"),
+    "argosy.opening": ("connect", "open"),
+    "argosy.txn.errors": ("Aborted", "BadInput", "OutcomeUnknown", "Unavailable"),
+}
+
+if not TYPE_CHECKING:  # A type checker would accept any name if it saw `__getattr__`.
+
+    def __getattr__(name: str) -> object:
+        if name not in __all__:
+            raise AttributeError(f"module 'argosy' has no attribute {name!r}")
+        # All names are loaded together, so that a later `except argosy.Aborted` never has to import anything.
+        for module, names in _EXPORTS.items():
+            globals().update({each: getattr(import_module(module), each) for each in names})
+        return globals()[name]
+
+    def __dir__() -> list[str]:
+        return sorted({*globals(), *__all__})

@@ -7,31 +7,31 @@ their host here. Does not own the directory on disk, links or drivers. Read next
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-import ranges.renewal  # noqa: F401  (registers what a recovery puts at the end of a range's log)
-from node.config import PD_GROUP_ID, NodeSettings
-from node.flow import Coro, Spawn
-from node.host import Store
-from node.machine import StateMachine
-from node.ports import LogStorePort, NodeIdentity, StateStorePort, StoreHooks
-from node.raft.messages import Configuration, Member
-from node.replicas import initial_replica_state
-from ranges.directory import RangeCache
-from ranges.keys import MAX_KEY, MIN_KEY
-from ranges.machine import RangeStateMachine
-from ranges.marks import RangeState
-from ranges.placement.catalog import ClusterCatalog, RunController
-from ranges.placement.config import MERGE_IDLE_SECONDS
-from ranges.placement.driver import OperatorController
-from ranges.placement.holdings import LocalReplicas
-from ranges.placement.messages import ClusterSettings
-from ranges.placement.reporter import HeartbeatSender
-from ranges.placement.rows import CatalogRow, bootstrap_rows
-from ranges.router import Router
-from txn.aging import SafePointTracker
-from txn.collection import GcWorker
-from txn.config import DEFAULT_RETENTION, TXN_LIVENESS_SECONDS, Retention
-from txn.coordinator import TxnCoordinator
-from txn.settling import IntentResolver
+import argosy.ranges.renewal  # noqa: F401  (registers what a recovery puts at the end of a range's log)
+from argosy.node.config import PD_GROUP_ID, NodeSettings
+from argosy.node.flow import Coro, Spawn
+from argosy.node.host import Store
+from argosy.node.machine import StateMachine
+from argosy.node.ports import LogStorePort, NodeIdentity, StateStorePort, StoreHooks
+from argosy.node.raft.messages import Configuration, Member
+from argosy.node.replicas import initial_replica_state
+from argosy.ranges.directory import RangeCache
+from argosy.ranges.keys import MAX_KEY, MIN_KEY
+from argosy.ranges.machine import RangeStateMachine
+from argosy.ranges.marks import RangeState
+from argosy.ranges.placement.catalog import ClusterCatalog, RunController
+from argosy.ranges.placement.config import MERGE_IDLE_SECONDS
+from argosy.ranges.placement.driver import OperatorController
+from argosy.ranges.placement.holdings import LocalReplicas
+from argosy.ranges.placement.messages import ClusterSettings
+from argosy.ranges.placement.reporter import HeartbeatSender
+from argosy.ranges.placement.rows import CatalogRow, bootstrap_rows
+from argosy.ranges.router import Router
+from argosy.txn.aging import SafePointTracker
+from argosy.txn.collection import GcWorker
+from argosy.txn.config import DEFAULT_RETENTION, TXN_LIVENESS_SECONDS, Retention
+from argosy.txn.coordinator import TxnCoordinator
+from argosy.txn.settling import IntentResolver
 
 FIRST_NODE = 1
 FIRST_RANGE = 1

@@ -9,13 +9,13 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
 from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
 
+from argosy.node.flow import Coro
 from argosy.portions import chunk_rows
 from argosy.text import BytesOrStr, as_bytes, as_keys, as_span
 from argosy.trying import RetryLoop
-from node.flow import Coro
-from txn.database import KvDatabase as Core
-from txn.errors import Aborted
-from txn.transaction import KvTransaction as Attempt
+from argosy.txn.database import KvDatabase as Core
+from argosy.txn.errors import Aborted
+from argosy.txn.transaction import KvTransaction as Attempt
 
 T = TypeVar("T")
 P = ParamSpec("P")

@@ -10,14 +10,14 @@ from contextlib import contextmanager
 from inspect import iscoroutine, isgeneratorfunction
 from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
 
+from argosy.node.flow import Coro, Send
 from argosy.portions import chunk_rows
+from argosy.ranges.router import Router
 from argosy.text import BytesOrStr, as_bytes, as_keys, as_span
 from argosy.trying import RetryLoop
-from node.flow import Coro, Send
-from ranges.router import Router
-from txn.database import KvDatabase as Core
-from txn.errors import Aborted
-from txn.transaction import KvTransaction as Attempt
+from argosy.txn.database import KvDatabase as Core
+from argosy.txn.errors import Aborted
+from argosy.txn.transaction import KvTransaction as Attempt
 
 T = TypeVar("T")
 P = ParamSpec("P")

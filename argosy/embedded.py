@@ -11,11 +11,11 @@ from contextlib import contextmanager
 
 from argosy.blocking import Database
 from argosy.local import LocalNode, NodeOptions
-from node.config import NodeSettings
-from node.drivers.blocking import BlockingDriver
-from ranges.directory import RangeCache
-from ranges.router import Router
-from txn.database import KvDatabase as Core
+from argosy.node.config import NodeSettings
+from argosy.node.drivers.blocking import BlockingDriver
+from argosy.ranges.directory import RangeCache
+from argosy.ranges.router import Router
+from argosy.txn.database import KvDatabase as Core
 
 
 def make_core(node: LocalNode, nearest: bool) -> Core:

@@ -8,17 +8,17 @@ from collections.abc import Sequence
 from typing import Any
 
 from argosy import remote
-from node.clock import Clock
-from node.drivers.resolver import DnsResolver
-from node.errors import AddressError
-from node.flow import Coro, Sleep
-from node.handshake import NOT_A_NODE_MESSAGE
-from node.link import Transport
-from node.ports import Connected, Disconnected, Hello, PeerRole
-from node.terminal import escape_control_chars
-from node.tls import ProbeTlsContexts
-from ranges.placement.messages import JoinCluster
-from txn.errors import Unavailable
+from argosy.node.clock import Clock
+from argosy.node.drivers.resolver import DnsResolver
+from argosy.node.errors import AddressError
+from argosy.node.flow import Coro, Sleep
+from argosy.node.handshake import NOT_A_NODE_MESSAGE
+from argosy.node.link import Transport
+from argosy.node.ports import Connected, Disconnected, Hello, PeerRole
+from argosy.node.terminal import escape_control_chars
+from argosy.node.tls import ProbeTlsContexts
+from argosy.ranges.placement.messages import JoinCluster
+from argosy.txn.errors import Unavailable
 
 ATTEMPT_SECONDS = (1.0, 10.0)  # bounds of one attempt; within them, an attempt ends at the deadline
 PAUSE_SECONDS = (0.1, 1.0)  # The pause between attempts doubles from the first value to the second.

@@ -16,28 +16,28 @@ from pathlib import Path
 from argosy import remote
 from argosy.assembly import FIRST_NODE, bootstrap_data, build_store
 from argosy.join import request_join
-from node import tls
-from node.address import format_address, is_wildcard, parse_address, parse_address_list
-from node.clock import Clock, wall_time
-from node.config import NodeSettings
-from node.directory import CLUSTER_ID_BYTES, DataDir, StoredIdentity, open_data_dir
-from node.drivers.engine import CLOSED_MESSAGE, EventLoop
-from node.drivers.resolver import DnsResolver
-from node.errors import AddressError, CorruptionError, DirectoryError, NodeError
-from node.handshake import foreign_node_message
-from node.host import Store
-from node.journal import LogStore
-from node.link import Transport
-from node.messages import Refused
-from node.ports import Hello, NodeIdentity, PeerRole
-from node.repair import open_state_store
-from node.state import StateStore
-from ranges.placement.config import JOIN_TOKEN_BYTES
-from ranges.placement.damage import affected_groups
-from ranges.placement.forms import require_labels
-from ranges.placement.leaving import duplicate_node_message
-from ranges.placement.messages import JoinCluster, JoinResponse
-from txn.config import DEFAULT_RETENTION, Retention
+from argosy.node import tls
+from argosy.node.address import format_address, is_wildcard, parse_address, parse_address_list
+from argosy.node.clock import Clock, wall_time
+from argosy.node.config import NodeSettings
+from argosy.node.directory import CLUSTER_ID_BYTES, DataDir, StoredIdentity, open_data_dir
+from argosy.node.drivers.engine import CLOSED_MESSAGE, EventLoop
+from argosy.node.drivers.resolver import DnsResolver
+from argosy.node.errors import AddressError, CorruptionError, DirectoryError, NodeError
+from argosy.node.handshake import foreign_node_message
+from argosy.node.host import Store
+from argosy.node.journal import LogStore
+from argosy.node.link import Transport
+from argosy.node.messages import Refused
+from argosy.node.ports import Hello, NodeIdentity, PeerRole
+from argosy.node.repair import open_state_store
+from argosy.node.state import StateStore
+from argosy.ranges.placement.config import JOIN_TOKEN_BYTES
+from argosy.ranges.placement.damage import affected_groups
+from argosy.ranges.placement.forms import require_labels
+from argosy.ranges.placement.leaving import duplicate_node_message
+from argosy.ranges.placement.messages import JoinCluster, JoinResponse
+from argosy.txn.config import DEFAULT_RETENTION, Retention
 
 INCOMING_DIAL_WAIT_SECONDS = 1.0  # within which other nodes dial this one again, several times
 OLD_ADDRESS_PROBE_SECONDS = 2.0  # for an answer from where this node was before

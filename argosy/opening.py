@@ -11,7 +11,7 @@ from os import PathLike
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, get_args
 
-from node.drivers.interrupts import defer_signals, restore_signals, uninterruptible
+from argosy.node.drivers.interrupts import defer_signals, restore_signals, uninterruptible
 
 if TYPE_CHECKING:
     from argosy.asynchronous import AsyncDatabase
@@ -108,8 +108,8 @@ def open(
     """
     from argosy.embedded import open_blocking
     from argosy.local import NodeOptions
-    from node.errors import DirectoryError
-    from txn.config import retention_for
+    from argosy.node.errors import DirectoryError
+    from argosy.txn.config import retention_for
 
     if path == "" or is_address(path):
         raise DirectoryError(

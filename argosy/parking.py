@@ -11,8 +11,8 @@ from typing import Any, Generic, TypeVar
 import trio
 from trio.lowlevel import enable_ki_protection
 
-from node.errors import NodeError
-from node.flow import Coro
+from argosy.node.errors import NodeError
+from argosy.node.flow import Coro
 
 T = TypeVar("T")
 

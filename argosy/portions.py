@@ -7,7 +7,7 @@ portions. Owns their size. Does not own how a portion is written (txn/database.p
 from collections.abc import Iterable, Iterator, Mapping
 
 from argosy.text import BytesOrStr, as_bytes
-from txn.errors import BadType
+from argosy.txn.errors import BadType
 
 CHUNK_BYTES = 16 << 20  # keys and values; after each portion nothing is under way, so few are better
 CHUNK_ROWS = 100_000

@@ -14,21 +14,21 @@ from os import PathLike
 from typing import Any
 
 from argosy.blocking import Database
+from argosy.node import tls
+from argosy.node.address import parse_address_list
+from argosy.node.clock import Clock
+from argosy.node.drivers.blocking import BlockingDriver
+from argosy.node.drivers.engine import CLOSED_MESSAGE
+from argosy.node.drivers.resolver import DnsResolver
+from argosy.node.errors import AddressError, NodeError
+from argosy.node.flow import Coro, DoneCallback, Send
+from argosy.node.link import Transport
+from argosy.node.ports import Connected, Disconnected, Hello, PeerRole
+from argosy.ranges.placement.messages import GetTimestamps
 from argosy.seeds import SeedCheck
-from node import tls
-from node.address import parse_address_list
-from node.clock import Clock
-from node.drivers.blocking import BlockingDriver
-from node.drivers.engine import CLOSED_MESSAGE
-from node.drivers.resolver import DnsResolver
-from node.errors import AddressError, NodeError
-from node.flow import Coro, DoneCallback, Send
-from node.link import Transport
-from node.ports import Connected, Disconnected, Hello, PeerRole
-from ranges.placement.messages import GetTimestamps
-from txn.client import SEED_NODE, Client
-from txn.database import KvDatabase as Core
-from txn.errors import Unavailable
+from argosy.txn.client import SEED_NODE, Client
+from argosy.txn.database import KvDatabase as Core
+from argosy.txn.errors import Unavailable
 
 CONNECT_TIMEOUT_SECONDS = 5.0  # for the first node to answer
 ADMIN_TIMEOUT_SECONDS = 10.0  # for group 0's answer to an order or question

@@ -10,9 +10,9 @@ from collections.abc import Sequence
 from math import inf
 from typing import Any
 
-from node.link import Transport
-from node.ports import Connected, Disconnected
-from txn.client import SEED_NODE
+from argosy.node.link import Transport
+from argosy.node.ports import Connected, Disconnected
+from argosy.txn.client import SEED_NODE
 
 # After the first answer, the other addresses have at least this long, and twice as long as the first answer took.
 GRACE_SECONDS = 0.25

@@ -14,14 +14,14 @@ from trio.lowlevel import checkpoint_if_cancelled, enable_ki_protection
 from argosy.asynchronous import AsyncDatabase
 from argosy.embedded import make_core
 from argosy.local import LocalNode, NodeOptions
+from argosy.node.config import NodeSettings
+from argosy.node.drivers.engine import CLOSED_MESSAGE
+from argosy.node.drivers.trio import TrioDriver
+from argosy.node.errors import NodeError
+from argosy.node.flow import Coro
 from argosy.parking import PendingCalls, TrioFuture, background_tasks
+from argosy.ranges.placement.messages import GetTimestamps
 from argosy.remote import CONNECT_TIMEOUT_SECONDS, ClusterConnection, StrPath
-from node.config import NodeSettings
-from node.drivers.engine import CLOSED_MESSAGE
-from node.drivers.trio import TrioDriver
-from node.errors import NodeError
-from node.flow import Coro
-from ranges.placement.messages import GetTimestamps
 
 EXTRA_POLLS_MAX = 32  # further reads of 256 KiB in one step
 T = TypeVar("T")

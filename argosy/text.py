@@ -5,7 +5,7 @@ Owns nothing else: limits are checked where a transaction takes the bytes (txn/t
 
 from collections.abc import Iterable
 
-from txn.errors import BadType
+from argosy.txn.errors import BadType
 
 BytesOrStr = bytes | str
 

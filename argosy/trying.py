@@ -4,11 +4,11 @@ Owns the count of one `run`; what is tried is the caller's function, so this can
 tried again, never an unknown outcome. Read next: txn/database.py.
 """
 
-from node.flow import Coro, Sleep
-from txn.database import KvDatabase as Core
-from txn.database import backoff_seconds
-from txn.errors import Aborted
-from txn.transaction import KvTransaction as Attempt
+from argosy.node.flow import Coro, Sleep
+from argosy.txn.database import KvDatabase as Core
+from argosy.txn.database import backoff_seconds
+from argosy.txn.errors import Aborted
+from argosy.txn.transaction import KvTransaction as Attempt
 
 
 class RetryLoop:

@@ -16,15 +16,22 @@ from typing import Any
 
 import click
 
+from argosy.bench.cluster import BenchFailed
+from argosy.bench.figures import ResultRow
+from argosy.bench.form import exec_compiled_build
+from argosy.bench.options import (
+    NODES_MAX,
+    SECONDS_TYPE,
+    json_option,
+    parse_cluster_sizes,
+    reject_ignored_options,
+    seed_option,
+)
 from argosy.cli import StrictFloatRange
 from argosy.cli.streams import flushed_on_exit
+from argosy.node.children import PACKAGE_ROOT
 from argosy.testing.linear import Violation
 from argosy.testing.workloads import WORKLOADS
-from bench.cluster import BenchFailed
-from bench.figures import ResultRow
-from bench.form import exec_compiled_build
-from bench.options import NODES_MAX, SECONDS_TYPE, json_option, parse_cluster_sizes, reject_ignored_options, seed_option
-from node.children import PACKAGE_ROOT
 
 EXIT_INTERRUPTED = 130
 SECTION_NAMES = ("kv", "bank", "ycsb", "scale", "events", "embedded", "sql", "failover", "idle")
@@ -33,8 +40,8 @@ MeasureFn = Callable[[Callable[[str], None]], Iterable[ResultRow]]
 
 def run_and_print(as_json: bool, measure: MeasureFn) -> None:
     """Measure while telling of it, and print; JSON begins with a line on versions, machine, parameters and seed."""
-    from bench.about import environment_row
-    from bench.report import print_rows, progress_reporter
+    from argosy.bench.about import environment_row
+    from argosy.bench.report import print_rows, progress_reporter
 
     command = click.get_current_context()
     if as_json:
@@ -112,9 +119,9 @@ def suite(output: Path, minutes: float, only: tuple[str, ...], seed: int) -> Non
     stops cleanly: what was measured by then is reported, and the exit code is 130.
     """
     _prepare_output_dir(output)
-    from bench.about import environment_row
-    from bench.report import progress_reporter
-    from bench.suite import Suite, select_sections
+    from argosy.bench.about import environment_row
+    from argosy.bench.report import progress_reporter
+    from argosy.bench.suite import Suite, select_sections
 
     parameters = {"minutes": minutes, "only": list(only), "seed": seed}
     with progress_reporter() as progress:
@@ -131,8 +138,8 @@ def suite(output: Path, minutes: float, only: tuple[str, ...], seed: int) -> Non
 def report(results: Path, output: Path) -> None:
     """Make the report anew from the results.json of `suite`, without measuring."""
     _prepare_output_dir(output)
-    from bench import page
-    from bench.compare import read_results
+    from argosy.bench import page
+    from argosy.bench.compare import read_results
 
     rows = read_results(results)
     if not any("part" in row for row in rows):
@@ -174,11 +181,11 @@ def kv(as_json: bool, peer: str | None, operation: str, mixes: tuple[str, ...], 
         ("operation", "peer") if mixes else ("keys", "records", "value_bytes"), "with" if mixes else "without"
     )
     if mixes:
-        from bench import ycsb
+        from argosy.bench import ycsb
 
         run_and_print(as_json, lambda progress: ycsb.run(ycsb.YcsbParams(mixes, keys=keys or "", **shape), progress))
         return
-    from bench.kv import KvParams, run
+    from argosy.bench.kv import KvParams, run
 
     plain = {name: value for name, value in shape.items() if name not in ("records", "value_bytes")}
     run_and_print(as_json, lambda progress: run(KvParams(operation=operation, **plain), peer, progress))
@@ -197,7 +204,7 @@ def overload(nodes: int, operation: str, seconds: float, runs: int, as_json: boo
     Each round measures the sustainable load first. Goodput (per_second) counts the requests that succeed within one
     second of being due. share_of_peak divides it by the best goodput of the same round.
     """
-    from bench.overload import run
+    from argosy.bench.overload import run
 
     run_and_print(as_json, lambda progress: run(nodes, operation, seconds, runs, progress))
 
@@ -209,7 +216,7 @@ def overload(nodes: int, operation: str, seconds: float, runs: int, as_json: boo
 @json_option
 def embedded(seconds: float, runs: int, seed: int, as_json: bool) -> None:
     """One node in this process beside sqlite3 and bare LMDB on files: point gets and durable puts, in turns."""
-    from bench.embedded import run
+    from argosy.bench.embedded import run
 
     run_and_print(as_json, lambda progress: run(seconds, runs, seed, progress))
 
@@ -225,7 +232,7 @@ def sql(seconds: float, runs: int, seed: int, as_json: bool) -> None:
     A SELECT and an UPDATE by primary key, a join of ten rows, an aggregate over 100,000 rows, and rows loaded by
     executemany. sqlite3 runs in WAL mode with synchronous=FULL; every row that is read is verified.
     """
-    from bench.sql import run
+    from argosy.bench.sql import run
 
     run_and_print(as_json, lambda progress: chain.from_iterable(run(seconds, runs, seed, progress)))
 
@@ -249,7 +256,7 @@ def bank(as_json: bool, peer: str | None, **shape: Any) -> None:
     beginning. With --peer etcd, etcd's compare-and-put transaction on one key is measured between our runs, from as
     many clients.
     """
-    from bench.bank import BankParams, run
+    from argosy.bench.bank import BankParams, run
 
     if shape["clients"] % shape["connections"]:
         raise click.UsageError("--clients must be a multiple of --connections, which share them evenly")
@@ -276,7 +283,7 @@ def scale(as_json: bool, **shape: Any) -> None:
     `cores_of_others` say who used the cores; `limit` is "cores" where these were full with nodes and load, "others"
     where somebody else took a good part of them, else "waiting": for disk and rounds.
     """
-    from bench.scale import ScaleParams, run
+    from argosy.bench.scale import ScaleParams, run
 
     run_and_print(as_json, lambda progress: run(ScaleParams(**shape), progress))
 
@@ -294,7 +301,7 @@ def events(as_json: bool, **shape: Any) -> None:
     it; every value read is verified. A line for each event tells how long it took to be complete, and the latencies
     until the next one. With --json a last line has the timeline: p50, p99 and max of every 100 ms.
     """
-    from bench.events import EventsParams, run
+    from argosy.bench.events import EventsParams, run
 
     run_and_print(as_json, lambda progress: run(EventsParams(**shape), progress))
 
@@ -305,7 +312,7 @@ def events(as_json: bool, **shape: Any) -> None:
 @json_option
 def idle(ranges: int, seconds: float, as_json: bool) -> None:
     """What many ranges cost that nobody asks for anything."""
-    from bench.idle import run
+    from argosy.bench.idle import run
 
     run_and_print(as_json, lambda progress: run(ranges, seconds, progress))
 
@@ -315,7 +322,7 @@ def idle(ranges: int, seconds: float, as_json: bool) -> None:
 @json_option
 def failover(trials: int, as_json: bool) -> None:
     """From the SIGKILL of a range's leader to the next acknowledged write."""
-    from bench.failover import run
+    from argosy.bench.failover import run
 
     run_and_print(as_json, lambda progress: run(trials, progress))
 
@@ -327,7 +334,7 @@ def failover(trials: int, as_json: bool) -> None:
 @json_option
 def simulator(seconds: float, runs: int, profile: bool, as_json: bool) -> None:
     """How fast simulated time passes: three nodes, ten ranges, a hundred writes a second, under faults."""
-    from bench.simulator import run
+    from argosy.bench.simulator import run
 
     run_and_print(as_json, lambda progress: run(seconds, runs, profile, progress))
 
@@ -339,7 +346,7 @@ def simulator(seconds: float, runs: int, profile: bool, as_json: bool) -> None:
 @json_option
 def policy(nodes: int, ranges: int, mixed: bool, as_json: bool) -> None:
     """The placement policy alone: a node dies; rounds and moves until all is well, and what a round costs."""
-    from bench.policy import run
+    from argosy.bench.policy import run
 
     run_and_print(as_json, lambda progress: run(nodes, ranges, mixed))
 
@@ -355,7 +362,7 @@ def policy(nodes: int, ranges: int, mixed: bool, as_json: bool) -> None:
 @json_option
 def check(as_json: bool, **shape: Any) -> None:
     """A workload that checks itself: does what the clients saw keep the promises?"""
-    from bench.check import CheckParams, run
+    from argosy.bench.check import CheckParams, run
 
     run_and_print(as_json, lambda progress: [run(CheckParams(**shape))])
 
@@ -373,9 +380,9 @@ def compare(old: Path, new: Path, fail: bool, everything: bool, as_json: bool) -
     has changed if the ranges of its runs do not overlap and the medians are 5 % apart or more; with fewer than three
     runs in either file it is not judged.
     """
-    from bench.compare import compare_results as changed
-    from bench.compare import machine_mismatch_warning, read_results
-    from bench.report import print_changes
+    from argosy.bench.compare import compare_results as changed
+    from argosy.bench.compare import machine_mismatch_warning, read_results
+    from argosy.bench.report import print_changes
 
     before, after = read_results(old), read_results(new)
     changes, unmatched = changed(before, after)
@@ -390,4 +397,4 @@ def compare(old: Path, new: Path, fail: bool, everything: bool, as_json: bool) -
 if __name__ == "__main__":
     exec_compiled_build(PACKAGE_ROOT)
     with flushed_on_exit():
-        sys.exit(main())
+        sys.exit(main(prog_name="argosy bench"))

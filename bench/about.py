@@ -14,7 +14,7 @@ from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 from typing import Any
 
-import node.host
+import argosy.node.host
 
 PACKAGES = ("argosy", "trio", "cbor2", "lmdb")
 COMMAND_TIMEOUT_SECONDS = 10.0
@@ -41,7 +41,7 @@ def software_versions() -> dict[str, str]:
             found[name] = version(name)
         except PackageNotFoundError:
             continue
-    if not str(node.host.__file__).endswith(".py"):
+    if not str(argosy.node.host.__file__).endswith(".py"):
         found["argosy"] = f"{found.get('argosy', '')} compiled".strip()
     found["sqlite3"] = sqlite3.sqlite_version
     commit = _first_output_line("git", "-C", str(Path(__file__).parent), "rev-parse", "--short", "HEAD")

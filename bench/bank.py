@@ -12,13 +12,13 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import asdict, dataclass
 
-from bench import peers, runner
-from bench.cluster import RULES, BenchFailed, ProcessCluster, wait_for
-from bench.figures import ResultRow, RunResult, ratio_row, summary_row
-from bench.report import ProgressFn
-from bench.workloads.transfers import TransferWorkload, bank_split_keys
-from ranges.keys import USER_SPACE
-from ranges.placement.messages import MoveLeader, MoveReplica
+from argosy.bench import peers, runner
+from argosy.bench.cluster import RULES, BenchFailed, ProcessCluster, wait_for
+from argosy.bench.figures import ResultRow, RunResult, ratio_row, summary_row
+from argosy.bench.report import ProgressFn
+from argosy.bench.workloads.transfers import TransferWorkload, bank_split_keys
+from argosy.ranges.keys import USER_SPACE
+from argosy.ranges.placement.messages import MoveLeader, MoveReplica
 
 
 @dataclass(frozen=True, slots=True)

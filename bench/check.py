@@ -14,9 +14,9 @@ from typing import Any
 
 import trio
 
+from argosy.bench.cluster import ProcessCluster
+from argosy.bench.runner import connect_client, finish, prepare
 from argosy.testing.workloads import WORKLOADS, Workload
-from bench.cluster import ProcessCluster
-from bench.runner import connect_client, finish, prepare
 
 SPLITS = 3  # of the workload's keys, spread over them
 KILL_AT_FRACTION = 1 / 3  # of the run

@@ -16,13 +16,13 @@ from types import TracebackType
 from typing import Any, TypeVar
 
 from argosy import remote
+from argosy.bench.processes import free_ports, kill_and_clean_up
 from argosy.cli.orders import AdminSession, list_ranges
-from bench.processes import free_ports, kill_and_clean_up
-from node.errors import NodeError
-from node.flow import Coro, Gather, Sleep
-from node.messages import Done, Refused
-from ranges.keys import USER_SPACE
-from ranges.placement.messages import (
+from argosy.node.errors import NodeError
+from argosy.node.flow import Coro, Gather, Sleep
+from argosy.node.messages import Done, Refused
+from argosy.ranges.keys import USER_SPACE
+from argosy.ranges.placement.messages import (
     AdminSplit,
     ClusterSettings,
     GetClusterStatus,
@@ -31,7 +31,7 @@ from ranges.placement.messages import (
     RangeStatus,
     SetSettings,
 )
-from txn.errors import Unavailable
+from argosy.txn.errors import Unavailable
 
 START_SECONDS_MAX = 90.0  # nine nodes need thirty where a processor is slow
 POLL_SECONDS = 0.05

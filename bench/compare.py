@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from statistics import median
 
-from bench.cluster import BenchFailed
-from bench.figures import ResultRow, row_key
+from argosy.bench.cluster import BenchFailed
+from argosy.bench.figures import ResultRow, row_key
 
 RUNS_MIN = 3
 RELATIVE_CHANGE_MIN = 0.05

@@ -19,9 +19,9 @@ from typing import Protocol
 import lmdb
 
 import argosy
-from bench.figures import ResultRow, ratio_row
-from bench.keys import numeric_key
-from bench.report import ProgressFn
+from argosy.bench.figures import ResultRow, ratio_row
+from argosy.bench.keys import numeric_key
+from argosy.bench.report import ProgressFn
 
 KEYS = 10_000
 OPS_PER_CLOCK_CHECK = 64  # operations between two looks at the clock

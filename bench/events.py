@@ -12,18 +12,18 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
+from argosy.bench import runner, timeline
+from argosy.bench.cluster import BenchFailed, ProcessCluster, wait_for
+from argosy.bench.figures import ResultRow
+from argosy.bench.keys import KEY_SPACE_SIZE, numeric_key, split_keys
+from argosy.bench.report import ProgressFn
+from argosy.bench.timeline import ClusterEvent
+from argosy.bench.workloads.choosers import uniform
+from argosy.bench.workloads.ycsb import MIXES, RecordTracker, YcsbWorkload
+from argosy.node.flow import Coro
+from argosy.ranges.placement.messages import ClusterSettings, GetClusterStatus, MoveReplica, RangeStatus
 from argosy.testing.history import Outcome
 from argosy.testing.workloads.workload import OperationFields
-from bench import runner, timeline
-from bench.cluster import BenchFailed, ProcessCluster, wait_for
-from bench.figures import ResultRow
-from bench.keys import KEY_SPACE_SIZE, numeric_key, split_keys
-from bench.report import ProgressFn
-from bench.timeline import ClusterEvent
-from bench.workloads.choosers import uniform
-from bench.workloads.ycsb import MIXES, RecordTracker, YcsbWorkload
-from node.flow import Coro
-from ranges.placement.messages import ClusterSettings, GetClusterStatus, MoveReplica, RangeStatus
 
 NODES = 4  # of which three hold each range, so that a replica can move
 RECORDS = 2_000

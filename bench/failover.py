@@ -8,11 +8,11 @@ import time
 from statistics import median
 
 import argosy
-from bench.cluster import RULES, ProcessCluster, wait_for
-from bench.figures import ResultRow
-from bench.report import ProgressFn
-from ranges.keys import USER_SPACE
-from ranges.placement.messages import ListRanges
+from argosy.bench.cluster import RULES, ProcessCluster, wait_for
+from argosy.bench.figures import ResultRow
+from argosy.bench.report import ProgressFn
+from argosy.ranges.keys import USER_SPACE
+from argosy.ranges.placement.messages import ListRanges
 
 NODES = 3
 SETTLE_SECONDS = 1.0  # between trials, so that promises run and leases stand

@@ -9,7 +9,7 @@ import sys
 from importlib.machinery import EXTENSION_SUFFIXES
 from pathlib import Path
 
-from node.children import child_environment
+from argosy.node.children import child_environment
 
 COMPILED_BUILD_DIR = "build/compiled"
 INTERPRETED_ENV_VAR = "ARGOSY_BENCH_PLAIN"  # where it is set, plain Python is measured in any case
@@ -22,7 +22,7 @@ def exec_compiled_build(root: Path) -> None:
     """
     build_dir = root / COMPILED_BUILD_DIR
     if os.environ.get(INTERPRETED_ENV_VAR) or not any(
-        (build_dir / f"node/host{suffix}").is_file() for suffix in EXTENSION_SUFFIXES
+        (build_dir / f"argosy/node/host{suffix}").is_file() for suffix in EXTENSION_SUFFIXES
     ):
         return
     if not _is_up_to_date(root, build_dir):
@@ -31,13 +31,19 @@ def exec_compiled_build(root: Path) -> None:
             file=sys.stderr,
         )
         return
-    os.execve(sys.executable, [sys.executable, "-m", "bench", *sys.argv[1:]], child_environment(build_dir))
+    os.execve(sys.executable, [sys.executable, "-m", "argosy.bench", *sys.argv[1:]], child_environment(build_dir))
 
 
 def _is_up_to_date(root: Path, build_dir: Path) -> bool:
     """Were these modules made of those that lie in the clone now?"""
-    packages = [path.parent.name for path in build_dir.glob("*/__init__.py")]
-    sources = [path.relative_to(root) for package in packages for path in (root / package).rglob("*.py")]
+    # In a clone, most sub-packages of `argosy` are links.
+    directories = os.walk(root / "argosy", followlinks=True)
+    sources = [
+        Path(directory, name).relative_to(root)
+        for directory, _, names in directories
+        for name in names
+        if name.endswith(".py")
+    ]
     return all(
         (build_dir / each).is_file() and (build_dir / each).read_bytes() == (root / each).read_bytes()
         for each in sources

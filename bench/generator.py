@@ -15,9 +15,9 @@ import time
 from dataclasses import dataclass
 from typing import Any
 
-from bench.keys import numeric_key
-from bench.wire import OVERLOADED_BODY, LoadRoute, RequestTemplate, WireConnection, is_retryable_reply
-from node.codec import decode, encode
+from argosy.bench.keys import numeric_key
+from argosy.bench.wire import OVERLOADED_BODY, LoadRoute, RequestTemplate, WireConnection, is_retryable_reply
+from argosy.node.codec import decode, encode
 
 VALUE_BYTES = 100
 DRAIN_SECONDS_MAX = 15.0

@@ -7,11 +7,11 @@ range, then a hundred, with a write each that is read back. Read next: bench/clu
 import time
 
 import argosy
-from bench.cluster import RULES, BenchFailed, ProcessCluster
-from bench.figures import ResultRow
-from bench.keys import split_keys
-from bench.processes import anonymous_bytes, cpu_seconds, resident_bytes
-from bench.report import ProgressFn
+from argosy.bench.cluster import RULES, BenchFailed, ProcessCluster
+from argosy.bench.figures import ResultRow
+from argosy.bench.keys import split_keys
+from argosy.bench.processes import anonymous_bytes, cpu_seconds, resident_bytes
+from argosy.bench.report import ProgressFn
 
 NODES = 3
 SETTLE_SECONDS = 5.0

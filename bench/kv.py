@@ -11,15 +11,15 @@ from collections.abc import Callable
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from bench import peers
-from bench.cluster import BenchFailed, ProcessCluster, wait_for
-from bench.figures import ResultRow, RunResult, ratio_row, summary_row
-from bench.keys import KEY_DIGITS, KEY_SPACE_SIZE, split_keys
-from bench.processes import cpu_seconds, system_busy_seconds
-from bench.report import ProgressFn
-from bench.wire import LoadRoute
-from ranges.keys import MAX_KEY, USER_SPACE
-from ranges.placement.messages import GetRoutes, GetTimestamps, RoutesResponse
+from argosy.bench import peers
+from argosy.bench.cluster import BenchFailed, ProcessCluster, wait_for
+from argosy.bench.figures import ResultRow, RunResult, ratio_row, summary_row
+from argosy.bench.keys import KEY_DIGITS, KEY_SPACE_SIZE, split_keys
+from argosy.bench.processes import cpu_seconds, system_busy_seconds
+from argosy.bench.report import ProgressFn
+from argosy.bench.wire import LoadRoute
+from argosy.ranges.keys import MAX_KEY, USER_SPACE
+from argosy.ranges.placement.messages import GetRoutes, GetTimestamps, RoutesResponse
 
 KEYS_PER_RANGE = 10_000
 WARMUP_SECONDS = 1.0
@@ -57,7 +57,7 @@ class GeneratorProcess:
             "created_ts": cluster.request(GetTimestamps(1)).first,
             "routes": [asdict(each) for each in lookup_routes(cluster, params.ranges)],
         }
-        command = [sys.executable, "-m", "bench.generator"]
+        command = [sys.executable, "-m", "argosy.bench.generator"]
         self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
     def __enter__(self) -> "GeneratorProcess":

@@ -11,11 +11,11 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from bench.cluster import BenchFailed
-from bench.generator import VALUE_BYTES, expected_value, key_numbers
-from bench.keys import numeric_key
-from bench.wire import OVERLOADED_BODY, LoadRoute, RequestTemplate, WireConnection, is_retryable_reply
-from node.codec import decode, encode
+from argosy.bench.cluster import BenchFailed
+from argosy.bench.generator import VALUE_BYTES, expected_value, key_numbers
+from argosy.bench.keys import numeric_key
+from argosy.bench.wire import OVERLOADED_BODY, LoadRoute, RequestTemplate, WireConnection, is_retryable_reply
+from argosy.node.codec import decode, encode
 
 BATCH_SECONDS = 0.01  # The requests that became due in this time leave together.
 BATCH_MAX = 20_000  # A generator that has fallen behind catches up in parts, and reads replies in between.

@@ -8,12 +8,12 @@ the best goodput of the same round, so it depends little on the speed of the mac
 from dataclasses import dataclass
 from statistics import median
 
-from bench import kv
-from bench.cluster import ProcessCluster
-from bench.figures import ResultRow, percentile
-from bench.open_loop import OpenLoopGenerator, OpenLoopResult
-from bench.report import ProgressFn
-from ranges.placement.messages import GetTimestamps
+from argosy.bench import kv
+from argosy.bench.cluster import ProcessCluster
+from argosy.bench.figures import ResultRow, percentile
+from argosy.bench.open_loop import OpenLoopGenerator, OpenLoopResult
+from argosy.bench.report import ProgressFn
+from argosy.ranges.placement.messages import GetTimestamps
 
 MULTIPLES = (1, 2, 10)
 CONNECTIONS = 8

@@ -12,11 +12,11 @@ from html import escape
 from pathlib import Path
 from typing import Any
 
-from bench import plots
-from bench.figures import ResultRow
-from bench.parts import SECTIONS, Goal, Section
-from bench.report import flatten_row
-from bench.scale import BOTTLENECKS
+from argosy.bench import plots
+from argosy.bench.figures import ResultRow
+from argosy.bench.parts import SECTIONS, Goal, Section
+from argosy.bench.report import flatten_row
+from argosy.bench.scale import BOTTLENECKS
 
 REPORT_FILE = "report.html"
 STYLE = """

@@ -9,9 +9,9 @@ from contextlib import closing
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from bench import bank, embedded, events, failover, idle, kv, peers, scale, sql, ycsb
-from bench.figures import ResultRow
-from bench.report import ProgressFn
+from argosy.bench import bank, embedded, events, failover, idle, kv, peers, scale, sql, ycsb
+from argosy.bench.figures import ResultRow
+from argosy.bench.report import ProgressFn
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -56,7 +56,7 @@ class Section:
 
     def draw(self, rows: Sequence[ResultRow]) -> "Figure | None":
         """The picture, if there is one and there are rows for it."""
-        from bench import plots
+        from argosy.bench import plots
 
         return plots.PLOTS[self.plot](rows) if self.plot and rows else None
 

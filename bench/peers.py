@@ -13,9 +13,9 @@ import time
 from pathlib import Path
 from types import TracebackType
 
-from bench.cluster import BenchFailed
-from bench.figures import RunResult
-from bench.processes import cpu_seconds, free_ports, kill_and_clean_up
+from argosy.bench.cluster import BenchFailed
+from argosy.bench.figures import RunResult
+from argosy.bench.processes import cpu_seconds, free_ports, kill_and_clean_up
 
 MEMBERS = 3
 KEY = b"key-000000000001"

@@ -11,7 +11,7 @@ from typing import Any
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 
-from bench.figures import ResultRow
+from argosy.bench.figures import ResultRow
 
 COLOURS = {"argosy": "#1f5f8b", "etcd": "#d9822b", "sqlite3": "#7a8b99", "lmdb": "#4c9f70"}
 LIGHT, MIDDLE, DARK = "#9dc3de", "#1f5f8b", "#c23b22"

@@ -13,15 +13,15 @@ from collections.abc import Iterator
 from statistics import median
 from typing import Any
 
-from bench.cluster import BenchFailed
-from node.config import PD_GROUP_ID
-from ranges.placement.cells import Placement
-from ranges.placement.config import COOLDOWN_SECONDS, SCHEDULE_INTERVAL_SECONDS
-from ranges.placement.known import RangeStats
-from ranges.placement.messages import ClusterSettings, MoveLeader
-from ranges.placement.moves import ChangeReplicas, Operator
-from ranges.placement.picture import ClusterView, NodeView
-from ranges.placement.policy import schedule
+from argosy.bench.cluster import BenchFailed
+from argosy.node.config import PD_GROUP_ID
+from argosy.ranges.placement.cells import Placement
+from argosy.ranges.placement.config import COOLDOWN_SECONDS, SCHEDULE_INTERVAL_SECONDS
+from argosy.ranges.placement.known import RangeStats
+from argosy.ranges.placement.messages import ClusterSettings, MoveLeader
+from argosy.ranges.placement.moves import ChangeReplicas, Operator
+from argosy.ranges.placement.picture import ClusterView, NodeView
+from argosy.ranges.placement.policy import schedule
 
 REPLICAS = 3
 PERMUTATIONS = 4  # each gives a node two partners: as many as the policy wants in all

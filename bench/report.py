@@ -17,9 +17,9 @@ from rich.console import Console
 from rich.progress import Progress, SpinnerColumn, TextColumn, TimeElapsedColumn
 from rich.text import Text
 
+from argosy.bench.compare import MetricChange
+from argosy.bench.figures import ResultRow
 from argosy.cli import shown
-from bench.compare import MetricChange
-from bench.figures import ResultRow
 
 ProgressFn = Callable[[str], None]
 NUMBER_PATTERN = re.compile(r"[\d,.]+")

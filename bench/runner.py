@@ -17,17 +17,17 @@ import trio
 from trio.lowlevel import enable_ki_protection
 
 from argosy import remote
+from argosy.bench.cluster import BenchFailed, ProcessCluster
+from argosy.bench.figures import RunResult
+from argosy.bench.processes import cpu_seconds, system_busy_seconds
+from argosy.bench.report import ProgressFn
+from argosy.node.clock import Clock
+from argosy.node.drivers.collector import GcTuner
+from argosy.node.flow import Coro
 from argosy.parking import background_tasks
 from argosy.tasks import RemoteTrioRunner
 from argosy.testing.workloads import Workload
-from bench.cluster import BenchFailed, ProcessCluster
-from bench.figures import RunResult
-from bench.processes import cpu_seconds, system_busy_seconds
-from bench.report import ProgressFn
-from node.clock import Clock
-from node.drivers.collector import GcTuner
-from node.flow import Coro
-from txn.database import KvDatabase
+from argosy.txn.database import KvDatabase
 
 WARMUP_SECONDS = 0.5  # of each run, before the clock starts: routes are learned
 PROGRESS_INTERVAL_SECONDS = 1.0

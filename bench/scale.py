@@ -14,10 +14,10 @@ from dataclasses import dataclass
 from statistics import median
 from typing import Any
 
-from bench import kv
-from bench.cluster import ProcessCluster
-from bench.figures import ResultRow, RunResult, summary_row
-from bench.report import ProgressFn
+from argosy.bench import kv
+from argosy.bench.cluster import ProcessCluster
+from argosy.bench.figures import ResultRow, RunResult, summary_row
+from argosy.bench.report import ProgressFn
 
 SATURATION_FRACTION = 0.9  # of the cores in use: then they are what limits
 OTHER_LOAD_FRACTION = 0.2  # of the cores, used by somebody else

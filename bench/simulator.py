@@ -12,14 +12,14 @@ from collections.abc import Callable
 from random import Random
 from statistics import median
 
+from argosy.bench.cluster import BenchFailed
+from argosy.bench.figures import ResultRow
+from argosy.bench.report import ProgressFn
+from argosy.node.flow import Coro, Sleep
 from argosy.testing.faults import generate_schedule
 from argosy.testing.simulation import Simulation
 from argosy.testing.workloads.workload import Workload
-from bench.cluster import BenchFailed
-from bench.figures import ResultRow
-from bench.report import ProgressFn
-from node.flow import Coro, Sleep
-from txn.database import KvDatabase
+from argosy.txn.database import KvDatabase
 
 NODES = 3
 # the one fault that is left out, or there would be more than NODES; the dead are replaced all the same

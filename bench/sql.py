@@ -17,10 +17,10 @@ from pathlib import Path
 from typing import Any
 
 from argosy import dbapi
-from bench.cluster import BenchFailed
-from bench.embedded import rate_row
-from bench.figures import ResultRow, ratio_row
-from bench.report import ProgressFn
+from argosy.bench.cluster import BenchFailed
+from argosy.bench.embedded import rate_row
+from argosy.bench.figures import ResultRow, ratio_row
+from argosy.bench.report import ProgressFn
 
 CUSTOMERS = 10_000
 ORDERS = 100_000

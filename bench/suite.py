@@ -12,12 +12,12 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+from argosy.bench import page
+from argosy.bench.cluster import BenchFailed
+from argosy.bench.figures import ResultRow
+from argosy.bench.parts import SECTIONS, Section
+from argosy.bench.report import ProgressFn
 from argosy.testing.linear import Violation
-from bench import page
-from bench.cluster import BenchFailed
-from bench.figures import ResultRow
-from bench.parts import SECTIONS, Section
-from bench.report import ProgressFn
 
 RESULTS_FILE = "results.json"
 

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from bench.figures import percentile
-from bench.runner import Sample
+from argosy.bench.figures import percentile
+from argosy.bench.runner import Sample
 
 BUCKET_SECONDS = 0.1
 

@@ -8,18 +8,18 @@ import socket
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from bench.keys import KEY_DIGITS
-from node.codec import decode, encode
-from node.frame import FrameDecoder, decode_payload, encode_frame
-from node.handshake import encode_hello
-from node.messages import OVERLOADED, Busy, GroupNotFound, NotLeader
-from node.ports import REPLIES, REQUESTS, FrameKind, Hello, PeerRole
-from node.sockets import tune_loopback
-from ranges.keys import USER_SPACE
-from ranges.messages import EpochNotMatch, RangeNotReady
-from txn.puts import Put
-from txn.queries import ReadRequest
-from txn.replies import Committed, ReadResponse
+from argosy.bench.keys import KEY_DIGITS
+from argosy.node.codec import decode, encode
+from argosy.node.frame import FrameDecoder, decode_payload, encode_frame
+from argosy.node.handshake import encode_hello
+from argosy.node.messages import OVERLOADED, Busy, GroupNotFound, NotLeader
+from argosy.node.ports import REPLIES, REQUESTS, FrameKind, Hello, PeerRole
+from argosy.node.sockets import tune_loopback
+from argosy.ranges.keys import USER_SPACE
+from argosy.ranges.messages import EpochNotMatch, RangeNotReady
+from argosy.txn.puts import Put
+from argosy.txn.queries import ReadRequest
+from argosy.txn.replies import Committed, ReadResponse
 
 RECEIVE_BYTES = 1 << 18
 ID_PLACEHOLDER = b"\xa1" * 16

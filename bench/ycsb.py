@@ -9,13 +9,13 @@ from collections.abc import Generator
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from bench import runner
-from bench.cluster import ProcessCluster
-from bench.figures import ResultRow, summary_row
-from bench.keys import split_keys
-from bench.report import ProgressFn
-from bench.workloads.choosers import DISTRIBUTIONS
-from bench.workloads.ycsb import MIXES, RecordTracker, YcsbWorkload
+from argosy.bench import runner
+from argosy.bench.cluster import ProcessCluster
+from argosy.bench.figures import ResultRow, summary_row
+from argosy.bench.keys import split_keys
+from argosy.bench.report import ProgressFn
+from argosy.bench.workloads.choosers import DISTRIBUTIONS
+from argosy.bench.workloads.ycsb import MIXES, RecordTracker, YcsbWorkload
 
 
 @dataclass(frozen=True, slots=True)

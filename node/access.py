@@ -7,9 +7,9 @@ most of the classes belong to higher layers.
 
 from typing import Any, Final
 
-from node.codec import decode
-from node.errors import Malformed
-from node.passing import ProxyRequest
+from argosy.node.codec import decode
+from argosy.node.errors import Malformed
+from argosy.node.passing import ProxyRequest
 
 CLIENT_TAGS: Final = frozenset(
     (

@@ -5,7 +5,7 @@ Owns the parsing, and which hosts are this machine only. Does not own name look-
 
 from ipaddress import ip_address
 
-from node.errors import AddressError
+from argosy.node.errors import AddressError
 
 
 def parse_address(address: str) -> tuple[str, int]:

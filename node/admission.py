@@ -8,8 +8,8 @@ Requests from other nodes are not limited here, because they derive from request
 from collections.abc import Sequence
 from typing import Final
 
-from node.config import ADMITTED_BYTES_MAX, PD_GROUP_ID, REQUEST_COST_BYTES
-from node.machine import Request
+from argosy.node.config import ADMITTED_BYTES_MAX, PD_GROUP_ID, REQUEST_COST_BYTES
+from argosy.node.machine import Request
 
 EncodedRequest = tuple[int, int, int, bytes]  # The request id, group id, range version and body, as in a frame.
 

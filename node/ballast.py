@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from node.durability import preallocate, sync_file
+from argosy.node.durability import preallocate, sync_file
 
 BALLAST_FILE: Final = "ballast"
 GROWTH_BYTES_MAX: Final = 4 << 20  # per call, because some systems allocate by writing zeros

@@ -12,7 +12,7 @@ from operator import lt
 from struct import Struct, unpack_from
 from typing import Final
 
-from node.pages import (
+from argosy.node.pages import (
     BIG_DATA,
     BRANCH,
     DEPTH_MAX,

@@ -6,8 +6,13 @@ not fit is answered with `OVERLOADED`, if possible before it is evaluated. Repli
 
 from typing import Final
 
-from node.config import REPLY_BYTES_HARD_MAX, REPLY_BYTES_PER_CONNECTION_MAX, REPLY_BYTES_SOFT_MAX, SEND_STALL_SECONDS
-from node.ports import SendBacklog
+from argosy.node.config import (
+    REPLY_BYTES_HARD_MAX,
+    REPLY_BYTES_PER_CONNECTION_MAX,
+    REPLY_BYTES_SOFT_MAX,
+    SEND_STALL_SECONDS,
+)
+from argosy.node.ports import SendBacklog
 
 # Smaller replies are not counted until the transport reports them as unsent. Admission control bounds their number.
 LARGE_REPLY_BYTES: Final = 4 << 10

@@ -14,9 +14,9 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from node.clock import days_from_now, days_until
-from node.directory import write_atomic
-from node.errors import NodeError
+from argosy.node.clock import days_from_now, days_until
+from argosy.node.directory import write_atomic
+from argosy.node.errors import NodeError
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,10 +8,10 @@ they go on into the journal's environment. Does not own files (node/front.py) no
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from node.codec import encode, typed_decoder
-from node.errors import RECOVERY_ADVICE, DiskError, Malformed
-from node.ports import GroupRecord, RecoveredLog
-from node.raft.messages import Entry
+from argosy.node.codec import encode, typed_decoder
+from argosy.node.errors import RECOVERY_ADVICE, DiskError, Malformed
+from argosy.node.ports import GroupRecord, RecoveredLog
+from argosy.node.raft.messages import Entry
 
 _EMPTY_HARD_STATE: Final = (0, 0, 0)
 # The fields of a GroupRecord, in their order.

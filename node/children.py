@@ -14,7 +14,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-PACKAGE_ROOT = Path(__file__).resolve().parent.parent
+# The directory that holds the `argosy` package. The path is not resolved, because `argosy/node` is a link in a clone.
+PACKAGE_ROOT = Path(__file__).absolute().parents[2]
 _PR_SET_PDEATHSIG = 1
 _FIRST_PRIVATE_DESCRIPTOR = 3
 _EXIT_TIMEOUT_SECONDS = 1.0

@@ -15,7 +15,7 @@ from typing import Annotated, Any, ClassVar, Literal, Self, Union
 import cbor2
 import msgspec
 
-from node.errors import Malformed
+from argosy.node.errors import Malformed
 
 DEPTH_MAX = 12
 UINT_MAX = (1 << 63) - 1

@@ -6,7 +6,7 @@ Owns numbers only. Later floors keep theirs in ranges/config.py and txn/config.p
 from dataclasses import dataclass
 from typing import Final
 
-from node.raft.settings import RaftSettings
+from argosy.node.raft.settings import RaftSettings
 
 PD_GROUP_ID: Final = 0  # the one that all others need: it waits for none of them
 FRAME_BYTES_MAX: Final = 8 << 20  # one frame, header apart; the largest entry fits with room

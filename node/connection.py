@@ -5,12 +5,12 @@ Owns the outbox and the decoder of one link. Does not own the selector, handshak
 
 from typing import Any, Final, cast
 
-from node.config import OUTBOX_BYTES_MAX
-from node.errors import Malformed, VersionMismatch
-from node.frame import FrameDecoder, encode_frame
-from node.handshake import HELLO_BYTES_MAX
-from node.ports import FrameKind, Hello
-from node.tls import TlsPipe
+from argosy.node.config import OUTBOX_BYTES_MAX
+from argosy.node.errors import Malformed, VersionMismatch
+from argosy.node.frame import FrameDecoder, encode_frame
+from argosy.node.handshake import HELLO_BYTES_MAX
+from argosy.node.ports import FrameKind, Hello
+from argosy.node.tls import TlsPipe
 
 # OpenSSL's memory buffer never shrinks, so each connection would keep as much as the largest amount encrypted at once.
 ENCRYPT_CHUNK_BYTES: Final = 256 << 10

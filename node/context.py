@@ -8,21 +8,21 @@ from typing import TYPE_CHECKING, Any
 
 from mypy_extensions import mypyc_attr
 
-from node.budget import ReplyBudget
-from node.codec import Dispatchable
-from node.config import NodeSettings
-from node.flow import Coro, DoneCallback
-from node.machine import Request
-from node.messages import NotLeader
-from node.ports import NodeIdentity, StateStorePort
-from node.raft.messages import RaftMessage
+from argosy.node.budget import ReplyBudget
+from argosy.node.codec import Dispatchable
+from argosy.node.config import NodeSettings
+from argosy.node.flow import Coro, DoneCallback
+from argosy.node.machine import Request
+from argosy.node.messages import NotLeader
+from argosy.node.ports import NodeIdentity, StateStorePort
+from argosy.node.raft.messages import RaftMessage
 
 if TYPE_CHECKING:
-    from node.group import Replica
-    from node.records import LogWriteBatcher
-    from node.replicas import ReplicaManager
-    from node.snapshots import SnapshotManager
-    from node.timers import ReplicaTimers
+    from argosy.node.group import Replica
+    from argosy.node.records import LogWriteBatcher
+    from argosy.node.replicas import ReplicaManager
+    from argosy.node.snapshots import SnapshotManager
+    from argosy.node.timers import ReplicaTimers
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)  # The simulator subclasses the store.

@@ -7,16 +7,16 @@ nor what anything of it does. Read next: node/intake.py, node/group.py.
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from node.access import permission_denied_reason
-from node.config import FOLLOWER_LOAD_MAX, PD_GROUP_ID, REQUEST_COST_BYTES
-from node.errors import RECOVERY_ADVICE, Malformed
-from node.frame import decode_payload
-from node.heartbeat import PROBE_AFTER
-from node.inbox import decode_raft_messages, decode_replies, decode_requests, decode_support_messages
-from node.machine import Request
-from node.messages import Refused
-from node.ports import HEARTBEAT, RAFT, REPLIES, REQUESTS, SUPPORT, Frame, FrameKind
-from node.raft.messages import (
+from argosy.node.access import permission_denied_reason
+from argosy.node.config import FOLLOWER_LOAD_MAX, PD_GROUP_ID, REQUEST_COST_BYTES
+from argosy.node.errors import RECOVERY_ADVICE, Malformed
+from argosy.node.frame import decode_payload
+from argosy.node.heartbeat import PROBE_AFTER
+from argosy.node.inbox import decode_raft_messages, decode_replies, decode_requests, decode_support_messages
+from argosy.node.machine import Request
+from argosy.node.messages import Refused
+from argosy.node.ports import HEARTBEAT, RAFT, REPLIES, REQUESTS, SUPPORT, Frame, FrameKind
+from argosy.node.raft.messages import (
     Append,
     AppendReply,
     Heartbeat,
@@ -26,11 +26,11 @@ from node.raft.messages import (
     RaftMessage,
     SteppedDown,
 )
-from node.wire import encode_raft_row
+from argosy.node.wire import encode_raft_row
 
 if TYPE_CHECKING:
-    from node.group import Replica
-    from node.host import Store
+    from argosy.node.group import Replica
+    from argosy.node.host import Store
 
 _COMMIT_WITHIN_ACKED = (Heartbeat, Quiesce)  # their commit is never beyond what the follower has acknowledged
 

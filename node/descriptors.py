@@ -8,7 +8,7 @@ import resource
 from dataclasses import dataclass
 from typing import Final
 
-from node.config import PENDING_HANDSHAKES_MAX
+from argosy.node.config import PENDING_HANDSHAKES_MAX
 
 RESERVE_MIN: Final = 80
 RESERVE_MAX: Final = 1024

@@ -7,9 +7,9 @@ each, and an empty set takes 216 bytes. Does not own what moves requests between
 from collections.abc import Hashable, Sequence
 from typing import Any
 
-from node.joining import AdmittedRequest
-from node.machine import Request
-from node.raft.messages import Entry
+from argosy.node.joining import AdmittedRequest
+from argosy.node.machine import Request
+from argosy.node.raft.messages import Entry
 
 
 class PendingRequests:

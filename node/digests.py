@@ -15,8 +15,8 @@ from struct import Struct
 from typing import Any, Final, NamedTuple
 from zlib import crc32
 
-from node.btree import KEYS_END
-from node.layout import (
+from argosy.node.btree import KEYS_END
+from argosy.node.layout import (
     CHECKSUM_BYTES,
     CRC_RESIDUE,
     StateTrees,

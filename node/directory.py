@@ -13,12 +13,12 @@ from zlib import crc32
 
 from mypy_extensions import mypyc_attr
 
-from node.ballast import Ballast
-from node.codec import decode_plain, encode_plain
-from node.durability import sync_file
-from node.errors import RECOVERY_ADVICE, DirectoryError, DirectoryInUse, Malformed
-from node.forks import fork_registry
-from node.space import DISK_FULL_ERRNOS, low_space_reason
+from argosy.node.ballast import Ballast
+from argosy.node.codec import decode_plain, encode_plain
+from argosy.node.durability import sync_file
+from argosy.node.errors import RECOVERY_ADVICE, DirectoryError, DirectoryInUse, Malformed
+from argosy.node.forks import fork_registry
+from argosy.node.space import DISK_FULL_ERRNOS, low_space_reason
 
 FORMAT_VERSION = 6
 FORMAT_VERSION_MIN = 5  # It has no digests in its state store, and node/repair.py adds them.

@@ -16,18 +16,18 @@ from collections.abc import Sequence
 from enum import IntEnum
 from typing import Final, NamedTuple, cast
 
-from node.config import DISK_SPACE_POLL_SECONDS
-from node.context import PeerConnections, StoreContext
-from node.disk_messages import DiskFull, DiskReport
-from node.flow import Coro, Send, Sleep
-from node.group import Replica
-from node.machine import Request
-from node.messages import Busy, Done
-from node.raft.leases import SupportTable
-from node.raft.membership import all_members
-from node.raft.quorum import has_quorum
-from node.requests import CommandRequest
-from node.space import PAGE_BYTES, DiskSpaceMonitor, disk_monitor_of
+from argosy.node.config import DISK_SPACE_POLL_SECONDS
+from argosy.node.context import PeerConnections, StoreContext
+from argosy.node.disk_messages import DiskFull, DiskReport
+from argosy.node.flow import Coro, Send, Sleep
+from argosy.node.group import Replica
+from argosy.node.machine import Request
+from argosy.node.messages import Busy, Done
+from argosy.node.raft.leases import SupportTable
+from argosy.node.raft.membership import all_members
+from argosy.node.raft.quorum import has_quorum
+from argosy.node.requests import CommandRequest
+from argosy.node.space import PAGE_BYTES, DiskSpaceMonitor, disk_monitor_of
 
 AMPLE_BYTES: Final = 512 << 20  # More than a node can write between two measurements.
 LOW_SPACE_CHECK_SECONDS: Final = 0.1  # between measurements and reports while space is not ample

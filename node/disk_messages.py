@@ -1,7 +1,7 @@
 """Messages about full disks."""
 
-from node.codec import Message
-from node.requests import ServiceRequest
+from argosy.node.codec import Message
+from argosy.node.requests import ServiceRequest
 
 REASON_CHARACTERS_MAX = 8192
 

@@ -1,4 +1,4 @@
-"""A snapshot of a span: a small one is copied at once, a larger one by a child process (`python -m node.dump`).
+"""A snapshot of a span: a small one is copied at once, a larger one by a child process (`python -m argosy.node.dump`).
 
 Owns `Dump`, the node's side of a child, and the file that the child writes (chunks, then a footer). Does not own
 chunks' form (node/writer.py) or where they travel. The file has no name once it is open: nothing is left to clean up.
@@ -14,14 +14,14 @@ from pathlib import Path
 from typing import IO, overload
 from zlib import crc32
 
-from node.children import exit_with_parent, private_descriptor, private_pipe, start_child
-from node.codec import decode_plain, encode_plain
-from node.config import SNAPSHOT_CHUNK_BYTES
-from node.errors import CorruptionError, DiskError
-from node.layout import CHECKSUM_BYTES, StateTrees, applied_index_key, corruption_error, replica_state_key
-from node.space import DISK_FULL_ERRNOS
-from node.verify import StateVerifier
-from node.writer import encode_chunk
+from argosy.node.children import exit_with_parent, private_descriptor, private_pipe, start_child
+from argosy.node.codec import decode_plain, encode_plain
+from argosy.node.config import SNAPSHOT_CHUNK_BYTES
+from argosy.node.errors import CorruptionError, DiskError
+from argosy.node.layout import CHECKSUM_BYTES, StateTrees, applied_index_key, corruption_error, replica_state_key
+from argosy.node.space import DISK_FULL_ERRNOS
+from argosy.node.verify import StateVerifier
+from argosy.node.writer import encode_chunk
 
 EXPORT_ATTEMPTS_MAX = 3  # a child may be killed when memory is short
 DISK_FULL_STATUS = 3  # of a child that met a full disk
@@ -85,7 +85,7 @@ class SnapshotExport:
         output = private_descriptor(os.dup(self._file.fileno()))
         self._exit_fd, exit_fd = private_pipe()
         try:
-            self._child = start_child("node.dump", (*self._arguments, str(output)), (exit_fd, output))
+            self._child = start_child("argosy.node.dump", (*self._arguments, str(output)), (exit_fd, output))
         except OSError:
             self._file.close()
             os.close(self._exit_fd)

@@ -18,9 +18,9 @@ from typing import Any, Final
 
 import lmdb
 
-from node.directory import sync_directory
-from node.errors import RECOVERY_ADVICE, DiskError
-from node.space import LmdbUsage
+from argosy.node.directory import sync_directory
+from argosy.node.errors import RECOVERY_ADVICE, DiskError
+from argosy.node.space import LmdbUsage
 
 LIB_VERSION: Final = 0
 FORMAT_3_LIB_VERSION: Final = 1

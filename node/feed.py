@@ -14,12 +14,12 @@ from typing import Any
 
 from mypy_extensions import mypyc_attr
 
-from node.children import INTERPRETER_ADVICE, private_descriptor, private_pipe, start_child, stop_child
-from node.clock import Clock
-from node.environment import STATE_MAP_DIVISOR, map_size
-from node.errors import DiskError
-from node.suspicion import mark_suspect
-from node.writer import PipeFrameDecoder, WriterCommand, WriterResponse, encode_pipe_frame
+from argosy.node.children import INTERPRETER_ADVICE, private_descriptor, private_pipe, start_child, stop_child
+from argosy.node.clock import Clock
+from argosy.node.environment import STATE_MAP_DIVISOR, map_size
+from argosy.node.errors import DiskError
+from argosy.node.suspicion import mark_suspect
+from argosy.node.writer import PipeFrameDecoder, WriterCommand, WriterResponse, encode_pipe_frame
 
 PIPE_BYTES = 1 << 20  # asked of the system, which may give less
 READ_BYTES = 1 << 16
@@ -73,7 +73,7 @@ class WriterClient:
         )
         try:
             arguments = [str(each) for each in (self._path, os.getpid(), self.map_bytes, commands, responses)]
-            self._child = start_child("node.writer", arguments, (self._lock.fileno(), commands, responses))
+            self._child = start_child("argosy.node.writer", arguments, (self._lock.fileno(), commands, responses))
         except BaseException:
             self._command_pipe.close()
             self._response_pipe.close()
@@ -155,7 +155,7 @@ class WriterClient:
             raise DiskError(self._start_failure_message(f"did not respond within {START_TIMEOUT_SECONDS:g} s"))
 
     def _start_failure_message(self, outcome: str) -> str:
-        command = f"{sys.executable} -m node.writer"
+        command = f"{sys.executable} -m argosy.node.writer"
         return f"the writer process of {self._path} did not start: `{command}` {outcome}. {INTERPRETER_ADVICE}"
 
     def _set_blocking(self, blocking: bool) -> None:

@@ -20,7 +20,7 @@ from functools import partial
 from math import inf
 from typing import Any, TypeVar
 
-from node.codec import Dispatchable
+from argosy.node.codec import Dispatchable
 
 T = TypeVar("T")
 Coro = Generator[Any, Any, T]

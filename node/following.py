@@ -26,14 +26,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, cast
 
-from node.config import KEYS_SCANNED_PER_STEP
-from node.context import StoreContext
-from node.flow import Coro, Send, Sleep, Spawn
-from node.group import Replica
-from node.machine import Request
-from node.messages import ReadIndexGrant
-from node.raft.messages import ProbeLeader
-from node.requests import FollowerReadRequest
+from argosy.node.config import KEYS_SCANNED_PER_STEP
+from argosy.node.context import StoreContext
+from argosy.node.flow import Coro, Send, Sleep, Spawn
+from argosy.node.group import Replica
+from argosy.node.machine import Request
+from argosy.node.messages import ReadIndexGrant
+from argosy.node.raft.messages import ProbeLeader
+from argosy.node.requests import FollowerReadRequest
 
 READS_PER_BATCH_MAX = 256  # queries that one question stands for
 # for the leader's answer, and again for its index: then the client asks the leader itself

@@ -9,7 +9,7 @@ import threading
 from typing import Protocol
 from weakref import WeakSet
 
-from node.drivers.interrupts import CODEC_FUNCTIONS, find_frame
+from argosy.node.drivers.interrupts import CODEC_FUNCTIONS, find_frame
 
 POLL_SECONDS = 0.001
 POLLS_MAX = 1_000

@@ -16,11 +16,11 @@ from struct import Struct
 from typing import Any, Final
 from zlib import crc32
 
-from node.codec import UInt, decode_plain, encode, encode_plain, typed_decoder
-from node.config import FRAME_BYTES_MAX, OUTBOX_BYTES_MAX
-from node.errors import Malformed, VersionMismatch
-from node.ports import RAFT, REQUESTS, FrameKind
-from node.wire import RaftRow
+from argosy.node.codec import UInt, decode_plain, encode, encode_plain, typed_decoder
+from argosy.node.config import FRAME_BYTES_MAX, OUTBOX_BYTES_MAX
+from argosy.node.errors import Malformed, VersionMismatch
+from argosy.node.ports import RAFT, REQUESTS, FrameKind
+from argosy.node.wire import RaftRow
 
 VERSION: Final = 0xA9  # of frames, and of the meaning of all that is in them; the first four bits stay
 HEADER: Final = Struct(">BBII")

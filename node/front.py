@@ -20,10 +20,10 @@ from struct import Struct
 from typing import Final
 from zlib import crc32
 
-from node.durability import sync_data, sync_file
-from node.errors import RECOVERY_ADVICE, DiskError
-from node.journal_rows import CHECKSUM_BYTES
-from node.space import DISK_FULL_ERRNOS
+from argosy.node.durability import sync_data, sync_file
+from argosy.node.errors import RECOVERY_ADVICE, DiskError
+from argosy.node.journal_rows import CHECKSUM_BYTES
+from argosy.node.space import DISK_FULL_ERRNOS
 
 WAL_BYTES: Final = 1 << 20  # of a new one
 WAL_BYTES_MAX: Final = 16 << 20  # enough for some seconds of writes: most records are needed no longer

@@ -9,7 +9,7 @@ from itertools import chain
 from math import inf
 from typing import Any, Final
 
-from node.config import (
+from argosy.node.config import (
     ENTRY_BYTES_MAX,
     KEYS_SCANNED_PER_STEP,
     LARGE_COMMAND_BYTES,
@@ -18,16 +18,16 @@ from node.config import (
     PARKED_REQUESTS_MAX,
     REQUEST_TIMEOUT_SECONDS,
 )
-from node.context import StoreContext
-from node.desk import PendingRequests
-from node.joining import BatchWindow, build_entries, split_outcomes
-from node.machine import Answer, ApplyResult, GrantReadIndex, Proposal, Request, StartGroup, StateMachine, Wait
-from node.mark import encode_replica_state
-from node.messages import OVERLOADED, Busy, Done, NotLeader, ReadIndexGrant
-from node.ports import GroupRecord
-from node.raft.core import Raft
-from node.raft.membership import all_members, decode_configuration, node_of
-from node.raft.messages import (
+from argosy.node.context import StoreContext
+from argosy.node.desk import PendingRequests
+from argosy.node.joining import BatchWindow, build_entries, split_outcomes
+from argosy.node.machine import Answer, ApplyResult, GrantReadIndex, Proposal, Request, StartGroup, StateMachine, Wait
+from argosy.node.mark import encode_replica_state
+from argosy.node.messages import OVERLOADED, Busy, Done, NotLeader, ReadIndexGrant
+from argosy.node.ports import GroupRecord
+from argosy.node.raft.core import Raft
+from argosy.node.raft.membership import all_members, decode_configuration, node_of
+from argosy.node.raft.messages import (
     CHECKPOINT,
     COMMAND,
     Configuration,
@@ -39,8 +39,8 @@ from node.raft.messages import (
     TransferLeadership,
     Unquiesce,
 )
-from node.requests import CommandRequest
-from node.space import command_rejection_reason
+from argosy.node.requests import CommandRequest
+from argosy.node.space import command_rejection_reason
 
 LEADER_READY_TOKEN: Final = ("serves",)  # the token of requests that came before L1 was fulfilled
 LEADER_KNOWN_TOKEN: Final = ("led",)  # of queries that came while nobody was known to lead

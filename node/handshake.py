@@ -3,7 +3,7 @@
 Pure decisions; sockets are node/link.py's. The dialling side says HELLO, the other WELCOME or REFUSED with a text.
 """
 
-from node.ports import FrameKind, Hello, PeerRole
+from argosy.node.ports import FrameKind, Hello, PeerRole
 
 HELLO_BYTES_MAX = 64 << 10  # a frame before the handshake is done
 SIMULTANEOUS_DIAL_SECONDS = 2.0  # two links that came up within this time were dialled at once from both sides

@@ -6,13 +6,13 @@ wait, and every command, goes the ordinary way (`Host`). Does not own what a que
 
 from typing import TYPE_CHECKING, Any, cast
 
-from node.config import KEYS_SCANNED_PER_STEP
-from node.flow import LOCAL_NODE, Send
-from node.machine import Answer, Request, StateMachine
-from node.requests import QueryRequest
+from argosy.node.config import KEYS_SCANNED_PER_STEP
+from argosy.node.flow import LOCAL_NODE, Send
+from argosy.node.machine import Answer, Request, StateMachine
+from argosy.node.requests import QueryRequest
 
 if TYPE_CHECKING:
-    from node.host import Store
+    from argosy.node.host import Store
 
 LOCAL_CONNECTION = -2  # the link of requests that this node's own flows send to itself
 

@@ -10,21 +10,21 @@ from typing import Any
 
 from mypy_extensions import mypyc_attr
 
-from node.admission import LIGHT_STEP_EVENTS, RequestAdmission
-from node.budget import LARGE_REPLY_BYTES
-from node.codec import Dispatchable, encode
-from node.config import DISK_STALL_WARNING_SECONDS, FLUSH_LOAD, INBOX_REQUESTS_MAX, NodeSettings
-from node.context import StoreContext
-from node.delivery import handle_frame
-from node.flow import LOCAL_NODE, Coro, CoroutineRunner, DoneCallback, Send
-from node.group import Replica
-from node.here import LOCAL_CONNECTION, LocalReader
-from node.intake import Dispatcher
-from node.liveness import ReplicaLiveness
-from node.machine import Request
-from node.messages import OVERLOADED, NotLeader
-from node.outbox import OVERLOADED_BODY, Outbox
-from node.ports import (
+from argosy.node.admission import LIGHT_STEP_EVENTS, RequestAdmission
+from argosy.node.budget import LARGE_REPLY_BYTES
+from argosy.node.codec import Dispatchable, encode
+from argosy.node.config import DISK_STALL_WARNING_SECONDS, FLUSH_LOAD, INBOX_REQUESTS_MAX, NodeSettings
+from argosy.node.context import StoreContext
+from argosy.node.delivery import handle_frame
+from argosy.node.flow import LOCAL_NODE, Coro, CoroutineRunner, DoneCallback, Send
+from argosy.node.group import Replica
+from argosy.node.here import LOCAL_CONNECTION, LocalReader
+from argosy.node.intake import Dispatcher
+from argosy.node.liveness import ReplicaLiveness
+from argosy.node.machine import Request
+from argosy.node.messages import OVERLOADED, NotLeader
+from argosy.node.outbox import OVERLOADED_BODY, Outbox
+from argosy.node.ports import (
     Connected,
     DigestComputed,
     Disconnected,
@@ -44,15 +44,15 @@ from node.ports import (
     StateStorePort,
     StoreHooks,
 )
-from node.raft.messages import RaftMessage, Tick
-from node.records import LogWriteBatcher
-from node.relief import drain_leaders_on_full_disk
-from node.replicas import ReplicaManager
-from node.requests import QueryRequest
-from node.scrub import Scrubber
-from node.snapshots import SnapshotManager
-from node.timers import ReplicaTimers
-from node.wire import encode_raft_row
+from argosy.node.raft.messages import RaftMessage, Tick
+from argosy.node.records import LogWriteBatcher
+from argosy.node.relief import drain_leaders_on_full_disk
+from argosy.node.replicas import ReplicaManager
+from argosy.node.requests import QueryRequest
+from argosy.node.scrub import Scrubber
+from argosy.node.snapshots import SnapshotManager
+from argosy.node.timers import ReplicaTimers
+from argosy.node.wire import encode_raft_row
 
 STEP_ROUNDS_MAX = 10_000
 COROUTINE_ROUNDS_MAX = 100  # in which flows go on in one step; each may ask some 64 questions whose answers are known

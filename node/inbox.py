@@ -7,12 +7,12 @@ node. Does not own the forms of payloads (node/frame.py) nor what the messages m
 from collections.abc import Iterable
 from typing import Any
 
-from node.codec import decode
-from node.errors import Malformed
-from node.machine import Request
-from node.raft.messages import RaftMessage
-from node.support import SupportMessage
-from node.wire import RaftRow, decode_raft_row
+from argosy.node.codec import decode
+from argosy.node.errors import Malformed
+from argosy.node.machine import Request
+from argosy.node.raft.messages import RaftMessage
+from argosy.node.support import SupportMessage
+from argosy.node.wire import RaftRow, decode_raft_row
 
 
 def decode_requests(conn_id: int, payload: Iterable[tuple[int, int, int, bytes]], now: float) -> list[Request]:

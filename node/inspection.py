@@ -8,10 +8,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from zlib import crc32
 
-from node.btree import KEYS_END, TreeReader
-from node.digests import EMPTY_DIGEST, KEY_PREFIX, Digest, compute_digest, decode_digest
-from node.errors import RECOVERY_ADVICE, CorruptionError, DiskError
-from node.layout import (
+from argosy.node.btree import KEYS_END, TreeReader
+from argosy.node.digests import EMPTY_DIGEST, KEY_PREFIX, Digest, compute_digest, decode_digest
+from argosy.node.errors import RECOVERY_ADVICE, CorruptionError, DiskError
+from argosy.node.layout import (
     CRC_RESIDUE,
     DIGESTS_TREE,
     FORMAT_KEY,
@@ -20,10 +20,10 @@ from node.layout import (
     STATE_FORMAT,
     unknown_format_error,
 )
-from node.pages import CorruptPageError, check_pages
-from node.spans import SpanSet
-from node.verify import StateVerifier
-from node.whole import ID_KEY, read_environment_id
+from argosy.node.pages import CorruptPageError, check_pages
+from argosy.node.spans import SpanSet
+from argosy.node.verify import StateVerifier
+from argosy.node.whole import ID_KEY, read_environment_id
 
 PROGRESS_ROWS = 1024
 ProgressCallback = Callable[[int, int], None]  # It is called with the number of rows read, and the number of all rows.

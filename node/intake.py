@@ -9,19 +9,19 @@ from itertools import filterfalse
 from math import inf
 from typing import TYPE_CHECKING, Any, cast
 
-from node.config import DEFERRED_QUERIES_MAX, FLUSH_RETRY_SECONDS, INBOX_REQUESTS_MAX, REQUEST_TIMEOUT_SECONDS
-from node.disk_admission import DiskAdmission, DispatchQueues
-from node.disk_messages import DiskReport
-from node.flow import Coro
-from node.following import FollowerReads
-from node.machine import Request
-from node.messages import OVERLOADED, Busy, GroupNotFound, NotLeader, Refused
-from node.orders import handle_admin_request
-from node.passing import ProxyRequest, serve_proxy_request
-from node.requests import QueryRequest, ServiceRequest
+from argosy.node.config import DEFERRED_QUERIES_MAX, FLUSH_RETRY_SECONDS, INBOX_REQUESTS_MAX, REQUEST_TIMEOUT_SECONDS
+from argosy.node.disk_admission import DiskAdmission, DispatchQueues
+from argosy.node.disk_messages import DiskReport
+from argosy.node.flow import Coro
+from argosy.node.following import FollowerReads
+from argosy.node.machine import Request
+from argosy.node.messages import OVERLOADED, Busy, GroupNotFound, NotLeader, Refused
+from argosy.node.orders import handle_admin_request
+from argosy.node.passing import ProxyRequest, serve_proxy_request
+from argosy.node.requests import QueryRequest, ServiceRequest
 
 if TYPE_CHECKING:
-    from node.host import Store
+    from argosy.node.host import Store
 
 CLOSED_CONNECTIONS_MAX = 4_096
 

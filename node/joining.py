@@ -8,9 +8,9 @@ bytes are. Read next: node/group.py.
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from node.codec import Dispatchable
-from node.config import BATCH_WAIT_FRACTION, BATCH_WAIT_SECONDS
-from node.machine import ApplyResult, BatchedCommand, Proposal, Request
+from argosy.node.codec import Dispatchable
+from argosy.node.config import BATCH_WAIT_FRACTION, BATCH_WAIT_SECONDS
+from argosy.node.machine import ApplyResult, BatchedCommand, Proposal, Request
 
 BATCH_REQUESTS_MAX: Final = 512  # in one entry
 BATCH_BYTES_MAX: Final = 256 << 10  # of their bodies, but for a single larger one

@@ -17,10 +17,10 @@ from typing import Any, NamedTuple
 import lmdb
 from mypy_extensions import mypyc_attr
 
-from node.changes import LogBatch, encode_group_records
-from node.config import DISK_FULL_RETRY_SECONDS
-from node.directory import make_directory
-from node.environment import (
+from argosy.node.changes import LogBatch, encode_group_records
+from argosy.node.config import DISK_FULL_RETRY_SECONDS
+from argosy.node.directory import make_directory
+from argosy.node.environment import (
     JOURNAL_MAP_DIVISOR,
     convert_format,
     describe_error,
@@ -28,14 +28,14 @@ from node.environment import (
     measure_usage,
     open_environment,
 )
-from node.errors import RECOVERY_ADVICE, DiskError
-from node.forks import fork_registry
-from node.front import WAL_BYTES, WriteAheadLog
-from node.journal_index import GARBAGE_BYTES_MIN, LogIndex, RecordWrite, RunCopy
-from node.journal_rows import EntryRun, decode_record, encode_record, record_key
-from node.ports import DiskFailed, LogRecord, LogSynced, RecoveredLog
-from node.space import LOG_RESERVE_DIVISOR, DiskFullGuard, DiskSpaceMonitor, LmdbUsage, disk_full_message
-from node.whole import ID_KEY, check_environment, ensure_environment_id, write_environment_id
+from argosy.node.errors import RECOVERY_ADVICE, DiskError
+from argosy.node.forks import fork_registry
+from argosy.node.front import WAL_BYTES, WriteAheadLog
+from argosy.node.journal_index import GARBAGE_BYTES_MIN, LogIndex, RecordWrite, RunCopy
+from argosy.node.journal_rows import EntryRun, decode_record, encode_record, record_key
+from argosy.node.ports import DiskFailed, LogRecord, LogSynced, RecoveredLog
+from argosy.node.space import LOG_RESERVE_DIVISOR, DiskFullGuard, DiskSpaceMonitor, LmdbUsage, disk_full_message
+from argosy.node.whole import ID_KEY, check_environment, ensure_environment_id, write_environment_id
 
 MOVED_SHARE = 8  # of the front's bytes, one part in so many may have to move when it is full
 

@@ -11,12 +11,12 @@ from collections import deque
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from node.changes import LogBatch
-from node.errors import DiskError
-from node.journal_logs import GroupLog, LogSegment, RecordInfo
-from node.journal_rows import EntryRun, GroupHeader, encode_record, make_entry_run
-from node.ports import GroupRecord, RecoveredLog
-from node.raft.messages import Entry
+from argosy.node.changes import LogBatch
+from argosy.node.errors import DiskError
+from argosy.node.journal_logs import GroupLog, LogSegment, RecordInfo
+from argosy.node.journal_rows import EntryRun, GroupHeader, encode_record, make_entry_run
+from argosy.node.ports import GroupRecord, RecoveredLog
+from argosy.node.raft.messages import Entry
 
 GARBAGE_BYTES_MIN = 16 << 20  # below this, copying is not worth it
 COPY_BYTES_MIN = 64 << 10  # copied per record at most, or twice what the record itself brings

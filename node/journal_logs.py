@@ -4,7 +4,7 @@ Owns `Segment`, `Place` and `Log`, and how little of them a sleeping group takes
 own when any of it changes (node/journal_index.py). Read next: node/journal.py.
 """
 
-from node.journal_rows import GroupHeader, Terms
+from argosy.node.journal_rows import GroupHeader, Terms
 
 
 class LogSegment:

@@ -10,9 +10,9 @@ from collections.abc import Sequence
 from typing import NamedTuple
 from zlib import crc32
 
-from node.codec import decode_plain, encode_plain
-from node.errors import RECOVERY_ADVICE, DiskError, Malformed
-from node.raft.messages import Entry
+from argosy.node.codec import decode_plain, encode_plain
+from argosy.node.errors import RECOVERY_ADVICE, DiskError, Malformed
+from argosy.node.raft.messages import Entry
 
 RECORD_FORMAT = 1
 CHECKSUM_BYTES = 4

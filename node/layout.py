@@ -7,8 +7,8 @@ from zlib import crc32
 
 import lmdb
 
-from node.environment import STATE_MAP_DIVISOR, describe_error, map_size, open_environment
-from node.errors import CorruptionError, DiskError, UpgradeNeeded
+from argosy.node.environment import STATE_MAP_DIVISOR, describe_error, map_size, open_environment
+from argosy.node.errors import CorruptionError, DiskError, UpgradeNeeded
 
 STATE_FORMAT = b"argosy state 4"
 FORMAT_WITHOUT_DIGESTS = b"argosy state 3"  # in data directory format 5

@@ -16,13 +16,13 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, Final
 
-from node.address import is_ip_literal
-from node.config import HANDSHAKE_TIMEOUT_SECONDS, SEND_STALL_SECONDS
-from node.connection import Connection
-from node.descriptors import descriptor_budget
-from node.errors import Malformed
-from node.frame import encode_frame, encode_frames
-from node.handshake import (
+from argosy.node.address import is_ip_literal
+from argosy.node.config import HANDSHAKE_TIMEOUT_SECONDS, SEND_STALL_SECONDS
+from argosy.node.connection import Connection
+from argosy.node.descriptors import descriptor_budget
+from argosy.node.errors import Malformed
+from argosy.node.frame import encode_frame, encode_frames
+from argosy.node.handshake import (
     ALREADY_CONNECTED_MESSAGE,
     NOT_A_NODE_MESSAGE,
     allowed_kinds,
@@ -32,9 +32,19 @@ from node.handshake import (
     is_misdirected,
     prefer_new_connection,
 )
-from node.heartbeat import reason_to_close
-from node.ports import HEARTBEAT, Connected, Disconnected, Frame, FrameKind, Hello, PartialFrame, PeerRole, SendBacklog
-from node.sockets import (
+from argosy.node.heartbeat import reason_to_close
+from argosy.node.ports import (
+    HEARTBEAT,
+    Connected,
+    Disconnected,
+    Frame,
+    FrameKind,
+    Hello,
+    PartialFrame,
+    PeerRole,
+    SendBacklog,
+)
+from argosy.node.sockets import (
     READ,
     WRITE,
     Endpoint,
@@ -47,7 +57,7 @@ from node.sockets import (
     resolve_blocking,
     start_connect,
 )
-from node.tls import TlsContexts, TlsPipe
+from argosy.node.tls import TlsContexts, TlsPipe
 
 RECEIVED_BYTES_MAX: Final = 256 << 10  # one recv
 REFUSAL_LOG_INTERVAL_SECONDS: Final = 10.0  # between two log lines about surplus clients

@@ -7,15 +7,15 @@ stand in node/support.py, the rest in node/raft/. Nothing here runs for a group 
 from collections import deque
 from typing import NamedTuple
 
-from node.codec import encode
-from node.config import PD_GROUP_ID
-from node.context import PeerConnections, StoreContext
-from node.group import Replica
-from node.raft.leases import SupportTable
-from node.raft.membership import all_members
-from node.raft.messages import Configuration, Role, SupportGranted, SupportWithdrawn, Tick, Unquiesce
-from node.raft.quorum import has_quorum
-from node.support import QuiescenceMismatch, SupportExpired, SupportInput, SupportManager, SupportMessage
+from argosy.node.codec import encode
+from argosy.node.config import PD_GROUP_ID
+from argosy.node.context import PeerConnections, StoreContext
+from argosy.node.group import Replica
+from argosy.node.raft.leases import SupportTable
+from argosy.node.raft.membership import all_members
+from argosy.node.raft.messages import Configuration, Role, SupportGranted, SupportWithdrawn, Tick, Unquiesce
+from argosy.node.raft.quorum import has_quorum
+from argosy.node.support import QuiescenceMismatch, SupportExpired, SupportInput, SupportManager, SupportMessage
 
 NOTIFICATIONS_PER_STEP_MAX = 256  # in one step; some 5 ms
 

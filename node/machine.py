@@ -9,9 +9,9 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Seq
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from node.codec import Dispatchable, FastStruct
-from node.flow import Coro
-from node.raft.messages import Configuration
+from argosy.node.codec import Dispatchable, FastStruct
+from argosy.node.flow import Coro
+from argosy.node.raft.messages import Configuration
 
 
 class StateView(Protocol):

@@ -4,9 +4,9 @@ Owns its form: replica, Raft configuration, the machine's own part, and a base; 
 which replica id on the group may be here again. Read next: node/replicas.py.
 """
 
-from node.codec import decode_plain, encode_plain
-from node.raft.membership import decode_configuration, encode_configuration
-from node.raft.messages import Configuration, EntryId
+from argosy.node.codec import decode_plain, encode_plain
+from argosy.node.raft.membership import decode_configuration, encode_configuration
+from argosy.node.raft.messages import Configuration, EntryId
 
 _TOMBSTONE = b"gone"
 _QUARANTINED = b"quarantined"

@@ -6,8 +6,8 @@ Owns the replies of routing and the orders that change a group. Raft's own messa
 
 from typing import ClassVar
 
-from node.codec import Message
-from node.requests import AdminRequest
+from argosy.node.codec import Message
+from argosy.node.requests import AdminRequest
 
 
 class Done(Message, frozen=True, tag=16):

@@ -6,7 +6,7 @@ gives orders (ranges/placement/). Read next: node/raft/orders.py.
 
 from typing import TYPE_CHECKING, Any, cast
 
-from node.messages import (
+from argosy.node.messages import (
     ChangeMembers,
     Done,
     DurableStateResponse,
@@ -16,11 +16,11 @@ from node.messages import (
     Refused,
     TransferLeader,
 )
-from node.raft.messages import ChangeMembership, Role
+from argosy.node.raft.messages import ChangeMembership, Role
 
 if TYPE_CHECKING:
-    from node.group import Replica
-    from node.machine import Request
+    from argosy.node.group import Replica
+    from argosy.node.machine import Request
 
 
 def handle_admin_request(replica: "Replica", request: "Request") -> Any:

@@ -9,14 +9,14 @@ from collections.abc import Callable, Sequence
 from math import inf
 from typing import Any
 
-from node.codec import encode
-from node.config import DIAL_SLOW_SECONDS, FRAME_BYTES_MAX
-from node.context import PeerConnections
-from node.heartbeat import ALIVE, FailureDetector
-from node.messages import OVERLOADED, Refused
-from node.passing import wrap_for_proxy
-from node.ports import HEARTBEAT, RAFT, REPLIES, REQUESTS, SUPPORT, Effects, FrameKind
-from node.wire import RaftRow
+from argosy.node.codec import encode
+from argosy.node.config import DIAL_SLOW_SECONDS, FRAME_BYTES_MAX
+from argosy.node.context import PeerConnections
+from argosy.node.heartbeat import ALIVE, FailureDetector
+from argosy.node.messages import OVERLOADED, Refused
+from argosy.node.passing import wrap_for_proxy
+from argosy.node.ports import HEARTBEAT, RAFT, REPLIES, REQUESTS, SUPPORT, Effects, FrameKind
+from argosy.node.wire import RaftRow
 
 REDIAL_SECONDS = 0.2
 REPLY_BYTES_MAX = FRAME_BYTES_MAX - 64  # beside it, a frame holds its copy's number

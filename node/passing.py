@@ -9,13 +9,13 @@ txn/client.py). Read next: ranges/router.py.
 from collections.abc import Callable, Iterable
 from typing import Any, cast
 
-from node.codec import Message, UInt, decode, encode
-from node.config import REQUEST_TIMEOUT_SECONDS
-from node.errors import Malformed
-from node.flow import Coro, Send
-from node.machine import Request
-from node.messages import NotLeader, Refused
-from node.requests import ServiceRequest
+from argosy.node.codec import Message, UInt, decode, encode
+from argosy.node.config import REQUEST_TIMEOUT_SECONDS
+from argosy.node.errors import Malformed
+from argosy.node.flow import Coro, Send
+from argosy.node.machine import Request
+from argosy.node.messages import NotLeader, Refused
+from argosy.node.requests import ServiceRequest
 
 RequestRow = tuple[int, int, int, bytes]  # copy, group, span, body
 

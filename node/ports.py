@@ -10,10 +10,10 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import Any, NamedTuple, Protocol
 
-from node.codec import FastStruct
-from node.flow import Coro, DoneCallback, Send
-from node.machine import Request, StateMachine, StateView
-from node.raft.messages import Entry
+from argosy.node.codec import FastStruct
+from argosy.node.flow import Coro, DoneCallback, Send
+from argosy.node.machine import Request, StateMachine, StateView
+from argosy.node.raft.messages import Entry
 
 
 class FrameKind(IntEnum):

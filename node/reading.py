@@ -12,13 +12,13 @@ from zlib import crc32
 
 from mypy_extensions import mypyc_attr
 
-from node.btree import KEYS_END
-from node.errors import CorruptionError, DiskError
-from node.layout import CRC_RESIDUE, LMDB_READ_ERRORS, StateTrees, checksum_error, corruption_error, decode_row
-from node.overlay import SUFFIX_END, MemtableStack
-from node.spans import Span, SpanSet
-from node.suspicion import mark_suspect
-from node.verify import StateVerifier
+from argosy.node.btree import KEYS_END
+from argosy.node.errors import CorruptionError, DiskError
+from argosy.node.layout import CRC_RESIDUE, LMDB_READ_ERRORS, StateTrees, checksum_error, corruption_error, decode_row
+from argosy.node.overlay import SUFFIX_END, MemtableStack
+from argosy.node.spans import Span, SpanSet
+from argosy.node.suspicion import mark_suspect
+from argosy.node.verify import StateVerifier
 
 _ABSENT: Any = object()
 REVERSE_STEP_ROWS_MAX = 8  # of one head that a descending scan steps over; where there are more, it goes on by a seek

@@ -7,10 +7,10 @@ Does not own the disk (node/journal.py) nor what a group persists (node/group.py
 from collections.abc import Sequence
 from typing import Final
 
-from node.context import StoreContext
-from node.group import Replica
-from node.ports import GroupRecord, LogRecord
-from node.raft.messages import RaftMessage
+from argosy.node.context import StoreContext
+from argosy.node.group import Replica
+from argosy.node.ports import GroupRecord, LogRecord
+from argosy.node.raft.messages import RaftMessage
 
 # with fewer all wait for one disk at a time; without a limit a dead disk is fed for ever
 RECORDS_IN_FLIGHT_MAX: Final = 4

@@ -18,14 +18,14 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from node.codec import Message
-from node.directory import DataDir, StoredIdentity, open_stopped_data_dir
-from node.errors import DirectoryError, DiskError
-from node.journal import LogStore
-from node.ports import GroupRecord, LogRecord, LogSynced, RecoveredLog
-from node.raft.messages import Entry, EntryId
-from node.repair import FindAffected, open_state_store
-from node.state import StateStore
+from argosy.node.codec import Message
+from argosy.node.directory import DataDir, StoredIdentity, open_stopped_data_dir
+from argosy.node.errors import DirectoryError, DiskError
+from argosy.node.journal import LogStore
+from argosy.node.ports import GroupRecord, LogRecord, LogSynced, RecoveredLog
+from argosy.node.raft.messages import Entry, EntryId
+from argosy.node.repair import FindAffected, open_state_store
+from argosy.node.state import StateStore
 
 
 class LogRewrite(Message, frozen=True, tag=36):

@@ -9,14 +9,19 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from itertools import islice
 from typing import TYPE_CHECKING
 
-from node.config import DISK_SPACE_POLL_SECONDS, DRAIN_POLL_SECONDS, DRAIN_TIMEOUT_SECONDS, LEADER_DRAIN_RETRY_SECONDS
-from node.context import PeerConnections, StoreContext
-from node.flow import Coro, Sleep
-from node.raft.messages import Role
-from node.space import DiskSpaceMonitor
+from argosy.node.config import (
+    DISK_SPACE_POLL_SECONDS,
+    DRAIN_POLL_SECONDS,
+    DRAIN_TIMEOUT_SECONDS,
+    LEADER_DRAIN_RETRY_SECONDS,
+)
+from argosy.node.context import PeerConnections, StoreContext
+from argosy.node.flow import Coro, Sleep
+from argosy.node.raft.messages import Role
+from argosy.node.space import DiskSpaceMonitor
 
 if TYPE_CHECKING:
-    from node.group import Replica
+    from argosy.node.group import Replica
 
 TRANSFERS_PER_CHECK_MAX = 100
 

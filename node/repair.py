@@ -18,13 +18,13 @@ from typing import Any, NamedTuple
 
 import lmdb
 
-from node.btree import KEYS_END, TreeReader
-from node.digests import encode_digest, split_into_segments
-from node.directory import sync_directory
-from node.environment import STATE_MAP_DIVISOR, describe_error, map_size, open_environment
-from node.errors import DiskError, UpgradeNeeded
-from node.inspection import Inspection, SurvivingRows, inspect_state, open_data_file
-from node.layout import (
+from argosy.node.btree import KEYS_END, TreeReader
+from argosy.node.digests import encode_digest, split_into_segments
+from argosy.node.directory import sync_directory
+from argosy.node.environment import STATE_MAP_DIVISOR, describe_error, map_size, open_environment
+from argosy.node.errors import DiskError, UpgradeNeeded
+from argosy.node.inspection import Inspection, SurvivingRows, inspect_state, open_data_file
+from argosy.node.layout import (
     DIGESTS_TREE,
     FORMAT_KEY,
     METADATA_TREE,
@@ -36,12 +36,12 @@ from node.layout import (
     encode_row,
     replica_state_key,
 )
-from node.mark import decode_replica_state, decode_tombstone, encode_quarantine
-from node.raft.membership import all_members
-from node.spans import Span, SpanSet
-from node.state import CORRUPT_FILE_PATTERN, StateStore
-from node.suspicion import MARKER_FILE, clear_suspect_marker, diverged_replicas, is_suspect
-from node.terminal import format_groups
+from argosy.node.mark import decode_replica_state, decode_tombstone, encode_quarantine
+from argosy.node.raft.membership import all_members
+from argosy.node.spans import Span, SpanSet
+from argosy.node.state import CORRUPT_FILE_PATTERN, StateStore
+from argosy.node.suspicion import MARKER_FILE, clear_suspect_marker, diverged_replicas, is_suspect
+from argosy.node.terminal import format_groups
 
 BYTES_PER_COMMIT = 32 << 20
 PROGRESS_LOG_ROWS_MIN = 200_000  # An inspection of more rows takes over a second, so it is logged.

@@ -9,20 +9,20 @@ from collections.abc import Callable
 from dataclasses import replace
 from math import inf
 
-from node.config import (
+from argosy.node.config import (
     LIVE_FOLLOWER_RETENTION_FACTOR,
     LOG_RETAINED_BYTES,
     NODE_RETENTION_FACTOR,
     SMALL_LOG_BYTES,
     NodeSettings,
 )
-from node.context import StoreContext
-from node.errors import RECOVERY_ADVICE, DiskError
-from node.flow import Coro, Sleep
-from node.group import Replica
-from node.liveness import ReplicaLiveness
-from node.machine import StartGroup, StateMachine, StopGroup
-from node.mark import (
+from argosy.node.context import StoreContext
+from argosy.node.errors import RECOVERY_ADVICE, DiskError
+from argosy.node.flow import Coro, Sleep
+from argosy.node.group import Replica
+from argosy.node.liveness import ReplicaLiveness
+from argosy.node.machine import StartGroup, StateMachine, StopGroup
+from argosy.node.mark import (
     decode_quarantine,
     decode_replica_state,
     decode_tombstone,
@@ -30,20 +30,12 @@ from node.mark import (
     encode_replica_state,
     encode_tombstone,
 )
-from node.ports import GroupRecord, LogStorePort, RecoveredLog, StateStorePort, StoreHooks
-from node.raft.core import Raft
-from node.raft.membership import EMPTY_CONFIGURATION, all_members, decode_configuration
-from node.raft.messages import (
-    Campaign,
-    Compact,
-    Configuration,
-    Entry,
-    EntryId,
-    HardState,
-    Role,
-)
-from node.raft.settings import RaftSettings
-from node.space import DiskSpaceMonitor, disk_monitor_of
+from argosy.node.ports import GroupRecord, LogStorePort, RecoveredLog, StateStorePort, StoreHooks
+from argosy.node.raft.core import Raft
+from argosy.node.raft.membership import EMPTY_CONFIGURATION, all_members, decode_configuration
+from argosy.node.raft.messages import Campaign, Compact, Configuration, Entry, EntryId, HardState, Role
+from argosy.node.raft.settings import RaftSettings
+from argosy.node.space import DiskSpaceMonitor, disk_monitor_of
 
 QUIESCE_AFTER_SECONDS = 0.2  # until a group with nothing to do sleeps: to wake it costs nothing
 FOLLOWER_APPLY_BATCH_MAX = 10  # that a follower applies together

@@ -12,14 +12,14 @@ Dispatch compares `sort` and then treats the message as an instance of the match
 from collections.abc import Sequence
 from typing import Any, ClassVar
 
-from node.codec import Dispatchable, Message, RequestKind
-from node.machine import Request
+from argosy.node.codec import Dispatchable, Message, RequestKind
+from argosy.node.machine import Request
 
 
 class CommandRequest(Dispatchable):
     """A request that the leader proposes to the Raft log, and that every replica applies.
 
-    A key-value command derives from `ranges.asked.Command`, which adds the methods that evaluate it.
+    A key-value command derives from `argosy.ranges.asked.Command`, which adds the methods that evaluate it.
     """
 
     __slots__ = ()
@@ -35,7 +35,7 @@ class CommandRequest(Dispatchable):
 class QueryRequest(Dispatchable):
     """A read-only request that the leader answers under its lease, or after a ReadIndex round.
 
-    A key-value query derives from `ranges.asked.Query`, which adds the methods that evaluate it.
+    A key-value query derives from `argosy.ranges.asked.Query`, which adds the methods that evaluate it.
     """
 
     __slots__ = ()

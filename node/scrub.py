@@ -11,17 +11,17 @@ A replica that differs from a majority is quarantined. If there is no majority, 
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final, cast
 
-from node.btree import KEYS_END
-from node.errors import CorruptionError
-from node.flow import Coro, Gather, Send, Sleep
-from node.group import Replica
-from node.machine import Request
-from node.messages import Busy, Done, GroupNotFound
-from node.ports import DigestComputed
-from node.raft.membership import all_members
-from node.raft.messages import Checkpoint, Configuration, Member
-from node.raft.quorum import has_quorum
-from node.scrub_messages import (
+from argosy.node.btree import KEYS_END
+from argosy.node.errors import CorruptionError
+from argosy.node.flow import Coro, Gather, Send, Sleep
+from argosy.node.group import Replica
+from argosy.node.machine import Request
+from argosy.node.messages import Busy, Done, GroupNotFound
+from argosy.node.ports import DigestComputed
+from argosy.node.raft.membership import all_members
+from argosy.node.raft.messages import Checkpoint, Configuration, Member
+from argosy.node.raft.quorum import has_quorum
+from argosy.node.scrub_messages import (
     CompareReplicas,
     CompareReplicasResponse,
     DigestResponse,
@@ -32,7 +32,7 @@ from node.scrub_messages import (
 )
 
 if TYPE_CHECKING:
-    from node.host import Store
+    from argosy.node.host import Store
 
 FIRST_PASS_SECONDS: Final = 5.0  # from the start of a node to its first pass over its rows
 SEGMENTS_PER_STEP: Final = 4  # of the background pass, which takes about 1 % of a core with the pause below

@@ -1,7 +1,7 @@
 """The messages with which replicas are verified and compared. Each request names its group in the frame."""
 
-from node.codec import Message, UInt
-from node.requests import ServiceRequest
+from argosy.node.codec import Message, UInt
+from argosy.node.requests import ServiceRequest
 
 
 class ScrubRequest(ServiceRequest):

@@ -7,7 +7,7 @@ Does not own when a group sleeps (node/raft/sleep.py) nor the exchange (node/sup
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from node.shared import Interner
+from argosy.node.shared import Interner
 
 _MASK = (1 << 64) - 1
 GroupTerm = tuple[int, int]  # group, term

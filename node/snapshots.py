@@ -7,7 +7,7 @@ follower needs one: the core says so. Read next: node/state.py.
 from collections import defaultdict, deque
 from dataclasses import dataclass, field
 
-from node.config import (
+from argosy.node.config import (
     CONCURRENT_SNAPSHOTS_MAX,
     EXPORT_RETRY_SECONDS,
     PD_GROUP_ID,
@@ -15,14 +15,14 @@ from node.config import (
     SNAPSHOT_CHUNKS_IN_FLIGHT,
     SNAPSHOT_POLL_SECONDS,
 )
-from node.context import PeerConnections, StoreContext
-from node.flow import Coro, Send, Sleep
-from node.group import Replica
-from node.machine import StateMachine
-from node.mark import decode_replica_state, encode_replica_state
-from node.messages import GetProgress
-from node.ports import SnapshotExported, StateStorePort, StoreHooks
-from node.raft.messages import (
+from argosy.node.context import PeerConnections, StoreContext
+from argosy.node.flow import Coro, Send, Sleep
+from argosy.node.group import Replica
+from argosy.node.machine import StateMachine
+from argosy.node.mark import decode_replica_state, encode_replica_state
+from argosy.node.messages import GetProgress
+from argosy.node.ports import SnapshotExported, StateStorePort, StoreHooks
+from argosy.node.raft.messages import (
     Configuration,
     EntryId,
     Role,
@@ -31,8 +31,8 @@ from node.raft.messages import (
     SnapshotRejected,
     SnapshotSent,
 )
-from node.raft.progress import ProgressState
-from node.replicas import ReplicaManager, initialized_replicas
+from argosy.node.raft.progress import ProgressState
+from argosy.node.replicas import ReplicaManager, initialized_replicas
 
 
 @dataclass(eq=False, slots=True)

@@ -14,9 +14,9 @@ from typing import Any, Final
 
 from mypy_extensions import mypyc_attr
 
-from node.address import format_address, is_loopback, parse_address
-from node.errors import AddressError
-from node.forks import fork_registry
+from argosy.node.address import format_address, is_loopback, parse_address
+from argosy.node.errors import AddressError
+from argosy.node.forks import fork_registry
 
 READ, WRITE = selectors.EVENT_READ, selectors.EVENT_WRITE
 BACKLOG: Final = 1024

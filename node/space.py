@@ -19,11 +19,11 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
-from node.ballast import Ballast
-from node.clock import Clock, ClockPort
-from node.config import DISK_SPACE_POLL_SECONDS, FREE_BYTES_MIN
-from node.durability import preallocate, sync_data
-from node.requests import CommandRequest
+from argosy.node.ballast import Ballast
+from argosy.node.clock import Clock, ClockPort
+from argosy.node.config import DISK_SPACE_POLL_SECONDS, FREE_BYTES_MIN
+from argosy.node.durability import preallocate, sync_data
+from argosy.node.requests import CommandRequest
 
 SMALL_DISK_RESERVE_DIVISOR = 8  # of a small disk, one part in so many is kept free
 LOG_RESERVE_DIVISOR = 4  # The journal needs less: it keeps only entries that the state has not committed.

@@ -14,21 +14,21 @@ from typing import Any
 
 from mypy_extensions import mypyc_attr
 
-from node.config import DISK_FULL_RETRY_SECONDS, MEMTABLE_BYTES_MAX, MEMTABLE_ROWS_MAX
-from node.directory import make_directory
-from node.dump import EMPTY_EXPORT, SnapshotExport, export_inline
-from node.environment import measure_usage
-from node.errors import CorruptionError, DiskError, NodeError
-from node.feed import WriterClient
-from node.forks import fork_registry
-from node.layout import StateTrees, corruption_error
-from node.overlay import NO_LOOKUP, ROW_MEMORY_BYTES
-from node.ports import DigestComputed, DiskFailed, SnapshotExported, SnapshotRestored, StateFlushed
-from node.reading import CORRUPTION_ERRORS, StateReader
-from node.space import PAGE_BYTES, DiskSpaceMonitor, LmdbUsage
-from node.suspicion import mark_suspect
-from node.verify import StateVerifier
-from node.writer import ERROR_TYPES, WriterCommand, WriterResponse, encode_pipe_frame
+from argosy.node.config import DISK_FULL_RETRY_SECONDS, MEMTABLE_BYTES_MAX, MEMTABLE_ROWS_MAX
+from argosy.node.directory import make_directory
+from argosy.node.dump import EMPTY_EXPORT, SnapshotExport, export_inline
+from argosy.node.environment import measure_usage
+from argosy.node.errors import CorruptionError, DiskError, NodeError
+from argosy.node.feed import WriterClient
+from argosy.node.forks import fork_registry
+from argosy.node.layout import StateTrees, corruption_error
+from argosy.node.overlay import NO_LOOKUP, ROW_MEMORY_BYTES
+from argosy.node.ports import DigestComputed, DiskFailed, SnapshotExported, SnapshotRestored, StateFlushed
+from argosy.node.reading import CORRUPTION_ERRORS, StateReader
+from argosy.node.space import PAGE_BYTES, DiskSpaceMonitor, LmdbUsage
+from argosy.node.suspicion import mark_suspect
+from argosy.node.verify import StateVerifier
+from argosy.node.writer import ERROR_TYPES, WriterCommand, WriterResponse, encode_pipe_frame
 
 FLUSH_ROWS = 100_000  # a generation of this many rows is closed if the writer has nothing to commit
 FRAME_ROWS = 1024  # rows gathered before they go into the pipe, unless the writer has none of them yet

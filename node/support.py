@@ -60,11 +60,11 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from math import inf
 
-from node.codec import Message
-from node.config import NodeSettings
-from node.raft.leases import SupportTable
-from node.raft.messages import SupportGranted, SupportWithdrawn
-from node.sleepers import QuiescedSet
+from argosy.node.codec import Message
+from argosy.node.config import NodeSettings
+from argosy.node.raft.leases import SupportTable
+from argosy.node.raft.messages import SupportGranted, SupportWithdrawn
+from argosy.node.sleepers import QuiescedSet
 
 ECHO_AGE_FACTOR = 1.5  # P7: "lately" is so many promises ago
 PAUSE_GRACE_SECONDS = 0.01  # Z7: from the tick that shows a pause to the next one

@@ -8,9 +8,9 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from node.codec import decode_plain, encode_plain
-from node.directory import sync_directory, write_atomic
-from node.errors import Malformed
+from argosy.node.codec import decode_plain, encode_plain
+from argosy.node.directory import sync_directory, write_atomic
+from argosy.node.errors import Malformed
 
 MARKER_FILE = "suspect"
 

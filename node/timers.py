@@ -9,8 +9,8 @@ import heapq
 from collections.abc import Callable, Hashable
 from math import inf
 
-from node.config import PD_GROUP_ID
-from node.group import Replica
+from argosy.node.config import PD_GROUP_ID
+from argosy.node.group import Replica
 
 DUE_PER_STEP_INITIAL = 64  # groups in one step, before it is known how long such a step takes
 DUE_PER_STEP_MAX = 256

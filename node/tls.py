@@ -12,7 +12,7 @@ from contextlib import suppress
 from os import PathLike
 from pathlib import Path
 
-from node.errors import Malformed, NodeError
+from argosy.node.errors import Malformed, NodeError
 
 READ_BYTES_MAX = 256 << 10  # one read of decrypted bytes
 _DIFFERENT_CA_MESSAGE = "the other side has another authority than our certificate: `argosy cert show` tells them apart"

@@ -5,11 +5,11 @@ from bisect import bisect_right
 from collections.abc import Iterator
 from pathlib import Path
 
-from node.btree import KEYS_END, TreeReader
-from node.digests import KEY_PREFIX, Digest, DigestSegment, check_digest, compute_digest, decode_digest
-from node.layout import DIGESTS_TREE, FORMAT_KEY, METADATA_TREE, ROWS_TREE, corruption_error, decode_row
-from node.pages import CorruptPageError
-from node.whole import ID_KEY
+from argosy.node.btree import KEYS_END, TreeReader
+from argosy.node.digests import KEY_PREFIX, Digest, DigestSegment, check_digest, compute_digest, decode_digest
+from argosy.node.layout import DIGESTS_TREE, FORMAT_KEY, METADATA_TREE, ROWS_TREE, corruption_error, decode_row
+from argosy.node.pages import CorruptPageError
+from argosy.node.whole import ID_KEY
 
 
 class StateVerifier:

@@ -11,9 +11,9 @@ import os
 from pathlib import Path
 from typing import Any
 
-from node.directory import sync_directory, write_atomic
-from node.errors import RECOVERY_ADVICE, CorruptionError, DiskError
-from node.pages import CorruptPageError, check_pages
+from argosy.node.directory import sync_directory, write_atomic
+from argosy.node.errors import RECOVERY_ADVICE, CorruptionError, DiskError
+from argosy.node.pages import CorruptPageError, check_pages
 
 ID_BYTES = 16
 ID_KEY = b"\x00"  # sorts before every other key

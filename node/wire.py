@@ -7,11 +7,11 @@ replicas; four numbers; entries, which also carry what has no place in these. Do
 
 from typing import Annotated, Any, Final
 
-from node.codec import UInt, max_length
-from node.config import ENTRIES_PER_APPEND_MAX
-from node.errors import Malformed
-from node.raft.membership import decode_configuration, encode_configuration
-from node.raft.messages import (
+from argosy.node.codec import UInt, max_length
+from argosy.node.config import ENTRIES_PER_APPEND_MAX
+from argosy.node.errors import Malformed
+from argosy.node.raft.membership import decode_configuration, encode_configuration
+from argosy.node.raft.messages import (
     Append,
     AppendReject,
     AppendReply,

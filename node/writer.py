@@ -1,4 +1,4 @@
-"""The writer process of a node (`python -m node.writer`): the only writer of the state environment.
+"""The writer process of a node (`python -m argosy.node.writer`): the only writer of the state environment.
 
 Owns the frames of the pipe, and commits: rows, the applied indexes that they bring about and the last frame's
 sequence in one synced transaction (traps 4, 22). Does not own the form on disk (node/layout.py), the overlay or what
@@ -20,12 +20,12 @@ from zlib import crc32
 
 import lmdb
 
-from node.children import exit_with_parent
-from node.codec import encode, typed_decoder
-from node.digests import EMPTY_DIGEST, DigestingRowWriter, encode_digest
-from node.environment import convert_format, describe_error
-from node.errors import CorruptionError, DiskError, Malformed, UpgradeNeeded
-from node.layout import (
+from argosy.node.children import exit_with_parent
+from argosy.node.codec import encode, typed_decoder
+from argosy.node.digests import EMPTY_DIGEST, DigestingRowWriter, encode_digest
+from argosy.node.environment import convert_format, describe_error
+from argosy.node.errors import CorruptionError, DiskError, Malformed, UpgradeNeeded
+from argosy.node.layout import (
     FORMAT_KEY,
     STATE_FORMAT,
     TREES,
@@ -35,9 +35,9 @@ from node.layout import (
     encode_row,
     replica_state_key,
 )
-from node.space import DiskFullGuard, disk_full_message
-from node.verify import StateVerifier
-from node.whole import check_environment, ensure_environment_id, write_environment_id
+from argosy.node.space import DiskFullGuard, disk_full_message
+from argosy.node.verify import StateVerifier
+from argosy.node.whole import check_environment, ensure_environment_id, write_environment_id
 
 ROWS_PER_COMMIT = 100_000
 COMMIT_DUE_SECONDS = 3.0  # from the first row gathered until the writer asks for the commit

@@ -6,14 +6,14 @@ told to the catalog (ranges/placement/driver.py). The merge is in ranges/merging
 
 from collections.abc import Sequence
 
-from node.codec import Message
-from node.machine import Answer, ApplyResult, Proposal, Request, StartGroup, Wait
-from node.messages import Refused
-from node.raft.membership import encode_configuration
-from ranges.asked import RangeCommand, RangeQuery, RangeWide
-from ranges.descriptor import RangeDescriptor
-from ranges.keys import is_valid_key
-from ranges.machine import RangeStateMachine
+from argosy.node.codec import Message
+from argosy.node.machine import Answer, ApplyResult, Proposal, Request, StartGroup, Wait
+from argosy.node.messages import Refused
+from argosy.node.raft.membership import encode_configuration
+from argosy.ranges.asked import RangeCommand, RangeQuery, RangeWide
+from argosy.ranges.descriptor import RangeDescriptor
+from argosy.ranges.keys import is_valid_key
+from argosy.ranges.machine import RangeStateMachine
 
 
 class SplitResponse(Message, frozen=True, tag=91):

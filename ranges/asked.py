@@ -7,12 +7,12 @@ Owns their form, and what many of them have in common. Most are defined on floor
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from node.machine import Answer, ApplyResult, GrantReadIndex, Proposal, Request, Wait
-from node.requests import CommandRequest, QueryRequest
-from ranges.floors import RangeLeaderState
+from argosy.node.machine import Answer, ApplyResult, GrantReadIndex, Proposal, Request, Wait
+from argosy.node.requests import CommandRequest, QueryRequest
+from argosy.ranges.floors import RangeLeaderState
 
 if TYPE_CHECKING:
-    from ranges.machine import RangeStateMachine
+    from argosy.ranges.machine import RangeStateMachine
 
 
 class RangeCommand(CommandRequest):

@@ -6,7 +6,7 @@ Read next: ranges/keys.py.
 
 from typing import Final
 
-from node.config import ENTRY_BYTES_MAX
+from argosy.node.config import ENTRY_BYTES_MAX
 
 KEY_BYTES_MAX: Final = 400  # a user key, escaped, without its space byte and end mark
 KEY_BYTES_LMDB_MAX: Final = 511

@@ -6,9 +6,9 @@ range's own log: its machine knows the span, its Raft configuration the replicas
 
 from functools import lru_cache
 
-from node.codec import Message
-from node.raft.membership import CONFIGURATION_CACHE_SIZE
-from node.raft.messages import Configuration
+from argosy.node.codec import Message
+from argosy.node.raft.membership import CONFIGURATION_CACHE_SIZE
+from argosy.node.raft.messages import Configuration
 
 
 class ReplicaDescriptor(Message, frozen=True, tag=65):

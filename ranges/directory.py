@@ -1,15 +1,15 @@
 """A cached copy of the routes: which group serves a key, who may lead it, where nodes live.
 
 Owns what a client or node remembers of descriptors, leaders, addresses and group 0. Nothing here is the truth: a
-range's log is (`ranges.machine`), and every message carries the span version that it was routed by (M1).
+range's log is (`argosy.ranges.machine`), and every message carries the span version that it was routed by (M1).
 Does not own how wrong routes are repaired (ranges/router.py). Read next: ranges/router.py.
 """
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Sequence
 
-from ranges.config import KEY_BYTES_MAX
-from ranges.descriptor import RangeDescriptor
+from argosy.ranges.config import KEY_BYTES_MAX
+from argosy.ranges.descriptor import RangeDescriptor
 
 KeyRoute = tuple[RangeDescriptor, int, slice]  # a range, the node that leads it, and which of some keys lie there
 

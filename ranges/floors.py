@@ -8,8 +8,8 @@ Does not own rows (ranges/mvcc.py) nor when to ask (txn/commands.py, txn/queries
 from bisect import bisect_left, bisect_right, insort
 from typing import Any
 
-from ranges.config import TS_CACHE_KEYS_MAX, TS_CACHE_SPANS_MAX
-from ranges.keys import LOGICAL_MAX
+from argosy.ranges.config import TS_CACHE_KEYS_MAX, TS_CACHE_SPANS_MAX
+from argosy.ranges.keys import LOGICAL_MAX
 
 
 class SpanTimestampCache:

@@ -8,8 +8,8 @@ How keys look to a person stands here, too. A range key is one space byte and th
 from struct import Struct
 from typing import Final
 
-from node.terminal import escape_control_chars
-from ranges.config import KEY_BYTES_MAX
+from argosy.node.terminal import escape_control_chars
+from argosy.ranges.config import KEY_BYTES_MAX
 
 SYSTEM_SPACE: Final = b"\x01"
 USER_SPACE: Final = b"\x10"

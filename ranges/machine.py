@@ -10,19 +10,24 @@ from collections.abc import Callable, Hashable, Sequence
 from struct import Struct, unpack_from
 from typing import Any, Final
 
-from node.codec import decode_trusted
-from node.flow import Coro, Sleep
-from node.machine import Answer, ApplyResult, GrantReadIndex, Proposal, Request, StateMachine, StateView, Wait
-from node.raft.messages import Configuration
-from ranges.asked import AllowedWhileFrozen, RangeCommand, RangeQuery
-from ranges.config import IN_FLIGHT_WAIT_SECONDS, INTENT_WAIT_SECONDS, SIZE_PERSIST_STEP_BYTES, TIMESTAMP_RETRY_SECONDS
-from ranges.descriptor import RangeDescriptor, replica_descriptors
-from ranges.floors import RangeLeaderState
-from ranges.keys import encode_key
-from ranges.marks import RangeState, unpack_range_state
-from ranges.messages import EpochNotMatch, Intent, RangeNotReady
-from ranges.mvcc import MvccStorage
-from ranges.sampler import KeyedRequest, LoadSplitKeyFinder, SplitKeyFinder
+from argosy.node.codec import decode_trusted
+from argosy.node.flow import Coro, Sleep
+from argosy.node.machine import Answer, ApplyResult, GrantReadIndex, Proposal, Request, StateMachine, StateView, Wait
+from argosy.node.raft.messages import Configuration
+from argosy.ranges.asked import AllowedWhileFrozen, RangeCommand, RangeQuery
+from argosy.ranges.config import (
+    IN_FLIGHT_WAIT_SECONDS,
+    INTENT_WAIT_SECONDS,
+    SIZE_PERSIST_STEP_BYTES,
+    TIMESTAMP_RETRY_SECONDS,
+)
+from argosy.ranges.descriptor import RangeDescriptor, replica_descriptors
+from argosy.ranges.floors import RangeLeaderState
+from argosy.ranges.keys import encode_key
+from argosy.ranges.marks import RangeState, unpack_range_state
+from argosy.ranges.messages import EpochNotMatch, Intent, RangeNotReady
+from argosy.ranges.mvcc import MvccStorage
+from argosy.ranges.sampler import KeyedRequest, LoadSplitKeyFinder, SplitKeyFinder
 
 _ENTRY_HEADER: Final = Struct(">QQII")  # C, tick, the message's span version, number of further timestamps
 EMPTY_CONFIGURATION: Final = Configuration(0, 0, ())
@@ -34,7 +39,7 @@ def pack_entry_header(range_version: int, commit_ts: int = 0, request_ts: int = 
 
 
 class RangeStateMachine:
-    """One range: `node.machine.Machine` over versioned rows.
+    """One range: `argosy.node.machine.Machine` over versioned rows.
 
     1. `start < end`; `span_version` rises with every change of either.
     2. `safe <= closed`, and neither falls (F5).
@@ -276,8 +281,10 @@ class RangeStateMachine:
         commit_ts, request_ts, range_version, count = _ENTRY_HEADER.unpack_from(body)
         key_commit_ts = unpack_from(f">{count}Q", body, _ENTRY_HEADER.size) if count else ()
         command: RangeCommand = (
-            request.message if request is not None else decode_trusted(body[_ENTRY_HEADER.size + 8 * count :])
-        )  # type: ignore[assignment]
+            request.message  # type: ignore[assignment]
+            if request is not None
+            else decode_trusted(body[_ENTRY_HEADER.size + 8 * count :])
+        )
         if range_version == self.range_version and command.within(self.start, self.end):
             applied = command.apply(self, commit_ts, request_ts, key_commit_ts)
         else:

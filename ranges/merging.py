@@ -51,13 +51,13 @@ the right's missing entries), and moving leaders together first, which nothing h
 from collections.abc import Hashable, Sequence
 from typing import ClassVar
 
-from node.codec import Message
-from node.machine import Answer, ApplyResult, Proposal, Request, StopGroup, Wait
-from node.messages import Done, Refused
-from ranges.asked import AllowedWhileFrozen, RangeCommand, RangeWide
-from ranges.descriptor import RangeDescriptor
-from ranges.floors import RangeLeaderState
-from ranges.machine import RangeStateMachine
+from argosy.node.codec import Message
+from argosy.node.machine import Answer, ApplyResult, Proposal, Request, StopGroup, Wait
+from argosy.node.messages import Done, Refused
+from argosy.ranges.asked import AllowedWhileFrozen, RangeCommand, RangeWide
+from argosy.ranges.descriptor import RangeDescriptor
+from argosy.ranges.floors import RangeLeaderState
+from argosy.ranges.machine import RangeStateMachine
 
 
 class _MergeCommand(RangeWide, RangeCommand):

@@ -5,8 +5,8 @@ Does not own the transaction's commands and their replies (txn/commands.py, txn/
 Read next: ranges/machine.py.
 """
 
-from node.codec import Message
-from ranges.descriptor import RangeDescriptor
+from argosy.node.codec import Message
+from argosy.ranges.descriptor import RangeDescriptor
 
 
 class EpochNotMatch(Message, frozen=True, tag=66):

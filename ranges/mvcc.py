@@ -11,9 +11,9 @@ from itertools import islice
 from struct import Struct
 from typing import Final, NamedTuple
 
-from node.machine import StateView
-from ranges.config import TXN_ID_BYTES
-from ranges.keys import (
+from argosy.node.machine import StateView
+from argosy.ranges.config import TXN_ID_BYTES
+from argosy.ranges.keys import (
     INTENT_KIND,
     INTENT_SUFFIX,
     ROLLBACK_SUFFIX,
@@ -27,7 +27,7 @@ from ranges.keys import (
     version_commit_ts,
     version_suffix,
 )
-from ranges.messages import Intent
+from argosy.ranges.messages import Intent
 
 _INTENT_HEADER: Final = Struct(">16sQQQBHI")  # id, S, age, C_k, flags, length of the primary, number of keys
 _KEY_LENGTH: Final = Struct(">H")

@@ -6,7 +6,7 @@ Read next: ranges/router.py.
 
 from collections.abc import Callable
 
-from node.flow import LOCAL_NODE, Sleep
+from argosy.node.flow import LOCAL_NODE, Sleep
 
 RPC_TIMEOUT_SECONDS_MAX = 4.0
 RETRY_DELAY_SECONDS_MIN = 0.005

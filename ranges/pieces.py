@@ -8,9 +8,9 @@ Does not own the messages. Read next: ranges/router.py.
 from collections.abc import Callable, Sequence
 from typing import Any, TypeVar
 
-from node.flow import Coro, Gather, Send
-from ranges.directory import KeyRoute
-from ranges.router import Router, write_timeout
+from argosy.node.flow import Coro, Gather, Send
+from argosy.ranges.directory import KeyRoute
+from argosy.ranges.router import Router, write_timeout
 
 BATCH_BYTES_MAX = 1 << 20  # of one message; a single larger item travels alone
 KEY_COST_BYTES = 1 << 10  # that a key counts for beside its own: it is as much work

@@ -6,11 +6,11 @@ Read next: ranges/merging.py.
 
 from collections.abc import Sequence
 
-from node.codec import Message
-from node.machine import Answer, ApplyResult, Request
-from node.messages import Done, Refused
-from ranges.asked import AllowedWhileFrozen, RangeCommand
-from ranges.machine import RangeStateMachine
+from argosy.node.codec import Message
+from argosy.node.machine import Answer, ApplyResult, Request
+from argosy.node.messages import Done, Refused
+from argosy.ranges.asked import AllowedWhileFrozen, RangeCommand
+from argosy.ranges.machine import RangeStateMachine
 
 
 class UnsafeRecoverRange(RangeCommand, AllowedWhileFrozen, Message, frozen=True, tag=70):

@@ -11,15 +11,15 @@ from dataclasses import dataclass
 from math import inf
 from typing import Any, TypeVar
 
-from node.config import PD_GROUP_ID
-from node.flow import BUSY_SECONDS_MAX, LOCAL_NODE, Coro, Send
-from node.messages import Busy, GroupNotFound, NotLeader
-from ranges.descriptor import RangeDescriptor
-from ranges.directory import RangeCache
-from ranges.keys import MIN_KEY
-from ranges.messages import EpochNotMatch, RangeNotReady
-from ranges.pace import RPC_TIMEOUT_SECONDS_MAX, Backoff, RetryState
-from ranges.placement.messages import GetRoutes, GetTimestamps, RoutesResponse, TimestampsResponse
+from argosy.node.config import PD_GROUP_ID
+from argosy.node.flow import BUSY_SECONDS_MAX, LOCAL_NODE, Coro, Send
+from argosy.node.messages import Busy, GroupNotFound, NotLeader
+from argosy.ranges.descriptor import RangeDescriptor
+from argosy.ranges.directory import RangeCache
+from argosy.ranges.keys import MIN_KEY
+from argosy.ranges.messages import EpochNotMatch, RangeNotReady
+from argosy.ranges.pace import RPC_TIMEOUT_SECONDS_MAX, Backoff, RetryState
+from argosy.ranges.placement.messages import GetRoutes, GetTimestamps, RoutesResponse, TimestampsResponse
 
 RPC_TIMEOUT_SECONDS = 0.8  # for one copy, more behind many bytes; a dead leader costs no more before others are asked
 # a wait that ends later than this has seen the whole process stand still

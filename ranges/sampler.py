@@ -7,8 +7,8 @@ Read next: ranges/machine.py.
 from bisect import bisect_left
 from collections.abc import Iterator
 
-from node.machine import StateView
-from ranges.config import (
+from argosy.node.machine import StateView
+from argosy.ranges.config import (
     LOAD_SAMPLES_MAX,
     LOAD_SAMPLES_MIN,
     LOAD_SAMPLING_SECONDS,
@@ -16,7 +16,7 @@ from ranges.config import (
     SPLIT_CANDIDATES,
     SPLIT_SCAN_ROWS_MAX,
 )
-from ranges.keys import decode_key, encode_key, encoded_key_end, is_valid_key
+from argosy.ranges.keys import decode_key, encode_key, encoded_key_end, is_valid_key
 
 LCG_MULTIPLIER, LCG_INCREMENT = 1_664_525, 1_013_904_223  # of a linear congruential generator modulo 2**32
 

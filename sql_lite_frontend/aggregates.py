@@ -10,10 +10,10 @@ from decimal import Decimal
 from functools import reduce
 from typing import Any
 
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.functions import check_text_length
-from sql_lite_frontend.types import NUMBER_TYPES, Type
-from sql_lite_frontend.values import DECIMAL_CONTEXT, ZERO, check_integer, check_real, normalize_numeric
+from argosy.sql.errors import SqlError
+from argosy.sql.functions import check_text_length
+from argosy.sql.types import NUMBER_TYPES, Type
+from argosy.sql.values import DECIMAL_CONTEXT, ZERO, check_integer, check_real, normalize_numeric
 
 
 class Count:

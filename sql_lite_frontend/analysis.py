@@ -9,10 +9,10 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from node.flow import Coro
-from sql_lite_frontend import plan
-from sql_lite_frontend.expressions import Rows
-from sql_lite_frontend.operators import ExecutionContext, Operator, OperatorFactory
+from argosy.node.flow import Coro
+from argosy.sql import plan
+from argosy.sql.expressions import Rows
+from argosy.sql.operators import ExecutionContext, Operator, OperatorFactory
 
 
 @dataclass(slots=True)

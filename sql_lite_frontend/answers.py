@@ -9,12 +9,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from node.flow import Coro
-from sql_lite_frontend import plan
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.expressions import BatchFunction, InSet, Rows, compile_projection
-from sql_lite_frontend.limits import OPERATOR_MEMORY_MAX
-from sql_lite_frontend.operators import ExecutionContext, MemoryTracker, Operator, OperatorFactory, estimate_row_bytes
+from argosy.node.flow import Coro
+from argosy.sql import plan
+from argosy.sql.errors import SqlError
+from argosy.sql.expressions import BatchFunction, InSet, Rows, compile_projection
+from argosy.sql.limits import OPERATOR_MEMORY_MAX
+from argosy.sql.operators import ExecutionContext, MemoryTracker, Operator, OperatorFactory, estimate_row_bytes
 
 DEFERRED_ERROR_CLASSES = ("21", "22")  # classes of errors that are an answer
 CorrelationKey = tuple[Any, ...]

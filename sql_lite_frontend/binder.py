@@ -9,12 +9,12 @@ from dataclasses import replace
 from difflib import get_close_matches
 from typing import Any
 
-from sql_lite_frontend import bound, exact, functions, times, tree
-from sql_lite_frontend.aggregates import AGGREGATES
-from sql_lite_frontend.bound import Constant, Expression, Field, Operation
-from sql_lite_frontend.errors import SUGGESTION_CUTOFF, UNSUPPORTED_HINTS, SqlError
-from sql_lite_frontend.types import NUMBER_TYPES, TEMPORAL_TYPES, Type, TypeInfo, common_type
-from sql_lite_frontend.values import ARITHMETIC, CASTS, can_cast, ilike, like, parse_bytea
+from argosy.sql import bound, exact, functions, times, tree
+from argosy.sql.aggregates import AGGREGATES
+from argosy.sql.bound import Constant, Expression, Field, Operation
+from argosy.sql.errors import SUGGESTION_CUTOFF, UNSUPPORTED_HINTS, SqlError
+from argosy.sql.types import NUMBER_TYPES, TEMPORAL_TYPES, Type, TypeInfo, common_type
+from argosy.sql.values import ARITHMETIC, CASTS, can_cast, ilike, like, parse_bytea
 
 COMPARISONS = ("=", "<>", "<", "<=", ">", ">=")
 BindHook = Callable[[Any], Expression | None]

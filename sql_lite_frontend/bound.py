@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from sql_lite_frontend.types import Type
+from argosy.sql.types import Type
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -8,18 +8,18 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from sql_lite_frontend import bound, plan, plan_writes, tree
-from sql_lite_frontend.binder import Scope, assignment_cast, to_client_type
-from sql_lite_frontend.bound import Constant, Expression, Field, Operation
-from sql_lite_frontend.checks import plan_checks
-from sql_lite_frontend.clauses import expand_stars, output_names
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.queries import plan_query, table_scan
-from sql_lite_frontend.rows import row_layout
-from sql_lite_frontend.scans import compile_decoder
-from sql_lite_frontend.schema import Column, Index, Table
-from sql_lite_frontend.subqueries import ClauseBinder, PlanContext, QueryPlan
-from sql_lite_frontend.values import fit_numeric
+from argosy.sql import bound, plan, plan_writes, tree
+from argosy.sql.binder import Scope, assignment_cast, to_client_type
+from argosy.sql.bound import Constant, Expression, Field, Operation
+from argosy.sql.checks import plan_checks
+from argosy.sql.clauses import expand_stars, output_names
+from argosy.sql.errors import SqlError
+from argosy.sql.queries import plan_query, table_scan
+from argosy.sql.rows import row_layout
+from argosy.sql.scans import compile_decoder
+from argosy.sql.schema import Column, Index, Table
+from argosy.sql.subqueries import ClauseBinder, PlanContext, QueryPlan
+from argosy.sql.values import fit_numeric
 
 EXCLUDED = "excluded"  # the name of the row that could not be inserted
 

@@ -11,16 +11,16 @@ from dataclasses import replace
 from functools import lru_cache
 from typing import Any
 
-from sql_lite_frontend import bound, plan_writes, tree
-from sql_lite_frontend.binder import Binder, Scope, no_hook
-from sql_lite_frontend.bound import Expression, Field, Operation
-from sql_lite_frontend.entries import format_key, tuple_getter
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.expressions import Rows, compile_filter
-from sql_lite_frontend.parse import parse
-from sql_lite_frontend.plan import table_fields
-from sql_lite_frontend.schema import Check, Table
-from sql_lite_frontend.types import Type
+from argosy.sql import bound, plan_writes, tree
+from argosy.sql.binder import Binder, Scope, no_hook
+from argosy.sql.bound import Expression, Field, Operation
+from argosy.sql.entries import format_key, tuple_getter
+from argosy.sql.errors import SqlError
+from argosy.sql.expressions import Rows, compile_filter
+from argosy.sql.parse import parse
+from argosy.sql.plan import table_fields
+from argosy.sql.schema import Check, Table
+from argosy.sql.types import Type
 
 PARSE_CACHE_SIZE = 512
 HINT_CHARS_MAX = 200

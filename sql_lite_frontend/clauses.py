@@ -7,13 +7,13 @@ Owns the last nodes of a query's plan. Does not own what stands before them
 from collections.abc import Sequence
 from typing import Any
 
-from sql_lite_frontend import bound, plan, tree
-from sql_lite_frontend.binder import Scope, assignment_cast, replace_with_fields, to_client_type
-from sql_lite_frontend.bound import Expression, Field
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.limits import COLUMNS_MAX
-from sql_lite_frontend.subqueries import ClauseBinder, QueryPlan
-from sql_lite_frontend.types import Type
+from argosy.sql import bound, plan, tree
+from argosy.sql.binder import Scope, assignment_cast, replace_with_fields, to_client_type
+from argosy.sql.bound import Expression, Field
+from argosy.sql.errors import SqlError
+from argosy.sql.limits import COLUMNS_MAX
+from argosy.sql.subqueries import ClauseBinder, QueryPlan
+from argosy.sql.types import Type
 
 
 def output_field(expression: Expression, name: str) -> Field:

@@ -8,14 +8,14 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
 
-from sql_lite_frontend import plan, tree
-from sql_lite_frontend.binder import Scope, cast, coerce_number, unify_types
-from sql_lite_frontend.bound import Expression, Field, is_literal
-from sql_lite_frontend.clauses import finish_query, output_field, resolve_ordinal
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.limits import COLUMNS_MAX
-from sql_lite_frontend.subqueries import ClauseBinder, OuterScope, PlanContext, QueryPlan
-from sql_lite_frontend.types import Type
+from argosy.sql import plan, tree
+from argosy.sql.binder import Scope, cast, coerce_number, unify_types
+from argosy.sql.bound import Expression, Field, is_literal
+from argosy.sql.clauses import finish_query, output_field, resolve_ordinal
+from argosy.sql.errors import SqlError
+from argosy.sql.limits import COLUMNS_MAX
+from argosy.sql.subqueries import ClauseBinder, OuterScope, PlanContext, QueryPlan
+from argosy.sql.types import Type
 
 
 def plan_values(context: PlanContext, query: tree.Values, outer_scope: OuterScope | None) -> QueryPlan:

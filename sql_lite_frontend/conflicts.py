@@ -11,19 +11,19 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from node.flow import Coro
-from sql_lite_frontend import plan_writes
-from sql_lite_frontend.bound import Field
-from sql_lite_frontend.entries import IndexEncoder, entry_layout, tuple_getter
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.expressions import Rows, compile_filter, compile_projection
-from sql_lite_frontend.keys import index_prefix
-from sql_lite_frontend.operators import ExecutionContext
-from sql_lite_frontend.pending import RowWriter, WriteBuffer, get_values
-from sql_lite_frontend.plan import table_fields
-from sql_lite_frontend.scans import compile_decoder
-from sql_lite_frontend.schema import Index, Table
-from txn.transaction import KvTransaction
+from argosy.node.flow import Coro
+from argosy.sql import plan_writes
+from argosy.sql.bound import Field
+from argosy.sql.entries import IndexEncoder, entry_layout, tuple_getter
+from argosy.sql.errors import SqlError
+from argosy.sql.expressions import Rows, compile_filter, compile_projection
+from argosy.sql.keys import index_prefix
+from argosy.sql.operators import ExecutionContext
+from argosy.sql.pending import RowWriter, WriteBuffer, get_values
+from argosy.sql.plan import table_fields
+from argosy.sql.scans import compile_decoder
+from argosy.sql.schema import Index, Table
+from argosy.txn.transaction import KvTransaction
 
 Row = tuple[Any, ...]
 StoredValues = dict[bytes, bytes | None]

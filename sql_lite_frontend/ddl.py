@@ -9,14 +9,14 @@ Does not own CREATE INDEX and DROP INDEX. Read next: sql_lite_frontend/indexes.p
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from node.flow import Coro
-from sql_lite_frontend import tree
-from sql_lite_frontend.binder import Binder, Scope, no_hook
-from sql_lite_frontend.changes import coerce_to_column
-from sql_lite_frontend.checks import add_check
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.expressions import compile_scalar
-from sql_lite_frontend.keys import (
+from argosy.node.flow import Coro
+from argosy.sql import tree
+from argosy.sql.binder import Binder, Scope, no_hook
+from argosy.sql.changes import coerce_to_column
+from argosy.sql.checks import add_check
+from argosy.sql.errors import SqlError
+from argosy.sql.expressions import compile_scalar
+from argosy.sql.keys import (
     DROPPED_PREFIX,
     NEXT_ID_KEY,
     VERSION_KEY,
@@ -27,12 +27,12 @@ from sql_lite_frontend.keys import (
     table_key,
     table_prefix,
 )
-from sql_lite_frontend.limits import COLUMNS_MAX, INDEXES_MAX
-from sql_lite_frontend.rows import row_layout
-from sql_lite_frontend.schema import Column, Index, Schema, Table, encode_table
-from txn.database import KvDatabase
-from txn.errors import Aborted, OutcomeUnknown, Unavailable
-from txn.transaction import KvTransaction
+from argosy.sql.limits import COLUMNS_MAX, INDEXES_MAX
+from argosy.sql.rows import row_layout
+from argosy.sql.schema import Column, Index, Schema, Table, encode_table
+from argosy.txn.database import KvDatabase
+from argosy.txn.errors import Aborted, OutcomeUnknown, Unavailable
+from argosy.txn.transaction import KvTransaction
 
 FIRST_TABLE_ID = 16  # ids below are the catalog's own
 ID_BYTES = 8

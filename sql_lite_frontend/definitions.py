@@ -6,9 +6,9 @@ Read next: sql_lite_frontend/ddl.py.
 
 from typing import Any
 
-from sql_lite_frontend import tree
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.terms import (
+from argosy.sql import tree
+from argosy.sql.errors import SqlError
+from argosy.sql.terms import (
     ExpressionParser,
     check_args,
     exp,
@@ -18,7 +18,7 @@ from sql_lite_frontend.terms import (
     parse_table_name,
     unsupported,
 )
-from sql_lite_frontend.types import Type
+from argosy.sql.types import Type
 
 Columns = tuple[tree.Column, ...]
 

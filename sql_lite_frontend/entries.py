@@ -12,13 +12,13 @@ from collections.abc import Callable, Sequence
 from operator import itemgetter
 from typing import Any
 
-from ranges.config import KEY_BYTES_MAX
-from sql_lite_frontend.bound import Field
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.keys import encode_tuple, index_prefix
-from sql_lite_frontend.rows import RowLayout, row_layout
-from sql_lite_frontend.scans import compile_decoder
-from sql_lite_frontend.schema import Index, Table
+from argosy.ranges.config import KEY_BYTES_MAX
+from argosy.sql.bound import Field
+from argosy.sql.errors import SqlError
+from argosy.sql.keys import encode_tuple, index_prefix
+from argosy.sql.rows import RowLayout, row_layout
+from argosy.sql.scans import compile_decoder
+from argosy.sql.schema import Index, Table
 
 Row = tuple[Any, ...]
 SHOWN_CHARS_MAX = 40  # characters of a value that an error names

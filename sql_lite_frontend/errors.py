@@ -3,7 +3,7 @@
 Owns the codes in use and how an error is told. Read next: sql_lite_frontend/limits.py.
 """
 
-from txn.errors import ArgosyError
+from argosy.txn.errors import ArgosyError
 
 SQLSTATE_NAMES = {
     "08006": "connection failure",

@@ -19,11 +19,11 @@ from decimal import (
 from functools import partial
 from typing import Any
 
-from sql_lite_frontend import functions, values
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.functions import Signature
-from sql_lite_frontend.types import Type
-from sql_lite_frontend.values import NUMERIC_DIGITS_MAX, NUMERIC_PLACES_MAX, check_real, normalize_numeric
+from argosy.sql import functions, values
+from argosy.sql.errors import SqlError
+from argosy.sql.functions import Signature
+from argosy.sql.types import Type
+from argosy.sql.values import NUMERIC_DIGITS_MAX, NUMERIC_PLACES_MAX, check_real, normalize_numeric
 
 # The exponent limits keep every value, including a subnormal one, within the range of NUMERIC.
 EXACT_CONTEXT = Context(

@@ -8,18 +8,18 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields, is_dataclass, replace
 from typing import Any
 
-from node.flow import Coro
-from sql_lite_frontend import plan, plan_writes, tree
-from sql_lite_frontend.answers import CompiledInitPlan, build_apply, run_init_plans
-from sql_lite_frontend.bound import Parameter, split_conjuncts, walk
-from sql_lite_frontend.changes import DmlPlanner
-from sql_lite_frontend.clauses import with_client_types
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.expressions import ParamRows, Rows
-from sql_lite_frontend.groups import build_aggregation
-from sql_lite_frontend.joins import build_join
-from sql_lite_frontend.keeping import build_materialize, fallback_scan
-from sql_lite_frontend.operators import (
+from argosy.node.flow import Coro
+from argosy.sql import plan, plan_writes, tree
+from argosy.sql.answers import CompiledInitPlan, build_apply, run_init_plans
+from argosy.sql.bound import Parameter, split_conjuncts, walk
+from argosy.sql.changes import DmlPlanner
+from argosy.sql.clauses import with_client_types
+from argosy.sql.errors import SqlError
+from argosy.sql.expressions import ParamRows, Rows
+from argosy.sql.groups import build_aggregation
+from argosy.sql.joins import build_join
+from argosy.sql.keeping import build_materialize, fallback_scan
+from argosy.sql.operators import (
     ExecutionContext,
     HashDistinct,
     OperatorFactory,
@@ -28,14 +28,14 @@ from sql_lite_frontend.operators import (
     build_sort,
     compile_map,
 )
-from sql_lite_frontend.planner import optimize
-from sql_lite_frontend.queries import plan_query
-from sql_lite_frontend.schema import Schema, Table
-from sql_lite_frontend.sources import PointPlan, SpanEvaluator, build_map, build_scan, build_values, compile_bulk_values
-from sql_lite_frontend.subqueries import PlanContext, Tables
-from sql_lite_frontend.types import TypeInfo
-from sql_lite_frontend.writes import WriteExecutor
-from txn.transaction import KvTransaction
+from argosy.sql.planner import optimize
+from argosy.sql.queries import plan_query
+from argosy.sql.schema import Schema, Table
+from argosy.sql.sources import PointPlan, SpanEvaluator, build_map, build_scan, build_values, compile_bulk_values
+from argosy.sql.subqueries import PlanContext, Tables
+from argosy.sql.types import TypeInfo
+from argosy.sql.writes import WriteExecutor
+from argosy.txn.transaction import KvTransaction
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,13 +7,13 @@ it was carried out, is told by sql_lite_frontend/analysis.py. Read next: sql_lit
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-from node.flow import Coro
-from sql_lite_frontend import plan, plan_writes
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.keys import prefix_end
-from sql_lite_frontend.limits import EXPLAIN_RANGES_MAX, EXPLAIN_SPANS_MAX
-from sql_lite_frontend.sources import SpanEvaluator
-from txn.database import KvDatabase
+from argosy.node.flow import Coro
+from argosy.sql import plan, plan_writes
+from argosy.sql.errors import SqlError
+from argosy.sql.keys import prefix_end
+from argosy.sql.limits import EXPLAIN_RANGES_MAX, EXPLAIN_SPANS_MAX
+from argosy.sql.sources import SpanEvaluator
+from argosy.txn.database import KvDatabase
 
 Annotator = Callable[[Any], str]  # what is to be told of a node behind its line
 

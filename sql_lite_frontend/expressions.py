@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from operator import itemgetter
 from typing import Any
 
-from sql_lite_frontend.bound import Constant, Expression, Field, Operation, Parameter
-from sql_lite_frontend.errors import SqlError
+from argosy.sql.bound import Constant, Expression, Field, Operation, Parameter
+from argosy.sql.errors import SqlError
 
 Rows = list[tuple[Any, ...]]
 ParamRows = Sequence[tuple[Any, ...]]  # rows of parameters

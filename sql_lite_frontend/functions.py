@@ -11,10 +11,10 @@ from dataclasses import dataclass
 from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Decimal
 from typing import Any
 
-from sql_lite_frontend import times
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.types import TEMPORAL_TYPES, Type
-from sql_lite_frontend.values import (
+from argosy.sql import times
+from argosy.sql.errors import SqlError
+from argosy.sql.types import TEMPORAL_TYPES, Type
+from argosy.sql.values import (
     DECIMAL_CONTEXT,
     NUMERIC_PLACES_MAX,
     check_integer,

@@ -8,12 +8,12 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
-from node.flow import Coro
-from sql_lite_frontend import plan
-from sql_lite_frontend.aggregates import AGGREGATES, Count, DistinctAggregate, StringAgg
-from sql_lite_frontend.expressions import BatchFunction, Rows, compile_non_null_values, compile_projection
-from sql_lite_frontend.limits import BATCH_ROWS
-from sql_lite_frontend.operators import ExecutionContext, MemoryTracker, Operator, OperatorFactory
+from argosy.node.flow import Coro
+from argosy.sql import plan
+from argosy.sql.aggregates import AGGREGATES, Count, DistinctAggregate, StringAgg
+from argosy.sql.expressions import BatchFunction, Rows, compile_non_null_values, compile_projection
+from argosy.sql.limits import BATCH_ROWS
+from argosy.sql.operators import ExecutionContext, MemoryTracker, Operator, OperatorFactory
 
 StateFactory = Callable[[], list[Any]]
 

@@ -27,27 +27,19 @@ Does not own entries (sql_lite_frontend/entries.py). Read next: sql_lite_fronten
 
 from dataclasses import dataclass, replace
 
-from node.codec import decode_plain, encode_plain
-from node.flow import Coro
-from sql_lite_frontend import tree
-from sql_lite_frontend.ddl import (
-    ProgressCallback,
-    Rng,
-    add_index,
-    mark_dropped,
-    purge_dropped,
-    put_table,
-    unregister_index,
-)
-from sql_lite_frontend.entries import IndexEncoder, format_stored_key, tuple_getter
-from sql_lite_frontend.errors import UNKNOWN_TABLE_HINT, SqlError
-from sql_lite_frontend.keys import backfill_key, index_prefix, prefix_end
-from sql_lite_frontend.plan import table_fields
-from sql_lite_frontend.scans import compile_decoder
-from sql_lite_frontend.schema import Index, Schema, SchemaCache, Table
-from txn.database import KvDatabase
-from txn.errors import Aborted, OutcomeUnknown, Unavailable
-from txn.transaction import KvTransaction
+from argosy.node.codec import decode_plain, encode_plain
+from argosy.node.flow import Coro
+from argosy.sql import tree
+from argosy.sql.ddl import ProgressCallback, Rng, add_index, mark_dropped, purge_dropped, put_table, unregister_index
+from argosy.sql.entries import IndexEncoder, format_stored_key, tuple_getter
+from argosy.sql.errors import UNKNOWN_TABLE_HINT, SqlError
+from argosy.sql.keys import backfill_key, index_prefix, prefix_end
+from argosy.sql.plan import table_fields
+from argosy.sql.scans import compile_decoder
+from argosy.sql.schema import Index, Schema, SchemaCache, Table
+from argosy.txn.database import KvDatabase
+from argosy.txn.errors import Aborted, OutcomeUnknown, Unavailable
+from argosy.txn.transaction import KvTransaction
 
 BACKFILL_BATCH_ROWS = 2_000  # rows, if one message brings as many
 

@@ -8,16 +8,16 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Any
 
-from node.flow import Coro, Gather
-from sql_lite_frontend import plan
-from sql_lite_frontend.entries import is_key_too_long
-from sql_lite_frontend.expressions import BatchFunction, Rows, compile_filter, compile_projection
-from sql_lite_frontend.keys import encode_tuple, prefix_end
-from sql_lite_frontend.limits import BATCH_ROWS, KEYS_MAX, LOOKUP_CACHE_SIZE, LOOKUP_KEYS, LOOKUP_ROWS, LOOKUP_SPANS
-from sql_lite_frontend.operators import Append, ExecutionContext, MemoryTracker, Operator, OperatorFactory
-from sql_lite_frontend.readings import ScanDecoder
-from sql_lite_frontend.scans import KeyValues, RowDecoder
-from sql_lite_frontend.sources import BatchPointGet, IndexLookup, InMemoryScan, MultiSpanScan
+from argosy.node.flow import Coro, Gather
+from argosy.sql import plan
+from argosy.sql.entries import is_key_too_long
+from argosy.sql.expressions import BatchFunction, Rows, compile_filter, compile_projection
+from argosy.sql.keys import encode_tuple, prefix_end
+from argosy.sql.limits import BATCH_ROWS, KEYS_MAX, LOOKUP_CACHE_SIZE, LOOKUP_KEYS, LOOKUP_ROWS, LOOKUP_SPANS
+from argosy.sql.operators import Append, ExecutionContext, MemoryTracker, Operator, OperatorFactory
+from argosy.sql.readings import ScanDecoder
+from argosy.sql.scans import KeyValues, RowDecoder
+from argosy.sql.sources import BatchPointGet, IndexLookup, InMemoryScan, MultiSpanScan
 
 RowsByKey = dict[tuple[Any, ...], Rows]
 JoinFactory = Callable[[Operator], Operator]  # the left side -> the join

@@ -9,11 +9,11 @@ from collections import Counter
 from dataclasses import replace
 from typing import Any
 
-from node.flow import Coro
-from sql_lite_frontend import plan
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.expressions import BatchFunction, Rows, compile_projection, compile_scalar
-from sql_lite_frontend.operators import ExecutionContext, MemoryTracker, Operator, OperatorFactory
+from argosy.node.flow import Coro
+from argosy.sql import plan
+from argosy.sql.errors import SqlError
+from argosy.sql.expressions import BatchFunction, Rows, compile_projection, compile_scalar
+from argosy.sql.operators import ExecutionContext, MemoryTracker, Operator, OperatorFactory
 
 
 class MaterializedRows:

@@ -22,7 +22,7 @@ from datetime import date, datetime
 from decimal import Decimal
 from typing import Any
 
-from sql_lite_frontend.values import date_to_days, timestamp_to_micros
+from argosy.sql.values import date_to_days, timestamp_to_micros
 
 NULL = b"\x01"
 FALSE, TRUE = b"\x02", b"\x03"

@@ -7,7 +7,7 @@ Does not own the tokens themselves (sql_lite_frontend/parse.py). Read next: sql_
 
 from collections.abc import Iterable
 
-from sql_lite_frontend.errors import SqlError
+from argosy.sql.errors import SqlError
 
 STATEMENT_BYTES_MAX = 1 << 20
 TOKENS_MAX = 50_000

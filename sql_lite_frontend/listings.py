@@ -6,20 +6,20 @@ Read next: sql_lite_frontend/schema.py.
 
 from typing import Any
 
-from node.flow import Coro
-from node.messages import Refused
-from ranges.descriptor import format_replicas
-from ranges.keys import MAX_KEY, MIN_KEY, SQL_SPACE, format_range_key
-from ranges.placement.messages import ListNodes, ListRanges, NodeStatus, RangeStatus
-from ranges.placement.status import format_node_state
-from ranges.router import Router
-from sql_lite_frontend import tree
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.keys import index_prefix, prefix_end, table_prefix
-from sql_lite_frontend.schema import Schema, Table, all_tables
-from sql_lite_frontend.types import Type, TypeInfo
-from txn.errors import Unavailable
-from txn.transaction import KvTransaction
+from argosy.node.flow import Coro
+from argosy.node.messages import Refused
+from argosy.ranges.descriptor import format_replicas
+from argosy.ranges.keys import MAX_KEY, MIN_KEY, SQL_SPACE, format_range_key
+from argosy.ranges.placement.messages import ListNodes, ListRanges, NodeStatus, RangeStatus
+from argosy.ranges.placement.status import format_node_state
+from argosy.ranges.router import Router
+from argosy.sql import tree
+from argosy.sql.errors import SqlError
+from argosy.sql.keys import index_prefix, prefix_end, table_prefix
+from argosy.sql.schema import Schema, Table, all_tables
+from argosy.sql.types import Type, TypeInfo
+from argosy.txn.errors import Unavailable
+from argosy.txn.transaction import KvTransaction
 
 REQUEST_TIMEOUT_SECONDS = 10.0  # for one answer of group 0
 RANGES_PAGE_SIZE = 256

@@ -11,12 +11,12 @@ from math import isfinite
 from operator import is_not
 from typing import Any
 
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.expressions import ParamRows
-from sql_lite_frontend.parameters import Parameters, ParameterSpec
-from sql_lite_frontend.types import Type, TypeInfo
-from sql_lite_frontend.values import INTEGER_MAX, INTEGER_MIN, SQL_TYPES, check_parameter
-from txn.config import TRANSACTION_KEYS_MAX
+from argosy.sql.errors import SqlError
+from argosy.sql.expressions import ParamRows
+from argosy.sql.parameters import Parameters, ParameterSpec
+from argosy.sql.types import Type, TypeInfo
+from argosy.sql.values import INTEGER_MAX, INTEGER_MIN, SQL_TYPES, check_parameter
+from argosy.txn.config import TRANSACTION_KEYS_MAX
 
 PYTHON_TYPES = {kind: each for each, kind in SQL_TYPES.items()}
 

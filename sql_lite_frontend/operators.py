@@ -13,13 +13,13 @@ from dataclasses import dataclass, field
 from operator import itemgetter
 from typing import Any, Protocol
 
-from node.flow import Coro
-from sql_lite_frontend import plan
-from sql_lite_frontend.bound import Expression
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.expressions import BatchFunction, Rows, compile_filter, compile_projection, compile_scalar
-from sql_lite_frontend.limits import BATCH_ROWS, OPERATOR_MEMORY_MAX, ROW_OVERHEAD_BYTES
-from txn.transaction import KvTransaction
+from argosy.node.flow import Coro
+from argosy.sql import plan
+from argosy.sql.bound import Expression
+from argosy.sql.errors import SqlError
+from argosy.sql.expressions import BatchFunction, Rows, compile_filter, compile_projection, compile_scalar
+from argosy.sql.limits import BATCH_ROWS, OPERATOR_MEMORY_MAX, ROW_OVERHEAD_BYTES
+from argosy.txn.transaction import KvTransaction
 
 
 @dataclass(slots=True)

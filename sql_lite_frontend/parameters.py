@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.tree import Explain, Parameter
+from argosy.sql.errors import SqlError
+from argosy.sql.tree import Explain, Parameter
 
 Parameters = Sequence[Any] | Mapping[str, Any]
 

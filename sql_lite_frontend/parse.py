@@ -11,12 +11,12 @@ from difflib import get_close_matches
 from itertools import pairwise
 from typing import Any
 
-from sql_lite_frontend import tree
-from sql_lite_frontend.definitions import parse_create, parse_drop
-from sql_lite_frontend.errors import SUGGESTION_CUTOFF, UNSUPPORTED_HINTS, SqlError
-from sql_lite_frontend.limits import BACKTRACKS_PER_TOKEN_MAX, check_text, check_tokens
-from sql_lite_frontend.selects import QueryParser
-from sql_lite_frontend.terms import (
+from argosy.sql import tree
+from argosy.sql.definitions import parse_create, parse_drop
+from argosy.sql.errors import SUGGESTION_CUTOFF, UNSUPPORTED_HINTS, SqlError
+from argosy.sql.limits import BACKTRACKS_PER_TOKEN_MAX, check_text, check_tokens
+from argosy.sql.selects import QueryParser
+from argosy.sql.terms import (
     ExpressionParser,
     check_args,
     location_of,

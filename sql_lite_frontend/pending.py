@@ -9,17 +9,17 @@ Read next: sql_lite_frontend/writes.py.
 from collections.abc import Sequence
 from typing import Any
 
-from node.flow import Coro
-from ranges.config import KEY_BYTES_MAX, VALUE_BYTES_MAX
-from sql_lite_frontend import plan_writes
-from sql_lite_frontend.checks import compile_checks
-from sql_lite_frontend.entries import IndexEncoder, format_stored_key, is_key_too_long, tuple_getter
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.expressions import Rows
-from sql_lite_frontend.keys import encode_tuple
-from sql_lite_frontend.schema import Index, Table
-from txn.config import TRANSACTION_KEYS_MAX
-from txn.transaction import KvTransaction
+from argosy.node.flow import Coro
+from argosy.ranges.config import KEY_BYTES_MAX, VALUE_BYTES_MAX
+from argosy.sql import plan_writes
+from argosy.sql.checks import compile_checks
+from argosy.sql.entries import IndexEncoder, format_stored_key, is_key_too_long, tuple_getter
+from argosy.sql.errors import SqlError
+from argosy.sql.expressions import Rows
+from argosy.sql.keys import encode_tuple
+from argosy.sql.schema import Index, Table
+from argosy.txn.config import TRANSACTION_KEYS_MAX
+from argosy.txn.transaction import KvTransaction
 
 
 def get_values(transaction: KvTransaction, keys: Sequence[bytes]) -> Coro[list[bytes | None]]:

@@ -9,12 +9,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from sql_lite_frontend import bound
-from sql_lite_frontend.bound import Constant, Expression, Field, Operation
-from sql_lite_frontend.keys import index_prefix
-from sql_lite_frontend.plan_writes import Delete, Insert, Update
-from sql_lite_frontend.schema import Index, Table
-from sql_lite_frontend.types import Type
+from argosy.sql import bound
+from argosy.sql.bound import Constant, Expression, Field, Operation
+from argosy.sql.keys import index_prefix
+from argosy.sql.plan_writes import Delete, Insert, Update
+from argosy.sql.schema import Index, Table
+from argosy.sql.types import Type
 
 NULL = Constant(None, Type.NULL)  # among the values of a span: rows in which the column is NULL
 # the name of an operation that stands among the values of a span for all that a subquery gives

@@ -7,8 +7,8 @@ nor how they are carried out. Read next: sql_lite_frontend/writes.py.
 from dataclasses import dataclass
 from typing import Any
 
-from sql_lite_frontend.bound import Expression, Field
-from sql_lite_frontend.schema import Check, Index, Table
+from argosy.sql.bound import Expression, Field
+from argosy.sql.schema import Check, Index, Table
 
 
 @dataclass(frozen=True, slots=True)

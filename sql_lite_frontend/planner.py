@@ -8,15 +8,15 @@ sql_lite_frontend/rules/__init__.py.
 
 from typing import Any
 
-from sql_lite_frontend.rules.columns import prune_columns
-from sql_lite_frontend.rules.conditions import fold_constants, push_filters
-from sql_lite_frontend.rules.equals import propagate_constants
-from sql_lite_frontend.rules.joins import select_joins
-from sql_lite_frontend.rules.keeping import materialize_scans
-from sql_lite_frontend.rules.orders import eliminate_sorts, optimize_min_max, push_limits
-from sql_lite_frontend.rules.projections import merge_projections
-from sql_lite_frontend.rules.spans import select_indexes
-from sql_lite_frontend.rules.walking import Rule
+from argosy.sql.rules.columns import prune_columns
+from argosy.sql.rules.conditions import fold_constants, push_filters
+from argosy.sql.rules.equals import propagate_constants
+from argosy.sql.rules.joins import select_joins
+from argosy.sql.rules.keeping import materialize_scans
+from argosy.sql.rules.orders import eliminate_sorts, optimize_min_max, push_limits
+from argosy.sql.rules.projections import merge_projections
+from argosy.sql.rules.spans import select_indexes
+from argosy.sql.rules.walking import Rule
 
 RULES: tuple[Rule, ...] = (
     fold_constants,  # first: what the others look at is then as plain as it can be

@@ -8,15 +8,15 @@ Owns what each clause of a SELECT means, and where names and aggregates may stan
 from dataclasses import replace
 from typing import Any
 
-from sql_lite_frontend import bound, plan, tree
-from sql_lite_frontend.aggregates import AGGREGATES, STRING_AGGREGATES, aggregate_type
-from sql_lite_frontend.binder import Scope, bind_comparison, cast, replace_with_fields
-from sql_lite_frontend.bound import Expression, Field, conjoin
-from sql_lite_frontend.clauses import expand_stars, finish_query, output_field, output_names, resolve_ordinal
-from sql_lite_frontend.combined import plan_set_operation, plan_values
-from sql_lite_frontend.errors import UNKNOWN_TABLE_HINT, SqlError
-from sql_lite_frontend.subqueries import ClauseBinder, OuterScope, PlanContext, QueryPlan, Tables
-from sql_lite_frontend.types import Type
+from argosy.sql import bound, plan, tree
+from argosy.sql.aggregates import AGGREGATES, STRING_AGGREGATES, aggregate_type
+from argosy.sql.binder import Scope, bind_comparison, cast, replace_with_fields
+from argosy.sql.bound import Expression, Field, conjoin
+from argosy.sql.clauses import expand_stars, finish_query, output_field, output_names, resolve_ordinal
+from argosy.sql.combined import plan_set_operation, plan_values
+from argosy.sql.errors import UNKNOWN_TABLE_HINT, SqlError
+from argosy.sql.subqueries import ClauseBinder, OuterScope, PlanContext, QueryPlan, Tables
+from argosy.sql.types import Type
 
 
 def table_scan(name: tree.TableName, tables: Tables, nullable: bool = False) -> plan.Scan:

@@ -10,11 +10,11 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from sql_lite_frontend import bound, plan
-from sql_lite_frontend.bound import Expression, Field, conjoin, split_conjuncts
-from sql_lite_frontend.entries import entry_layout
-from sql_lite_frontend.keys import encode_tuple
-from sql_lite_frontend.scans import RowDecoder, compile_decoder
+from argosy.sql import bound, plan
+from argosy.sql.bound import Expression, Field, conjoin, split_conjuncts
+from argosy.sql.entries import entry_layout
+from argosy.sql.keys import encode_tuple
+from argosy.sql.scans import RowDecoder, compile_decoder
 
 
 class ScanDecoder:

@@ -5,13 +5,13 @@ Owns `Result`, and what an error of `txn` is called in SQL. Read next: sql_lite_
 
 from typing import TypeVar
 
-from node.flow import Coro
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.expressions import Rows
-from sql_lite_frontend.keys import VERSION_KEY
-from sql_lite_frontend.operators import Operator
-from sql_lite_frontend.types import TypeInfo
-from txn.errors import Aborted, BadInput, OutcomeUnknown, Unavailable
+from argosy.node.flow import Coro
+from argosy.sql.errors import SqlError
+from argosy.sql.expressions import Rows
+from argosy.sql.keys import VERSION_KEY
+from argosy.sql.operators import Operator
+from argosy.sql.types import TypeInfo
+from argosy.txn.errors import Aborted, BadInput, OutcomeUnknown, Unavailable
 
 T = TypeVar("T")
 

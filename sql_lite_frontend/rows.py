@@ -15,8 +15,8 @@ from functools import lru_cache
 from struct import Struct
 from typing import Any
 
-from sql_lite_frontend.types import Type
-from sql_lite_frontend.values import date_to_days, days_to_date, micros_to_timestamp, timestamp_to_micros
+from argosy.sql.types import Type
+from argosy.sql.values import date_to_days, days_to_date, micros_to_timestamp, timestamp_to_micros
 
 ROW_FORMAT = 1
 FIXED_WIDTH_CODES = {Type.INTEGER: "q", Type.REAL: "d", Type.TIMESTAMP: "q", Type.DATE: "i", Type.BOOLEAN: "?"}

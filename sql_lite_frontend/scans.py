@@ -8,10 +8,10 @@ import ast
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from sql_lite_frontend import bound
-from sql_lite_frontend.bound import Expression, Field
-from sql_lite_frontend.expressions import PARAMS_VAR, ROWS_VAR, CodeGenerator, call, load
-from sql_lite_frontend.rows import ROW_FORMAT, VALUE_DECODERS, RowLayout
+from argosy.sql import bound
+from argosy.sql.bound import Expression, Field
+from argosy.sql.expressions import PARAMS_VAR, ROWS_VAR, CodeGenerator, call, load
+from argosy.sql.rows import ROW_FORMAT, VALUE_DECODERS, RowLayout
 
 VALUE_VAR, NULLS_VAR, HEADER_VAR, OUT_VAR = "value", "nulls", "head", "out"
 KeyValues = list[tuple[bytes, bytes]]

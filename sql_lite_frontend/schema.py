@@ -12,21 +12,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
-from node.codec import decode_plain, encode_plain
-from node.flow import Coro
-from sql_lite_frontend.keys import (
-    PRIMARY_INDEX_ID,
-    TABLES_PREFIX,
-    VERSION_KEY,
-    index_key,
-    index_prefix,
-    prefix_end,
-    table_key,
-)
-from sql_lite_frontend.limits import NAME_BYTES_MAX, PLAN_CACHE_SIZE
-from sql_lite_frontend.rows import RowLayout, row_layout
-from sql_lite_frontend.types import Type
-from txn.transaction import KvTransaction
+from argosy.node.codec import decode_plain, encode_plain
+from argosy.node.flow import Coro
+from argosy.sql.keys import PRIMARY_INDEX_ID, TABLES_PREFIX, VERSION_KEY, index_key, index_prefix, prefix_end, table_key
+from argosy.sql.limits import NAME_BYTES_MAX, PLAN_CACHE_SIZE
+from argosy.sql.rows import RowLayout, row_layout
+from argosy.sql.types import Type
+from argosy.txn.transaction import KvTransaction
 
 T = TypeVar("T")
 DESCRIPTOR_FORMAT = 3

@@ -10,10 +10,10 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
-from sql_lite_frontend import tree
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.limits import COLUMNS_MAX, JOINS_MAX, QUERIES_MAX, QUERY_DEPTH_MAX
-from sql_lite_frontend.terms import (
+from argosy.sql import tree
+from argosy.sql.errors import SqlError
+from argosy.sql.limits import COLUMNS_MAX, JOINS_MAX, QUERIES_MAX, QUERY_DEPTH_MAX
+from argosy.sql.terms import (
     ExpressionParser,
     check_args,
     exp,

@@ -9,32 +9,32 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, TypeVar
 
-from node.flow import Coro, Send
-from ranges.keys import SQL_SPACE
-from ranges.router import Router
-from sql_lite_frontend import tree
-from sql_lite_frontend.analysis import Profiler, count_rows
-from sql_lite_frontend.ddl import ProgressCallback, create_table, drop_table, purge_dropped
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.execution import Executable, compile_bulk_plan, compile_plan, load_tables, prepare
-from sql_lite_frontend.explain import format_plan, locate_scans
-from sql_lite_frontend.indexes import Backfill, create_index, drop_index, run_backfill
-from sql_lite_frontend.keys import VERSION_KEY
-from sql_lite_frontend.limits import STATEMENT_CACHE_SIZE
-from sql_lite_frontend.listings import SHOW_COLUMNS, execute_show
-from sql_lite_frontend.many import ParameterBatch, batch_parameters
-from sql_lite_frontend.operators import ExecutionContext
-from sql_lite_frontend.parameters import CachedStatement, Parameters, ParameterSpec, parameter_spec
-from sql_lite_frontend.parse import parse
-from sql_lite_frontend.results import Result, translate_errors
-from sql_lite_frontend.schema import Schema, SchemaCache
-from sql_lite_frontend.sources import InMemoryScan
-from sql_lite_frontend.types import Type, TypeInfo
-from sql_lite_frontend.values import SQL_TYPES, check_parameter
-from sql_lite_frontend.writes import WriteExecutor
-from txn.database import KvDatabase
-from txn.errors import Aborted, ArgosyError, Unavailable
-from txn.transaction import KvTransaction
+from argosy.node.flow import Coro, Send
+from argosy.ranges.keys import SQL_SPACE
+from argosy.ranges.router import Router
+from argosy.sql import tree
+from argosy.sql.analysis import Profiler, count_rows
+from argosy.sql.ddl import ProgressCallback, create_table, drop_table, purge_dropped
+from argosy.sql.errors import SqlError
+from argosy.sql.execution import Executable, compile_bulk_plan, compile_plan, load_tables, prepare
+from argosy.sql.explain import format_plan, locate_scans
+from argosy.sql.indexes import Backfill, create_index, drop_index, run_backfill
+from argosy.sql.keys import VERSION_KEY
+from argosy.sql.limits import STATEMENT_CACHE_SIZE
+from argosy.sql.listings import SHOW_COLUMNS, execute_show
+from argosy.sql.many import ParameterBatch, batch_parameters
+from argosy.sql.operators import ExecutionContext
+from argosy.sql.parameters import CachedStatement, Parameters, ParameterSpec, parameter_spec
+from argosy.sql.parse import parse
+from argosy.sql.results import Result, translate_errors
+from argosy.sql.schema import Schema, SchemaCache
+from argosy.sql.sources import InMemoryScan
+from argosy.sql.types import Type, TypeInfo
+from argosy.sql.values import SQL_TYPES, check_parameter
+from argosy.sql.writes import WriteExecutor
+from argosy.txn.database import KvDatabase
+from argosy.txn.errors import Aborted, ArgosyError, Unavailable
+from argosy.txn.transaction import KvTransaction
 
 T = TypeVar("T")
 TEXT = TypeInfo(Type.TEXT)

@@ -7,23 +7,16 @@ Owns the leaves of a plan at work, and how a span follows from parameters. Does 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
-from node.flow import Coro, Gather
-from ranges.config import KEY_BYTES_MAX
-from sql_lite_frontend import plan
-from sql_lite_frontend.entries import is_key_too_long
-from sql_lite_frontend.expressions import (
-    BatchFunction,
-    ParamRows,
-    Rows,
-    compile_bulk_row,
-    compile_scalar,
-    compile_values,
-)
-from sql_lite_frontend.keys import ENCODERS, MAX_BYTE, NULL, encode_value, prefix_end
-from sql_lite_frontend.limits import BATCH_ROWS, KEYS_MAX, LOOKUP_KEYS, LOOKUP_SPANS, SPANS_MAX
-from sql_lite_frontend.operators import ExecutionContext, MapOperator, Operator, OperatorFactory, compile_row_count
-from sql_lite_frontend.readings import ScanDecoder
-from sql_lite_frontend.scans import RowDecoder
+from argosy.node.flow import Coro, Gather
+from argosy.ranges.config import KEY_BYTES_MAX
+from argosy.sql import plan
+from argosy.sql.entries import is_key_too_long
+from argosy.sql.expressions import BatchFunction, ParamRows, Rows, compile_bulk_row, compile_scalar, compile_values
+from argosy.sql.keys import ENCODERS, MAX_BYTE, NULL, encode_value, prefix_end
+from argosy.sql.limits import BATCH_ROWS, KEYS_MAX, LOOKUP_KEYS, LOOKUP_SPANS, SPANS_MAX
+from argosy.sql.operators import ExecutionContext, MapOperator, Operator, OperatorFactory, compile_row_count
+from argosy.sql.readings import ScanDecoder
+from argosy.sql.scans import RowDecoder
 
 
 class SpanEvaluator:

@@ -11,12 +11,12 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from sql_lite_frontend import plan, tree
-from sql_lite_frontend.binder import Binder, BindHook, Scope, coerce_number, unify_types
-from sql_lite_frontend.bound import Constant, Expression, Field, Operation, Parameter
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.schema import Table
-from sql_lite_frontend.types import NUMBER_TYPES, Type, TypeInfo
+from argosy.sql import plan, tree
+from argosy.sql.binder import Binder, BindHook, Scope, coerce_number, unify_types
+from argosy.sql.bound import Constant, Expression, Field, Operation, Parameter
+from argosy.sql.errors import SqlError
+from argosy.sql.schema import Table
+from argosy.sql.types import NUMBER_TYPES, Type, TypeInfo
 
 Tables = Mapping[str, Table | None]
 

@@ -11,13 +11,13 @@ from dataclasses import replace
 from decimal import Decimal, InvalidOperation
 from typing import Any
 
-from sql_lite_frontend import tree
-from sql_lite_frontend.aggregates import AGGREGATES
-from sql_lite_frontend.errors import FEATURE_NAMES, UNSUPPORTED_HINTS, SqlError
-from sql_lite_frontend.exact import from_literal
-from sql_lite_frontend.limits import EXPRESSION_DEPTH_MAX, EXPRESSION_NODES_MAX, NAME_BYTES_MAX, PARAMETERS_MAX
-from sql_lite_frontend.types import TYPES_BY_NAME, Type
-from sql_lite_frontend.values import INTEGER_MAX, INTEGER_MIN, NUMERIC_DIGITS_MAX
+from argosy.sql import tree
+from argosy.sql.aggregates import AGGREGATES
+from argosy.sql.errors import FEATURE_NAMES, UNSUPPORTED_HINTS, SqlError
+from argosy.sql.exact import from_literal
+from argosy.sql.limits import EXPRESSION_DEPTH_MAX, EXPRESSION_NODES_MAX, NAME_BYTES_MAX, PARAMETERS_MAX
+from argosy.sql.types import TYPES_BY_NAME, Type
+from argosy.sql.values import INTEGER_MAX, INTEGER_MIN, NUMERIC_DIGITS_MAX
 
 try:
     from sqlglot import exp as exp  # for the other parts of the parser, too

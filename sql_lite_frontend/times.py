@@ -10,8 +10,8 @@ from collections.abc import Callable
 from datetime import date, datetime, time, timedelta
 from typing import Any
 
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.values import EPOCH, MICROSECOND, date_to_days, days_to_date
+from argosy.sql.errors import SqlError
+from argosy.sql.values import EPOCH, MICROSECOND, date_to_days, days_to_date
 
 _EXTRACTORS: dict[str, Callable[[datetime], int]] = {
     "year": lambda dt: dt.year,

@@ -6,7 +6,7 @@ Owns their forms; `at` is where one stands in the text, -1 if that is not known.
 from dataclasses import dataclass
 from typing import Any
 
-from sql_lite_frontend.types import Type
+from argosy.sql.types import Type
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,8 +16,8 @@ from math import isfinite, isnan
 from operator import index
 from typing import Any
 
-from sql_lite_frontend.errors import UNSUPPORTED_HINTS, SqlError
-from sql_lite_frontend.types import NUMBER_TYPES, Type
+from argosy.sql.errors import UNSUPPORTED_HINTS, SqlError
+from argosy.sql.types import NUMBER_TYPES, Type
 
 INTEGER_MIN, INTEGER_MAX = -(1 << 63), (1 << 63) - 1
 NUMERIC_DIGITS_MAX = 38

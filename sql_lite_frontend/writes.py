@@ -7,12 +7,12 @@ Does not own what is checked (sql_lite_frontend/pending.py). Read next: sql_lite
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
-from node.flow import Coro
-from sql_lite_frontend import plan_writes
-from sql_lite_frontend.conflicts import ConflictHandler
-from sql_lite_frontend.expressions import BatchFunction, Rows, compile_projection
-from sql_lite_frontend.operators import ExecutionContext, MemoryTracker, Operator
-from sql_lite_frontend.pending import RowWriter, WriteBuffer
+from argosy.node.flow import Coro
+from argosy.sql import plan_writes
+from argosy.sql.conflicts import ConflictHandler
+from argosy.sql.expressions import BatchFunction, Rows, compile_projection
+from argosy.sql.operators import ExecutionContext, MemoryTracker, Operator
+from argosy.sql.pending import RowWriter, WriteBuffer
 
 
 @dataclass(frozen=True, slots=True)

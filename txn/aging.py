@@ -11,15 +11,15 @@ from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
 
-from node.codec import decode_plain, encode_plain
-from node.flow import Coro, Sleep, Spawn
-from ranges.keys import SQL_SPACE, SYSTEM_SPACE
-from ranges.router import Router
-from txn.collection import GC_START, GcProgress, GcWorker
-from txn.config import Retention
-from txn.database import KvDatabase
-from txn.dropped import DroppedTableCleaner
-from txn.errors import ArgosyError
+from argosy.node.codec import decode_plain, encode_plain
+from argosy.node.flow import Coro, Sleep, Spawn
+from argosy.ranges.keys import SQL_SPACE, SYSTEM_SPACE
+from argosy.ranges.router import Router
+from argosy.txn.collection import GC_START, GcProgress, GcWorker
+from argosy.txn.config import Retention
+from argosy.txn.database import KvDatabase
+from argosy.txn.dropped import DroppedTableCleaner
+from argosy.txn.errors import ArgosyError
 
 SAMPLES_KEY = b"samples"  # their key
 SAMPLES_PER_RETENTION = 12  # about; the row is written with each, and what it was before is kept as long as all else

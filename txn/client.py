@@ -8,16 +8,16 @@ Does not own sockets or clocks (argosy/remote.py) nor what the flows do (txn/dat
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from node.codec import encode
-from node.config import DIAL_SLOW_SECONDS, PD_GROUP_ID
-from node.errors import Malformed
-from node.flow import LARGE_TRANSFER_BYTES, LOCAL_NODE, Coro, CoroutineRunner, DoneCallback, Send
-from node.frame import decode_payload
-from node.heartbeat import HEARTBEAT_INTERVAL_SECONDS, RECEIVING, FailureDetector
-from node.inbox import decode_replies
-from node.messages import OVERLOADED, Busy, NotLeader
-from node.passing import RequestRow, wrap_for_proxy
-from node.ports import (
+from argosy.node.codec import encode
+from argosy.node.config import DIAL_SLOW_SECONDS, PD_GROUP_ID
+from argosy.node.errors import Malformed
+from argosy.node.flow import LARGE_TRANSFER_BYTES, LOCAL_NODE, Coro, CoroutineRunner, DoneCallback, Send
+from argosy.node.frame import decode_payload
+from argosy.node.heartbeat import HEARTBEAT_INTERVAL_SECONDS, RECEIVING, FailureDetector
+from argosy.node.inbox import decode_replies
+from argosy.node.messages import OVERLOADED, Busy, NotLeader
+from argosy.node.passing import RequestRow, wrap_for_proxy
+from argosy.node.ports import (
     HEARTBEAT,
     REPLIES,
     REQUESTS,
@@ -31,12 +31,12 @@ from node.ports import (
     PeerRole,
     SendBacklog,
 )
-from ranges.directory import RangeCache
-from ranges.keys import LOGICAL_BITS
-from ranges.placement.config import TIMESTAMPS_PER_REQUEST_MAX
-from ranges.placement.messages import GetRoutes, GetTimestamps, TimestampsResponse
-from ranges.router import Router
-from txn.window import SendWindows
+from argosy.ranges.directory import RangeCache
+from argosy.ranges.keys import LOGICAL_BITS
+from argosy.ranges.placement.config import TIMESTAMPS_PER_REQUEST_MAX
+from argosy.ranges.placement.messages import GetRoutes, GetTimestamps, TimestampsResponse
+from argosy.ranges.router import Router
+from argosy.txn.window import SendWindows
 
 REDIAL_SECONDS = 0.2
 DIAL_TIMEOUT_SECONDS = 5.0  # a dial that has not come to an end by then is made again

@@ -6,15 +6,15 @@ Owns `Close`, `RaiseSafe` and `Collect`; class tags 134 to 136. Does not own the
 
 from collections.abc import Sequence
 
-from node.codec import Message
-from node.machine import Answer, ApplyResult, Proposal, Request, Wait
-from node.messages import Done
-from ranges.asked import RangeCommand, RangeQuery, RangeWide
-from ranges.keys import decode_key, encode_key, is_valid_bound
-from ranges.machine import RangeStateMachine
-from txn.config import GC_BATCH_ROWS
-from txn.replies import GcResponse
-from txn.valid import require
+from argosy.node.codec import Message
+from argosy.node.machine import Answer, ApplyResult, Proposal, Request, Wait
+from argosy.node.messages import Done
+from argosy.ranges.asked import RangeCommand, RangeQuery, RangeWide
+from argosy.ranges.keys import decode_key, encode_key, is_valid_bound
+from argosy.ranges.machine import RangeStateMachine
+from argosy.txn.config import GC_BATCH_ROWS
+from argosy.txn.replies import GcResponse
+from argosy.txn.valid import require
 
 
 class GcCommand(RangeWide, RangeCommand):

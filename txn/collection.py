@@ -9,16 +9,16 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from node.disk_messages import DiskFull
-from node.flow import Coro, Gather, Sleep
-from node.messages import Done
-from ranges.keys import MAX_KEY, MIN_KEY
-from ranges.router import Router
-from txn.closing import CollectGarbage, FindGarbage, RaiseMinStartTs, RaiseSafePoint
-from txn.config import GC_BATCH_ROWS
-from txn.queries import ScanIntents
-from txn.replies import GcResponse, ScanIntentsResponse
-from txn.settling import RESOLVE_TIMEOUT_SECONDS, IntentResolver
+from argosy.node.disk_messages import DiskFull
+from argosy.node.flow import Coro, Gather, Sleep
+from argosy.node.messages import Done
+from argosy.ranges.keys import MAX_KEY, MIN_KEY
+from argosy.ranges.router import Router
+from argosy.txn.closing import CollectGarbage, FindGarbage, RaiseMinStartTs, RaiseSafePoint
+from argosy.txn.config import GC_BATCH_ROWS
+from argosy.txn.queries import ScanIntents
+from argosy.txn.replies import GcResponse, ScanIntentsResponse
+from argosy.txn.settling import RESOLVE_TIMEOUT_SECONDS, IntentResolver
 
 INTENT_BATCH_SIZE = 64  # intents asked for and settled at the same time
 RESOLVE_ROUNDS_MAX = 8  # looks at one place whose intents do not go

@@ -12,19 +12,19 @@ from struct import unpack
 from sys import maxsize
 from typing import Any
 
-from node.codec import Message, encode
-from node.machine import Answer, ApplyResult, Proposal, Request, Wait
-from ranges.asked import RangeCommand
-from ranges.config import TXN_ID_BYTES
-from ranges.floors import RangeLeaderState
-from ranges.keys import encode_key, is_valid_key
-from ranges.machine import RangeStateMachine, pack_entry_header
-from ranges.mvcc import RefreshResult, decode_intent
-from ranges.sampler import KeyedRequest
-from txn import intents
-from txn.intents import locked_result
-from txn.reclaiming import only_deletes
-from txn.replies import (
+from argosy.node.codec import Message, encode
+from argosy.node.machine import Answer, ApplyResult, Proposal, Request, Wait
+from argosy.ranges.asked import RangeCommand
+from argosy.ranges.config import TXN_ID_BYTES
+from argosy.ranges.floors import RangeLeaderState
+from argosy.ranges.keys import encode_key, is_valid_key
+from argosy.ranges.machine import RangeStateMachine, pack_entry_header
+from argosy.ranges.mvcc import RefreshResult, decode_intent
+from argosy.ranges.sampler import KeyedRequest
+from argosy.txn import intents
+from argosy.txn.intents import locked_result
+from argosy.txn.reclaiming import only_deletes
+from argosy.txn.replies import (
     Committed,
     OnePhaseRejected,
     PrewriteResponse,
@@ -33,7 +33,14 @@ from txn.replies import (
     TimestampPushed,
     TxnAborted,
 )
-from txn.valid import are_non_negative, are_valid_keys, are_valid_spans, are_valid_writes, is_valid_txn_id, require
+from argosy.txn.valid import (
+    are_non_negative,
+    are_valid_keys,
+    are_valid_spans,
+    are_valid_writes,
+    is_valid_txn_id,
+    require,
+)
 
 # -- one range -----------------------------------------------------------------------------------------------------
 

@@ -12,19 +12,19 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from node.disk_messages import DiskFull
-from node.flow import Coro, Send, Sleep
-from node.messages import Busy, Done, GroupNotFound, NotLeader, Refused
-from ranges.descriptor import RangeDescriptor
-from ranges.pace import RPC_TIMEOUT_SECONDS_MAX
-from ranges.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult, write_timeout
-from txn.commands import OnePhaseCommit
-from txn.config import OPERATION_TIMEOUT_SECONDS, REFRESH_SPAN_KEYS_MAX, SPANS_MAX, TXN_LIVENESS_SECONDS
-from txn.endings import RollbackKey
-from txn.errors import SNAPSHOT_TOO_OLD_MESSAGE, Aborted, OutcomeUnknown, Unavailable
-from txn.messages import CHUNK_BYTES_MAX, CommitChunk, CommitRequest
-from txn.queries import CheckTxnStatus, QueryIntent
-from txn.replies import (
+from argosy.node.disk_messages import DiskFull
+from argosy.node.flow import Coro, Send, Sleep
+from argosy.node.messages import Busy, Done, GroupNotFound, NotLeader, Refused
+from argosy.ranges.descriptor import RangeDescriptor
+from argosy.ranges.pace import RPC_TIMEOUT_SECONDS_MAX
+from argosy.ranges.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult, write_timeout
+from argosy.txn.commands import OnePhaseCommit
+from argosy.txn.config import OPERATION_TIMEOUT_SECONDS, REFRESH_SPAN_KEYS_MAX, SPANS_MAX, TXN_LIVENESS_SECONDS
+from argosy.txn.endings import RollbackKey
+from argosy.txn.errors import SNAPSHOT_TOO_OLD_MESSAGE, Aborted, OutcomeUnknown, Unavailable
+from argosy.txn.messages import CHUNK_BYTES_MAX, CommitChunk, CommitRequest
+from argosy.txn.queries import CheckTxnStatus, QueryIntent
+from argosy.txn.replies import (
     Committed,
     Locked,
     OnePhaseRejected,
@@ -37,7 +37,7 @@ from txn.replies import (
     TxnAborted,
     TxnStatusResponse,
 )
-from txn.settling import IntentResolver
+from argosy.txn.settling import IntentResolver
 
 ONE_PHASE_BYTES_MAX = 3 << 20  # of a Write; a larger attempt goes as C3 even in one range
 ONE_PHASE_KEYS_MAX = 20_000  # likewise: all of them are one step of each replica

@@ -6,7 +6,7 @@ ranges/config.py. Read next: txn/commands.py.
 
 from dataclasses import dataclass
 
-from node.config import REQUEST_TIMEOUT_SECONDS
+from argosy.node.config import REQUEST_TIMEOUT_SECONDS
 
 TRANSACTION_KEYS_MAX = 100_000
 TRANSACTION_BYTES_MAX = 64 << 20

@@ -8,9 +8,9 @@ from bisect import bisect_left
 from dataclasses import dataclass, field
 from typing import Any
 
-from ranges.pieces import BATCH_BYTES_MAX, KEY_COST_BYTES
-from txn.commands import Prewrite
-from txn.messages import CommitChunk, CommitRequest
+from argosy.ranges.pieces import BATCH_BYTES_MAX, KEY_COST_BYTES
+from argosy.txn.commands import Prewrite
+from argosy.txn.messages import CommitChunk, CommitRequest
 
 SMALL_TXN_KEYS = 64  # each may have a message of its own at the same time
 

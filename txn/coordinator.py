@@ -14,21 +14,21 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any, cast
 
-from node.disk_messages import DiskFull
-from node.flow import Coro, Gather, Sleep, Spawn
-from node.machine import Request
-from node.messages import Done
-from ranges.directory import KeyRoute
-from ranges.messages import Intent
-from ranges.pace import RETRY_DELAY_SECONDS_MIN
-from ranges.pieces import batch_timeout, run_in_batches, send_to_leaders
-from ranges.router import MOVED, ROUTING_ERRORS, RPC_TIMEOUT_SECONDS, Router, unit_size
-from txn.coordinated import CommitState, PrewriteItems, new_commit_state, write_key, write_size
-from txn.endings import PutTxnRecord
-from txn.messages import AmbiguousCommit, CommitChunk, CommitRequest
-from txn.parts import ChunkBuffer
-from txn.queries import CheckTxnStatus, Refresh
-from txn.replies import (
+from argosy.node.disk_messages import DiskFull
+from argosy.node.flow import Coro, Gather, Sleep, Spawn
+from argosy.node.machine import Request
+from argosy.node.messages import Done
+from argosy.ranges.directory import KeyRoute
+from argosy.ranges.messages import Intent
+from argosy.ranges.pace import RETRY_DELAY_SECONDS_MIN
+from argosy.ranges.pieces import batch_timeout, run_in_batches, send_to_leaders
+from argosy.ranges.router import MOVED, ROUTING_ERRORS, RPC_TIMEOUT_SECONDS, Router, unit_size
+from argosy.txn.coordinated import CommitState, PrewriteItems, new_commit_state, write_key, write_size
+from argosy.txn.endings import PutTxnRecord
+from argosy.txn.messages import AmbiguousCommit, CommitChunk, CommitRequest
+from argosy.txn.parts import ChunkBuffer
+from argosy.txn.queries import CheckTxnStatus, Refresh
+from argosy.txn.replies import (
     Committed,
     Locked,
     PrewriteResponse,
@@ -40,7 +40,7 @@ from txn.replies import (
     TxnRecordResponse,
     TxnStatusResponse,
 )
-from txn.settling import QUERY_INTENT_CONCURRENCY, RESOLVE_TIMEOUT_SECONDS, FinalizedTxn, IntentResolver
+from argosy.txn.settling import QUERY_INTENT_CONCURRENCY, RESOLVE_TIMEOUT_SECONDS, FinalizedTxn, IntentResolver
 
 REFRESH_KEYS_MAX = 4_096  # of one Check
 REFRESH_CONCURRENCY = 64  # of one attempt

@@ -12,20 +12,20 @@ from typing import Any, TypeVar, cast
 
 from mypy_extensions import mypyc_attr
 
-from node.disk_messages import DiskFull
-from node.flow import Coro, Gather, Send, Sleep
-from ranges.keys import USER_SPACE
-from ranges.router import LOOKUP_PREFETCH_RANGES, RPC_TIMEOUT_SECONDS, Router, SendResult
-from txn.committing import TxnCommitter, TxnIdGenerator, read_error, write_error
-from txn.config import OPERATION_TIMEOUT_SECONDS
-from txn.errors import Aborted, BadInput, Unavailable
-from txn.keyspace import Keyspace, check_value
-from txn.moments import SnapshotTimestamps
-from txn.nearest import ReplicaSelector
-from txn.puts import Put
-from txn.queries import ReadRequest
-from txn.replies import BelowSafePoint, Committed, ReadResponse, StartTsTooOld, TxnAborted
-from txn.transaction import KvTransaction, Row, SendQuery
+from argosy.node.disk_messages import DiskFull
+from argosy.node.flow import Coro, Gather, Send, Sleep
+from argosy.ranges.keys import USER_SPACE
+from argosy.ranges.router import LOOKUP_PREFETCH_RANGES, RPC_TIMEOUT_SECONDS, Router, SendResult
+from argosy.txn.committing import TxnCommitter, TxnIdGenerator, read_error, write_error
+from argosy.txn.config import OPERATION_TIMEOUT_SECONDS
+from argosy.txn.errors import Aborted, BadInput, Unavailable
+from argosy.txn.keyspace import Keyspace, check_value
+from argosy.txn.moments import SnapshotTimestamps
+from argosy.txn.nearest import ReplicaSelector
+from argosy.txn.puts import Put
+from argosy.txn.queries import ReadRequest
+from argosy.txn.replies import BelowSafePoint, Committed, ReadResponse, StartTsTooOld, TxnAborted
+from argosy.txn.transaction import KvTransaction, Row, SendQuery
 
 BACKOFF_SECONDS_MIN = 0.005
 BACKOFF_SECONDS_MAX = 0.5

@@ -9,10 +9,10 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from node.flow import Coro
-from txn.database import KvDatabase
-from txn.errors import ArgosyError
-from txn.transaction import KvTransaction
+from argosy.node.flow import Coro
+from argosy.txn.database import KvDatabase
+from argosy.txn.errors import ArgosyError
+from argosy.txn.transaction import KvTransaction
 
 # The prefix of the markers in the SQL key space (sql_lite_frontend/keys.py).
 DROP_MARKER_PREFIX: Final = b"\x20\x21\x03"

@@ -6,16 +6,16 @@ first is final. Does not own when to send which (txn/settling.py, txn/coordinato
 
 from collections.abc import Sequence
 
-from node.codec import Message
-from node.machine import Answer, ApplyResult, Proposal, Request, Wait
-from node.messages import Done
-from ranges.asked import RangeCommand
-from ranges.config import TXN_ID_BYTES
-from ranges.keys import encode_key, is_valid_key
-from ranges.machine import RangeStateMachine
-from txn import intents
-from txn.replies import IntentMissing, RollbackRefused, RolledBack, StartTsTooOld, TxnRecordResponse
-from txn.valid import are_non_negative, are_valid_keys, is_valid_txn_id, require
+from argosy.node.codec import Message
+from argosy.node.machine import Answer, ApplyResult, Proposal, Request, Wait
+from argosy.node.messages import Done
+from argosy.ranges.asked import RangeCommand
+from argosy.ranges.config import TXN_ID_BYTES
+from argosy.ranges.keys import encode_key, is_valid_key
+from argosy.ranges.machine import RangeStateMachine
+from argosy.txn import intents
+from argosy.txn.replies import IntentMissing, RollbackRefused, RolledBack, StartTsTooOld, TxnRecordResponse
+from argosy.txn.valid import are_non_negative, are_valid_keys, is_valid_txn_id, require
 
 
 class ResolutionCommand(RangeCommand):

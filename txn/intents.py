@@ -7,15 +7,15 @@ rows (ranges/mvcc.py) nor leader memory (ranges/floors.py). Read next: txn/endin
 from collections.abc import Callable, Hashable, Sequence
 from typing import Any
 
-from node.machine import Answer, ApplyResult, Proposal, Request, Wait
-from ranges.config import INTENT_WAIT_SECONDS, TXN_ID_BYTES
-from ranges.floors import RangeLeaderState
-from ranges.keys import encode_key
-from ranges.machine import RangeStateMachine
-from ranges.messages import Intent
-from ranges.mvcc import decode_intent
-from txn.config import WAIT_DIE_GRACE_SECONDS
-from txn.replies import Locked, ReadConflict, StartTsTooOld, TimestampPushed, TxnAborted
+from argosy.node.machine import Answer, ApplyResult, Proposal, Request, Wait
+from argosy.ranges.config import INTENT_WAIT_SECONDS, TXN_ID_BYTES
+from argosy.ranges.floors import RangeLeaderState
+from argosy.ranges.keys import encode_key
+from argosy.ranges.machine import RangeStateMachine
+from argosy.ranges.messages import Intent
+from argosy.ranges.mvcc import decode_intent
+from argosy.txn.config import WAIT_DIE_GRACE_SECONDS
+from argosy.txn.replies import Locked, ReadConflict, StartTsTooOld, TimestampPushed, TxnAborted
 
 PrewriteFields = tuple[
     bytes, int, int, int, tuple[tuple[bytes, bytes | None, bool], ...], bytes, tuple[bytes, ...], bool

@@ -3,8 +3,8 @@
 Owns the way from a caller's key to the range key, and the errors that name a limit. Read next: txn/transaction.py.
 """
 
-from ranges.config import KEY_BYTES_MAX, VALUE_BYTES_MAX
-from txn.errors import BadInput, BadType
+from argosy.ranges.config import KEY_BYTES_MAX, VALUE_BYTES_MAX
+from argosy.txn.errors import BadInput, BadType
 
 
 class Keyspace:

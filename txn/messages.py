@@ -5,10 +5,17 @@ handed out once; a `Part` may be sent again. Does not own the commands that a co
 Read next: txn/coordinator.py.
 """
 
-from node.codec import Message
-from node.requests import ServiceRequest
-from txn.config import COMMIT_SECONDS_MAX, TRANSACTION_BYTES_MAX
-from txn.valid import are_non_negative, are_valid_keys, are_valid_spans, are_valid_writes, is_valid_txn_id, require
+from argosy.node.codec import Message
+from argosy.node.requests import ServiceRequest
+from argosy.txn.config import COMMIT_SECONDS_MAX, TRANSACTION_BYTES_MAX
+from argosy.txn.valid import (
+    are_non_negative,
+    are_valid_keys,
+    are_valid_spans,
+    are_valid_writes,
+    is_valid_txn_id,
+    require,
+)
 
 CHUNK_BYTES_MAX = 2 << 20  # keys and values of one part; a frame and an entry hold it with room
 SMALL_COMMIT_KEYS = 512

@@ -7,11 +7,11 @@ the next one: only the oracle's leader knows (ranges/placement/moments.py). Read
 from math import inf
 from typing import SupportsFloat
 
-from node.flow import Coro
-from ranges.keys import LOGICAL_MAX, TIMESTAMP_MAX, TIMESTAMP_STEP
-from ranges.placement.moments import STALENESS_SECONDS_MAX, GetStaleTimestamp, StaleTimestampResponse
-from ranges.router import Router
-from txn.errors import BadInput, Unavailable
+from argosy.node.flow import Coro
+from argosy.ranges.keys import LOGICAL_MAX, TIMESTAMP_MAX, TIMESTAMP_STEP
+from argosy.ranges.placement.moments import STALENESS_SECONDS_MAX, GetStaleTimestamp, StaleTimestampResponse
+from argosy.ranges.router import Router
+from argosy.txn.errors import BadInput, Unavailable
 
 
 class SnapshotTimestamps:

@@ -16,16 +16,16 @@ is the replica's own: its `safe` rises no earlier than its versions go.
 from collections.abc import Sequence
 from typing import Any, ClassVar
 
-from node.codec import Message
-from node.machine import Answer, GrantReadIndex, Request, StateMachine, Wait
-from node.messages import Refused
-from node.requests import FollowerReadRequest
-from ranges.asked import RangeQuery
-from ranges.machine import RangeStateMachine
-from ranges.messages import RangeNotReady
-from txn.queries import ReadRequest, ScanRequest
-from txn.replies import BelowSafePoint
-from txn.valid import are_non_negative, are_valid_keys, are_valid_spans, require
+from argosy.node.codec import Message
+from argosy.node.machine import Answer, GrantReadIndex, Request, StateMachine, Wait
+from argosy.node.messages import Refused
+from argosy.node.requests import FollowerReadRequest
+from argosy.ranges.asked import RangeQuery
+from argosy.ranges.machine import RangeStateMachine
+from argosy.ranges.messages import RangeNotReady
+from argosy.txn.queries import ReadRequest, ScanRequest
+from argosy.txn.replies import BelowSafePoint
+from argosy.txn.valid import are_non_negative, are_valid_keys, are_valid_spans, require
 
 POINT_KEYS_MAX = 16  # a read of more keys asks for the span from its first to its last: few bytes, and one floor
 

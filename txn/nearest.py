@@ -7,13 +7,13 @@ Read next: txn/nearby.py.
 
 from typing import Any
 
-from node.flow import Coro, Send
-from node.messages import Busy, GroupNotFound, NotLeader
-from ranges.descriptor import RangeDescriptor
-from ranges.messages import EpochNotMatch
-from ranges.router import RPC_TIMEOUT_SECONDS, Router, SendResult
-from txn.nearby import FollowerQuery
-from txn.replies import BelowSafePoint, ReadResponse, ScanResponse
+from argosy.node.flow import Coro, Send
+from argosy.node.messages import Busy, GroupNotFound, NotLeader
+from argosy.ranges.descriptor import RangeDescriptor
+from argosy.ranges.messages import EpochNotMatch
+from argosy.ranges.router import RPC_TIMEOUT_SECONDS, Router, SendResult
+from argosy.txn.nearby import FollowerQuery
+from argosy.txn.replies import BelowSafePoint, ReadResponse, ScanResponse
 
 AVOID_SECONDS = 2.0  # a range's replicas that did not answer are passed over for so long
 

@@ -8,12 +8,12 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, cast
 
-from node.flow import Coro, Sleep, Spawn
-from node.machine import Request
-from node.messages import Busy, Done, Refused
-from txn.config import TRANSACTION_KEYS_MAX, WRITE_SET_KEY_BYTES_MAX
-from txn.coordinated import CommitState, new_commit_state
-from txn.messages import CommitChunk, CommitRequest
+from argosy.node.flow import Coro, Sleep, Spawn
+from argosy.node.machine import Request
+from argosy.node.messages import Busy, Done, Refused
+from argosy.txn.config import TRANSACTION_KEYS_MAX, WRITE_SET_KEY_BYTES_MAX
+from argosy.txn.coordinated import CommitState, new_commit_state
+from argosy.txn.messages import CommitChunk, CommitRequest
 
 BUFFER_BYTES_MAX = 256 << 20  # kept on one node, for commits that are under way or have not come yet
 CHUNK_EXPIRY_SECONDS = 20.0  # for the next part, or the commit itself, to come

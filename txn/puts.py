@@ -7,16 +7,16 @@ Owns `Put` and `Puts`; class tags 128 and 143. Does not own what they do (txn/pu
 from collections.abc import Iterator, Sequence
 from typing import ClassVar
 
-from node.codec import Message, encode
-from node.machine import Answer, ApplyResult, Proposal, Request, Wait
-from ranges.asked import RangeCommand
-from ranges.config import TXN_ID_BYTES, VALUE_BYTES_MAX
-from ranges.floors import RangeLeaderState
-from ranges.keys import SHORT_KEY_BYTES_MAX, SYSTEM_SPACE, is_valid_key
-from ranges.machine import RangeStateMachine, pack_entry_header
-from ranges.sampler import KeyedRequest
-from txn import putting
-from txn.replies import Committed, StartTsTooOld
+from argosy.node.codec import Message, encode
+from argosy.node.machine import Answer, ApplyResult, Proposal, Request, Wait
+from argosy.ranges.asked import RangeCommand
+from argosy.ranges.config import TXN_ID_BYTES, VALUE_BYTES_MAX
+from argosy.ranges.floors import RangeLeaderState
+from argosy.ranges.keys import SHORT_KEY_BYTES_MAX, SYSTEM_SPACE, is_valid_key
+from argosy.ranges.machine import RangeStateMachine, pack_entry_header
+from argosy.ranges.sampler import KeyedRequest
+from argosy.txn import putting
+from argosy.txn.replies import Committed, StartTsTooOld
 
 
 class Put(RangeCommand, KeyedRequest, Message, frozen=True, tag=128):

@@ -8,13 +8,13 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from node.machine import Answer, ApplyResult, Proposal, Request, Wait
-from ranges.config import TXN_ID_BYTES
-from ranges.keys import TIMESTAMP_MAX, encode_key
-from ranges.machine import RangeStateMachine, pack_entry_header
-from ranges.mvcc import decode_intent
-from txn.intents import locked_result
-from txn.replies import Committed, StartTsTooOld, TimestampPushed, TxnAborted
+from argosy.node.machine import Answer, ApplyResult, Proposal, Request, Wait
+from argosy.ranges.config import TXN_ID_BYTES
+from argosy.ranges.keys import TIMESTAMP_MAX, encode_key
+from argosy.ranges.machine import RangeStateMachine, pack_entry_header
+from argosy.ranges.mvcc import decode_intent
+from argosy.txn.intents import locked_result
+from argosy.txn.replies import Committed, StartTsTooOld, TimestampPushed, TxnAborted
 
 
 def admit_put(

@@ -7,21 +7,21 @@ nor the read round or lease that stands before `read` (node/group.py). Read next
 
 from typing import ClassVar
 
-from node.codec import Message
-from node.machine import Answer, Request, Wait
-from node.messages import Done
-from ranges.asked import RangeQuery, RangeWide
-from ranges.config import READ_KEYS_MAX, SCAN_BYTES_MAX
-from ranges.keys import INTENT_KIND, decode_key, encode_key, is_valid_bound, is_valid_key
-from ranges.machine import RangeStateMachine
-from ranges.messages import Intent
-from ranges.mvcc import decode_intent, intent_start_ts
-from ranges.sampler import KeyedRequest
-from txn import sights
-from txn.commands import refresh_read_set
-from txn.config import INTENT_SCAN_KEYS_MAX, REFRESH_SPAN_KEYS_MAX, TXN_LIVENESS_SECONDS_MAX
-from txn.intents import wait_or_die
-from txn.replies import (
+from argosy.node.codec import Message
+from argosy.node.machine import Answer, Request, Wait
+from argosy.node.messages import Done
+from argosy.ranges.asked import RangeQuery, RangeWide
+from argosy.ranges.config import READ_KEYS_MAX, SCAN_BYTES_MAX
+from argosy.ranges.keys import INTENT_KIND, decode_key, encode_key, is_valid_bound, is_valid_key
+from argosy.ranges.machine import RangeStateMachine
+from argosy.ranges.messages import Intent
+from argosy.ranges.mvcc import decode_intent, intent_start_ts
+from argosy.ranges.sampler import KeyedRequest
+from argosy.txn import sights
+from argosy.txn.commands import refresh_read_set
+from argosy.txn.config import INTENT_SCAN_KEYS_MAX, REFRESH_SPAN_KEYS_MAX, TXN_LIVENESS_SECONDS_MAX
+from argosy.txn.intents import wait_or_die
+from argosy.txn.replies import (
     BelowSafePoint,
     QueryIntentResponse,
     ReadConflict,
@@ -32,8 +32,8 @@ from txn.replies import (
     StartTsTooOld,
     TxnStatusResponse,
 )
-from txn.sights import ScanResult
-from txn.valid import are_non_negative, are_valid_keys, are_valid_spans, is_valid_txn_id, require
+from argosy.txn.sights import ScanResult
+from argosy.txn.valid import are_non_negative, are_valid_keys, are_valid_spans, is_valid_txn_id, require
 
 SHORT_READ_KEYS_MAX = 64  # of a read that is answered whatever else a step has to do
 

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Any, Final
 
-from ranges.keys import SQL_SPACE
+from argosy.ranges.keys import SQL_SPACE
 
 # The SQL catalog is table 0 of the SQL key space. DROP TABLE and DROP INDEX update it along with their deletes.
 SQL_CATALOG_PREFIX: Final = SQL_SPACE + b"\x20"

@@ -7,8 +7,8 @@ A reply that "changed nothing" is definite for its copy alone. Does not own the 
 
 from typing import ClassVar
 
-from node.codec import Message
-from ranges.messages import Intent
+from argosy.node.codec import Message
+from argosy.ranges.messages import Intent
 
 
 class Committed(Message, frozen=True, tag=144):

@@ -18,16 +18,21 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
-from node.disk_messages import DiskFull
-from node.flow import Coro, Gather, Sleep
-from node.messages import Done
-from ranges.messages import Intent
-from ranges.pieces import KEY_COST_BYTES, batch_timeout, run_in_batches
-from ranges.router import MOVED, RPC_TIMEOUT_SECONDS, Router
-from txn.config import INTENT_SCAN_KEYS_MAX, TXN_LIVENESS_SECONDS, TXN_LIVENESS_SECONDS_MAX, WAIT_DIE_GRACE_SECONDS
-from txn.endings import PutTxnRecord, ResolveIntents, RollbackKey
-from txn.queries import CheckTxnStatus, QueryIntent, ScanIntents
-from txn.replies import (
+from argosy.node.disk_messages import DiskFull
+from argosy.node.flow import Coro, Gather, Sleep
+from argosy.node.messages import Done
+from argosy.ranges.messages import Intent
+from argosy.ranges.pieces import KEY_COST_BYTES, batch_timeout, run_in_batches
+from argosy.ranges.router import MOVED, RPC_TIMEOUT_SECONDS, Router
+from argosy.txn.config import (
+    INTENT_SCAN_KEYS_MAX,
+    TXN_LIVENESS_SECONDS,
+    TXN_LIVENESS_SECONDS_MAX,
+    WAIT_DIE_GRACE_SECONDS,
+)
+from argosy.txn.endings import PutTxnRecord, ResolveIntents, RollbackKey
+from argosy.txn.queries import CheckTxnStatus, QueryIntent, ScanIntents
+from argosy.txn.replies import (
     QueryIntentResponse,
     RollbackRefused,
     RolledBack,

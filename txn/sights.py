@@ -6,13 +6,13 @@ nor leader memory (ranges/floors.py). Read next: txn/queries.py.
 
 from dataclasses import dataclass
 
-from node.machine import Answer, Request, Wait
-from ranges.config import READ_BYTES_MAX, SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX, SCAN_ROWS_MAX
-from ranges.keys import VERSION_KIND, decode_key, encode_key, version_suffix
-from ranges.machine import RangeStateMachine
-from ranges.messages import Intent
-from ranges.mvcc import VERSION_VALUE, decode_intent
-from txn.replies import ReadResponse
+from argosy.node.machine import Answer, Request, Wait
+from argosy.ranges.config import READ_BYTES_MAX, SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX, SCAN_ROWS_MAX
+from argosy.ranges.keys import VERSION_KIND, decode_key, encode_key, version_suffix
+from argosy.ranges.machine import RangeStateMachine
+from argosy.ranges.messages import Intent
+from argosy.ranges.mvcc import VERSION_VALUE, decode_intent
+from argosy.txn.replies import ReadResponse
 
 
 def evaluate_read(machine: RangeStateMachine, request: Request, keys: tuple[bytes, ...], read_ts: int) -> Answer | Wait:

@@ -13,19 +13,24 @@ from typing import Any, Protocol, SupportsIndex, TypeVar, cast
 
 from sortedcontainers import SortedDict
 
-from node.flow import Coro, Gather, Send
-from ranges.config import READ_KEYS_MAX, SCAN_ROWS_MAX
-from ranges.directory import KeyRoute, key_before
-from ranges.messages import EpochNotMatch
-from ranges.pieces import send_to_leaders
-from ranges.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult, unit_size
-from txn.committing import CommitSet, TxnCommitter, coalesce_spans, read_error
-from txn.config import OPERATION_TIMEOUT_SECONDS, TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX, WRITE_SET_KEY_BYTES_MAX
-from txn.errors import SNAPSHOT_TOO_OLD_MESSAGE, Aborted, BadInput, Unavailable
-from txn.keyspace import Keyspace, check_value
-from txn.queries import ReadRequest, ScanRequest
-from txn.replies import BelowSafePoint, ReadResponse, ScanResponse
-from txn.savepoint import Savepoint
+from argosy.node.flow import Coro, Gather, Send
+from argosy.ranges.config import READ_KEYS_MAX, SCAN_ROWS_MAX
+from argosy.ranges.directory import KeyRoute, key_before
+from argosy.ranges.messages import EpochNotMatch
+from argosy.ranges.pieces import send_to_leaders
+from argosy.ranges.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult, unit_size
+from argosy.txn.committing import CommitSet, TxnCommitter, coalesce_spans, read_error
+from argosy.txn.config import (
+    OPERATION_TIMEOUT_SECONDS,
+    TRANSACTION_BYTES_MAX,
+    TRANSACTION_KEYS_MAX,
+    WRITE_SET_KEY_BYTES_MAX,
+)
+from argosy.txn.errors import SNAPSHOT_TOO_OLD_MESSAGE, Aborted, BadInput, Unavailable
+from argosy.txn.keyspace import Keyspace, check_value
+from argosy.txn.queries import ReadRequest, ScanRequest
+from argosy.txn.replies import BelowSafePoint, ReadResponse, ScanResponse
+from argosy.txn.savepoint import Savepoint
 
 T = TypeVar("T")
 Row = tuple[bytes, bytes]

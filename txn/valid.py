@@ -6,9 +6,9 @@ checks where bytes come from outside (node/codec.py). Read next: txn/commands.py
 
 from typing import Any
 
-from ranges.config import TXN_ID_BYTES, VALUE_BYTES_MAX
-from ranges.keys import SHORT_KEY_BYTES_MAX, is_valid_bound, is_valid_key
-from txn.config import SPANS_MAX, TRANSACTION_KEYS_MAX
+from argosy.ranges.config import TXN_ID_BYTES, VALUE_BYTES_MAX
+from argosy.ranges.keys import SHORT_KEY_BYTES_MAX, is_valid_bound, is_valid_key
+from argosy.txn.config import SPANS_MAX, TRANSACTION_KEYS_MAX
 
 
 def is_valid_txn_id(txn_id: bytes) -> bool:

@@ -11,9 +11,9 @@ from collections.abc import Callable
 from math import inf
 from typing import Final
 
-from node.flow import BUSY_SECONDS_MAX, CoroutineRunner
-from node.messages import OVERLOADED
-from node.passing import RequestRow
+from argosy.node.flow import BUSY_SECONDS_MAX, CoroutineRunner
+from argosy.node.messages import OVERLOADED
+from argosy.node.passing import RequestRow
 
 WINDOW_REQUESTS_MAX: Final = 1024  # in flight to one node
 WINDOW_BYTES_MAX: Final = 8 << 20  # of those requests; the last one may exceed it

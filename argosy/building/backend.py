@@ -48,10 +48,15 @@ def _compile_requested(settings: dict[str, Any] | None) -> bool:
 
 def compiled_modules() -> list[str]:
     """What is compiled, as paths from here."""
-    paths = [path.as_posix() for package in COMPILED_PACKAGES for path in sorted(Path(package).rglob("*.py"))]
-    return [
-        path for path in paths if path not in INTERPRETED and MESSAGE_CLASS_MARKER not in Path(path).read_text("utf-8")
-    ]
+    paths = [path for package in COMPILED_PACKAGES for path in sorted(Path(package).rglob("*.py"))]
+    # The paths lead through the links in `argosy`, because mypyc derives the module names from them.
+    return [f"argosy/{path.as_posix()}" for path in paths if _is_compiled(path)]
+
+
+def _is_compiled(path: Path) -> bool:
+    if path.name == "__init__.py" or path.as_posix() in INTERPRETED:
+        return False
+    return MESSAGE_CLASS_MARKER not in path.read_text("utf-8")
 
 
 def get_requires_for_build_wheel(config_settings: dict[str, Any] | None = None) -> list[str]:

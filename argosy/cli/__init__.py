@@ -19,7 +19,7 @@ import click
 from argosy import Unavailable
 from argosy.cli.cert import cert
 from argosy.cli.streams import flush, flushed_on_exit
-from node.errors import NodeError
+from argosy.node.errors import NodeError
 
 if TYPE_CHECKING:
     from argosy.cli.orders import AdminSession
@@ -46,7 +46,7 @@ class CliGroup(click.Group):
         except (NodeError, Unavailable) as error:
             raise click.ClickException(str(error)) from error
         except OSError as error:
-            from node.space import DISK_FULL_ERRNOS
+            from argosy.node.space import DISK_FULL_ERRNOS
 
             if error.errno not in DISK_FULL_ERRNOS:
                 raise
@@ -416,10 +416,10 @@ def sql(**options: Any) -> None:
 @click.argument("arguments", nargs=-1, type=click.UNPROCESSED)
 def bench(arguments: tuple[str, ...]) -> None:
     """Measure Argosy on this machine; `argosy bench --help` says what there is."""
-    from node.children import child_environment
+    from argosy.node.children import child_environment
 
     # The bench stands on this package, and so is started and not imported.
-    os.execve(sys.executable, [sys.executable, "-m", "bench", *arguments], child_environment())
+    os.execve(sys.executable, [sys.executable, "-m", "argosy.bench", *arguments], child_environment())
 
 
 main.add_command(cert)

@@ -13,25 +13,25 @@ from rich.progress import Progress
 from argosy import remote
 from argosy.cli import shown
 from argosy.cli.orders import AdminSession, list_ranges
-from node.config import PD_GROUP_ID
-from node.directory import DataDir, open_stopped_data_dir
-from node.environment import convert_format
-from node.errors import DirectoryInUse, DiskError, NodeError
-from node.flow import Coro
-from node.inspection import inspect_state
-from node.layout import TREES, decode_replica_states
-from node.mark import decode_quarantine, decode_replica_state, decode_tombstone
-from node.ports import RecoveredLog
-from node.recovery import read_logs
-from node.repair import ReplicaStates, assess_damage, salvage, writer_lock
-from node.replicas import INITIAL_ENTRY_ID, reconcile_log
-from node.terminal import escape_control_chars, format_groups
-from ranges.descriptor import RangeDescriptor
-from ranges.keys import format_range_key
-from ranges.placement.checking import GroupCheckResult, check_group
-from ranges.placement.damage import affected_groups, stored_ranges
-from ranges.placement.messages import GetClusterStatus, ListNodes
-from ranges.router import Router
+from argosy.node.config import PD_GROUP_ID
+from argosy.node.directory import DataDir, open_stopped_data_dir
+from argosy.node.environment import convert_format
+from argosy.node.errors import DirectoryInUse, DiskError, NodeError
+from argosy.node.flow import Coro
+from argosy.node.inspection import inspect_state
+from argosy.node.layout import TREES, decode_replica_states
+from argosy.node.mark import decode_quarantine, decode_replica_state, decode_tombstone
+from argosy.node.ports import RecoveredLog
+from argosy.node.recovery import read_logs
+from argosy.node.repair import ReplicaStates, assess_damage, salvage, writer_lock
+from argosy.node.replicas import INITIAL_ENTRY_ID, reconcile_log
+from argosy.node.terminal import escape_control_chars, format_groups
+from argosy.ranges.descriptor import RangeDescriptor
+from argosy.ranges.keys import format_range_key
+from argosy.ranges.placement.checking import GroupCheckResult, check_group
+from argosy.ranges.placement.damage import affected_groups, stored_ranges
+from argosy.ranges.placement.messages import GetClusterStatus, ListNodes
+from argosy.ranges.router import Router
 
 COMPARE_TIMEOUT_SECONDS = 15.0  # for a leader to compare the replicas of one range
 

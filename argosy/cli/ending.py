@@ -10,7 +10,7 @@ from typing import Any
 from argosy import remote
 from argosy.cli.cert import expiry_warnings
 from argosy.cli.shown import format_ids
-from node.certificates import CertificateInfo, parse_peer_certificate, read_certificates
+from argosy.node.certificates import CertificateInfo, parse_peer_certificate, read_certificates
 
 PROBE_TIMEOUT_SECONDS = 2.0  # for all nodes together
 

@@ -5,9 +5,9 @@ The keys are a public interface. They are spelled out here so that renaming a me
 
 from typing import Any
 
-from ranges.keys import format_range_key
-from ranges.placement.leaving import NodePlanResponse
-from ranges.placement.messages import ClusterSettings, ClusterStatusResponse, NodeStatus, RangeStatus
+from argosy.ranges.keys import format_range_key
+from argosy.ranges.placement.leaving import NodePlanResponse
+from argosy.ranges.placement.messages import ClusterSettings, ClusterStatusResponse, NodeStatus, RangeStatus
 
 
 def status_json(status: ClusterStatusResponse) -> dict[str, Any]:

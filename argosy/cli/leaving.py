@@ -16,10 +16,10 @@ from argosy.cli import shown
 from argosy.cli.json_output import plan_json
 from argosy.cli.orders import AdminSession
 from argosy.cli.shown import format_count
-from node.flow import Coro, Sleep
-from node.messages import Refused
-from ranges.placement.config import SUSPECT_SECONDS
-from ranges.placement.leaving import (
+from argosy.node.flow import Coro, Sleep
+from argosy.node.messages import Refused
+from argosy.ranges.placement.config import SUSPECT_SECONDS
+from argosy.ranges.placement.leaving import (
     TARGET_STATES,
     AdminNodeOperation,
     DrainProgressResponse,

@@ -9,7 +9,7 @@ from typing import Any
 
 import structlog
 
-from node.terminal import escape_control_chars
+from argosy.node.terminal import escape_control_chars
 
 
 class _StderrLogger:

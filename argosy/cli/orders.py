@@ -14,14 +14,14 @@ import click
 from argosy import remote
 from argosy.cli import shown
 from argosy.cli.json_output import node_json, range_json, settings_json, status_json
-from node.flow import Coro, Sleep
-from node.messages import Refused
-from node.terminal import escape_control_chars, format_groups
-from ranges.config import KEY_BYTES_MAX
-from ranges.descriptor import format_replicas
-from ranges.keys import MIN_KEY, USER_SPACE, format_range_key, is_valid_key
-from ranges.placement.merges import AdminMerge
-from ranges.placement.messages import (
+from argosy.node.flow import Coro, Sleep
+from argosy.node.messages import Refused
+from argosy.node.terminal import escape_control_chars, format_groups
+from argosy.ranges.config import KEY_BYTES_MAX
+from argosy.ranges.descriptor import format_replicas
+from argosy.ranges.keys import MIN_KEY, USER_SPACE, format_range_key, is_valid_key
+from argosy.ranges.placement.merges import AdminMerge
+from argosy.ranges.placement.messages import (
     AdminSplit,
     ClusterSettings,
     ClusterStatusResponse,
@@ -34,8 +34,8 @@ from ranges.placement.messages import (
     RangeStatus,
     SetSettings,
 )
-from ranges.placement.status import format_node_state
-from txn.config import RETENTION_SECONDS
+from argosy.ranges.placement.status import format_node_state
+from argosy.txn.config import RETENTION_SECONDS
 
 if TYPE_CHECKING:
     from argosy.cli.ending import CertificateReport

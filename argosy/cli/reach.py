@@ -10,7 +10,7 @@ from collections.abc import Container
 from dataclasses import dataclass, field
 from typing import Any
 
-from node.terminal import escape_control_chars
+from argosy.node.terminal import escape_control_chars
 
 UNREACHABLE_AFTER_POLLS = 3  # in which a dial has failed, before it is told
 NORMAL_CLOSE_REASONS = {  # of links whose other side has ended, or has made a new one

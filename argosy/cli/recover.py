@@ -12,8 +12,8 @@ from typing import Any
 
 import click
 
-from node.errors import Malformed, NodeError
-from ranges.keys import format_range_key
+from argosy.node.errors import Malformed, NodeError
+from argosy.ranges.keys import format_range_key
 
 PRINTED_RANGES_MAX = 50  # ranges told one by one; a plan's file has all of them
 
@@ -29,7 +29,7 @@ themselves they would still be the old cluster. This one has a new id, and refus
 
 def write_collected(data: str, output: str) -> None:
     """Write what a stopped node holds into a file."""
-    from node.codec import encode
+    from argosy.node.codec import encode
 
     info = _collect_node_info(data)
     lines = [f"node {info.node}: {len(info.replicas)} replicas, {'with' if info.catalog else 'without'} group 0"]
@@ -39,10 +39,10 @@ def write_collected(data: str, output: str) -> None:
 
 def write_plan(data: tuple[str, ...], collected: tuple[str, ...], lost: str, output: str) -> None:
     """Make a plan of directories and collected files, show it, and write it."""
-    from node.codec import encode
-    from node.directory import CLUSTER_ID_BYTES
-    from ranges.placement.held import RecoveryNodeInfo
-    from ranges.placement.recovery import make_plan
+    from argosy.node.codec import encode
+    from argosy.node.directory import CLUSTER_ID_BYTES
+    from argosy.ranges.placement.held import RecoveryNodeInfo
+    from argosy.ranges.placement.recovery import make_plan
 
     nodes = [_collect_node_info(each) for each in data]
     nodes += [_read_file(each, "recover collect", RecoveryNodeInfo) for each in collected]
@@ -60,9 +60,9 @@ def write_plan(data: tuple[str, ...], collected: tuple[str, ...], lost: str, out
 
 def apply_plan(data: str, file: str, confirmed: bool) -> None:
     """Carry a plan out in one directory."""
-    from node.directory import open_stopped_data_dir
-    from node.recovery import apply_data_dir_change
-    from ranges.placement.recovery import RecoveryPlan
+    from argosy.node.directory import open_stopped_data_dir
+    from argosy.node.recovery import apply_data_dir_change
+    from argosy.ranges.placement.recovery import RecoveryPlan
 
     plan = _read_file(file, "recover plan", RecoveryPlan)
     directory = open_stopped_data_dir(data)
@@ -90,9 +90,9 @@ def apply_plan(data: str, file: str, confirmed: bool) -> None:
 
 def _collect_node_info(data: str) -> Any:
     import argosy.assembly  # noqa: F401  (registers what logs hold)
-    from node.recovery import open_stopped_node
-    from ranges.placement.damage import affected_groups
-    from ranges.placement.held import collect_node_info
+    from argosy.node.recovery import open_stopped_node
+    from argosy.ranges.placement.damage import affected_groups
+    from argosy.ranges.placement.held import collect_node_info
 
     with open_stopped_node(data, affected_groups) as stopped:
         return collect_node_info(stopped)
@@ -161,7 +161,7 @@ def _build_audit_record(node_change: Any, logs: Any) -> bytes:
 
 
 def _write_file(output: str, kind: str, payload: bytes, lines: list[str], fields: dict[str, Any]) -> None:
-    from node.directory import write_atomic
+    from argosy.node.directory import write_atomic
 
     content = {"argosy": kind, **fields, "says": lines, "sealed": payload.hex()}
     path = Path(output)
@@ -174,7 +174,7 @@ def _write_file(output: str, kind: str, payload: bytes, lines: list[str], fields
 
 
 def _read_file(file: str, kind: str, expected_type: type) -> Any:
-    from node.codec import decode
+    from argosy.node.codec import decode
 
     try:
         content = json.loads(Path(file).read_bytes())

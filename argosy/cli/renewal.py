@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import Any
 
 from argosy.cli.cert import expiry_warnings
-from node.certificates import read_certificates
-from node.clock import days_from_now
-from node.errors import NodeError
-from node.tls import TlsContexts, file_signature
+from argosy.node.certificates import read_certificates
+from argosy.node.clock import days_from_now
+from argosy.node.errors import NodeError
+from argosy.node.tls import TlsContexts, file_signature
 
 TLS_FILES = ("ca.crt", "node.crt", "node.key")
 

@@ -12,7 +12,7 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from node.terminal import escape_control_chars
+from argosy.node.terminal import escape_control_chars
 
 PIPE_WIDTH = 140  # characters, so that a pipe gets whole rows
 

@@ -13,10 +13,10 @@ import click
 
 import argosy
 from argosy.blocking import Database
-from node.clock import Clock
+from argosy.node.clock import Clock
 
 if TYPE_CHECKING:
-    from sql_lite_frontend.shell.shell import Shell
+    from argosy.sql.shell.shell import Shell
 
 Source = tuple[Iterable[str], str]  # lines, and what to call them in errors
 EXIT_INTERRUPTED = 130  # as a shell says it of SIGINT
@@ -41,7 +41,7 @@ def run(address: str, data: str | None, tls_dir: str | None, **options: Any) -> 
 
 def _run_interactive(shell: "Shell", target: str) -> None:
     try:
-        from sql_lite_frontend.shell.loop import run as read
+        from argosy.sql.shell.loop import run as read
     except ImportError as error:
         raise click.ClickException(str(error)) from error
     read(shell, f"{target}: \\? for help, \\q to leave")
@@ -66,7 +66,7 @@ def _reconfigure_utf8(script: Any) -> Any:
 
 
 def _run_scripts(shell: "Shell", sources: Iterable[Source], keep_going: bool) -> bool:
-    from sql_lite_frontend.shell import script
+    from argosy.sql.shell import script
 
     ok = True
     for lines, name in sources:
@@ -81,9 +81,9 @@ def _run_scripts(shell: "Shell", sources: Iterable[Source], keep_going: bool) ->
 
 def _make_shell(database: Database, mode: str | None) -> "Shell":
     try:
-        from sql_lite_frontend.session import SqlEngine
-        from sql_lite_frontend.shell.screen import Screen
-        from sql_lite_frontend.shell.shell import Shell
+        from argosy.sql.session import SqlEngine
+        from argosy.sql.shell.screen import Screen
+        from argosy.sql.shell.shell import Shell
     except ImportError as error:
         raise click.ClickException(str(error)) from error
     if isinstance(sys.stdout, TextIOWrapper) and not sys.stdout.isatty():

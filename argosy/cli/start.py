@@ -18,15 +18,15 @@ from argosy.cli.log import node_log
 from argosy.cli.reach import PeerMonitor
 from argosy.cli.watch import MONITOR_INTERVAL_SECONDS, HealthMonitor
 from argosy.local import LocalNode, NodeOptions
-from node.address import is_ip_literal, is_loopback, parse_address, parse_address_list
-from node.config import NodeSettings
-from node.drivers.collector import GcTuner
-from node.drivers.interrupts import defer_signals
-from node.drivers.trio import TrioDriver
-from node.errors import AddressError, NodeError
-from node.relief import drain_leaders_for_shutdown
-from node.terminal import escape_control_chars
-from txn.config import retention_for
+from argosy.node.address import is_ip_literal, is_loopback, parse_address, parse_address_list
+from argosy.node.config import NodeSettings
+from argosy.node.drivers.collector import GcTuner
+from argosy.node.drivers.interrupts import defer_signals
+from argosy.node.drivers.trio import TrioDriver
+from argosy.node.errors import AddressError, NodeError
+from argosy.node.relief import drain_leaders_for_shutdown
+from argosy.node.terminal import escape_control_chars
+from argosy.txn.config import retention_for
 
 if TYPE_CHECKING:
     from argosy.cli.renewal import CertificateMonitor

@@ -9,9 +9,9 @@ from collections.abc import Callable
 from typing import Any
 
 from argosy.cli.shown import format_count
-from node.handshake import foreign_node_message
-from node.liveness import UnavailableGroups
-from node.ports import Hello
+from argosy.node.handshake import foreign_node_message
+from argosy.node.liveness import UnavailableGroups
+from argosy.node.ports import Hello
 
 MONITOR_INTERVAL_SECONDS = 1.0
 # in a row without a majority, before it is told: a new leader, or a link made anew, takes less

@@ -84,11 +84,11 @@ from argosy.dbapi.values import (
     Timestamp,
     TimestampFromTicks,
 )
+from argosy.node.clock import Clock
+from argosy.node.errors import NodeError
 from argosy.opening import ReadMode, is_address, is_nearest
-from node.clock import Clock
-from node.errors import NodeError
-from sql_lite_frontend.session import SqlEngine
-from txn.errors import ArgosyError
+from argosy.sql.session import SqlEngine
+from argosy.txn.errors import ArgosyError
 
 __all__ = [
     "BINARY",

@@ -15,14 +15,14 @@ from typing import Any, TypeVar
 
 from argosy.blocking import Runner
 from argosy.dbapi.errors import InterfaceError, InternalError, ProgrammingError, translate_error
-from node.errors import NodeError
-from node.flow import Coro
-from sql_lite_frontend import tree
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.parameters import Parameters
-from sql_lite_frontend.results import Result
-from sql_lite_frontend.session import SqlEngine
-from txn.transaction import KvTransaction
+from argosy.node.errors import NodeError
+from argosy.node.flow import Coro
+from argosy.sql import tree
+from argosy.sql.errors import SqlError
+from argosy.sql.parameters import Parameters
+from argosy.sql.results import Result
+from argosy.sql.session import SqlEngine
+from argosy.txn.transaction import KvTransaction
 
 T = TypeVar("T")
 Row = tuple[Any, ...]

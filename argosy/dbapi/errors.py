@@ -4,10 +4,10 @@ Owns which class a state belongs to. Does not own the states (sql_lite_frontend/
 Read next: argosy/dbapi/connection.py.
 """
 
-from node.errors import NodeError
-from sql_lite_frontend.errors import SqlError
-from txn.errors import ArgosyError
-from txn.errors import Unavailable as NobodyAnswered
+from argosy.node.errors import NodeError
+from argosy.sql.errors import SqlError
+from argosy.txn.errors import ArgosyError
+from argosy.txn.errors import Unavailable as NobodyAnswered
 
 
 class Warning(Exception):

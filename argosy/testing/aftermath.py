@@ -5,24 +5,24 @@ Owns these last demands on a cluster. Does not own what clients saw (workloads.p
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
+from argosy.node.flow import Coro, Gather, Sleep
+from argosy.node.group import Replica
+from argosy.node.raft.membership import all_members
+from argosy.node.raft.messages import Role
+from argosy.ranges.keys import INTENT_KIND, RECORD_KIND, USER_SPACE, version_commit_ts
+from argosy.ranges.machine import RangeStateMachine
+from argosy.ranges.placement.messages import ListRanges, ListRangesResponse
+from argosy.ranges.router import Router
 from argosy.testing.cluster import SimNode
 from argosy.testing.linear import Violation
 from argosy.testing.network import DROPPED
 from argosy.testing.queues import leaked_containers
 from argosy.testing.world import SimWorld
-from node.flow import Coro, Gather, Sleep
-from node.group import Replica
-from node.raft.membership import all_members
-from node.raft.messages import Role
-from ranges.keys import INTENT_KIND, RECORD_KIND, USER_SPACE, version_commit_ts
-from ranges.machine import RangeStateMachine
-from ranges.placement.messages import ListRanges, ListRangesResponse
-from ranges.router import Router
-from txn.collection import GcWorker
-from txn.database import KvDatabase
-from txn.errors import Aborted, OutcomeUnknown, Unavailable
-from txn.settling import IntentResolver
-from txn.transaction import KvTransaction
+from argosy.txn.collection import GcWorker
+from argosy.txn.database import KvDatabase
+from argosy.txn.errors import Aborted, OutcomeUnknown, Unavailable
+from argosy.txn.settling import IntentResolver
+from argosy.txn.transaction import KvTransaction
 
 RECOVERY_TIMEOUT_SECONDS = 30.0  # from the last fault to a write in every range
 GC_TIMEOUT_SECONDS = 60.0

@@ -9,19 +9,19 @@ from pathlib import Path
 from random import Random
 from typing import TYPE_CHECKING, Any
 
+from argosy.node.errors import DiskError
+from argosy.node.mark import decode_replica_state, encode_quarantine
+from argosy.node.ports import Effects, Hello
+from argosy.node.raft.membership import all_members
+from argosy.node.repair import classify_damage
+from argosy.node.space import DiskSpaceMonitor
+from argosy.node.terminal import format_groups
+from argosy.node.writer import COMMIT_DUE_SECONDS
+from argosy.ranges.placement.damage import affected_groups
 from argosy.testing.disk import DISK_CAPACITY_BYTES, CorruptBytes, SimDisk
 from argosy.testing.linear import Violation
 from argosy.testing.safety import CheckedLogStore, CheckedStateStore, RaftSafetyChecker
 from argosy.testing.world import SimProcess, SimWorld
-from node.errors import DiskError
-from node.mark import decode_replica_state, encode_quarantine
-from node.ports import Effects, Hello
-from node.raft.membership import all_members
-from node.repair import classify_damage
-from node.space import DiskSpaceMonitor
-from node.terminal import format_groups
-from node.writer import COMMIT_DUE_SECONDS
-from ranges.placement.damage import affected_groups
 
 if TYPE_CHECKING:
     from argosy.testing.files import RealFiles

@@ -8,14 +8,14 @@ Read next: argosy/testing/plain.py.
 import math
 from collections.abc import Iterable
 
+from argosy.node.raft.messages import Role
+from argosy.ranges.keys import USER_SPACE
+from argosy.ranges.machine import RangeStateMachine
 from argosy.testing.cluster import SimNode
 from argosy.testing.disk import DISK_CAPACITY_BYTES
 from argosy.testing.formed import ReadyCluster
 from argosy.testing.world import SimProcess
 from argosy.text import BytesOrStr, as_bytes
-from node.raft.messages import Role
-from ranges.keys import USER_SPACE
-from ranges.machine import RangeStateMachine
 
 CLIENT = "client"
 Endpoint = int | str

@@ -16,7 +16,6 @@ from importlib import import_module
 from inspect import isfunction, isgeneratorfunction
 from typing import Any
 
-PACKAGES = ("node", "ranges", "txn", "sql_lite_frontend", "argosy")
 DEFAULT_PROBE_HOURS = 5.0  # simulated ones; ten minutes of two cores make more
 
 HitCounter = Callable[[Sequence[Any], Any], int]
@@ -83,7 +82,7 @@ def _instrument(target: str, probes: list[CoverageProbe], counts: Counter[str], 
 def _namespaces() -> Iterator[dict[Any, Any]]:
     """Where functions are found by name: the globals of our modules, and the tables among them."""
     for name, module in list(sys.modules.items()):
-        if name.partition(".")[0] in PACKAGES and module is not None:
+        if name.startswith("argosy.") and module is not None:
             yield vars(module)
             yield from [each for key, each in vars(module).items() if isinstance(each, dict) and key != "__builtins__"]
 

@@ -11,11 +11,11 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from node.config import DISK_FULL_RETRY_SECONDS
-from node.errors import CorruptionError, DiskError
-from node.ports import DiskFailed, GroupRecord, LogRecord, LogSynced, RecoveredLog
-from node.raft.messages import Entry
-from node.spans import SpanSet
+from argosy.node.config import DISK_FULL_RETRY_SECONDS
+from argosy.node.errors import CorruptionError, DiskError
+from argosy.node.ports import DiskFailed, GroupRecord, LogRecord, LogSynced, RecoveredLog
+from argosy.node.raft.messages import Entry
+from argosy.node.spans import SpanSet
 
 DISK_CAPACITY_BYTES = 1 << 40
 

@@ -4,9 +4,9 @@ Owns what each of these faults does, and for how long. Does not own when they co
 (disk.py). Read next: argosy/testing/disk.py.
 """
 
+from argosy.node.config import FREE_BYTES_MIN
 from argosy.testing.disk import DISK_CAPACITY_BYTES
 from argosy.testing.strike import FaultContext
-from node.config import FREE_BYTES_MIN
 
 SLOW_SECONDS = (0.5, 4.0)
 SLOW_FACTOR = (5.0, 60.0)

@@ -7,13 +7,13 @@ Read next: sql_lite_frontend/indexes.py.
 from collections.abc import Iterable
 from itertools import islice
 
-from node.flow import Coro
-from sql_lite_frontend.bound import Field
-from sql_lite_frontend.entries import IndexEncoder, tuple_getter
-from sql_lite_frontend.keys import CATALOG_TABLE_ID, DROPPED_PREFIX, index_prefix, prefix_end, table_prefix
-from sql_lite_frontend.scans import compile_decoder
-from sql_lite_frontend.schema import Index, Table, all_tables
-from txn.transaction import KvTransaction
+from argosy.node.flow import Coro
+from argosy.sql.bound import Field
+from argosy.sql.entries import IndexEncoder, tuple_getter
+from argosy.sql.keys import CATALOG_TABLE_ID, DROPPED_PREFIX, index_prefix, prefix_end, table_prefix
+from argosy.sql.scans import compile_decoder
+from argosy.sql.schema import Index, Table, all_tables
+from argosy.txn.transaction import KvTransaction
 
 DISPLAYED_KEYS_MAX = 3
 

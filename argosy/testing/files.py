@@ -17,10 +17,10 @@ from random import Random
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
+from argosy.node.environment import STATE_MAP_DIVISOR, map_size, open_environment
 from argosy.testing.disk import DiskLatency
 from argosy.testing.real_journal import RealLogStore
 from argosy.testing.real_state import RealFileStats, RealStateStore
-from node.environment import STATE_MAP_DIVISOR, map_size, open_environment
 
 if TYPE_CHECKING:
     from argosy.testing.cluster import SimNode

@@ -8,16 +8,16 @@ Read next: argosy/testing/commands.py.
 from collections.abc import Callable
 from typing import Any, TypeVar
 
+from argosy.node.flow import Coro, Send, Sleep
+from argosy.node.messages import Done, Refused
+from argosy.ranges.keys import USER_SPACE
+from argosy.ranges.placement.config import COOLDOWN_SECONDS
+from argosy.ranges.placement.messages import AdminSplit, ClusterStatusResponse, GetClusterStatus
+from argosy.ranges.router import Router
 from argosy.testing.linear import Violation
 from argosy.testing.simulation import Simulation
-from node.flow import Coro, Send, Sleep
-from node.messages import Done, Refused
-from ranges.keys import USER_SPACE
-from ranges.placement.config import COOLDOWN_SECONDS
-from ranges.placement.messages import AdminSplit, ClusterStatusResponse, GetClusterStatus
-from ranges.router import Router
-from txn.database import KvDatabase as Core
-from txn.errors import Unavailable
+from argosy.txn.database import KvDatabase as Core
+from argosy.txn.errors import Unavailable
 
 NODES_MAX = 20
 CALL_SECONDS_MAX = 600.0  # simulated; every call has a deadline far below

@@ -20,23 +20,23 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, cast
 
+from argosy.node.inbox import decode_raft_messages, decode_support_messages
+from argosy.node.machine import Request
+from argosy.node.messages import Done, NotLeader
+from argosy.node.passing import ProxyRequest
+from argosy.node.ports import RAFT, SUPPORT, Frame
+from argosy.node.raft.leases import is_fortifying
+from argosy.node.raft.messages import VoteRequest
+from argosy.node.replicas import initialized_replicas
+from argosy.node.support import ECHO_AGE_FACTOR, SupportGrant
+from argosy.ranges.keys import ROLLBACK_SUFFIX, encode_key, next_timestamp
+from argosy.ranges.merging import AbortMerge, CommitMerge, MergeCommitted
 from argosy.testing.cluster import SimCluster, SimNode
 from argosy.testing.linear import Violation
-from node.inbox import decode_raft_messages, decode_support_messages
-from node.machine import Request
-from node.messages import Done, NotLeader
-from node.passing import ProxyRequest
-from node.ports import RAFT, SUPPORT, Frame
-from node.raft.leases import is_fortifying
-from node.raft.messages import VoteRequest
-from node.replicas import initialized_replicas
-from node.support import ECHO_AGE_FACTOR, SupportGrant
-from ranges.keys import ROLLBACK_SUFFIX, encode_key, next_timestamp
-from ranges.merging import AbortMerge, CommitMerge, MergeCommitted
-from txn.commands import OnePhaseCommit, Prewrite
-from txn.puts import Put
-from txn.queries import CheckTxnStatus, ReadRequest, ScanRequest
-from txn.replies import ReadConflict, ReadResponse, ScanResponse, TimestampPushed, TxnStatusResponse
+from argosy.txn.commands import OnePhaseCommit, Prewrite
+from argosy.txn.puts import Put
+from argosy.txn.queries import CheckTxnStatus, ReadRequest, ScanRequest
+from argosy.txn.replies import ReadConflict, ReadResponse, ScanResponse, TimestampPushed, TxnStatusResponse
 
 
 class PreconditionChecker:

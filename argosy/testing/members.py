@@ -9,13 +9,13 @@ from collections.abc import Callable
 from random import Random
 from typing import Any
 
+from argosy.node.flow import Coro, Sleep
+from argosy.node.messages import Done, Refused
+from argosy.ranges.placement.config import JOIN_TOKEN_BYTES, MERGE_IDLE_SECONDS
+from argosy.ranges.placement.leaving import AdminNodeOperation, DrainProgressResponse, GetDrainProgress
+from argosy.ranges.placement.messages import ClusterSettings, JoinCluster, JoinResponse, SetSettings
+from argosy.ranges.router import Router
 from argosy.testing.cluster import SimCluster, SimNode
-from node.flow import Coro, Sleep
-from node.messages import Done, Refused
-from ranges.placement.config import JOIN_TOKEN_BYTES, MERGE_IDLE_SECONDS
-from ranges.placement.leaving import AdminNodeOperation, DrainProgressResponse, GetDrainProgress
-from ranges.placement.messages import ClusterSettings, JoinCluster, JoinResponse, SetSettings
-from ranges.router import Router
 
 ADMIN_TIMEOUT_SECONDS = 5.0
 RETRY_SECONDS = 0.2

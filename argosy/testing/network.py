@@ -23,14 +23,14 @@ from heapq import heappush
 from random import Random
 from typing import TYPE_CHECKING
 
+from argosy.node.codec import decode
+from argosy.node.frame import decode_payload, encode_payload
+from argosy.node.heartbeat import reason_to_close
+from argosy.node.ports import HEARTBEAT, RAFT, REPLIES, SUPPORT, Connected, Disconnected, Effects, Frame, FrameKind
+from argosy.node.raft.messages import Append
+from argosy.node.wire import RaftRow, decode_raft_row, encode_raft_row
 from argosy.testing.ways import LAN, Slowdown
-from node.codec import decode
-from node.frame import decode_payload, encode_payload
-from node.heartbeat import reason_to_close
-from node.ports import HEARTBEAT, RAFT, REPLIES, SUPPORT, Connected, Disconnected, Effects, Frame, FrameKind
-from node.raft.messages import Append
-from node.wire import RaftRow, decode_raft_row, encode_raft_row
-from txn.replies import Committed, PrewriteResponse, RolledBack, TxnRecordResponse
+from argosy.txn.replies import Committed, PrewriteResponse, RolledBack, TxnRecordResponse
 
 if TYPE_CHECKING:
     from argosy.testing.turns import ProcessStepper
@@ -236,9 +236,8 @@ class SimNetwork:
         for end in [end for end in self._ends.values() if end.process is process]:
             if silent:
                 end.up = False
-                self._after(
-                    self._rng.uniform(*self.connection_timeout_seconds), lambda end=end: self._destroy_connection(end)
-                )  # type: ignore[misc]
+                delay = self._rng.uniform(*self.connection_timeout_seconds)
+                self._after(delay, lambda end=end: self._destroy_connection(end))  # type: ignore[misc]
             else:
                 self._close(end)
 

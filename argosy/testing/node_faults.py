@@ -4,14 +4,14 @@ Owns what each of these faults does, and for how long. Does not own when they co
 back (cluster.py, members.py). Read next: argosy/testing/cluster.py.
 """
 
+from argosy.node.flow import LOCAL_NODE, Coro, Gather, Send
+from argosy.node.messages import ChangeMembers, Done
+from argosy.node.raft.membership import all_members
 from argosy.testing.cluster import SimNode
 from argosy.testing.disk_faults import SLOW_FACTOR
 from argosy.testing.linear import Violation
 from argosy.testing.network_faults import partition_pair
 from argosy.testing.strike import FaultContext
-from node.flow import LOCAL_NODE, Coro, Gather, Send
-from node.messages import ChangeMembers, Done
-from node.raft.membership import all_members
 
 DOWN_SECONDS = (0.05, 4.0)
 PAUSED_SECONDS = (0.05, 2.0)

@@ -9,18 +9,18 @@ from itertools import pairwise
 from random import Random
 from typing import Any
 
+from argosy.node.flow import Coro, Sleep
+from argosy.node.messages import Done
+from argosy.ranges.keys import USER_SPACE
+from argosy.ranges.placement.leaving import AdminNodeOperation
+from argosy.ranges.placement.merges import AdminMerge
+from argosy.ranges.placement.messages import AdminSplit, ListRanges, ListRangesResponse, MoveLeader, MoveReplica
+from argosy.ranges.router import Router
 from argosy.testing.cluster import SimCluster
 from argosy.testing.members import MembershipAdmin
 from argosy.testing.workloads import Workload
-from node.flow import Coro, Sleep
-from node.messages import Done
-from ranges.keys import USER_SPACE
-from ranges.placement.leaving import AdminNodeOperation
-from ranges.placement.merges import AdminMerge
-from ranges.placement.messages import AdminSplit, ListRanges, ListRangesResponse, MoveLeader, MoveReplica
-from ranges.router import Router
-from txn.collection import GcWorker
-from txn.settling import IntentResolver
+from argosy.txn.collection import GcWorker
+from argosy.txn.settling import IntentResolver
 
 ADMIN_TIMEOUT_SECONDS = 5.0
 MERGE_ATTEMPTS = 10  # a merge needs every node of both sides, and a moment in which nothing else is done with them

@@ -12,13 +12,11 @@ a commit which it has not applied (M2), one that sends away whom it has proposed
 from collections.abc import Sequence
 from typing import Any
 
-from argosy.testing.cluster import SimCluster, SimNode
-from argosy.testing.linear import Violation
-from node.host import Store
-from node.machine import Request
-from node.messages import NotLeader
-from node.raft.leases import voter_support_until
-from node.raft.messages import (
+from argosy.node.host import Store
+from argosy.node.machine import Request
+from argosy.node.messages import NotLeader
+from argosy.node.raft.leases import voter_support_until
+from argosy.node.raft.messages import (
     Append,
     AppendReply,
     Configuration,
@@ -28,7 +26,9 @@ from node.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from txn.replies import ReadResponse, ScanResponse
+from argosy.testing.cluster import SimCluster, SimNode
+from argosy.testing.linear import Violation
+from argosy.txn.replies import ReadResponse, ScanResponse
 
 
 class ObservedStore(Store):

@@ -14,17 +14,17 @@ from itertools import chain
 from types import FunctionType
 from typing import Any
 
-from argosy.testing.linear import Violation
-from node.config import (
+from argosy.node.config import (
     DEFERRED_QUERIES_MAX,
     INBOX_REQUESTS_MAX,
     LOG_RETAINED_ENTRIES,
     MEMTABLE_ROWS_MAX,
     PARKED_REQUESTS_MAX,
 )
-from node.outbox import WAITING_REQUESTS_MAX
-from node.ports import RecoveredLog
-from ranges.config import TS_CACHE_KEYS_MAX
+from argosy.node.outbox import WAITING_REQUESTS_MAX
+from argosy.node.ports import RecoveredLog
+from argosy.ranges.config import TS_CACHE_KEYS_MAX
+from argosy.testing.linear import Violation
 
 CONTAINERS = (list, dict, deque, set)
 IDLE_SIZE_MAX = 64  # in a container that may hold something: a cluster of a simulation has few nodes, groups and keys

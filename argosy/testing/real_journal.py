@@ -15,13 +15,13 @@ from queue import Empty, SimpleQueue
 from random import Random
 from typing import Any
 
+from argosy.node.front import PAGE_BYTES
+from argosy.node.journal import LogStore
+from argosy.node.ports import LogRecord, LogSynced, RecoveredLog
 from argosy.testing.disk import DiskLatency, ScheduleEvent, SimDisk
 from argosy.testing.linear import Violation
 from argosy.testing.real_state import RealFileStats
 from argosy.testing.safety import CheckedLogStore, RaftSafetyChecker
-from node.front import PAGE_BYTES
-from node.journal import LogStore
-from node.ports import LogRecord, LogSynced, RecoveredLog
 
 GARBAGE_BYTES_MIN = 1 << 10  # far less than a node has: what is needed is copied all the time
 SMALL_WAL_BYTES = 4 << 12  # likewise: it is emptied every few records

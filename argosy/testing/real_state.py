@@ -16,16 +16,16 @@ from random import Random
 from signal import SIGKILL
 from typing import Any
 
+from argosy.node.codec import encode
+from argosy.node.feed import WriterClient
+from argosy.node.ports import DigestComputed, SnapshotExported, StateFlushed
+from argosy.node.scrub import DIGESTS_KEPT_MAX
+from argosy.node.state import StateStore
+from argosy.node.writer import FRAME_HEADER_BYTES, WriterCommand, WriterResponse, decode_chunk
 from argosy.testing.disk import DiskLatency, DurableRow, ScheduleEvent, SimDisk
 from argosy.testing.linear import Violation
 from argosy.testing.rows import PREFIXES_END, SimWriteBatch
 from argosy.testing.safety import CheckedStateStore, RaftSafetyChecker
-from node.codec import encode
-from node.feed import WriterClient
-from node.ports import DigestComputed, SnapshotExported, StateFlushed
-from node.scrub import DIGESTS_KEPT_MAX
-from node.state import StateStore
-from node.writer import FRAME_HEADER_BYTES, WriterCommand, WriterResponse, decode_chunk
 
 MEMTABLE_FLUSH_SECONDS = 0.5  # of a generation: each real commit takes its real time
 WRITER_KILL_PROBABILITY = 0.05  # of the commits: the writer is killed within, and another one goes on

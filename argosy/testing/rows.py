@@ -15,14 +15,14 @@ from typing import Any
 
 from sortedcontainers import SortedList
 
+from argosy.node.codec import FastStruct, encode, typed_decoder
+from argosy.node.config import DISK_FULL_RETRY_SECONDS, MEMTABLE_ROWS_MAX
+from argosy.node.digests import compute_digest
+from argosy.node.errors import CorruptionError, DiskError
+from argosy.node.layout import encode_row
+from argosy.node.ports import DigestComputed, DiskFailed, SnapshotExported, SnapshotRestored, StateFlushed
+from argosy.node.space import DiskSpaceMonitor
 from argosy.testing.disk import DiskLatency, DurableRow, ScheduleEvent, SimDisk, delete_row, find_row_slice, put_row
-from node.codec import FastStruct, encode, typed_decoder
-from node.config import DISK_FULL_RETRY_SECONDS, MEMTABLE_ROWS_MAX
-from node.digests import compute_digest
-from node.errors import CorruptionError, DiskError
-from node.layout import encode_row
-from node.ports import DigestComputed, DiskFailed, SnapshotExported, SnapshotRestored, StateFlushed
-from node.space import DiskSpaceMonitor
 
 ROWS_PER_CHUNK = 16  # few, so that snapshots have several
 PREFIXES_END = b"\xff" * 8  # after every head

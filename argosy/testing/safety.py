@@ -22,17 +22,17 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
+from argosy.node.mark import decode_replica_state, decode_tombstone
+from argosy.node.ports import GroupRecord, LogRecord, RecoveredLog
+from argosy.node.raft.messages import Entry
+from argosy.node.replicas import INITIAL_ENTRY_ID
+from argosy.ranges.keys import INTENT_SUFFIX, ROLLBACK_SUFFIX
+from argosy.ranges.machine import RangeStateMachine
+from argosy.ranges.marks import unpack_range_state
 from argosy.testing.disk import CorruptBytes, DiskLatency, MemoryLogStore, ScheduleEvent, SimDisk
 from argosy.testing.linear import Violation
 from argosy.testing.rows import MemoryStateStore, RowMutation
 from argosy.testing.timeline import MvccModel
-from node.mark import decode_replica_state, decode_tombstone
-from node.ports import GroupRecord, LogRecord, RecoveredLog
-from node.raft.messages import Entry
-from node.replicas import INITIAL_ENTRY_ID
-from ranges.keys import INTENT_SUFFIX, ROLLBACK_SUFFIX
-from ranges.machine import RangeStateMachine
-from ranges.marks import unpack_range_state
 
 
 class SubmittedLog:

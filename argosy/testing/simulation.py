@@ -11,6 +11,13 @@ from random import Random
 from typing import Any
 
 from argosy.assembly import bootstrap_data, build_store
+from argosy.node import wire  # noqa: F401  (registers what Raft says with the codec)
+from argosy.node.config import ENTRIES_PER_APPEND_MAX, LOG_RETAINED_ENTRIES, NodeSettings
+from argosy.node.drivers.collector import GEN0_THRESHOLD, GEN1_THRESHOLD, GEN2_THRESHOLD
+from argosy.node.flow import Coro, Sleep
+from argosy.node.host import Store
+from argosy.node.ports import Hello, NodeIdentity
+from argosy.ranges.placement.messages import AdminSplit
 from argosy.testing.aftermath import (
     GC_TIMEOUT_SECONDS,
     RECOVERY_TIMEOUT_SECONDS,
@@ -33,19 +40,12 @@ from argosy.testing.queues import check_bounds
 from argosy.testing.ways import random_link_model
 from argosy.testing.workloads import WORKLOADS, Workload
 from argosy.testing.world import CLOCK_RATE_ERROR_WILD, SimProcess, SimWorld
-from node import wire  # noqa: F401  (registers what Raft says with the codec)
-from node.config import ENTRIES_PER_APPEND_MAX, LOG_RETAINED_ENTRIES, NodeSettings
-from node.drivers.collector import GEN0_THRESHOLD, GEN1_THRESHOLD, GEN2_THRESHOLD
-from node.flow import Coro, Sleep
-from node.host import Store
-from node.ports import Hello, NodeIdentity
-from ranges.placement.messages import AdminSplit
-from txn.aging import SafePointTracker
-from txn.client import Client
-from txn.collection import GcWorker
-from txn.config import TXN_LIVENESS_SECONDS, Retention
-from txn.database import KvDatabase
-from txn.settling import IntentResolver
+from argosy.txn.aging import SafePointTracker
+from argosy.txn.client import Client
+from argosy.txn.collection import GcWorker
+from argosy.txn.config import TXN_LIVENESS_SECONDS, Retention
+from argosy.txn.database import KvDatabase
+from argosy.txn.settling import IntentResolver
 
 CLUSTER_ID = b"simulated world."
 THINK_SECONDS = (0.15, 0.15, 0.03)  # between two operations of one client, on average; short in some runs

@@ -19,21 +19,21 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, cast
 
+from argosy.node.machine import Request
+from argosy.node.messages import Done
+from argosy.node.passing import ProxyRequest
+from argosy.ranges.keys import INTENT_SUFFIX, VERSION_SUFFIX, decode_key, version_commit_ts
+from argosy.ranges.messages import Intent
+from argosy.ranges.mvcc import VERSION_TXN_ID, VERSION_VALUE, decode_intent
 from argosy.testing.linear import Violation
 from argosy.testing.rows import RowMutation
-from node.machine import Request
-from node.messages import Done
-from node.passing import ProxyRequest
-from ranges.keys import INTENT_SUFFIX, VERSION_SUFFIX, decode_key, version_commit_ts
-from ranges.messages import Intent
-from ranges.mvcc import VERSION_TXN_ID, VERSION_VALUE, decode_intent
-from txn.closing import RaiseMinStartTs, RaiseSafePoint
-from txn.commands import OnePhaseCommit, Prewrite
-from txn.messages import CommitRequest
-from txn.nearby import FollowerQuery
-from txn.puts import Put
-from txn.queries import ReadRequest, ScanRequest
-from txn.replies import (
+from argosy.txn.closing import RaiseMinStartTs, RaiseSafePoint
+from argosy.txn.commands import OnePhaseCommit, Prewrite
+from argosy.txn.messages import CommitRequest
+from argosy.txn.nearby import FollowerQuery
+from argosy.txn.puts import Put
+from argosy.txn.queries import ReadRequest, ScanRequest
+from argosy.txn.replies import (
     Committed,
     PrewriteResponse,
     ReadConflict,

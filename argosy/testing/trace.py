@@ -13,6 +13,13 @@ read. Does not own what happens. Read next: argosy/testing/simulation.py.
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
+from argosy.node.codec import Message, decode
+from argosy.node.ports import Frame, FrameKind
+from argosy.node.raft.line import TraceFormat
+from argosy.node.raft.messages import Role
+from argosy.node.wire import decode_raft_row
+from argosy.ranges.config import TXN_ID_BYTES
+from argosy.ranges.keys import USER_SPACE
 from argosy.testing.cluster import SimCluster, SimNode
 from argosy.testing.network import (
     DROPPED,
@@ -25,13 +32,6 @@ from argosy.testing.network import (
 )
 from argosy.testing.simulation import Simulation
 from argosy.testing.world import SimProcess
-from node.codec import Message, decode
-from node.ports import Frame, FrameKind
-from node.raft.line import TraceFormat
-from node.raft.messages import Role
-from node.wire import decode_raft_row
-from ranges.config import TXN_ID_BYTES
-from ranges.keys import USER_SPACE
 
 TEXT_CHARS_MAX = 40  # of one bytes value
 ITEMS_MAX = 8  # of one tuple

@@ -9,7 +9,7 @@ from heapq import heappush
 from math import inf
 from typing import TYPE_CHECKING, Any
 
-from node.ports import RAFT, Effects, Frame
+from argosy.node.ports import RAFT, Effects, Frame
 
 if TYPE_CHECKING:
     from argosy.testing.world import SimProcess

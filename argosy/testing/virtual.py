@@ -13,12 +13,12 @@ import trio
 import trio.testing
 
 from argosy.asynchronous import AsyncDatabase
+from argosy.node.flow import Coro
 from argosy.parking import TrioFuture, background_tasks
 from argosy.testing.commands import ClusterControls, require_positive
 from argosy.testing.formed import CALL_SECONDS_MAX, ReadyCluster, call_timeout_error, split_at
 from argosy.testing.world import SimWorld
 from argosy.text import BytesOrStr, as_bytes
-from node.flow import Coro
 
 IDLE_POLL_SECONDS = 0.01  # real ones: how often to look whether a program that waits for the real world sleeps by now
 TIME_SLICE_SECONDS_MAX = 1.0  # simulated ones, until trio has a turn: only then does Ctrl-C reach the program

@@ -13,9 +13,9 @@ from operator import call
 from random import Random
 from typing import Any
 
+from argosy.node.ports import Effects, Hello, StorePort
 from argosy.testing.network import SimNetwork
 from argosy.testing.turns import ProcessStepper
-from node.ports import Effects, Hello, StorePort
 
 CLOCK_RATE_ERROR = 0.0005  # clocks run this much too fast or too slow, at most; in some worlds
 CLOCK_RATE_ERROR_LARGE = 0.03  # by this much, which nodes are told

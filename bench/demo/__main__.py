@@ -6,11 +6,11 @@ import time
 import click
 
 import argosy
-from bench.cluster import BenchFailed, ProcessCluster, wait_for
-from bench.demo import accounts, airports
-from bench.demo.telling import Printer
-from bench.demo.watcher import RangeWatcher
-from ranges.placement.messages import ClusterSettings, GetClusterStatus
+from argosy.bench.cluster import BenchFailed, ProcessCluster, wait_for
+from argosy.bench.demo import accounts, airports
+from argosy.bench.demo.telling import Printer
+from argosy.bench.demo.watcher import RangeWatcher
+from argosy.ranges.placement.messages import ClusterSettings, GetClusterStatus
 
 NODES = 3
 RULES = ClusterSettings(replicas=3, split_bytes=512 << 10, dead_milliseconds=3_000)

@@ -13,7 +13,7 @@ from rich.text import Text
 
 from argosy.cli import shown
 from argosy.cli.orders import range_cells
-from ranges.placement.messages import RangeStatus
+from argosy.ranges.placement.messages import RangeStatus
 
 T = TypeVar("T")
 PROGRESS_SECONDS = 1.0

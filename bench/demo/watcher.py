@@ -6,10 +6,10 @@ Owns the chronicle. Does not own how it looks (bench/demo/telling.py). Read next
 import threading
 import time
 
-from bench.cluster import BenchFailed, ProcessCluster
-from node.errors import NodeError
-from ranges.placement.messages import RangeStatus
-from txn.errors import Unavailable
+from argosy.bench.cluster import BenchFailed, ProcessCluster
+from argosy.node.errors import NodeError
+from argosy.ranges.placement.messages import RangeStatus
+from argosy.txn.errors import Unavailable
 
 POLL_SECONDS = 0.5
 

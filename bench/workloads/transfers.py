@@ -8,11 +8,11 @@ from collections.abc import Callable
 from functools import partial
 from random import Random
 
+from argosy.node.flow import Coro
 from argosy.testing.linear import Violation
 from argosy.testing.workloads.workload import Workload
-from node.flow import Coro
-from txn.database import KvDatabase
-from txn.transaction import KvTransaction
+from argosy.txn.database import KvDatabase
+from argosy.txn.transaction import KvTransaction
 
 INITIAL_BALANCE = 1_000
 SNAPSHOT_CHECKS = 5  # at the past

@@ -13,13 +13,13 @@ from functools import partial
 from itertools import pairwise
 from random import Random
 
+from argosy.bench import keys
+from argosy.bench.workloads.choosers import KeyDistribution
+from argosy.node.flow import Coro
 from argosy.testing.linear import Violation
 from argosy.testing.workloads.workload import Workload
-from bench import keys
-from bench.workloads.choosers import KeyDistribution
-from node.flow import Coro
-from txn.database import KvDatabase
-from txn.transaction import KvTransaction, Row
+from argosy.txn.database import KvDatabase
+from argosy.txn.transaction import KvTransaction, Row
 
 SCAN_ROWS_MAX = 100
 SCAN_PAGE_ROWS = 1_000

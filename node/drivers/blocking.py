@@ -19,13 +19,13 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any, Protocol, TypeVar
 
-from node.clock import ClockPort
-from node.drivers.engine import CLOSED_MESSAGE
-from node.drivers.interrupts import defer_signals, find_frame, uninterruptible
-from node.errors import NodeError
-from node.flow import Coro, DoneCallback, Send
-from node.forks import fork_registry
-from node.link import Transport
+from argosy.node.clock import ClockPort
+from argosy.node.drivers.engine import CLOSED_MESSAGE
+from argosy.node.drivers.interrupts import defer_signals, find_frame, uninterruptible
+from argosy.node.errors import NodeError
+from argosy.node.flow import Coro, DoneCallback, Send
+from argosy.node.forks import fork_registry
+from argosy.node.link import Transport
 
 SOLE_CALLER_SECONDS = 0.1  # without calls of another thread: then nobody is kept waiting if a caller writes the journal
 STACK_HEADROOM_FRAMES = 100  # three times as many as a turn has ever taken

@@ -9,7 +9,7 @@ import gc
 from contextlib import suppress
 from dataclasses import dataclass
 
-from node.clock import ClockPort
+from argosy.node.clock import ClockPort
 
 GEN0_THRESHOLD = 50_000  # allocations more than releases before a young collection
 GEN1_THRESHOLD = 50

@@ -14,12 +14,12 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Any, Protocol
 
-from node.clock import ClockPort
-from node.errors import CorruptionError, NodeError
-from node.flow import Coro, DoneCallback, Send
-from node.link import Transport
-from node.ports import DiskFailed, Effects, LocalStorePort, LogRecord, LogStorePort, LogSynced, StateStorePort
-from node.sockets import READ, WRITE
+from argosy.node.clock import ClockPort
+from argosy.node.errors import CorruptionError, NodeError
+from argosy.node.flow import Coro, DoneCallback, Send
+from argosy.node.link import Transport
+from argosy.node.ports import DiskFailed, Effects, LocalStorePort, LogRecord, LogStorePort, LogSynced, StateStorePort
+from argosy.node.sockets import READ, WRITE
 
 POLLS_MAX = 8  # before a step, as long as each brings something
 REWATCH_SECONDS = 0.5  # a writer that was started again may have taken the number of its predecessor's pipe

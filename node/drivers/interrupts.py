@@ -15,7 +15,7 @@ from types import CodeType, FrameType
 from typing import Any, TypeVar
 from weakref import WeakSet
 
-from node import codec
+from argosy.node import codec
 
 REDELIVERY_SECONDS = 0.001  # after an interrupt in the middle of what does not take long
 DEFAULT_INT_HANDLER = signal.default_int_handler

@@ -8,7 +8,7 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 
-from node.sockets import Endpoint, resolve_address
+from argosy.node.sockets import Endpoint, resolve_address
 
 PENDING_LOOKUPS_MAX = 1_000
 

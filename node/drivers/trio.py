@@ -6,8 +6,8 @@ No task per request and none per link: the task waits for one descriptor, behind
 
 import trio
 
-from node.drivers.collector import MallocTuner
-from node.drivers.engine import EventLoop
+from argosy.node.drivers.collector import MallocTuner
+from argosy.node.drivers.engine import EventLoop
 
 TIME_SLICE_SECONDS = 0.05  # of turns in a row, before other tasks get their time
 DIRECT_WAIT_SECONDS = 0.05  # that a loop with nobody beside it waits by itself, before it lets trio wait

@@ -6,16 +6,16 @@ Owns VoteRequest, VoteReply and TimeoutNow. Does not own who may not vote becaus
 
 from typing import TYPE_CHECKING
 
-from node.raft.follower import check_may_campaign
-from node.raft.leader import become_leader
-from node.raft.leases import campaign_interval, has_quorum_support, is_fortifying, is_sole_voter
-from node.raft.membership import all_members, is_voter
-from node.raft.messages import Campaign, TimeoutNow, VoteReply, VoteRequest
-from node.raft.quorum import vote_result
-from node.raft.sleep import probe_leader
+from argosy.node.raft.follower import check_may_campaign
+from argosy.node.raft.leader import become_leader
+from argosy.node.raft.leases import campaign_interval, has_quorum_support, is_fortifying, is_sole_voter
+from argosy.node.raft.membership import all_members, is_voter
+from argosy.node.raft.messages import Campaign, TimeoutNow, VoteReply, VoteRequest
+from argosy.node.raft.quorum import vote_result
+from argosy.node.raft.sleep import probe_leader
 
 if TYPE_CHECKING:
-    from node.raft.core import Raft
+    from argosy.node.raft.core import Raft
 
 
 def on_election_timeout(raft: "Raft") -> None:

@@ -7,14 +7,14 @@ file of their own; the chapter is node/raft/__init__.py. Read next: node/raft/ga
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from node.raft import candidate, follower, gate, leader, leases, orders, sending, sleep, watch
-from node.raft import messages as m
-from node.raft.leases import FortifiedLeader, SupportTable
-from node.raft.log import RaftLog
-from node.raft.membership import decode_configuration, is_voter
-from node.raft.messages import Configuration, Entry, EntryId, EntryKind, HardState, RaftStatus, Ready, Role
-from node.raft.progress import LeaderState
-from node.raft.settings import RaftSettings
+from argosy.node.raft import candidate, follower, gate, leader, leases, orders, sending, sleep, watch
+from argosy.node.raft import messages as m
+from argosy.node.raft.leases import FortifiedLeader, SupportTable
+from argosy.node.raft.log import RaftLog
+from argosy.node.raft.membership import decode_configuration, is_voter
+from argosy.node.raft.messages import Configuration, Entry, EntryId, EntryKind, HardState, RaftStatus, Ready, Role
+from argosy.node.raft.progress import LeaderState
+from argosy.node.raft.settings import RaftSettings
 
 _new_tuple: Final[Any] = tuple.__new__  # makes a HardState in half the time that its own constructor takes
 

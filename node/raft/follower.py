@@ -8,9 +8,9 @@ from collections.abc import Sequence
 from math import inf
 from typing import TYPE_CHECKING
 
-from node.raft.leases import FortifiedLeader, current_support_epoch
-from node.raft.membership import decode_configuration, node_of
-from node.raft.messages import (
+from argosy.node.raft.leases import FortifiedLeader, current_support_epoch
+from argosy.node.raft.membership import decode_configuration, node_of
+from argosy.node.raft.messages import (
     COMMAND,
     Append,
     AppendReject,
@@ -23,10 +23,10 @@ from node.raft.messages import (
     SnapshotOffer,
     SnapshotRejected,
 )
-from node.raft.settings import SMALL_COMMAND_BYTES
+from argosy.node.raft.settings import SMALL_COMMAND_BYTES
 
 if TYPE_CHECKING:
-    from node.raft.core import Raft
+    from argosy.node.raft.core import Raft
 
 
 def on_leader_contact(raft: "Raft", source: int) -> None:

@@ -6,9 +6,9 @@ Owns who may be heard at all. Does not own what a message does. Read next: node/
 from math import inf
 from typing import TYPE_CHECKING
 
-from node.raft.leader import step_down
-from node.raft.leases import is_fortifying
-from node.raft.messages import (
+from argosy.node.raft.leader import step_down
+from argosy.node.raft.leases import is_fortifying
+from argosy.node.raft.messages import (
     Append,
     AppendReject,
     AppendReply,
@@ -23,10 +23,10 @@ from node.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from node.raft.sleep import send_heartbeat
+from argosy.node.raft.sleep import send_heartbeat
 
 if TYPE_CHECKING:
-    from node.raft.core import Raft
+    from argosy.node.raft.core import Raft
 
 _LEADER_MESSAGES = frozenset((Append, Heartbeat, SnapshotOffer, Quiesce))
 _REPLICATION_MESSAGES = _LEADER_MESSAGES | {AppendReply, AppendReject, HeartbeatReply}

@@ -7,9 +7,9 @@ Owns taking and leaving office, counting (paper 5.3, 5.4.2), the followers' answ
 from math import inf
 from typing import TYPE_CHECKING
 
-from node.raft.leases import record_support_epoch
-from node.raft.membership import encode_configuration, is_voter, leave_joint, node_of
-from node.raft.messages import (
+from argosy.node.raft.leases import record_support_epoch
+from argosy.node.raft.membership import encode_configuration, is_voter, leave_joint, node_of
+from argosy.node.raft.messages import (
     AppendReject,
     AppendReply,
     Configuration,
@@ -22,12 +22,12 @@ from node.raft.messages import (
     SteppedDown,
     TimeoutNow,
 )
-from node.raft.progress import REPLICATE, LeaderState, Progress, ProgressState
-from node.raft.quorum import quorum_value
-from node.raft.sending import resume_replication, send_heartbeats
+from argosy.node.raft.progress import REPLICATE, LeaderState, Progress, ProgressState
+from argosy.node.raft.quorum import quorum_value
+from argosy.node.raft.sending import resume_replication, send_heartbeats
 
 if TYPE_CHECKING:
-    from node.raft.core import Raft
+    from argosy.node.raft.core import Raft
 
 
 def become_leader(raft: "Raft") -> None:

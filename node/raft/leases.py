@@ -10,13 +10,13 @@ from dataclasses import dataclass
 from math import inf
 from typing import TYPE_CHECKING
 
-from node.raft.membership import node_of
-from node.raft.messages import Configuration, Member, SupportWithdrawn
-from node.raft.quorum import has_quorum, quorum_value
+from argosy.node.raft.membership import node_of
+from argosy.node.raft.messages import Configuration, Member, SupportWithdrawn
+from argosy.node.raft.quorum import has_quorum, quorum_value
 
 if TYPE_CHECKING:
-    from node.raft.core import Raft
-    from node.raft.progress import Progress
+    from argosy.node.raft.core import Raft
+    from argosy.node.raft.progress import Progress
 
 NEVER = -inf  # one object: each core keeps it
 

@@ -7,7 +7,7 @@ Does not own commitment or configurations. Read next: node/raft/follower.py.
 from bisect import bisect_right
 from collections.abc import Sequence
 
-from node.raft.messages import Entry, EntryId
+from argosy.node.raft.messages import Entry, EntryId
 
 # of every log that holds none: ten thousand groups sleep, and nothing is ever put in here
 _NO_ENTRIES: list[Entry] = []

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import lru_cache
 
-from node.raft.messages import Configuration, Member
+from argosy.node.raft.messages import Configuration, Member
 
 _HEADER = struct.Struct("<QQHHH")
 _MEMBER = struct.Struct("<QQ")

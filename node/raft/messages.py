@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import Any, Final, NamedTuple
 
-from node.raft.line import TraceFormat
+from argosy.node.raft.line import TraceFormat
 
 
 class EntryKind(IntEnum):

@@ -5,9 +5,9 @@ Owns the conditions under which each is taken. Does not own what follows from it
 
 from typing import TYPE_CHECKING, Any, Final
 
-from node.raft.leader import append_configuration, maybe_confirm_reads, send_timeout_now
-from node.raft.membership import next_configuration
-from node.raft.messages import (
+from argosy.node.raft.leader import append_configuration, maybe_confirm_reads, send_timeout_now
+from argosy.node.raft.membership import next_configuration
+from argosy.node.raft.messages import (
     CHECKPOINT,
     COMMAND,
     ChangeMembership,
@@ -19,13 +19,13 @@ from node.raft.messages import (
     ReadIndex,
     TransferLeadership,
 )
-from node.raft.progress import LeaderState
-from node.raft.quorum import has_quorum
-from node.raft.sending import send_heartbeats
-from node.raft.sleep import unquiesce
+from argosy.node.raft.progress import LeaderState
+from argosy.node.raft.quorum import has_quorum
+from argosy.node.raft.sending import send_heartbeats
+from argosy.node.raft.sleep import unquiesce
 
 if TYPE_CHECKING:
-    from node.raft.core import Raft
+    from argosy.node.raft.core import Raft
 
 _new_entry: Final[Any] = tuple.__new__  # makes an Entry in half the time that its own constructor takes
 

@@ -8,10 +8,10 @@ from bisect import bisect_right
 from enum import Enum
 from typing import Final
 
-from node.raft.membership import all_members
-from node.raft.messages import Append, Configuration, Member, ProgressStatus
-from node.raft.quorum import voter_sets
-from node.raft.reads import ReadIndexQueue
+from argosy.node.raft.membership import all_members
+from argosy.node.raft.messages import Append, Configuration, Member, ProgressStatus
+from argosy.node.raft.quorum import voter_sets
+from argosy.node.raft.reads import ReadIndexQueue
 
 
 class ProgressState(Enum):

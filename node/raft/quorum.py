@@ -6,7 +6,7 @@ Owns the counting; knows no roles and no messages. All functions are pure. Read 
 from collections.abc import Callable, Mapping, Sequence
 from typing import TypeVar
 
-from node.raft.messages import Configuration, Member
+from argosy.node.raft.messages import Configuration, Member
 
 Number = TypeVar("Number", int, float)
 

@@ -7,11 +7,11 @@ Read next: node/raft/watch.py.
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final
 
-from node.raft.messages import Append, EntryId, Heartbeat, RaftMessage
-from node.raft.progress import REPLICATE, LeaderState, Progress, ProgressState
+from argosy.node.raft.messages import Append, EntryId, Heartbeat, RaftMessage
+from argosy.node.raft.progress import REPLICATE, LeaderState, Progress, ProgressState
 
 if TYPE_CHECKING:
-    from node.raft.core import Raft
+    from argosy.node.raft.core import Raft
 
 _new_entry_id: Final[Any] = tuple.__new__  # three times as fast as Position(…)
 

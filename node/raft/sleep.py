@@ -7,8 +7,8 @@ Does not own promises (node/raft/leases.py). Read next: node/raft/follower.py.
 from math import inf
 from typing import TYPE_CHECKING
 
-from node.raft.follower import commit_to, on_leader_contact
-from node.raft.leases import (
+from argosy.node.raft.follower import commit_to, on_leader_contact
+from argosy.node.raft.leases import (
     campaign_interval,
     current_support_epoch,
     forget_leader,
@@ -17,11 +17,19 @@ from node.raft.leases import (
     lease_until,
     schedule_campaign,
 )
-from node.raft.messages import Heartbeat, HeartbeatReply, ProbeLeader, Quiesce, SteppedDown, SupportGranted, Unquiesce
+from argosy.node.raft.messages import (
+    Heartbeat,
+    HeartbeatReply,
+    ProbeLeader,
+    Quiesce,
+    SteppedDown,
+    SupportGranted,
+    Unquiesce,
+)
 
 if TYPE_CHECKING:
-    from node.raft.core import Raft
-    from node.raft.progress import LeaderState, Progress
+    from argosy.node.raft.core import Raft
+    from argosy.node.raft.progress import LeaderState, Progress
 
 
 def maybe_quiesce(raft: "Raft", leader: "LeaderState") -> bool:

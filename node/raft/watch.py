@@ -7,16 +7,16 @@ Does not own what is sent (node/raft/sending.py). Read next: node/raft/sleep.py.
 from math import inf
 from typing import TYPE_CHECKING
 
-from node.raft.candidate import campaign
-from node.raft.leader import step_down
-from node.raft.leases import has_quorum_support, lease_until
-from node.raft.progress import LeaderState
-from node.raft.quorum import quorum_value
-from node.raft.sending import broadcast_heartbeat
-from node.raft.sleep import maybe_quiesce
+from argosy.node.raft.candidate import campaign
+from argosy.node.raft.leader import step_down
+from argosy.node.raft.leases import has_quorum_support, lease_until
+from argosy.node.raft.progress import LeaderState
+from argosy.node.raft.quorum import quorum_value
+from argosy.node.raft.sending import broadcast_heartbeat
+from argosy.node.raft.sleep import maybe_quiesce
 
 if TYPE_CHECKING:
-    from node.raft.core import Raft
+    from argosy.node.raft.core import Raft
 
 
 def on_leader_tick(raft: "Raft", leader: LeaderState) -> None:

@@ -1,4 +1,4 @@
-"""The catalog: group 0's machine, a `node.machine.Machine` over plain rows.
+"""The catalog: group 0's machine, a `argosy.node.machine.Machine` over plain rows.
 
 Owns what commands of the control plane change and how its queries are answered. The rows are in rows.py, the map of
 ranges in routes.py, nodes' states in nodes.py, merges in merges.py, what only a leader knows in memory.py, what the
@@ -11,19 +11,19 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
 
-from node.codec import decode
-from node.config import PD_GROUP_ID
-from node.flow import LOCAL_NODE, Coro, Send, Sleep
-from node.machine import Answer, ApplyResult, Proposal, Request, StateMachine, StateView, Wait
-from node.messages import Done, DropReplica, Refused
-from node.raft.membership import EMPTY_CONFIGURATION, all_members
-from node.raft.messages import Configuration
-from ranges.placement.config import EXTEND_TIMEOUT_SECONDS, POLL_SECONDS, WINDOW_TIMESTAMPS_MAX
-from ranges.placement.known import RangeStats
-from ranges.placement.leaving import GetDrainProgress, NodeRemoved, NodeSuperseded
-from ranges.placement.memory import CatalogLeaderState
-from ranges.placement.merges import BeginMerge, EndMerge, MergeTracker
-from ranges.placement.messages import (
+from argosy.node.codec import decode
+from argosy.node.config import PD_GROUP_ID
+from argosy.node.flow import LOCAL_NODE, Coro, Send, Sleep
+from argosy.node.machine import Answer, ApplyResult, Proposal, Request, StateMachine, StateView, Wait
+from argosy.node.messages import Done, DropReplica, Refused
+from argosy.node.raft.membership import EMPTY_CONFIGURATION, all_members
+from argosy.node.raft.messages import Configuration
+from argosy.ranges.placement.config import EXTEND_TIMEOUT_SECONDS, POLL_SECONDS, WINDOW_TIMESTAMPS_MAX
+from argosy.ranges.placement.known import RangeStats
+from argosy.ranges.placement.leaving import GetDrainProgress, NodeRemoved, NodeSuperseded
+from argosy.ranges.placement.memory import CatalogLeaderState
+from argosy.ranges.placement.merges import BeginMerge, EndMerge, MergeTracker
+from argosy.ranges.placement.messages import (
     AllocateGroup,
     AllocateGroupResponse,
     ExtendWindow,
@@ -42,14 +42,14 @@ from ranges.placement.messages import (
     SetSettings,
     TimestampsResponse,
 )
-from ranges.placement.moments import STALENESS_SECONDS_MAX, GetStaleTimestamp
-from ranges.placement.nodes import is_superseded, with_incarnation, with_state
-from ranges.placement.picture import ClusterView
-from ranges.placement.recovered import UnsafeRecoverCluster, apply_recovery, recovered_node_records
-from ranges.placement.reports import new_descriptors, propose_update, record_range_stats
-from ranges.placement.routes import RangeEntry, RangeIndex
-from ranges.placement.rows import CATALOG_END, CATALOG_START, CatalogStorage, NodeRecord
-from ranges.placement.status import cluster_status, drain_progress, list_nodes, list_ranges, lookup_routes
+from argosy.ranges.placement.moments import STALENESS_SECONDS_MAX, GetStaleTimestamp
+from argosy.ranges.placement.nodes import is_superseded, with_incarnation, with_state
+from argosy.ranges.placement.picture import ClusterView
+from argosy.ranges.placement.recovered import UnsafeRecoverCluster, apply_recovery, recovered_node_records
+from argosy.ranges.placement.reports import new_descriptors, propose_update, record_range_stats
+from argosy.ranges.placement.routes import RangeEntry, RangeIndex
+from argosy.ranges.placement.rows import CATALOG_END, CATALOG_START, CatalogStorage, NodeRecord
+from argosy.ranges.placement.status import cluster_status, drain_progress, list_nodes, list_ranges, lookup_routes
 
 WINDOW_TOKEN = ("window",)  # the token of ticks that wait for the window to be extended
 # (catalog, term): runs while this replica leads in the term

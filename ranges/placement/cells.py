@@ -10,7 +10,7 @@ from collections.abc import Container, Mapping
 from itertools import combinations
 from typing import NamedTuple, TypeVar
 
-from node.config import PD_GROUP_ID
+from argosy.node.config import PD_GROUP_ID
 
 K = TypeVar("K")
 V = TypeVar("V")

@@ -4,9 +4,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from node.flow import Coro, Gather, Send, Sleep
-from node.messages import GroupNotFound
-from node.scrub_messages import CompareReplicas, CompareReplicasResponse, VerifyRows, VerifyRowsResponse
+from argosy.node.flow import Coro, Gather, Send, Sleep
+from argosy.node.messages import GroupNotFound
+from argosy.node.scrub_messages import CompareReplicas, CompareReplicasResponse, VerifyRows, VerifyRowsResponse
 
 VERIFY_TIMEOUT_SECONDS = 5.0  # for one node to answer one request
 VERIFY_ATTEMPTS = 2

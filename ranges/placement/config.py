@@ -4,8 +4,8 @@ Owns numbers only. What people may change is in `Rules` (ranges/placement/messag
 ranges/placement/policy.py.
 """
 
-from node.config import OUTBOX_BYTES_MAX, SNAPSHOT_CHUNK_BYTES, SNAPSHOT_CHUNKS_IN_FLIGHT
-from ranges.config import LOAD_SAMPLING_SECONDS
+from argosy.node.config import OUTBOX_BYTES_MAX, SNAPSHOT_CHUNK_BYTES, SNAPSHOT_CHUNKS_IN_FLIGHT
+from argosy.ranges.config import LOAD_SAMPLING_SECONDS
 
 # Messages
 TIMESTAMPS_PER_REQUEST_MAX = 65_536

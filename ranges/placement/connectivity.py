@@ -6,8 +6,8 @@ still arrive, through a third node if necessary.
 
 from dataclasses import dataclass
 
-from ranges.placement.config import BROKEN_LINK_SECONDS
-from ranges.placement.messages import NodeHeartbeat
+from argosy.ranges.placement.config import BROKEN_LINK_SECONDS
+from argosy.ranges.placement.messages import NodeHeartbeat
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,12 +2,12 @@
 
 from collections.abc import Collection, Mapping
 
-from node.config import PD_GROUP_ID
-from node.mark import decode_replica_state, decode_tombstone
-from node.spans import Span, SpanSet
-from ranges.keys import encode_key
-from ranges.marks import RangeState, unpack_range_state
-from ranges.placement.rows import CATALOG_END, CATALOG_START
+from argosy.node.config import PD_GROUP_ID
+from argosy.node.mark import decode_replica_state, decode_tombstone
+from argosy.node.spans import Span, SpanSet
+from argosy.ranges.keys import encode_key
+from argosy.ranges.marks import RangeState, unpack_range_state
+from argosy.ranges.placement.rows import CATALOG_END, CATALOG_START
 
 
 def stored_ranges(replica_states: Mapping[int, tuple[int, bytes]]) -> dict[int, RangeState | None]:

@@ -8,22 +8,22 @@ ranges/placement/plans.py.
 
 from typing import Any
 
-from node.config import PD_GROUP_ID
-from node.flow import LOCAL_NODE, Coro, Send, Sleep
-from node.messages import Done, NotLeader, Refused
-from ranges.placement.catalog import ClusterCatalog
-from ranges.placement.config import COMMAND_TIMEOUT_SECONDS, PLAN_PAUSE_SECONDS
-from ranges.placement.leadership import LeaderContext
-from ranges.placement.leaving import (
+from argosy.node.config import PD_GROUP_ID
+from argosy.node.flow import LOCAL_NODE, Coro, Send, Sleep
+from argosy.node.messages import Done, NotLeader, Refused
+from argosy.ranges.placement.catalog import ClusterCatalog
+from argosy.ranges.placement.config import COMMAND_TIMEOUT_SECONDS, PLAN_PAUSE_SECONDS
+from argosy.ranges.placement.leadership import LeaderContext
+from argosy.ranges.placement.leaving import (
     PLANNED_OPERATIONS,
     TARGET_STATES,
     AdminNodeOperation,
     GetNodePlan,
     NodePlanResponse,
 )
-from ranges.placement.messages import SetNodeState
-from ranges.placement.plans import check_transition, plan_node_operation
-from ranges.placement.status import drain_progress
+from argosy.ranges.placement.messages import SetNodeState
+from argosy.ranges.placement.plans import check_transition, plan_node_operation
+from argosy.ranges.placement.status import drain_progress
 
 
 class Decommissioner:

@@ -5,12 +5,12 @@ shares a host or a group with whom. Does not own what is better than what (polic
 ranges/placement/policy.py.
 """
 
-from node.config import PD_GROUP_ID
-from ranges.placement.cells import Placement
-from ranges.placement.config import SCATTER_WIDTH, SUSPECT_SECONDS
-from ranges.placement.messages import MoveLeader
-from ranges.placement.moves import ChangeReplicas, MergeRanges, SplitByLoad, SplitBySize
-from ranges.placement.picture import ClusterView, NodeView
+from argosy.node.config import PD_GROUP_ID
+from argosy.ranges.placement.cells import Placement
+from argosy.ranges.placement.config import SCATTER_WIDTH, SUSPECT_SECONDS
+from argosy.ranges.placement.messages import MoveLeader
+from argosy.ranges.placement.moves import ChangeReplicas, MergeRanges, SplitByLoad, SplitBySize
+from argosy.ranges.placement.picture import ClusterView, NodeView
 
 
 def is_dead(view: NodeView, cluster_view: ClusterView) -> bool:

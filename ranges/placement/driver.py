@@ -10,16 +10,16 @@ Does not own what is decided (policy.py). Read next: ranges/placement/merger.py,
 from collections.abc import Callable
 from typing import Any, cast
 
-from node.config import PD_GROUP_ID
-from node.flow import Coro, Sleep, Spawn
-from node.machine import Request
-from node.messages import ChangeMembers, Done, GetProgress, NotLeader, ProgressResponse, Refused, TransferLeader
-from ranges.admin import FindLoadSplitKey, FindSizeSplitKey, Split, SplitKeyResponse, SplitResponse
-from ranges.placement import merger
-from ranges.placement.catalog import ClusterCatalog
-from ranges.placement.cells import Placement
-from ranges.placement.checking import check_group
-from ranges.placement.config import (
+from argosy.node.config import PD_GROUP_ID
+from argosy.node.flow import Coro, Sleep, Spawn
+from argosy.node.machine import Request
+from argosy.node.messages import ChangeMembers, Done, GetProgress, NotLeader, ProgressResponse, Refused, TransferLeader
+from argosy.ranges.admin import FindLoadSplitKey, FindSizeSplitKey, Split, SplitKeyResponse, SplitResponse
+from argosy.ranges.placement import merger
+from argosy.ranges.placement.catalog import ClusterCatalog
+from argosy.ranges.placement.cells import Placement
+from argosy.ranges.placement.checking import check_group
+from argosy.ranges.placement.config import (
     CATCH_UP_ENTRIES,
     COMMAND_ATTEMPTS,
     COOLDOWN_SECONDS,
@@ -30,11 +30,11 @@ from ranges.placement.config import (
     SPLIT_KEY_ATTEMPTS,
     SPLIT_KEY_PAUSE_SECONDS,
 )
-from ranges.placement.departures import Decommissioner
-from ranges.placement.leadership import LeaderContext
-from ranges.placement.leaving import AdminNodeOperation, GetNodePlan
-from ranges.placement.merges import AdminMerge
-from ranges.placement.messages import (
+from argosy.ranges.placement.departures import Decommissioner
+from argosy.ranges.placement.leadership import LeaderContext
+from argosy.ranges.placement.leaving import AdminNodeOperation, GetNodePlan
+from argosy.ranges.placement.merges import AdminMerge
+from argosy.ranges.placement.messages import (
     AdminSplit,
     AllocateGroup,
     AllocateGroupResponse,
@@ -42,7 +42,7 @@ from ranges.placement.messages import (
     MoveReplica,
     PutDescriptors,
 )
-from ranges.placement.moves import (
+from argosy.ranges.placement.moves import (
     ChangeReplicas,
     MergeRanges,
     Operator,
@@ -51,12 +51,12 @@ from ranges.placement.moves import (
     SplitBySize,
     operator_groups,
 )
-from ranges.placement.orders import to_operator
-from ranges.placement.policy import schedule
-from ranges.placement.routes import min_next_replica_id
-from ranges.placement.rows import PendingMerge
-from ranges.placement.status import alive_nodes
-from ranges.router import Router
+from argosy.ranges.placement.orders import to_operator
+from argosy.ranges.placement.policy import schedule
+from argosy.ranges.placement.routes import min_next_replica_id
+from argosy.ranges.placement.rows import PendingMerge
+from argosy.ranges.placement.status import alive_nodes
+from argosy.ranges.router import Router
 
 
 class OperatorController:

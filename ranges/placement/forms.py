@@ -4,8 +4,8 @@ Owns the three sorts and the checks that run when a message is made, so that non
 `apply`; types are checked where bytes become messages (node/codec.py). Read next: ranges/placement/messages.py.
 """
 
-from node.requests import CommandRequest, QueryRequest, ServiceRequest
-from ranges.placement.config import ADDRESS_CHARACTERS_MAX, LABELS_MAX, RANGES_PER_HEARTBEAT_MAX
+from argosy.node.requests import CommandRequest, QueryRequest, ServiceRequest
+from argosy.ranges.placement.config import ADDRESS_CHARACTERS_MAX, LABELS_MAX, RANGES_PER_HEARTBEAT_MAX
 
 
 class PdRequest:

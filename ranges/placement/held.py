@@ -9,20 +9,20 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from node.codec import Message
-from node.config import PD_GROUP_ID
-from node.flow import Coro
-from node.machine import StartGroup, StateMachine
-from node.mark import decode_replica_state, decode_tombstone
-from node.ports import RecoveredLog
-from node.raft.membership import all_members, decode_configuration, encode_configuration
-from node.raft.messages import Configuration, Entry, EntryId, EntryKind
-from node.recovery import StoppedNode, last_entry_id
-from node.replicas import INITIAL_ENTRY_ID, reconcile_log
-from ranges.descriptor import RangeDescriptor
-from ranges.machine import RangeStateMachine
-from ranges.placement.catalog import ClusterCatalog
-from ranges.placement.rows import CatalogStorage
+from argosy.node.codec import Message
+from argosy.node.config import PD_GROUP_ID
+from argosy.node.flow import Coro
+from argosy.node.machine import StartGroup, StateMachine
+from argosy.node.mark import decode_replica_state, decode_tombstone
+from argosy.node.ports import RecoveredLog
+from argosy.node.raft.membership import all_members, decode_configuration, encode_configuration
+from argosy.node.raft.messages import Configuration, Entry, EntryId, EntryKind
+from argosy.node.recovery import StoppedNode, last_entry_id
+from argosy.node.replicas import INITIAL_ENTRY_ID, reconcile_log
+from argosy.ranges.descriptor import RangeDescriptor
+from argosy.ranges.machine import RangeStateMachine
+from argosy.ranges.placement.catalog import ClusterCatalog
+from argosy.ranges.placement.rows import CatalogStorage
 
 
 class RecoveryReplicaInfo(Message, frozen=True, tag=85):

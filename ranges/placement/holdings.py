@@ -8,14 +8,14 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from node.host import Store
-from node.ports import NodeIdentity
-from ranges.descriptor import RangeDescriptor
-from ranges.machine import RangeStateMachine
-from ranges.messages import EpochNotMatch
-from ranges.placement.config import BROKEN_LINK_SECONDS
-from ranges.placement.leaving import duplicate_node_message
-from ranges.placement.messages import NodeHeartbeatResponse
+from argosy.node.host import Store
+from argosy.node.ports import NodeIdentity
+from argosy.ranges.descriptor import RangeDescriptor
+from argosy.ranges.machine import RangeStateMachine
+from argosy.ranges.messages import EpochNotMatch
+from argosy.ranges.placement.config import BROKEN_LINK_SECONDS
+from argosy.ranges.placement.leaving import duplicate_node_message
+from argosy.ranges.placement.messages import NodeHeartbeatResponse
 
 UpdateAddresses = Callable[[tuple[tuple[int, str], ...], tuple[tuple[int, str], ...]], None]
 

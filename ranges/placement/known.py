@@ -8,7 +8,7 @@ what in it. Read next: ranges/placement/picture.py.
 from math import inf
 from typing import NamedTuple
 
-from ranges.placement.cells import Placement
+from argosy.ranges.placement.cells import Placement
 
 MemberNodes = tuple[tuple[int, ...], tuple[int, ...]]  # nodes of voters, of learners
 

@@ -7,12 +7,12 @@ departures.py). Read next: ranges/placement/driver.py.
 from dataclasses import dataclass
 from typing import Any
 
-from node.config import PD_GROUP_ID
-from node.flow import LOCAL_NODE, Coro, Send
-from ranges.placement.catalog import ClusterCatalog
-from ranges.placement.cells import Placement
-from ranges.placement.config import COMMAND_TIMEOUT_SECONDS
-from ranges.router import Router
+from argosy.node.config import PD_GROUP_ID
+from argosy.node.flow import LOCAL_NODE, Coro, Send
+from argosy.ranges.placement.catalog import ClusterCatalog
+from argosy.ranges.placement.cells import Placement
+from argosy.ranges.placement.config import COMMAND_TIMEOUT_SECONDS
+from argosy.ranges.router import Router
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,8 +6,8 @@ Owns these messages. Does not own what is possible (plans.py) nor how it comes a
 ranges/placement/plans.py.
 """
 
-from node.codec import Message
-from ranges.placement.forms import PdQuery, PdService, require, require_non_negative
+from argosy.node.codec import Message
+from argosy.ranges.placement.forms import PdQuery, PdService, require, require_non_negative
 
 TARGET_STATES = {"drain": "draining", "undrain": "up", "decommission": "leaving", "recommission": "up"}
 PLANNED_OPERATIONS = ("drain", "decommission")  # what is shown before it is done

@@ -7,15 +7,15 @@ nodes tell everything anew when they meet a leader of another generation. Does n
 
 from collections.abc import Callable, Iterable
 
-from node.messages import DropReplica
-from node.shared import Interner
-from ranges.placement.config import LEADER_STALL_SECONDS, REPLACED_SHOWN_MAX, SUSPECT_SECONDS
-from ranges.placement.connectivity import Connectivity
-from ranges.placement.messages import NodeHeartbeat
-from ranges.placement.moments import TimestampSamples
-from ranges.placement.oracle import TimestampWindow
-from ranges.placement.picture import NodeView
-from ranges.placement.rows import NodeRecord
+from argosy.node.messages import DropReplica
+from argosy.node.shared import Interner
+from argosy.ranges.placement.config import LEADER_STALL_SECONDS, REPLACED_SHOWN_MAX, SUSPECT_SECONDS
+from argosy.ranges.placement.connectivity import Connectivity
+from argosy.ranges.placement.messages import NodeHeartbeat
+from argosy.ranges.placement.moments import TimestampSamples
+from argosy.ranges.placement.oracle import TimestampWindow
+from argosy.ranges.placement.picture import NodeView
+from argosy.ranges.placement.rows import NodeRecord
 
 IsRemoved = Callable[[int, int, int], bool]  # (group, node, replica): the catalog says that it is no member any more
 

@@ -12,23 +12,30 @@ before it (driver.py). Read next: ranges/merging.py.
 
 from typing import Any
 
-from node.flow import Coro, Send, Sleep
-from node.messages import Done, DurableStateResponse, GetDurableState
-from ranges.descriptor import RangeDescriptor
-from ranges.merging import AbortMerge, CommitMerge, MergeCommitted, PrepareMerge, PrepareMergeResponse, RollbackMerge
-from ranges.messages import EpochNotMatch
-from ranges.placement.config import (
+from argosy.node.flow import Coro, Send, Sleep
+from argosy.node.messages import Done, DurableStateResponse, GetDurableState
+from argosy.ranges.descriptor import RangeDescriptor
+from argosy.ranges.merging import (
+    AbortMerge,
+    CommitMerge,
+    MergeCommitted,
+    PrepareMerge,
+    PrepareMergeResponse,
+    RollbackMerge,
+)
+from argosy.ranges.messages import EpochNotMatch
+from argosy.ranges.placement.config import (
     COMMAND_ATTEMPTS,
     COMMAND_TIMEOUT_SECONDS,
     DURABLE_TIMEOUT_SECONDS,
     FREEZE_POLL_SECONDS,
     FREEZE_TIMEOUT_SECONDS,
 )
-from ranges.placement.leadership import LeaderContext
-from ranges.placement.merges import BeginMerge, BeginMergeResponse, EndMerge
-from ranges.placement.messages import PutDescriptors
-from ranges.placement.routes import min_next_replica_id
-from ranges.placement.rows import PendingMerge
+from argosy.ranges.placement.leadership import LeaderContext
+from argosy.ranges.placement.merges import BeginMerge, BeginMergeResponse, EndMerge
+from argosy.ranges.placement.messages import PutDescriptors
+from argosy.ranges.placement.routes import min_next_replica_id
+from argosy.ranges.placement.rows import PendingMerge
 
 FREEZE_POLL_ATTEMPTS = int(FREEZE_TIMEOUT_SECONDS / FREEZE_POLL_SECONDS)
 

@@ -9,11 +9,11 @@ ranges/placement/merger.py.
 from collections.abc import Iterable
 from dataclasses import replace
 
-from node.codec import Message
-from node.messages import Refused
-from ranges.placement.forms import PdCommand, PdService
-from ranges.placement.routes import RangeIndex
-from ranges.placement.rows import CatalogStorage, NextIds, PendingMerge
+from argosy.node.codec import Message
+from argosy.node.messages import Refused
+from argosy.ranges.placement.forms import PdCommand, PdService
+from argosy.ranges.placement.routes import RangeIndex
+from argosy.ranges.placement.rows import CatalogStorage, NextIds, PendingMerge
 
 
 class AdminMerge(PdService, Message, frozen=True, tag=80):

@@ -4,16 +4,16 @@ Owns the protocol of the control plane: ticks, routes, joining, reports, ids, or
 for merges (merges.py). Does not own how each sort travels (forms.py), nor what is done about it. Read next: catalog.py.
 """
 
-from node.codec import Message
-from node.messages import DropReplica
-from ranges.descriptor import RangeDescriptor
-from ranges.placement.config import (
+from argosy.node.codec import Message
+from argosy.node.messages import DropReplica
+from argosy.ranges.descriptor import RangeDescriptor
+from argosy.ranges.placement.config import (
     JOIN_TOKEN_BYTES,
     RANGES_PER_LOOKUP_MAX,
     REASON_CHARACTERS_MAX,
     TIMESTAMPS_PER_REQUEST_MAX,
 )
-from ranges.placement.forms import (
+from argosy.ranges.placement.forms import (
     PdCommand,
     PdQuery,
     PdService,

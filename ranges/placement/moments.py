@@ -13,9 +13,9 @@ A new leader has no sample before its own first: then what it names is newer tha
 
 from collections import deque
 
-from node.codec import Message
-from ranges.keys import LOGICAL_BITS
-from ranges.placement.forms import PdQuery, require
+from argosy.node.codec import Message
+from argosy.ranges.keys import LOGICAL_BITS
+from argosy.ranges.placement.forms import PdQuery, require
 
 SAMPLE_INTERVAL_SECONDS = 1.0
 SAMPLES_MAX = 4_096  # a little more than an hour of them, as long as versions are usually kept

@@ -10,7 +10,7 @@ from math import inf
 
 from sortedcontainers import SortedList
 
-from ranges.placement.known import RangeInfo
+from argosy.ranges.placement.known import RangeInfo
 
 
 class MergeCandidates:

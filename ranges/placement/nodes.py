@@ -6,9 +6,9 @@ is a good one (plans.py). Read next: ranges/placement/leaving.py.
 
 from dataclasses import replace
 
-from node.messages import Refused
-from ranges.placement.messages import NodeHeartbeat, PutNode, SetNodeState
-from ranges.placement.rows import NodeRecord
+from argosy.node.messages import Refused
+from argosy.ranges.placement.messages import NodeHeartbeat, PutNode, SetNodeState
+from argosy.ranges.placement.rows import NodeRecord
 
 
 def is_superseded(record: NodeRecord, heartbeat: NodeHeartbeat) -> bool:

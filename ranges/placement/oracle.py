@@ -4,8 +4,8 @@ Owns the arithmetic of rule O1. Does not own the ceiling's way through group 0's
 that O2 asks for (the host reads only under one). Read next: ranges/placement/catalog.py.
 """
 
-from ranges.keys import LOGICAL_BITS
-from ranges.placement.config import WINDOW_TIMESTAMPS
+from argosy.ranges.keys import LOGICAL_BITS
+from argosy.ranges.placement.config import WINDOW_TIMESTAMPS
 
 
 class TimestampWindow:

@@ -4,13 +4,13 @@ Owns the checks of an order against the catalog. Does not own the steps (driver.
 ranges/placement/driver.py.
 """
 
-from node.messages import Refused
-from ranges.keys import is_valid_key
-from ranges.placement.catalog import ClusterCatalog
-from ranges.placement.merges import AdminMerge
-from ranges.placement.messages import AdminSplit, MoveLeader, MoveReplica
-from ranges.placement.moves import ChangeReplicas, MergeRanges, Operator, SplitBySize
-from ranges.placement.status import alive_nodes
+from argosy.node.messages import Refused
+from argosy.ranges.keys import is_valid_key
+from argosy.ranges.placement.catalog import ClusterCatalog
+from argosy.ranges.placement.merges import AdminMerge
+from argosy.ranges.placement.messages import AdminSplit, MoveLeader, MoveReplica
+from argosy.ranges.placement.moves import ChangeReplicas, MergeRanges, Operator, SplitBySize
+from argosy.ranges.placement.status import alive_nodes
 
 AdminRequest = AdminSplit | AdminMerge | MoveReplica | MoveLeader
 

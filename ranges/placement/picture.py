@@ -13,10 +13,10 @@ from typing import Any
 
 from sortedcontainers import SortedSet
 
-from node.config import PD_GROUP_ID
-from node.shared import Interner
-from ranges.placement.cells import Placement, PlacementIndex
-from ranges.placement.config import (
+from argosy.node.config import PD_GROUP_ID
+from argosy.node.shared import Interner
+from argosy.ranges.placement.cells import Placement, PlacementIndex
+from argosy.ranges.placement.config import (
     CATCH_UP_BYTES_PER_SECOND,
     CATCH_UP_SECONDS,
     CATCH_UP_SHORT_SECONDS,
@@ -30,10 +30,10 @@ from ranges.placement.config import (
     SUSPECT_SECONDS,
     UNSPLITTABLE_RECHECK_FRACTION,
 )
-from ranges.placement.known import UNKNOWN_STATS, RangeInfo, RangeStats
-from ranges.placement.messages import ClusterSettings
-from ranges.placement.moves import Operator
-from ranges.placement.neighbours import MergeCandidates
+from argosy.ranges.placement.known import UNKNOWN_STATS, RangeInfo, RangeStats
+from argosy.ranges.placement.messages import ClusterSettings
+from argosy.ranges.placement.moves import Operator
+from argosy.ranges.placement.neighbours import MergeCandidates
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,17 +10,17 @@ from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
 
-from node.config import PD_GROUP_ID
-from node.messages import Refused
-from ranges.placement.cells import Placement
-from ranges.placement.config import BLOCKED_SHOWN_MAX, PLAN_OPERATORS_PER_STEP, SUSPECT_SECONDS
-from ranges.placement.draft import ProjectedView, is_dead
-from ranges.placement.leaving import TARGET_STATES, NodePlanResponse
-from ranges.placement.messages import MoveLeader
-from ranges.placement.moves import ChangeReplicas, Operator
-from ranges.placement.picture import ClusterView, NodeView
-from ranges.placement.policy import drain_leaders, repair
-from ranges.placement.status import alive_nodes, fault_tolerance, spare_voters
+from argosy.node.config import PD_GROUP_ID
+from argosy.node.messages import Refused
+from argosy.ranges.placement.cells import Placement
+from argosy.ranges.placement.config import BLOCKED_SHOWN_MAX, PLAN_OPERATORS_PER_STEP, SUSPECT_SECONDS
+from argosy.ranges.placement.draft import ProjectedView, is_dead
+from argosy.ranges.placement.leaving import TARGET_STATES, NodePlanResponse
+from argosy.ranges.placement.messages import MoveLeader
+from argosy.ranges.placement.moves import ChangeReplicas, Operator
+from argosy.ranges.placement.picture import ClusterView, NodeView
+from argosy.ranges.placement.policy import drain_leaders, repair
+from argosy.ranges.placement.status import alive_nodes, fault_tolerance, spare_voters
 
 PAST_TENSE = {"drain": "drained", "decommission": "decommissioned"}
 

@@ -10,9 +10,9 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from itertools import chain, islice, product
 
-from node.config import PD_GROUP_ID
-from ranges.placement.cells import Placement
-from ranges.placement.config import (
+from argosy.node.config import PD_GROUP_ID
+from argosy.ranges.placement.cells import Placement
+from argosy.ranges.placement.config import (
     LEADER_TOLERANCE_PERCENT,
     LEADER_TRANSFERS_MAX,
     LOAD_SPLIT_BUDGET,
@@ -21,9 +21,9 @@ from ranges.placement.config import (
     PAIRS_COMPARED_MAX,
     REPLICA_TOLERANCE_PERCENT,
 )
-from ranges.placement.draft import ProjectedView, is_dead
-from ranges.placement.moves import Operator, RemoveDamaged
-from ranges.placement.picture import ClusterView
+from argosy.ranges.placement.draft import ProjectedView, is_dead
+from argosy.ranges.placement.moves import Operator, RemoveDamaged
+from argosy.ranges.placement.picture import ClusterView
 
 
 def schedule(cluster_view: ClusterView) -> tuple[Operator, ...]:

@@ -7,10 +7,10 @@ of the ranges that begin again (`PutDescriptors`). Read next: ranges/placement/r
 from collections.abc import Mapping
 from dataclasses import replace
 
-from node.codec import Message
-from ranges.placement.forms import PdCommand
-from ranges.placement.merges import MergeTracker
-from ranges.placement.rows import CatalogStorage, NextIds, NodeRecord, PendingMerge
+from argosy.node.codec import Message
+from argosy.ranges.placement.forms import PdCommand
+from argosy.ranges.placement.merges import MergeTracker
+from argosy.ranges.placement.rows import CatalogStorage, NextIds, NodeRecord, PendingMerge
 
 
 class UnsafeRecoverCluster(PdCommand, Message, frozen=True, tag=84):

@@ -38,21 +38,21 @@ retention, whose verdict has been collected elsewhere since: nothing settles it.
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
-from node.codec import Message, encode
-from node.config import PD_GROUP_ID
-from node.errors import NodeError
-from node.raft.membership import all_members, encode_configuration
-from node.raft.messages import Configuration, EntryKind, Member
-from node.recovery import DataDirChange, LogRewrite
-from ranges.descriptor import RangeDescriptor, ReplicaDescriptor
-from ranges.keys import LOGICAL_BITS, format_range_key
-from ranges.machine import pack_entry_header
-from ranges.placement.config import RANGES_PER_HEARTBEAT_MAX
-from ranges.placement.held import RecoveryCatalogInfo, RecoveryNodeInfo, RecoveryReplicaInfo
-from ranges.placement.messages import PutDescriptors
-from ranges.placement.recovered import UnsafeRecoverCluster
-from ranges.placement.tiles import SpanOwner, resolve_overlaps, uncovered_spans
-from ranges.renewal import UnsafeRecoverRange
+from argosy.node.codec import Message, encode
+from argosy.node.config import PD_GROUP_ID
+from argosy.node.errors import NodeError
+from argosy.node.raft.membership import all_members, encode_configuration
+from argosy.node.raft.messages import Configuration, EntryKind, Member
+from argosy.node.recovery import DataDirChange, LogRewrite
+from argosy.ranges.descriptor import RangeDescriptor, ReplicaDescriptor
+from argosy.ranges.keys import LOGICAL_BITS, format_range_key
+from argosy.ranges.machine import pack_entry_header
+from argosy.ranges.placement.config import RANGES_PER_HEARTBEAT_MAX
+from argosy.ranges.placement.held import RecoveryCatalogInfo, RecoveryNodeInfo, RecoveryReplicaInfo
+from argosy.ranges.placement.messages import PutDescriptors
+from argosy.ranges.placement.recovered import UnsafeRecoverCluster
+from argosy.ranges.placement.tiles import SpanOwner, resolve_overlaps, uncovered_spans
+from argosy.ranges.renewal import UnsafeRecoverRange
 
 TIMESTAMP_GAP = 1 << 36
 TIMESTAMP_LIMIT = 1 << 48

@@ -9,9 +9,9 @@ from collections.abc import Callable
 from math import exp
 from typing import Any, NamedTuple
 
-from node.flow import Coro, Sleep
-from ranges.descriptor import RangeDescriptor
-from ranges.placement.config import (
+from argosy.node.flow import Coro, Sleep
+from argosy.ranges.descriptor import RangeDescriptor
+from argosy.ranges.placement.config import (
     LOAD_AVERAGE_SECONDS,
     NODE_HEARTBEAT_SECONDS,
     NODE_HEARTBEAT_TIMEOUT_SECONDS,
@@ -20,9 +20,9 @@ from ranges.placement.config import (
     REPORT_CHANGE_FRACTION,
     REPORTED_LOAD_MIN,
 )
-from ranges.placement.holdings import LocalReplica, LocalReplicas, ReplicaStats
-from ranges.placement.leaving import NodeRemoved, NodeSuperseded
-from ranges.placement.messages import NodeHeartbeat, NodeHeartbeatResponse, RangeReport
+from argosy.ranges.placement.holdings import LocalReplica, LocalReplicas, ReplicaStats
+from argosy.ranges.placement.leaving import NodeRemoved, NodeSuperseded
+from argosy.ranges.placement.messages import NodeHeartbeat, NodeHeartbeatResponse, RangeReport
 
 CallPd = Callable[[Any, float], Coro[Any]]  # (message, seconds) -> the reply of group 0's leader, or None
 

@@ -4,14 +4,14 @@ Owns how a report is read, by the leader of group 0 only. Does not own when one 
 what else the node holds (holdings.py). Read next: ranges/placement/picture.py.
 """
 
-from node.config import PD_GROUP_ID
-from node.flow import LOCAL_NODE, Coro, Send, Sleep
-from node.messages import Done
-from ranges.placement.config import COMMAND_TIMEOUT_SECONDS, POLL_SECONDS, RANGES_PER_HEARTBEAT_MAX
-from ranges.placement.known import RangeStats
-from ranges.placement.messages import NodeHeartbeat, PutDescriptors, PutNode
-from ranges.placement.picture import ClusterView
-from ranges.placement.routes import RangeEntry, RangeIndex, min_next_replica_id
+from argosy.node.config import PD_GROUP_ID
+from argosy.node.flow import LOCAL_NODE, Coro, Send, Sleep
+from argosy.node.messages import Done
+from argosy.ranges.placement.config import COMMAND_TIMEOUT_SECONDS, POLL_SECONDS, RANGES_PER_HEARTBEAT_MAX
+from argosy.ranges.placement.known import RangeStats
+from argosy.ranges.placement.messages import NodeHeartbeat, PutDescriptors, PutNode
+from argosy.ranges.placement.picture import ClusterView
+from argosy.ranges.placement.routes import RangeEntry, RangeIndex, min_next_replica_id
 
 
 def new_descriptors(range_index: RangeIndex, heartbeat: NodeHeartbeat) -> PutDescriptors:

@@ -10,8 +10,8 @@ from dataclasses import dataclass, replace
 
 from sortedcontainers import SortedDict
 
-from node.shared import Interner
-from ranges.descriptor import RangeDescriptor, ReplicaDescriptor
+from argosy.node.shared import Interner
+from argosy.ranges.descriptor import RangeDescriptor, ReplicaDescriptor
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,12 +8,12 @@ Read next: ranges/placement/catalog.py.
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from node.codec import decode, decode_plain, encode, encode_plain
-from node.machine import StateView
-from ranges.descriptor import RangeDescriptor, ReplicaDescriptor
-from ranges.keys import MAX_KEY, MIN_KEY, encode_key
-from ranges.placement.messages import ClusterSettings
-from ranges.placement.routes import RangeEntry
+from argosy.node.codec import decode, decode_plain, encode, encode_plain
+from argosy.node.machine import StateView
+from argosy.ranges.descriptor import RangeDescriptor, ReplicaDescriptor
+from argosy.ranges.keys import MAX_KEY, MIN_KEY, encode_key
+from argosy.ranges.placement.messages import ClusterSettings
+from argosy.ranges.placement.routes import RangeEntry
 
 CATALOG_START = b"\x00"
 CATALOG_END = b"\x01"

@@ -7,12 +7,12 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Set
 from itertools import chain, islice
 
-from node.config import PD_GROUP_ID
-from ranges.placement.cells import Placement
-from ranges.placement.config import NODE_HEARTBEAT_SECONDS, SUSPECT_SECONDS
-from ranges.placement.draft import desired_voter_count, is_dead
-from ranges.placement.leaving import DrainProgressResponse
-from ranges.placement.messages import (
+from argosy.node.config import PD_GROUP_ID
+from argosy.ranges.placement.cells import Placement
+from argosy.ranges.placement.config import NODE_HEARTBEAT_SECONDS, SUSPECT_SECONDS
+from argosy.ranges.placement.draft import desired_voter_count, is_dead
+from argosy.ranges.placement.leaving import DrainProgressResponse
+from argosy.ranges.placement.messages import (
     ClusterStatusResponse,
     GetRoutes,
     ListNodesResponse,
@@ -22,10 +22,10 @@ from ranges.placement.messages import (
     RangeStatus,
     RoutesResponse,
 )
-from ranges.placement.moves import SplitByLoad, SplitBySize
-from ranges.placement.picture import ClusterView, NodeView
-from ranges.placement.routes import RangeIndex
-from ranges.placement.rows import NodeRecord, PendingMerge
+from argosy.ranges.placement.moves import SplitByLoad, SplitBySize
+from argosy.ranges.placement.picture import ClusterView, NodeView
+from argosy.ranges.placement.routes import RangeIndex
+from argosy.ranges.placement.rows import NodeRecord, PendingMerge
 
 
 def actual_placements(cluster_view: ClusterView) -> list[tuple[Placement, set[int]]]:

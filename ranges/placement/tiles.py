@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from sortedcontainers import SortedDict
 
-from ranges.keys import MAX_KEY, MIN_KEY
+from argosy.ranges.keys import MAX_KEY, MIN_KEY
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,9 +6,9 @@ Owns choose_columns. Read next: sql_lite_frontend/planner.py.
 from dataclasses import replace
 from typing import Any
 
-from sql_lite_frontend import bound, plan
-from sql_lite_frontend.bound import Field
-from sql_lite_frontend.rules.walking import map_children
+from argosy.sql import bound, plan
+from argosy.sql.bound import Field
+from argosy.sql.rules.walking import map_children
 
 
 def prune_columns(root: Any) -> Any:

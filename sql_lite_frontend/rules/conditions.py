@@ -7,12 +7,12 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import Any
 
-from sql_lite_frontend import bound, plan
-from sql_lite_frontend.bound import Constant, Expression, Operation, conjoin, split_conjuncts
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.expressions import compile_scalar
-from sql_lite_frontend.rules.projections import trivial_outputs
-from sql_lite_frontend.rules.walking import is_bound_by, transform_up
+from argosy.sql import bound, plan
+from argosy.sql.bound import Constant, Expression, Operation, conjoin, split_conjuncts
+from argosy.sql.errors import SqlError
+from argosy.sql.expressions import compile_scalar
+from argosy.sql.rules.projections import trivial_outputs
+from argosy.sql.rules.walking import is_bound_by, transform_up
 
 
 def fold_constants(root: Any) -> Any:

@@ -8,9 +8,9 @@ from dataclasses import replace
 from itertools import chain
 from typing import Any
 
-from sql_lite_frontend import bound, plan
-from sql_lite_frontend.bound import Expression, Field, Operation, conjoin, split_conjuncts
-from sql_lite_frontend.rules.walking import transform_up
+from argosy.sql import bound, plan
+from argosy.sql.bound import Expression, Field, Operation, conjoin, split_conjuncts
+from argosy.sql.rules.walking import transform_up
 
 PROPAGATED_OPERATORS = ("=", "<", "<=", ">", ">=", "in")
 

@@ -6,11 +6,11 @@ Owns choose_joins. Read next: sql_lite_frontend/rules/orders.py.
 from dataclasses import replace
 from typing import Any
 
-from sql_lite_frontend import plan
-from sql_lite_frontend.binder import bind_comparison
-from sql_lite_frontend.bound import Expression, conjoin, split_conjuncts
-from sql_lite_frontend.rules.walking import equality_operands, is_bound_by, transform_up
-from sql_lite_frontend.schema import Index
+from argosy.sql import plan
+from argosy.sql.binder import bind_comparison
+from argosy.sql.bound import Expression, conjoin, split_conjuncts
+from argosy.sql.rules.walking import equality_operands, is_bound_by, transform_up
+from argosy.sql.schema import Index
 
 KeyPair = tuple[Expression, Expression]
 

@@ -7,9 +7,9 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
-from sql_lite_frontend import bound, plan
-from sql_lite_frontend.bound import Expression, Parameter, conjoin, split_conjuncts
-from sql_lite_frontend.rules.walking import equality_operands, map_children
+from argosy.sql import bound, plan
+from argosy.sql.bound import Expression, Parameter, conjoin, split_conjuncts
+from argosy.sql.rules.walking import equality_operands, map_children
 
 OuterParams = frozenset[int]  # of the parameters that a row around the subquery gives
 

@@ -6,10 +6,10 @@ Owns find_extremes, drop_sorts and push_limits. Read next: sql_lite_frontend/rul
 from dataclasses import replace
 from typing import Any
 
-from sql_lite_frontend import plan
-from sql_lite_frontend.bound import Constant, Expression, Field, Operation, Parameter, conjoin
-from sql_lite_frontend.rules.walking import transform_up
-from sql_lite_frontend.types import Type
+from argosy.sql import plan
+from argosy.sql.bound import Constant, Expression, Field, Operation, Parameter, conjoin
+from argosy.sql.rules.walking import transform_up
+from argosy.sql.types import Type
 
 FILTERED_MIN_MAX_LIMIT = 2  # of a key
 

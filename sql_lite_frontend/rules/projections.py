@@ -6,9 +6,9 @@ Owns merge_projections. Read next: sql_lite_frontend/rules/conditions.py.
 from dataclasses import replace
 from typing import Any
 
-from sql_lite_frontend import bound, plan
-from sql_lite_frontend.bound import Constant, Expression, Field, Parameter
-from sql_lite_frontend.rules.walking import transform_up
+from argosy.sql import bound, plan
+from argosy.sql.bound import Constant, Expression, Field, Parameter
+from argosy.sql.rules.walking import transform_up
 
 
 def merge_projections(root: Any) -> Any:

@@ -11,16 +11,16 @@ from decimal import Decimal
 from math import prod
 from typing import Any
 
-from sql_lite_frontend import bound, plan
-from sql_lite_frontend.bound import Constant, Expression, Field, Operation, Parameter, conjoin, split_conjuncts
-from sql_lite_frontend.expressions import unwrap_subquery_result
-from sql_lite_frontend.limits import SPANS_MAX
-from sql_lite_frontend.rows import FIXED_WIDTH_CODES
-from sql_lite_frontend.rules.orders import Ordering, required_ordering, scan_direction
-from sql_lite_frontend.rules.walking import map_children
-from sql_lite_frontend.schema import Index
-from sql_lite_frontend.types import NUMBER_TYPES, Type
-from sql_lite_frontend.values import INTEGER_MAX, INTEGER_MIN
+from argosy.sql import bound, plan
+from argosy.sql.bound import Constant, Expression, Field, Operation, Parameter, conjoin, split_conjuncts
+from argosy.sql.expressions import unwrap_subquery_result
+from argosy.sql.limits import SPANS_MAX
+from argosy.sql.rows import FIXED_WIDTH_CODES
+from argosy.sql.rules.orders import Ordering, required_ordering, scan_direction
+from argosy.sql.rules.walking import map_children
+from argosy.sql.schema import Index
+from argosy.sql.types import NUMBER_TYPES, Type
+from argosy.sql.values import INTEGER_MAX, INTEGER_MIN
 
 COMMUTED_OPERATORS = {"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 NEAREST_VALUE_CASTS: dict[Type, Callable[[Any], Any]] = {

@@ -7,8 +7,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from sql_lite_frontend import bound, plan
-from sql_lite_frontend.bound import Expression, Operation
+from argosy.sql import bound, plan
+from argosy.sql.bound import Expression, Operation
 
 Rule = Callable[[Any], Any]
 

@@ -5,7 +5,7 @@ Owns how they are read; names as SQL reads them. Read next: sql_lite_frontend/sh
 
 import re
 
-from sql_lite_frontend.shell.complaints import ShellError
+from argosy.sql.shell.complaints import ShellError
 
 WORD_PATTERN = re.compile(r"""'((?:[^']|'')*)'(?!\S)|"((?:[^"]|"")*)"(?!\S)|(\S+)""")
 NAME_PATTERN = re.compile(r'\s*(?:"((?:[^"]|"")+)"|([^\W\d]\w*))\s*')

@@ -17,12 +17,11 @@ from functools import partial
 from types import FrameType
 from typing import Any, Protocol, TypeVar
 
-from node.flow import Coro
-from sql_lite_frontend.errors import SqlError
-from txn.database import KvDatabase
+from argosy.node.flow import Coro
+from argosy.sql.errors import SqlError
+from argosy.txn.database import KvDatabase
 
 T = TypeVar("T")
-LAYERS = ("argosy", "sql_lite_frontend", "txn", "ranges", "node")
 COMMIT_IN_PROGRESS_MESSAGE = b"\nThe commit is under way and will be known in some seconds; Ctrl-C again gives it up.\n"
 FORCE_INTERRUPT_COUNT = 3  # interrupts, until one is raised wherever it comes
 
@@ -125,8 +124,8 @@ def cancelled_error() -> SqlError:
 def _is_in_sql_code(frame: FrameType | None) -> bool:
     """Is this within code of SQL, and in nothing that it calls in the floors below?"""
     while frame is not None:
-        layer = str(frame.f_globals.get("__name__", "")).split(".")[0]
-        if layer in LAYERS:
-            return layer == "sql_lite_frontend" and frame.f_code is not Canceller._cancellable.__code__
+        module = str(frame.f_globals.get("__name__", ""))
+        if module.startswith("argosy."):
+            return module.startswith("argosy.sql.") and frame.f_code is not Canceller._cancellable.__code__
         frame = frame.f_back
     return False

@@ -7,14 +7,14 @@ Owns a copy of all descriptors, fetched anew when the catalog's version is anoth
 from collections.abc import Callable
 from typing import Any
 
-from node.flow import Coro
-from ranges.keys import SQL_SPACE
-from sql_lite_frontend.keys import VERSION_KEY
-from sql_lite_frontend.schema import Table, all_tables
-from sql_lite_frontend.session import SqlEngine
-from txn.database import KvDatabase
-from txn.errors import ArgosyError
-from txn.transaction import KvTransaction
+from argosy.node.flow import Coro
+from argosy.ranges.keys import SQL_SPACE
+from argosy.sql.keys import VERSION_KEY
+from argosy.sql.schema import Table, all_tables
+from argosy.sql.session import SqlEngine
+from argosy.txn.database import KvDatabase
+from argosy.txn.errors import ArgosyError
+from argosy.txn.transaction import KvTransaction
 
 REFRESH_TIMEOUT_SECONDS = 1.0  # for what only helps to type
 

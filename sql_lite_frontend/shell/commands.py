@@ -12,13 +12,13 @@ from shutil import get_terminal_size
 from textwrap import wrap
 from typing import TYPE_CHECKING
 
-from sql_lite_frontend.shell import describing, exporting, importing, script
-from sql_lite_frontend.shell.arguments import split_word
-from sql_lite_frontend.shell.complaints import ShellError
-from sql_lite_frontend.shell.forms import FORMATTERS
+from argosy.sql.shell import describing, exporting, importing, script
+from argosy.sql.shell.arguments import split_word
+from argosy.sql.shell.complaints import ShellError
+from argosy.sql.shell.forms import FORMATTERS
 
 if TYPE_CHECKING:
-    from sql_lite_frontend.shell.shell import Shell
+    from argosy.sql.shell.shell import Shell
 
 SCRIPT_DEPTH_MAX = 8  # files that are carried out within each other
 USAGE_WIDTH = 42

@@ -6,9 +6,9 @@ Read next: sql_lite_frontend/shell/shell.py.
 
 from rich.cells import cell_len
 
-from node.terminal import escape_control_chars
-from sql_lite_frontend.errors import SQLSTATE_NAMES, SqlError
-from sql_lite_frontend.shell.scanning import is_command
+from argosy.node.terminal import escape_control_chars
+from argosy.sql.errors import SQLSTATE_NAMES, SqlError
+from argosy.sql.shell.scanning import is_command
 
 CONTEXT_CHARS_MAX = 100  # characters of the line with the place
 

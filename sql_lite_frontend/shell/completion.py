@@ -11,14 +11,14 @@ from collections.abc import Iterable, Iterator
 from prompt_toolkit.completion import CompleteEvent, Completer, Completion, PathCompleter
 from prompt_toolkit.document import Document
 
-from sql_lite_frontend.aggregates import AGGREGATES
-from sql_lite_frontend.functions import FUNCTIONS
-from sql_lite_frontend.schema import Table
-from sql_lite_frontend.shell.catalog import CatalogCache
-from sql_lite_frontend.shell.commands import COMMANDS
-from sql_lite_frontend.shell.exporting import OVERWRITE
-from sql_lite_frontend.shell.forms import FORMATTERS
-from sql_lite_frontend.shell.scanning import is_command
+from argosy.sql.aggregates import AGGREGATES
+from argosy.sql.functions import FUNCTIONS
+from argosy.sql.schema import Table
+from argosy.sql.shell.catalog import CatalogCache
+from argosy.sql.shell.commands import COMMANDS
+from argosy.sql.shell.exporting import OVERWRITE
+from argosy.sql.shell.forms import FORMATTERS
+from argosy.sql.shell.scanning import is_command
 
 FILE_COMMANDS = ("\\i", ".import", ".export")
 IMPORT_OPTIONS = ("PRIMARY KEY (", "NULL '", "FROM LINE ")

@@ -14,11 +14,11 @@ from datetime import UTC, date, datetime
 from math import isfinite
 from typing import Any
 
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.schema import Column
-from sql_lite_frontend.shell.records import EMPTY_TEXT, RowBatch
-from sql_lite_frontend.types import NUMBER_TYPES, Type
-from sql_lite_frontend.values import (
+from argosy.sql.errors import SqlError
+from argosy.sql.schema import Column
+from argosy.sql.shell.records import EMPTY_TEXT, RowBatch
+from argosy.sql.types import NUMBER_TYPES, Type
+from argosy.sql.values import (
     CASTS,
     INTEGER_MAX,
     INTEGER_MIN,

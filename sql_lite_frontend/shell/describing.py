@@ -5,18 +5,18 @@ Does not own what a descriptor holds (sql_lite_frontend/schema.py). Read next: s
 
 from typing import TYPE_CHECKING, Any
 
-from sql_lite_frontend.aggregates import AGGREGATES
-from sql_lite_frontend.binder import SPECIAL_FORMS
-from sql_lite_frontend.changes import column_default
-from sql_lite_frontend.functions import FUNCTIONS
-from sql_lite_frontend.schema import Column, Table
-from sql_lite_frontend.shell.arguments import parse_name
-from sql_lite_frontend.shell.complaints import ShellError
-from sql_lite_frontend.shell.forms import format_value
-from sql_lite_frontend.terms import OPERATOR_NAMES
+from argosy.sql.aggregates import AGGREGATES
+from argosy.sql.binder import SPECIAL_FORMS
+from argosy.sql.changes import column_default
+from argosy.sql.functions import FUNCTIONS
+from argosy.sql.schema import Column, Table
+from argosy.sql.shell.arguments import parse_name
+from argosy.sql.shell.complaints import ShellError
+from argosy.sql.shell.forms import format_value
+from argosy.sql.terms import OPERATOR_NAMES
 
 if TYPE_CHECKING:
-    from sql_lite_frontend.shell.shell import Shell
+    from argosy.sql.shell.shell import Shell
 
 COLUMN_HEADERS = ("column", "type", "null", "default", "key")
 CHECK_HEADERS = ("check", "condition")

@@ -14,23 +14,16 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, TextIO
 
-from node.durability import sync_file
-from sql_lite_frontend import tree
-from sql_lite_frontend.results import Result
-from sql_lite_frontend.shell.arguments import NAME_PATTERN, parse_name, quote_name, split_word
-from sql_lite_frontend.shell.complaints import ShellError
-from sql_lite_frontend.shell.forms import (
-    Formatter,
-    Rows,
-    format_csv,
-    format_json_lines,
-    format_markdown,
-    format_row_count,
-)
-from sql_lite_frontend.shell.progress import progress_bar
+from argosy.node.durability import sync_file
+from argosy.sql import tree
+from argosy.sql.results import Result
+from argosy.sql.shell.arguments import NAME_PATTERN, parse_name, quote_name, split_word
+from argosy.sql.shell.complaints import ShellError
+from argosy.sql.shell.forms import Formatter, Rows, format_csv, format_json_lines, format_markdown, format_row_count
+from argosy.sql.shell.progress import progress_bar
 
 if TYPE_CHECKING:
-    from sql_lite_frontend.shell.shell import Shell
+    from argosy.sql.shell.shell import Shell
 
 USAGE = "[OVERWRITE] FILE TABLE|SELECT …"
 OVERWRITE = re.compile(r"^OVERWRITE\s+", re.IGNORECASE)

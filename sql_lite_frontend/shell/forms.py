@@ -18,8 +18,8 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from node.terminal import escape_control_chars
-from sql_lite_frontend.values import to_text
+from argosy.node.terminal import escape_control_chars
+from argosy.sql.values import to_text
 
 TABLE_ROWS = 500  # of one table; more rows begin another one
 CELL_CHARS_MAX = 1_000  # of a value in a table; the other forms show all

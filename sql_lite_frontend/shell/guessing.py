@@ -12,12 +12,12 @@ from datetime import date, datetime
 from math import isfinite
 from typing import Any
 
-from sql_lite_frontend.limits import NAME_BYTES_MAX
-from sql_lite_frontend.schema import Table
-from sql_lite_frontend.shell.complaints import ShellError
-from sql_lite_frontend.shell.records import EMPTY_TEXT, RowBatch
-from sql_lite_frontend.types import Type
-from sql_lite_frontend.values import INTEGER_MAX, INTEGER_MIN, SQL_TYPES
+from argosy.sql.limits import NAME_BYTES_MAX
+from argosy.sql.schema import Table
+from argosy.sql.shell.complaints import ShellError
+from argosy.sql.shell.records import EMPTY_TEXT, RowBatch
+from argosy.sql.types import Type
+from argosy.sql.values import INTEGER_MAX, INTEGER_MIN, SQL_TYPES
 
 SEEN_MAX = 2_000_000  # values that are kept to see whether one comes again
 KEY_CHARS_MAX = 100  # of a value of a column that is taken for a key

@@ -11,24 +11,18 @@ from collections.abc import Container, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from node.terminal import escape_control_chars
-from sql_lite_frontend.schema import Table
-from sql_lite_frontend.shell.arguments import parse_name, parse_names, quote_name, split_word
-from sql_lite_frontend.shell.complaints import ShellError
-from sql_lite_frontend.shell.forms import format_row_count
-from sql_lite_frontend.shell.guessing import (
-    LINE_COLUMN,
-    SchemaInference,
-    is_line_column,
-    looks_like_value,
-    normalize_name,
-)
-from sql_lite_frontend.shell.progress import progress_bar
-from sql_lite_frontend.shell.records import CsvReader, RowReader, open_reader
-from sql_lite_frontend.shell.taking import Loader
+from argosy.node.terminal import escape_control_chars
+from argosy.sql.schema import Table
+from argosy.sql.shell.arguments import parse_name, parse_names, quote_name, split_word
+from argosy.sql.shell.complaints import ShellError
+from argosy.sql.shell.forms import format_row_count
+from argosy.sql.shell.guessing import LINE_COLUMN, SchemaInference, is_line_column, looks_like_value, normalize_name
+from argosy.sql.shell.progress import progress_bar
+from argosy.sql.shell.records import CsvReader, RowReader, open_reader
+from argosy.sql.shell.taking import Loader
 
 if TYPE_CHECKING:
-    from sql_lite_frontend.shell.shell import Shell
+    from argosy.sql.shell.shell import Shell
 
 USAGE = "FILE TABLE [OPTIONS]"
 OPTIONS = "[PRIMARY KEY (COLUMN, …)] [NULL 'TEXT'] [HEADER|NO HEADER] [FROM LINE N]"

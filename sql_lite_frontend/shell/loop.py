@@ -12,8 +12,8 @@ from io import StringIO
 from pathlib import Path
 from typing import Any
 
-from sql_lite_frontend.shell.scanning import Statement, is_complete, split_statements
-from sql_lite_frontend.shell.shell import Shell
+from argosy.sql.shell.scanning import Statement, is_complete, split_statements
+from argosy.sql.shell.shell import Shell
 
 try:
     from prompt_toolkit import PromptSession
@@ -24,7 +24,7 @@ try:
     from prompt_toolkit.lexers import PygmentsLexer
     from prompt_toolkit.output import ColorDepth
 
-    from sql_lite_frontend.shell.completion import SqlCompleter
+    from argosy.sql.shell.completion import SqlCompleter
 except ImportError as error:
     raise ImportError("the shell needs prompt_toolkit and pygments: pip install 'argosy[sql]'") from error
 

@@ -10,9 +10,9 @@ from rich.console import Console
 from rich.progress import BarColumn, Progress, TaskID, TaskProgressColumn, TextColumn, TimeRemainingColumn
 from rich.text import Text
 
-from node.terminal import escape_control_chars
-from sql_lite_frontend.shell.forms import format_row_count
-from sql_lite_frontend.shell.screen import Screen
+from argosy.node.terminal import escape_control_chars
+from argosy.sql.shell.forms import format_row_count
+from argosy.sql.shell.screen import Screen
 
 
 class ProgressBar:

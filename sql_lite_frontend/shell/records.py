@@ -19,9 +19,9 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, TextIO
 
-from ranges.config import VALUE_BYTES_MAX
-from sql_lite_frontend.shell.complaints import ShellError
-from sql_lite_frontend.values import NUMERIC_PLACES_MAX
+from argosy.ranges.config import VALUE_BYTES_MAX
+from argosy.sql.shell.complaints import ShellError
+from argosy.sql.values import NUMERIC_PLACES_MAX
 
 BATCH_ROWS = 4_000  # a batch is written in one transaction
 BATCH_BYTES = 8 << 20

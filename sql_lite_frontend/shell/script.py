@@ -6,10 +6,10 @@ Read next: sql_lite_frontend/shell/scanning.py.
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from sql_lite_frontend.shell.scanning import split_statements
+from argosy.sql.shell.scanning import split_statements
 
 if TYPE_CHECKING:
-    from sql_lite_frontend.shell.shell import Shell
+    from argosy.sql.shell.shell import Shell
 
 
 def run_script(shell: "Shell", lines: Iterable[str], source: str = "", keep_going: bool = False) -> bool:

@@ -9,22 +9,22 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from node.clock import Clock
-from node.errors import NodeError
-from node.flow import Coro
-from sql_lite_frontend import tree
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.results import Result
-from sql_lite_frontend.session import SqlEngine
-from sql_lite_frontend.shell import commands
-from sql_lite_frontend.shell.cancelling import Canceller, Runner
-from sql_lite_frontend.shell.catalog import CatalogCache
-from sql_lite_frontend.shell.complaints import ShellError, format_error
-from sql_lite_frontend.shell.forms import FORMATTERS, Rows, format_row_count
-from sql_lite_frontend.shell.progress import lazy_progress
-from sql_lite_frontend.shell.scanning import Statement, is_command
-from sql_lite_frontend.shell.screen import Screen
-from txn.errors import ArgosyError
+from argosy.node.clock import Clock
+from argosy.node.errors import NodeError
+from argosy.node.flow import Coro
+from argosy.sql import tree
+from argosy.sql.errors import SqlError
+from argosy.sql.results import Result
+from argosy.sql.session import SqlEngine
+from argosy.sql.shell import commands
+from argosy.sql.shell.cancelling import Canceller, Runner
+from argosy.sql.shell.catalog import CatalogCache
+from argosy.sql.shell.complaints import ShellError, format_error
+from argosy.sql.shell.forms import FORMATTERS, Rows, format_row_count
+from argosy.sql.shell.progress import lazy_progress
+from argosy.sql.shell.scanning import Statement, is_command
+from argosy.sql.shell.screen import Screen
+from argosy.txn.errors import ArgosyError
 
 MODES_WITH_ROW_COUNT = ("table", "line", "markdown")  # forms for a person, who is told how many rows there are
 CANCELLED_STATES = ("57014", "40003")

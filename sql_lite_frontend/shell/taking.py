@@ -10,23 +10,23 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from node.errors import NodeError
-from sql_lite_frontend.entries import format_key, is_key_too_long
-from sql_lite_frontend.errors import SQLSTATE_NAMES, SqlError
-from sql_lite_frontend.keys import encode_tuple
-from sql_lite_frontend.schema import Column, Table
-from sql_lite_frontend.shell.arguments import quote_name
-from sql_lite_frontend.shell.complaints import ShellError
-from sql_lite_frontend.shell.converting import RowConverter, Rows
-from sql_lite_frontend.shell.forms import format_row_count
-from sql_lite_frontend.shell.guessing import is_line_column, normalize_name
-from sql_lite_frontend.shell.progress import ProgressBar
-from sql_lite_frontend.shell.records import RowBatch, RowReader
-from sql_lite_frontend.types import Type
-from txn.errors import ArgosyError
+from argosy.node.errors import NodeError
+from argosy.sql.entries import format_key, is_key_too_long
+from argosy.sql.errors import SQLSTATE_NAMES, SqlError
+from argosy.sql.keys import encode_tuple
+from argosy.sql.schema import Column, Table
+from argosy.sql.shell.arguments import quote_name
+from argosy.sql.shell.complaints import ShellError
+from argosy.sql.shell.converting import RowConverter, Rows
+from argosy.sql.shell.forms import format_row_count
+from argosy.sql.shell.guessing import is_line_column, normalize_name
+from argosy.sql.shell.progress import ProgressBar
+from argosy.sql.shell.records import RowBatch, RowReader
+from argosy.sql.types import Type
+from argosy.txn.errors import ArgosyError
 
 if TYPE_CHECKING:
-    from sql_lite_frontend.shell.shell import Shell
+    from argosy.sql.shell.shell import Shell
 
 ROW_ERROR_CLASSES = ("21", "22", "23", "54")  # classes of errors that a row is to blame for
 REPORTED_REJECTS_MAX = 20  # refused rows; more are counted

@@ -7,9 +7,9 @@ import trio
 import trio.testing
 
 import argosy
-from bench.processes import free_ports
-from node.errors import AddressError, DirectoryError, NodeError
-from node.flow import Sleep
+from argosy.bench.processes import free_ports
+from argosy.node.errors import AddressError, DirectoryError, NodeError
+from argosy.node.flow import Sleep
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ from contextlib import suppress
 import pytest
 
 import argosy
-from node.flow import Sleep
+from argosy.node.flow import Sleep
 
 
 @pytest.fixture(scope="module")

@@ -11,9 +11,9 @@ from cryptography.hazmat.primitives import hashes, serialization
 import argosy
 from argosy.cli import main
 from argosy.cli.renewal import CertificateMonitor
-from node.certificates import create_ca, create_certificate
-from node.errors import Malformed
-from node.tls import TlsContexts, TlsPipe
+from argosy.node.certificates import create_ca, create_certificate
+from argosy.node.errors import Malformed
+from argosy.node.tls import TlsContexts, TlsPipe
 from tests.argosy.test_remote import address_of
 from tests.argosy.test_renewal import Log
 

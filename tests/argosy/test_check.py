@@ -12,10 +12,10 @@ from click.testing import CliRunner
 import argosy
 from argosy.cli import main
 from argosy.cli.check import check_directory
-from node.errors import NodeError
-from node.layout import DIGESTS_TREE, TREES
-from ranges.keys import USER_SPACE
-from ranges.placement.messages import AdminSplit
+from argosy.node.errors import NodeError
+from argosy.node.layout import DIGESTS_TREE, TREES
+from argosy.ranges.keys import USER_SPACE
+from argosy.ranges.placement.messages import AdminSplit
 from tests.node import damage
 
 ROWS = {b"key%04d" % number: b"%d" % number * (2000 if number % 97 == 0 else 5) for number in range(600)}

@@ -11,16 +11,16 @@ from click.testing import CliRunner
 from rich.console import Console
 
 import argosy
+from argosy.bench.processes import free_ports
 from argosy.cli import main, orders, shown
 from argosy.cli.orders import AdminSession
+from argosy.node.certificates import create_ca, create_certificate
+from argosy.node.errors import AddressError
+from argosy.node.messages import Done, Refused
+from argosy.node.terminal import escape_control_chars
+from argosy.ranges.keys import format_key, format_range_key
+from argosy.ranges.placement.messages import ClusterSettings, ClusterStatusResponse
 from argosy.remote import ClusterConnection
-from bench.processes import free_ports
-from node.certificates import create_ca, create_certificate
-from node.errors import AddressError
-from node.messages import Done, Refused
-from node.terminal import escape_control_chars
-from ranges.keys import format_key, format_range_key
-from ranges.placement.messages import ClusterSettings, ClusterStatusResponse
 
 
 def run(*arguments: str):
@@ -368,4 +368,4 @@ def test_the_bench_is_started_with_its_arguments_as_they_are(monkeypatch):
     started = []
     monkeypatch.setattr("os.execve", lambda program, command, _: started.append((program, command)))
     assert CliRunner().invoke(main, ["bench", "kv", "--nodes", "1", "--help"]).exit_code == 0
-    assert started == [(sys.executable, [sys.executable, "-m", "bench", "kv", "--nodes", "1", "--help"])]
+    assert started == [(sys.executable, [sys.executable, "-m", "argosy.bench", "kv", "--nodes", "1", "--help"])]

@@ -9,9 +9,9 @@ from click.testing import CliRunner
 from argosy.cli import leaving, main
 from argosy.cli.leaving import EXIT_NOT_CONFIRMED, DecommissionOptions, format_plan, is_done
 from argosy.cli.orders import AdminSession
-from node.messages import Done, Refused
-from ranges.placement.leaving import AdminNodeOperation, DrainProgressResponse, GetNodePlan, NodePlanResponse
-from txn.errors import Unavailable
+from argosy.node.messages import Done, Refused
+from argosy.ranges.placement.leaving import AdminNodeOperation, DrainProgressResponse, GetNodePlan, NodePlanResponse
+from argosy.txn.errors import Unavailable
 
 POSSIBLE = NodePlanResponse(
     3, "decommission", "up", False, 100, 12, 4, 3 << 20, 0, ((1, 5, 1 << 20), (4, 7, 2 << 20)), 1, 1, 0, (), ""

@@ -9,7 +9,7 @@ import argosy
 from argosy.cli import main
 from argosy.cli.cert import RENEW_CERTIFICATE_HINT
 from argosy.cli.ending import CertificateReport, fetch_certificates
-from node.certificates import CertificateInfo, create_ca, create_certificate
+from argosy.node.certificates import CertificateInfo, create_ca, create_certificate
 
 
 @pytest.fixture

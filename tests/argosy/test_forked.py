@@ -6,7 +6,7 @@ import sys
 import warnings
 
 import argosy
-from node.state import StateStore
+from argosy.node.state import StateStore
 
 ALARM_SECONDS = 30  # at the latest then a child ends
 

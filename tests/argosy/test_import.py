@@ -16,28 +16,35 @@ def run_python(*arguments: str, path: str = "") -> subprocess.CompletedProcess[s
     return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60, check=False, cwd="/")
 
 
-@pytest.mark.parametrize("name", ["node", "ranges", "txn", "bench"])
-def test_a_foreign_package_that_shadows_ours_is_named(tmp_path, name):
-    (tmp_path / name).mkdir()
-    (tmp_path / name / "__init__.py").write_text("")
-    done = run_python("-c", "import argosy", path=f"{tmp_path}{os.pathsep}{ROOT}")
-    assert done.returncode == 1
-    last = done.stderr.splitlines()[-1]
-    assert last.startswith(f"ImportError: argosy needs its own package '{name}'")
-    assert str(tmp_path / name) in last
+@pytest.mark.parametrize("file_name", ["{}.py", "{}/__init__.py"])
+def test_works_beside_user_modules_named_like_the_root_folders(tmp_path, file_name):
+    for name in ("node", "ranges", "txn", "bench", "sql_lite_frontend"):
+        path = tmp_path / file_name.format(name)
+        path.parent.mkdir(exist_ok=True)
+        path.write_text(f"raise SystemExit('imported the user module {name}')")
+    code = f"""import argosy.dbapi
+connection = argosy.dbapi.connect({str(tmp_path / "data")!r})
+print(connection.execute("SELECT 1 + 1").fetchall())
+connection.close()"""
+    done = run_python("-c", code, path=f"{tmp_path}{os.pathsep}{ROOT}")
+    assert (done.stdout, done.stderr) == ("[(2,)]\n", "")
 
 
-def test_a_foreign_module_that_shadows_ours_is_named(tmp_path):
-    (tmp_path / "node.py").write_text("")
-    done = run_python("-c", "import argosy", path=f"{tmp_path}{os.pathsep}{ROOT}")
-    assert f"finds 'node' at {tmp_path / 'node.py'}" in done.stderr.splitlines()[-1]
+def test_helper_processes_do_not_import_the_client_api():
+    code = "import argosy.node.writer, sys; print([name for name in sys.modules if name.startswith('argosy.txn')])"
+    assert run_python("-c", code, path=str(ROOT)).stdout == "[]\n"
+
+
+def test_public_names_are_listed_before_they_are_loaded():
+    code = "import argosy; print(set(argosy.__all__) <= set(dir(argosy)), hasattr(argosy, 'absent'))"
+    assert run_python("-c", code, path=str(ROOT)).stdout == "True False\n"
 
 
 def test_the_bench_is_ours_whatever_lies_in_the_working_directory(tmp_path):
     for name in ("bench.py", "node.py"):
         (tmp_path / name).write_text("print('a stranger')")
     code = f"import os; os.chdir({str(tmp_path)!r}); from argosy.cli import main; main(['bench', '--help'])"
-    assert run_python("-P", "-c", code, path=str(ROOT)).stdout.startswith("Usage: python -m bench ")
+    assert run_python("-P", "-c", code, path=str(ROOT)).stdout.startswith("Usage: argosy bench ")
 
 
 def test_without_asserts_it_does_not_run():
@@ -47,7 +54,7 @@ def test_without_asserts_it_does_not_run():
 
 
 def test_the_import_is_light():
-    code = "import argosy, sys; print([name for name in ('trio', 'rich', 'lmdb', 'click') if name in sys.modules])"
+    code = "import argosy, sys; argosy.open; print([name for name in ('trio', 'rich', 'lmdb', 'click') if name in sys.modules])"
     assert run_python("-c", code, path=str(ROOT)).stdout == "[]\n"
 
 

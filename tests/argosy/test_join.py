@@ -11,9 +11,9 @@ import trio
 
 import argosy
 from argosy import join
+from argosy.bench.processes import free_ports
 from argosy.join import JoinPending, JoinRetries
-from bench.processes import free_ports
-from node.certificates import create_ca, create_certificate
+from argosy.node.certificates import create_ca, create_certificate
 from tests.argosy.test_remote import address_of
 
 ANY_PORT = "127.0.0.1:0"

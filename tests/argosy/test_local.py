@@ -8,10 +8,10 @@ import pytest
 
 import argosy
 from argosy.local import LocalNode, NodeOptions
-from node.config import NodeSettings
-from node.errors import AddressError, NodeError
-from node.ports import StateFlushed
-from node.state import StateStore
+from argosy.node.config import NodeSettings
+from argosy.node.errors import AddressError, NodeError
+from argosy.node.ports import StateFlushed
+from argosy.node.state import StateStore
 from tests.simulator.formed import ClusterHarness
 
 

@@ -7,8 +7,8 @@ import pytest
 
 import argosy
 from argosy.local import LocalNode
-from node.drivers.interrupts import DEFAULT_INT_HANDLER
-from node.errors import AddressError, DirectoryError, NodeError
+from argosy.node.drivers.interrupts import DEFAULT_INT_HANDLER
+from argosy.node.errors import AddressError, DirectoryError, NodeError
 
 
 def test_what_was_written_is_there_after_a_restart(tmp_path):

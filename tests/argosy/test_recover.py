@@ -15,17 +15,17 @@ from click.testing import CliRunner, Result
 
 import argosy
 from argosy.cli import main
-from node.codec import encode
-from node.directory import DataDir, open_data_dir
-from node.errors import DirectoryError
-from node.journal import LogStore
-from node.ports import GroupRecord, LogRecord, RecoveredLog
-from node.raft.membership import encode_configuration
-from node.raft.messages import Configuration, Entry, EntryKind, Member
-from node.recovery import last_entry_id
-from ranges.admin import Split
-from ranges.keys import USER_SPACE
-from ranges.machine import pack_entry_header
+from argosy.node.codec import encode
+from argosy.node.directory import DataDir, open_data_dir
+from argosy.node.errors import DirectoryError
+from argosy.node.journal import LogStore
+from argosy.node.ports import GroupRecord, LogRecord, RecoveredLog
+from argosy.node.raft.membership import encode_configuration
+from argosy.node.raft.messages import Configuration, Entry, EntryKind, Member
+from argosy.node.recovery import last_entry_id
+from argosy.ranges.admin import Split
+from argosy.ranges.keys import USER_SPACE
+from argosy.ranges.machine import pack_entry_header
 
 THREE = Configuration(2, 4, (Member(1, 1), Member(2, 2), Member(3, 3)))
 ROWS = {b"%03d" % number: b"value %d" % number for number in range(100)}

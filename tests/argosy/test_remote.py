@@ -8,14 +8,14 @@ import warnings
 import pytest
 
 import argosy
+from argosy.bench.processes import free_ports
+from argosy.node.certificates import create_ca, create_certificate
+from argosy.node.drivers.blocking import BlockingDriver
+from argosy.node.errors import AddressError, NodeError
+from argosy.node.flow import Sleep
+from argosy.node.ports import Connected, Hello, PeerRole
+from argosy.ranges.placement.messages import GetTimestamps, TimestampsResponse
 from argosy.remote import ClusterConnection
-from bench.processes import free_ports
-from node.certificates import create_ca, create_certificate
-from node.drivers.blocking import BlockingDriver
-from node.errors import AddressError, NodeError
-from node.flow import Sleep
-from node.ports import Connected, Hello, PeerRole
-from ranges.placement.messages import GetTimestamps, TimestampsResponse
 
 
 @pytest.fixture

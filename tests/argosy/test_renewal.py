@@ -7,8 +7,8 @@ import pytest
 from argosy.cli import renewal as module
 from argosy.cli.cert import REMOVE_OLD_CA_HINT, RENEW_CA_HINT
 from argosy.cli.renewal import CertificateMonitor
-from node.certificates import create_ca, create_certificate
-from node.clock import days_from_now
+from argosy.node.certificates import create_ca, create_certificate
+from argosy.node.clock import days_from_now
 
 
 class Log(list):

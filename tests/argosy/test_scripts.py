@@ -17,19 +17,19 @@ import argosy
 from argosy.cli import main
 from argosy.cli.orders import AdminSession
 from argosy.cli.recover import DATA_LOSS_WARNING, _write_file
-from node import clock
-from node.codec import encode
-from node.errors import Malformed
-from node.messages import Refused
-from node.tls import TlsContexts, TlsPipe
-from ranges.keys import USER_SPACE
-from ranges.placement.held import RecoveryReplicaInfo
-from ranges.placement.messages import ClusterSettings
+from argosy.node import clock
+from argosy.node.codec import encode
+from argosy.node.errors import Malformed
+from argosy.node.messages import Refused
+from argosy.node.tls import TlsContexts, TlsPipe
+from argosy.ranges.keys import USER_SPACE
+from argosy.ranges.placement.held import RecoveryReplicaInfo
+from argosy.ranges.placement.messages import ClusterSettings
+from argosy.txn.config import RETENTION_SECONDS
 from tests.argosy.test_recover import strand
 from tests.golden import Command, Verb, run_script, scripts
 from tests.ranges.placement.test_driver import Cluster, served
 from tests.ranges.placement.test_recovery import catalog, held, node, three
-from txn.config import RETENTION_SECONDS
 
 HERE = Path(__file__).parent
 

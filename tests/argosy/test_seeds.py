@@ -9,10 +9,10 @@ from click.testing import CliRunner
 
 import argosy
 from argosy import dbapi, remote, seeds
+from argosy.bench.processes import free_ports
 from argosy.cli import main
+from argosy.node.ports import Connected, Disconnected, Frame, FrameKind, Hello, PeerRole
 from argosy.seeds import GRACE_SECONDS, SeedCheck
-from bench.processes import free_ports
-from node.ports import Connected, Disconnected, Frame, FrameKind, Hello, PeerRole
 from tests.argosy.test_remote import address_of
 
 

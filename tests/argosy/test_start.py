@@ -7,7 +7,7 @@ import pytest
 import trio
 from trio.testing import wait_all_tasks_blocked
 
-from node.drivers.trio import TrioDriver
+from argosy.node.drivers.trio import TrioDriver
 
 start = import_module("argosy.cli.start")  # the package has a command of that name
 

@@ -6,7 +6,7 @@ from click.testing import CliRunner
 
 from argosy.cli import main
 from argosy.cli.orders import AdminSession
-from ranges.placement.messages import ClusterSettings, ClusterStatusResponse
+from argosy.ranges.placement.messages import ClusterSettings, ClusterStatusResponse
 
 
 def test_status_names_a_broken_link(monkeypatch):

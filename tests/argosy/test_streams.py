@@ -11,9 +11,9 @@ from contextlib import suppress
 import pytest
 
 import argosy
+from argosy.bench.cluster import wait_for
+from argosy.bench.processes import free_ports
 from argosy.cli.log import node_log
-from bench.cluster import wait_for
-from bench.processes import free_ports
 from tests.argosy.test_remote import address_of
 
 COMMAND = (sys.executable, "-m", "argosy")

@@ -7,9 +7,9 @@ import pytest
 
 import argosy
 import argosy.testing
-from node.flow import Sleep
-from ranges.keys import USER_SPACE
-from ranges.placement.messages import GetClusterStatus, ListRanges
+from argosy.node.flow import Sleep
+from argosy.ranges.keys import USER_SPACE
+from argosy.ranges.placement.messages import GetClusterStatus, ListRanges
 
 
 @pytest.fixture

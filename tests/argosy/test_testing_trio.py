@@ -10,8 +10,8 @@ import trio
 
 import argosy
 import argosy.testing
+from argosy.node.flow import Sleep
 from argosy.testing import AsyncSimulatedCluster
-from node.flow import Sleep
 
 
 async def test_its_database_is_the_one_for_trio():

@@ -1,8 +1,8 @@
 """What the log of a node says of a full disk and of lost majorities: one line when it begins, one when it is over."""
 
 from argosy.cli.watch import QUORUM_LOST_AFTER_POLLS, HealthMonitor
-from node.liveness import UnavailableGroups
-from node.ports import Hello, PeerRole
+from argosy.node.liveness import UnavailableGroups
+from argosy.node.ports import Hello, PeerRole
 
 FINE = UnavailableGroups((), ())
 

@@ -4,9 +4,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from bench.bank import spread_leaders
-from ranges.keys import USER_SPACE
-from ranges.placement.messages import MoveLeader, MoveReplica
+from argosy.bench.bank import spread_leaders
+from argosy.ranges.keys import USER_SPACE
+from argosy.ranges.placement.messages import MoveLeader, MoveReplica
 
 
 class Nodes:

@@ -7,16 +7,16 @@ from types import SimpleNamespace
 
 import pytest
 
-from bench import policy, report
-from bench.figures import RunResult, ratio_row, summary_row
-from bench.processes import child_pids, cpu_seconds, free_ports, resident_bytes
-from bench.wire import RequestTemplate
-from node.codec import encode
-from node.messages import NotLeader
-from ranges.keys import USER_SPACE
-from txn.puts import Put
-from txn.queries import ReadRequest
-from txn.replies import Committed, ReadResponse
+from argosy.bench import policy, report
+from argosy.bench.figures import RunResult, ratio_row, summary_row
+from argosy.bench.processes import child_pids, cpu_seconds, free_ports, resident_bytes
+from argosy.bench.wire import RequestTemplate
+from argosy.node.codec import encode
+from argosy.node.messages import NotLeader
+from argosy.ranges.keys import USER_SPACE
+from argosy.txn.puts import Put
+from argosy.txn.queries import ReadRequest
+from argosy.txn.replies import Committed, ReadResponse
 
 KEY, VALUE, ID = b"0123456789abcdef", b"x" * 100, bytes(range(16))
 

@@ -5,10 +5,10 @@ import json
 import pytest
 from click.testing import CliRunner
 
-import bench.check
+import argosy.bench.check
+from argosy.bench.__main__ import main
+from argosy.bench.check import CheckParams, RunProgress
 from argosy.testing.linear import Violation
-from bench.__main__ import main
-from bench.check import CheckParams, RunProgress
 
 
 def test_a_run_by_operations_does_what_is_due_before_the_next_one():
@@ -38,7 +38,7 @@ def test_every_command_explains_itself(command):
 
 
 def test_json_begins_with_what_a_reader_must_know(monkeypatch):
-    monkeypatch.setattr(bench.check, "run", lambda shape: {"peer": "argosy", "seen": shape.clients})
+    monkeypatch.setattr(argosy.bench.check, "run", lambda shape: {"peer": "argosy", "seen": shape.clients})
     result = CliRunner().invoke(main, ["check", "--clients", "5", "--seed", "9", "--json"])
     about, row = map(json.loads, result.stdout.splitlines())
     assert row == {"peer": "argosy", "seen": 5}
@@ -51,7 +51,7 @@ def test_ctrl_c_ends_with_its_exit_code_wherever_it_strikes(monkeypatch):
     def interrupted(shape):
         raise BaseExceptionGroup("tasks", [KeyboardInterrupt()])
 
-    monkeypatch.setattr(bench.check, "run", interrupted)
+    monkeypatch.setattr(argosy.bench.check, "run", interrupted)
     assert CliRunner().invoke(main, ["check"]).exit_code == 130
 
 
@@ -59,7 +59,7 @@ def test_a_broken_promise_ends_with_its_report_and_an_exit_code(monkeypatch):
     def broken(shape):
         raise Violation(f"G0: {shape.workload} by {shape.clients}")
 
-    monkeypatch.setattr(bench.check, "run", broken)
+    monkeypatch.setattr(argosy.bench.check, "run", broken)
     result = CliRunner().invoke(main, ["check", "--workload", "lists", "--clients", "5"])
     assert result.exit_code == 1
     assert result.output == "Error: G0: lists by 5\n"

@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from bench.cluster import ProcessCluster, _bisection_levels
-from ranges.placement.messages import ClusterSettings
+from argosy.bench.cluster import ProcessCluster, _bisection_levels
+from argosy.ranges.placement.messages import ClusterSettings
 
 
 @pytest.mark.parametrize("count", [0, 1, 2, 7, 8, 100])

@@ -5,10 +5,10 @@ import json
 import pytest
 from click.testing import CliRunner
 
-from bench.__main__ import main
-from bench.cluster import BenchFailed
-from bench.compare import MetricChange, compare_results, machine_mismatch_warning, read_results
-from bench.figures import row_key
+from argosy.bench.__main__ import main
+from argosy.bench.cluster import BenchFailed
+from argosy.bench.compare import MetricChange, compare_results, machine_mismatch_warning, read_results
+from argosy.bench.figures import row_key
 
 
 def verdict(old, new, figure="per_second"):

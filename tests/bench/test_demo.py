@@ -1,10 +1,10 @@
 """The parts of the demo that decide what it says."""
 
-from bench.demo import airports
-from bench.demo.accounts import account_key, transfer
-from bench.demo.watcher import describe_changes
-from ranges.descriptor import RangeDescriptor, ReplicaDescriptor
-from ranges.placement.messages import RangeStatus
+from argosy.bench.demo import airports
+from argosy.bench.demo.accounts import account_key, transfer
+from argosy.bench.demo.watcher import describe_changes
+from argosy.ranges.descriptor import RangeDescriptor, ReplicaDescriptor
+from argosy.ranges.placement.messages import RangeStatus
 
 
 def status(nodes, leader=1, end=b"\xff", version=1):

@@ -6,8 +6,8 @@ import subprocess
 import trio
 from click.testing import CliRunner
 
-from bench import processes
-from bench.__main__ import BenchGroup
+from argosy.bench import processes
+from argosy.bench.__main__ import BenchGroup
 
 
 def test_sigterm_is_taken_where_ctrl_c_would_be():

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from bench import form
+from argosy.bench import form
 
 
 @pytest.fixture
@@ -18,10 +18,10 @@ def clone(tmp_path, monkeypatch):
     monkeypatch.setattr(sys, "argv", ["bench", "kv", "--read"])
     monkeypatch.delenv(form.INTERPRETED_ENV_VAR, raising=False)
     for home in (tmp_path, tmp_path / form.COMPILED_BUILD_DIR):
-        (home / "node").mkdir(parents=True)
-        (home / "node/__init__.py").write_text("")
-        (home / "node/host.py").write_text("one")
-    (tmp_path / form.COMPILED_BUILD_DIR / f"node/host{EXTENSION_SUFFIXES[0]}").write_text("")
+        (home / "argosy/node").mkdir(parents=True)
+        (home / "argosy/node/__init__.py").write_text("")
+        (home / "argosy/node/host.py").write_text("one")
+    (tmp_path / form.COMPILED_BUILD_DIR / f"argosy/node/host{EXTENSION_SUFFIXES[0]}").write_text("")
     return tmp_path, begun
 
 
@@ -29,7 +29,7 @@ def test_the_command_begins_anew_in_the_compiled_form(clone):
     home, begun = clone
     form.exec_compiled_build(home)
     ((command, environment),) = begun
-    assert command[1:] == ["-m", "bench", "kv", "--read"]
+    assert command[1:] == ["-m", "argosy.bench", "kv", "--read"]
     assert environment["PYTHONPATH"].split(os.pathsep)[0] == str(home / form.COMPILED_BUILD_DIR)
     assert environment["PYTHONSAFEPATH"] == "1", "else the clone's own modules come first"
 
@@ -37,7 +37,7 @@ def test_the_command_begins_anew_in_the_compiled_form(clone):
 @pytest.mark.parametrize("source", ["host.py", "new.py"])
 def test_a_form_of_other_sources_is_not_measured_and_that_is_said(clone, capsys, source):
     home, begun = clone
-    (home / "node" / source).write_text("another")
+    (home / "argosy/node" / source).write_text("another")
     form.exec_compiled_build(home)
     assert not begun
     assert "make compiled" in capsys.readouterr().err
@@ -48,7 +48,8 @@ def test_plain_python_is_measured_where_that_is_wanted_or_nothing_else_is_there(
     monkeypatch.setenv(form.INTERPRETED_ENV_VAR, "1")
     form.exec_compiled_build(home)
     monkeypatch.delenv(form.INTERPRETED_ENV_VAR)
-    next((home / form.COMPILED_BUILD_DIR / "node").glob(f"host{EXTENSION_SUFFIXES[0]}")).unlink()  # of another Python
+    # of another Python
+    next((home / form.COMPILED_BUILD_DIR / "argosy/node").glob(f"host{EXTENSION_SUFFIXES[0]}")).unlink()
     form.exec_compiled_build(home)
     form.exec_compiled_build(Path(home / "elsewhere"))
     assert not begun

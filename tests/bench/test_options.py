@@ -3,8 +3,8 @@
 import pytest
 from click.testing import CliRunner
 
-from bench.__main__ import main
-from bench.cluster import ProcessCluster
+from argosy.bench.__main__ import main
+from argosy.bench.cluster import ProcessCluster
 
 
 def told(*words: str) -> tuple[int, str]:

@@ -10,20 +10,20 @@ from xml.etree import ElementTree
 import pytest
 from click.testing import CliRunner
 
-import bench.__main__
-import bench.suite
-from bench import page, plots, timeline
-from bench.__main__ import SECTION_NAMES, main
-from bench.about import environment_row
-from bench.cluster import BenchFailed
-from bench.embedded import BACKENDS
-from bench.figures import RunResult, ratio_row, summary_row
-from bench.parts import SECTIONS, Section
-from bench.scale import scaling_ratio
-from bench.sql import CONNECTORS, OPS_PER_CLOCK_CHECK
-from bench.suite import Suite
-from bench.timeline import ClusterEvent
-from bench.workloads.ycsb import MIXES
+import argosy.bench.__main__
+import argosy.bench.suite
+from argosy.bench import page, plots, timeline
+from argosy.bench.__main__ import SECTION_NAMES, main
+from argosy.bench.about import environment_row
+from argosy.bench.cluster import BenchFailed
+from argosy.bench.embedded import BACKENDS
+from argosy.bench.figures import RunResult, ratio_row, summary_row
+from argosy.bench.parts import SECTIONS, Section
+from argosy.bench.scale import scaling_ratio
+from argosy.bench.sql import CONNECTORS, OPS_PER_CLOCK_CHECK
+from argosy.bench.suite import Suite
+from argosy.bench.timeline import ClusterEvent
+from argosy.bench.workloads.ycsb import MIXES
 
 
 def runs(factor: float = 1.0, **more) -> list[RunResult]:
@@ -210,7 +210,7 @@ def test_a_part_is_left_when_the_time_is_over_and_ends_what_it_started(tmp_path)
 
 def test_a_part_that_took_too_long_is_reported_with_all_that_it_measured(tmp_path, monkeypatch):
     rows = [row for row in canned() if row.get("part") == "events"]
-    monkeypatch.setattr("bench.events.run", lambda shape, tell: rows)
+    monkeypatch.setattr("argosy.bench.events.run", lambda shape, tell: rows)
     part = replace(next(part for part in SECTIONS if part.name == "events"), estimated_seconds=-1.0)
     suite, _, text = measured(tmp_path, part, minutes=0.0)
     assert suite.rows[1:-1] == rows
@@ -220,7 +220,7 @@ def test_a_part_that_took_too_long_is_reported_with_all_that_it_measured(tmp_pat
 def test_a_peer_that_is_not_installed_is_named(tmp_path, monkeypatch):
     monkeypatch.setattr("shutil.which", lambda program: None)
     part = next(part for part in SECTIONS if part.name == "bank")
-    monkeypatch.setattr(bench.suite.Suite, "_measure", lambda suite, part: None)
+    monkeypatch.setattr(argosy.bench.suite.Suite, "_measure", lambda suite, part: None)
     _, found, text = measured(tmp_path, part)
     assert found == ["Not compared with etcd, which is not installed here."]
     assert "Not compared with etcd" in text
@@ -232,7 +232,7 @@ def test_the_command_line_knows_every_part():
 
 @pytest.mark.parametrize("command", [["suite"], ["report", __file__]])
 def test_a_report_without_matplotlib_is_refused_before_anything_is_measured(monkeypatch, tmp_path, command):
-    monkeypatch.setattr(bench.__main__, "find_spec", lambda name: None)
+    monkeypatch.setattr(argosy.bench.__main__, "find_spec", lambda name: None)
     result = CliRunner().invoke(main, [*command, "--output", str(tmp_path / "out")])
     assert result.exit_code == 1
     assert "pip install 'argosy[bench]'" in result.output

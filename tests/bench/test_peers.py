@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-from bench import peers
+from argosy.bench import peers
 
 
 def fields(body: bytes) -> list[tuple[int, int | bytes]]:

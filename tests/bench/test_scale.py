@@ -3,9 +3,9 @@
 import pytest
 from click.testing import CliRunner
 
-from bench.__main__ import main
-from bench.figures import RunResult
-from bench.scale import BOTTLENECKS, ScaleParams, _result_row, bottleneck, scaling_ratio
+from argosy.bench.__main__ import main
+from argosy.bench.figures import RunResult
+from argosy.bench.scale import BOTTLENECKS, ScaleParams, _result_row, bottleneck, scaling_ratio
 
 
 @pytest.mark.parametrize(

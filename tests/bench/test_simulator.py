@@ -1,8 +1,8 @@
 """`bench simulator` has the shape that its line names."""
 
+from argosy.bench import simulator
 from argosy.testing.faults import generate_schedule
 from argosy.testing.simulation import Simulation
-from bench import simulator
 
 SECONDS = 8.0
 

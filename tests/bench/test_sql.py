@@ -4,10 +4,10 @@ from itertools import chain
 
 import pytest
 
-from bench import sql
-from bench.cluster import BenchFailed
-from bench.embedded import rate_row
-from bench.figures import ratio_row
+from argosy.bench import sql
+from argosy.bench.cluster import BenchFailed
+from argosy.bench.embedded import rate_row
+from argosy.bench.figures import ratio_row
 
 
 @pytest.fixture

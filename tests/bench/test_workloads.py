@@ -5,13 +5,13 @@ from random import Random
 
 import pytest
 
+from argosy.bench.keys import numeric_key, split_keys
+from argosy.bench.workloads import ycsb
+from argosy.bench.workloads.choosers import DISTRIBUTIONS, THETA
+from argosy.bench.workloads.transfers import INITIAL_BALANCE, TransferWorkload, account_key
+from argosy.bench.workloads.ycsb import MIXES, RecordTracker, YcsbWorkload, record_value
 from argosy.testing.linear import Violation
 from argosy.testing.simulation import Simulation
-from bench.keys import numeric_key, split_keys
-from bench.workloads import ycsb
-from bench.workloads.choosers import DISTRIBUTIONS, THETA
-from bench.workloads.transfers import INITIAL_BALANCE, TransferWorkload, account_key
-from bench.workloads.ycsb import MIXES, RecordTracker, YcsbWorkload, record_value
 
 DRAWS = 20_000
 

@@ -10,13 +10,13 @@ from typing import Any
 
 import argosy
 from argosy import remote
+from argosy.bench.processes import free_ports
 from argosy.cli.orders import list_ranges
-from bench.processes import free_ports
-from node.children import child_environment
-from node.config import PD_GROUP_ID
-from node.messages import Done
-from ranges.keys import USER_SPACE
-from ranges.placement.messages import AdminSplit, ClusterSettings, GetClusterStatus, MoveLeader, SetSettings
+from argosy.node.children import child_environment
+from argosy.node.config import PD_GROUP_ID
+from argosy.node.messages import Done
+from argosy.ranges.keys import USER_SPACE
+from argosy.ranges.placement.messages import AdminSplit, ClusterSettings, GetClusterStatus, MoveLeader, SetSettings
 from tests.chaos import client, system
 from tests.chaos.disks import Disk
 from tests.chaos.history import HistoryReader, Record

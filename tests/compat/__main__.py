@@ -11,7 +11,7 @@ from pathlib import Path
 
 import click
 
-from node.directory import FORMAT_VERSION
+from argosy.node.directory import FORMAT_VERSION
 from tests.compat import archives, contract, json_output, message_formats, public_api
 
 

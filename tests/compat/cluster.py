@@ -9,8 +9,8 @@ from typing import Any
 
 from click.testing import CliRunner
 
+from argosy.bench.cluster import wait_for
 from argosy.cli import main
-from bench.cluster import wait_for
 
 NODES = (1, 2, 3)
 

@@ -10,8 +10,8 @@ import msgspec
 from msgspec import inspect
 
 import argosy.assembly  # noqa: F401 - imports most message classes
-import ranges.placement.recovery  # noqa: F401 - imports those of offline recovery
-from node.codec import Message
+import argosy.ranges.placement.recovery  # noqa: F401 - imports those of offline recovery
+from argosy.node.codec import Message
 from tests.compat.contract import Contract
 
 

@@ -7,11 +7,11 @@ from typing import Any
 import click
 
 import argosy
+import argosy.bench.__main__
 import argosy.cli
 import argosy.dbapi
 import argosy.plugin
 import argosy.testing
-import bench.__main__
 from tests.compat.contract import PARAMETER, Contract
 
 Entries = Iterator[tuple[str, list[str]]]
@@ -38,7 +38,7 @@ def describe() -> Contract:
         else:
             contract[name] = [f"equals {value!r}"] if type(value) in (str, int) else []
     contract.update(describe_command("$ argosy", argosy.cli.main))
-    contract.update(describe_command("$ python -m bench", bench.__main__.main))
+    contract.update(describe_command("$ python -m bench", argosy.bench.__main__.main))
     return contract
 
 

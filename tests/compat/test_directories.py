@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 import argosy
-from node.directory import FORMAT_VERSION
+from argosy.node.directory import FORMAT_VERSION
 from tests.compat import archives, dataset
 from tests.compat.cluster import NODES, Cluster
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import click
 import pytest
 
-import bench
+from argosy import bench
 from tests.compat import json_output, message_formats, public_api
 from tests.compat.contract import load, violations
 

@@ -19,21 +19,21 @@ from zlib import crc32
 from msgspec import inspect
 
 import argosy.assembly  # noqa: F401 - importing it defines every message class
-from node import codec, frame, handshake, wire
-from node.changes import LogBatch, encode_group_records
-from node.errors import DiskError, Malformed
-from node.front import PAGE_BYTES, WriteAheadLog
-from node.journal_rows import GroupHeader, decode_record, encode_record, make_entry_run, record_key
-from node.pages import BRANCH, HEADER_BYTES, LEAF, META_BYTES, CorruptPageError, check_pages
-from node.ports import FrameKind, GroupRecord, Hello, PeerRole
-from node.raft import messages as raft
-from node.writer import decode_chunk, encode_chunk
-from ranges import keys
-from sql_lite_frontend.bound import Field
-from sql_lite_frontend.keys import encode_tuple, prefix_end
-from sql_lite_frontend.rows import row_layout
-from sql_lite_frontend.scans import compile_decoder
-from sql_lite_frontend.types import Type
+from argosy.node import codec, frame, handshake, wire
+from argosy.node.changes import LogBatch, encode_group_records
+from argosy.node.errors import DiskError, Malformed
+from argosy.node.front import PAGE_BYTES, WriteAheadLog
+from argosy.node.journal_rows import GroupHeader, decode_record, encode_record, make_entry_run, record_key
+from argosy.node.pages import BRANCH, HEADER_BYTES, LEAF, META_BYTES, CorruptPageError, check_pages
+from argosy.node.ports import FrameKind, GroupRecord, Hello, PeerRole
+from argosy.node.raft import messages as raft
+from argosy.node.writer import decode_chunk, encode_chunk
+from argosy.ranges import keys
+from argosy.sql.bound import Field
+from argosy.sql.keys import encode_tuple, prefix_end
+from argosy.sql.rows import row_layout
+from argosy.sql.scans import compile_decoder
+from argosy.sql.types import Type
 from tests.fuzz import lmdb_files
 from tests.fuzz.inputs import blob, mutate, mutate_tree, natural, plain, several, text, typed
 

@@ -16,7 +16,7 @@ import pytest
 
 import argosy
 from argosy import dbapi
-from bench.cluster import ProcessCluster, wait_for
+from argosy.bench.cluster import ProcessCluster, wait_for
 
 RETENTION_SECONDS = 2
 RESUME_SECONDS = 120.0

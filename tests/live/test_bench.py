@@ -6,8 +6,8 @@ import signal
 import subprocess
 import sys
 
-from bench import report, ycsb
-from bench.processes import child_pids
+from argosy.bench import report, ycsb
+from argosy.bench.processes import child_pids
 
 
 def test_a_mix_is_measured_and_every_read_is_verified():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from bench.check import CheckParams, run
+from argosy.bench.check import CheckParams, run
 
 OPERATIONS = 150
 

@@ -6,11 +6,11 @@ import pytest
 from click.testing import CliRunner
 
 import argosy
+from argosy.bench.cluster import ProcessCluster, wait_for
+from argosy.bench.processes import free_ports
 from argosy.cli import main
-from bench.cluster import ProcessCluster, wait_for
-from bench.processes import free_ports
-from ranges.keys import USER_SPACE
-from ranges.placement.messages import ListRanges
+from argosy.ranges.keys import USER_SPACE
+from argosy.ranges.placement.messages import ListRanges
 
 WRITERS = 4
 

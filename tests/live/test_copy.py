@@ -6,8 +6,8 @@ import sys
 
 import pytest
 
-from bench.cluster import START_SECONDS_MAX, ProcessCluster, wait_for
-from bench.processes import free_ports
+from argosy.bench.cluster import START_SECONDS_MAX, ProcessCluster, wait_for
+from argosy.bench.processes import free_ports
 
 
 @pytest.fixture(scope="module")

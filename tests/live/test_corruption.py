@@ -6,9 +6,9 @@ import pytest
 from click.testing import CliRunner
 
 import argosy
+from argosy.bench.cluster import ProcessCluster, wait_for
 from argosy.cli import main
-from bench.cluster import ProcessCluster, wait_for
-from ranges.keys import USER_SPACE
+from argosy.ranges.keys import USER_SPACE
 from tests.node import damage
 
 ROWS = {b"acct%03d" % number: b"1000" for number in range(600)}

@@ -8,9 +8,9 @@ import textwrap
 import pytest
 
 import argosy
-from bench.cluster import ProcessCluster, wait_for
-from bench.processes import child_pids
-from node.children import PACKAGE_ROOT
+from argosy.bench.cluster import ProcessCluster, wait_for
+from argosy.bench.processes import child_pids
+from argosy.node.children import PACKAGE_ROOT
 from tests.live.small_disks import SCENARIOS
 from tests.node.full import limit_file_size
 

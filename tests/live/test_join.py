@@ -8,9 +8,9 @@ import sys
 import pytest
 
 from argosy import remote
-from bench.cluster import wait_for
-from bench.processes import free_ports
-from ranges.placement.messages import ListNodes
+from argosy.bench.cluster import wait_for
+from argosy.bench.processes import free_ports
+from argosy.ranges.placement.messages import ListNodes
 
 SECONDS = 60.0
 

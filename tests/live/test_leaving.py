@@ -6,8 +6,8 @@ import pytest
 from click.testing import CliRunner
 
 import argosy
+from argosy.bench.cluster import START_SECONDS_MAX, ProcessCluster, wait_for
 from argosy.cli import main
-from bench.cluster import START_SECONDS_MAX, ProcessCluster, wait_for
 
 ROWS = {b"%04d" % number: b"v%d" % number for number in range(1000)}
 

@@ -8,8 +8,8 @@ import pytest
 from click.testing import CliRunner
 
 import argosy
+from argosy.bench.cluster import START_SECONDS_MAX, ProcessCluster, wait_for
 from argosy.cli import main
-from bench.cluster import START_SECONDS_MAX, ProcessCluster, wait_for
 
 
 @pytest.fixture

@@ -6,8 +6,8 @@ from pathlib import Path
 import trio
 
 import argosy
-from bench import overload
-from bench.cluster import ProcessCluster
+from argosy.bench import overload
+from argosy.bench.cluster import ProcessCluster
 
 GETS = 300
 VALUE = bytes(1 << 20)

@@ -8,10 +8,10 @@ from click.testing import CliRunner, Result
 
 import argosy
 from argosy import remote
+from argosy.bench.cluster import ProcessCluster, wait_for
 from argosy.cli import main
-from bench.cluster import ProcessCluster, wait_for
-from node.directory import open_stopped_data_dir
-from ranges.placement.messages import ClusterSettings, ClusterStatusResponse, GetClusterStatus, SetSettings
+from argosy.node.directory import open_stopped_data_dir
+from argosy.ranges.placement.messages import ClusterSettings, ClusterStatusResponse, GetClusterStatus, SetSettings
 from tests.live.test_cluster import Writer, wait_for_progress
 
 ROWS = {b"%04d" % number: b"value %d" % number for number in range(1000)}

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 import argosy
-from bench.processes import free_ports
-from node.errors import NodeError
+from argosy.bench.processes import free_ports
+from argosy.node.errors import NodeError
 
 SECONDS = 30.0
 PAGE = 4096

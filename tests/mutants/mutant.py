@@ -72,6 +72,6 @@ def _read(part: str, lines: list[str]) -> Mutant:
 def plant(mutant: Mutant | None, folder: Path) -> None:
     """Copy the packages that the simulated world needs to a folder, with the bug in them."""
     for package in PACKAGES:
-        shutil.copytree(ROOT / package, folder / package, ignore=shutil.ignore_patterns("__pycache__"))
+        shutil.copytree(ROOT / package, folder / package, symlinks=True, ignore=shutil.ignore_patterns("__pycache__"))
     if mutant is not None:
         (folder / mutant.path).write_text(mutant.mutated())

@@ -3,8 +3,8 @@
 import select
 from typing import Any
 
-from node.ports import DiskFailed
-from node.state import StateStore
+from argosy.node.ports import DiskFailed
+from argosy.node.state import StateStore
 
 FULL_SPAN = (b"", b"\xff")
 

@@ -5,8 +5,8 @@ from collections.abc import Callable
 from itertools import count
 from typing import Any
 
-from node.drivers.blocking import BlockingDriver
-from node.flow import DoneCallback
+from argosy.node.drivers.blocking import BlockingDriver
+from argosy.node.flow import DoneCallback
 from tests.node.hosted import FakeNode
 
 TIMEOUT_SECONDS = 60.0  # no test waits so long

@@ -6,12 +6,12 @@ from struct import pack, unpack_from
 
 import lmdb
 
-from node.btree import KEYS_END, TreeReader
-from node.digests import DigestingRowWriter
-from node.inspection import open_data_file
-from node.layout import ROWS_TREE, TREES, StateTrees
-from node.layout import encode_row as pack_row
-from node.pages import BRANCH
+from argosy.node.btree import KEYS_END, TreeReader
+from argosy.node.digests import DigestingRowWriter
+from argosy.node.inspection import open_data_file
+from argosy.node.layout import ROWS_TREE, TREES, StateTrees
+from argosy.node.layout import encode_row as pack_row
+from argosy.node.pages import BRANCH
 
 
 def locate(state_path: Path, prefix: bytes, tree: bytes = ROWS_TREE):

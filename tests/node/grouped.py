@@ -5,16 +5,16 @@ from collections.abc import Callable, Hashable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from node.budget import ReplyBudget
-from node.config import NodeSettings
-from node.flow import Coro, CoroutineRunner, Send
-from node.group import Replica
-from node.machine import Answer, ApplyResult, Proposal, Request, StartGroup, StopGroup, Wait
-from node.messages import ChangeMembers, NotLeader, TransferLeader
-from node.orders import handle_admin_request
-from node.ports import GroupRecord
-from node.raft.core import Raft
-from node.raft.messages import (
+from argosy.node.budget import ReplyBudget
+from argosy.node.config import NodeSettings
+from argosy.node.flow import Coro, CoroutineRunner, Send
+from argosy.node.group import Replica
+from argosy.node.machine import Answer, ApplyResult, Proposal, Request, StartGroup, StopGroup, Wait
+from argosy.node.messages import ChangeMembers, NotLeader, TransferLeader
+from argosy.node.orders import handle_admin_request
+from argosy.node.ports import GroupRecord
+from argosy.node.raft.core import Raft
+from argosy.node.raft.messages import (
     Append,
     AppendReply,
     Campaign,
@@ -28,8 +28,8 @@ from node.raft.messages import (
     Tick,
     VoteReply,
 )
-from node.raft.settings import RaftSettings
-from node.requests import CommandRequest, QueryRequest
+from argosy.node.raft.settings import RaftSettings
+from argosy.node.requests import CommandRequest, QueryRequest
 
 GROUP = 7
 INITIAL_ENTRY_ID = EntryId(1, 1)

@@ -6,11 +6,11 @@ from collections.abc import Callable, Sequence
 from queue import SimpleQueue
 from typing import Any
 
-from node.clock import Clock
-from node.drivers.engine import EventLoop
-from node.flow import DoneCallback
-from node.link import Transport
-from node.ports import Connected, Effects, Frame, FrameKind, Hello, LogRecord, LogSynced, StateFlushed
+from argosy.node.clock import Clock
+from argosy.node.drivers.engine import EventLoop
+from argosy.node.flow import DoneCallback
+from argosy.node.link import Transport
+from argosy.node.ports import Connected, Effects, Frame, FrameKind, Hello, LogRecord, LogSynced, StateFlushed
 from tests.node.wired import node_hello
 
 DURABLE, PLAIN, STOP, BREAK = b"durable", b"plain", b"stop", b"break"

@@ -46,8 +46,8 @@ def run(scenario: str, path: Path) -> list[str]:
 
 
 def log_store_scenario(path: Path) -> None:
-    from node.journal import LogStore
-    from node.ports import GroupRecord, LogRecord
+    from argosy.node.journal import LogStore
+    from argosy.node.ports import GroupRecord, LogRecord
 
     events: SimpleQueue[object] = SimpleQueue()
     log_store = LogStore(path, events.put)
@@ -63,8 +63,8 @@ def log_store_scenario(path: Path) -> None:
 
 
 def writer_scenario(path: Path) -> None:
-    from node.errors import DiskError
-    from node.writer import StateCommitter, WriterCommand
+    from argosy.node.errors import DiskError
+    from argosy.node.writer import StateCommitter, WriterCommand
 
     committer = StateCommitter(path)
     print(committer.handle((WriterCommand.DESTROY, 1, 7, b"tombstone", None)))
@@ -77,8 +77,8 @@ def writer_scenario(path: Path) -> None:
 
 
 def identity_scenario(path: Path) -> None:
-    from node.directory import StoredIdentity, open_data_dir
-    from node.errors import DirectoryError
+    from argosy.node.directory import StoredIdentity, open_data_dir
+    from argosy.node.errors import DirectoryError
 
     directory = open_data_dir(path)
     refuse_sync()

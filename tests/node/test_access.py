@@ -8,14 +8,14 @@ import pytest
 import argosy
 import argosy.assembly  # defines every message
 from argosy import remote
-from node import codec
-from node.access import CLIENT_TAGS
-from node.certificates import create_ca, create_certificate
-from node.codec import encode
-from node.flow import LOCAL_NODE, Coro, Send
-from node.messages import DropReplica, Refused, TransferLeader
-from node.passing import ProxyRequest
-from ranges.placement.messages import (
+from argosy.node import codec
+from argosy.node.access import CLIENT_TAGS
+from argosy.node.certificates import create_ca, create_certificate
+from argosy.node.codec import encode
+from argosy.node.flow import LOCAL_NODE, Coro, Send
+from argosy.node.messages import DropReplica, Refused, TransferLeader
+from argosy.node.passing import ProxyRequest
+from argosy.ranges.placement.messages import (
     ClusterSettings,
     GetClusterStatus,
     JoinCluster,

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from node.errors import NodeError
-from node.flow import DoneCallback
-from node.ports import LogSynced
+from argosy.node.errors import NodeError
+from argosy.node.flow import DoneCallback
+from argosy.node.ports import LogSynced
 from tests.node.calling import TIMEOUT_SECONDS, BlockedCoroutine, CallerThreads
 from tests.node.hosted import BREAK, DURABLE, PLAIN, STOP, request_frame
 

@@ -3,16 +3,16 @@
 from collections.abc import Iterable
 from typing import Any
 
-from node.codec import decode
-from node.config import NodeSettings
-from node.group import Replica
-from node.liveness import ReplicaLiveness
-from node.machine import StartGroup
-from node.ports import Frame, FrameKind, NodeIdentity
-from node.raft.core import Raft
-from node.raft.leases import FortifiedLeader
-from node.raft.membership import EMPTY_CONFIGURATION, encode_configuration
-from node.raft.messages import (
+from argosy.node.codec import decode
+from argosy.node.config import NodeSettings
+from argosy.node.group import Replica
+from argosy.node.liveness import ReplicaLiveness
+from argosy.node.machine import StartGroup
+from argosy.node.ports import Frame, FrameKind, NodeIdentity
+from argosy.node.raft.core import Raft
+from argosy.node.raft.leases import FortifiedLeader
+from argosy.node.raft.membership import EMPTY_CONFIGURATION, encode_configuration
+from argosy.node.raft.messages import (
     Append,
     Campaign,
     Configuration,
@@ -26,10 +26,10 @@ from node.raft.messages import (
     Tick,
     Unquiesce,
 )
-from node.raft.settings import RaftSettings
-from node.sleepers import hash_group
-from node.support import GetQuiesced, QuiescedResponse, SupportGrant, SupportRequest
-from node.wire import encode_raft_row
+from argosy.node.raft.settings import RaftSettings
+from argosy.node.sleepers import hash_group
+from argosy.node.support import GetQuiesced, QuiescedResponse, SupportGrant, SupportRequest
+from argosy.node.wire import encode_raft_row
 from tests.node.grouped import INITIAL_ENTRY_ID, FakeStore, ScriptedMachine
 from tests.node.test_host import GROUP, LINK, TWO, Node
 

@@ -4,10 +4,10 @@ from collections.abc import Mapping
 
 import pytest
 
-from node.changes import LogBatch, encode_group_records
-from node.errors import DiskError
-from node.ports import GroupRecord, RecoveredLog
-from node.raft.messages import Entry
+from argosy.node.changes import LogBatch, encode_group_records
+from argosy.node.errors import DiskError
+from argosy.node.ports import GroupRecord, RecoveredLog
+from argosy.node.raft.messages import Entry
 
 
 def entries(first: int, count: int, term: int = 1) -> list[Entry]:

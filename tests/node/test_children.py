@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from node import feed
-from node import state as state_module
-from node.errors import DiskError
-from node.ports import SnapshotExported
-from node.state import StateStore
+from argosy.node import feed
+from argosy.node import state as state_module
+from argosy.node.errors import DiskError
+from argosy.node.ports import SnapshotExported
+from argosy.node.state import StateStore
 from tests.node.applied import FULL_SPAN, apply_entry, expected_rows, no_inline_export, scan_all, wait_for
 
 
@@ -34,8 +34,8 @@ def test_output_at_interpreter_start_disturbs_neither_writer_nor_snapshot(tmp_pa
 @pytest.mark.parametrize(
     ("executable", "cause"),
     [
-        ("/bin/true", "`/bin/true -m node.writer` ended with status 0"),
-        ("/bin/false", "`/bin/false -m node.writer` ended with status 1"),
+        ("/bin/true", "`/bin/true -m argosy.node.writer` ended with status 0"),
+        ("/bin/false", "`/bin/false -m argosy.node.writer` ended with status 1"),
         ("/nowhere/python", "/nowhere/python cannot be run"),
         ("", "sys.executable is ''"),
         (None, "sys.executable is None"),
@@ -70,5 +70,7 @@ def test_a_silent_executable_is_killed_at_the_deadline(tmp_path: Path, monkeypat
 
 
 def test_the_pipes_work_in_a_process_without_standard_streams(tmp_path: Path):
-    script = "import os, sys\nfrom node.state import State\nos.closerange(0, 3)\nState(sys.argv[1], print).close()"
+    script = (
+        "import os, sys\nfrom argosy.node.state import State\nos.closerange(0, 3)\nState(sys.argv[1], print).close()"
+    )
     assert subprocess.run([sys.executable, "-c", script, str(tmp_path)], timeout=120, check=False).returncode == 0

@@ -10,11 +10,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from node.clock import Clock, days_from_now
-from node.drivers import resolver as resolver_module
-from node.drivers.collector import GcTuner
-from node.drivers.resolver import DnsResolver
-from node.sockets import resolve_address
+from argosy.node.clock import Clock, days_from_now
+from argosy.node.drivers import resolver as resolver_module
+from argosy.node.drivers.collector import GcTuner
+from argosy.node.drivers.resolver import DnsResolver
+from argosy.node.sockets import resolve_address
 
 
 class Stepping:
@@ -73,8 +73,8 @@ def test_an_interrupted_settling_can_be_released(collector: GcTuner, monkeypatch
 
 
 BURST = """
-from node.clock import Clock
-from node.drivers.collector import Collector
+from argosy.node.clock import Clock
+from argosy.node.drivers.collector import Collector
 
 def held():
     with open("/proc/self/smaps_rollup") as file:

@@ -10,9 +10,9 @@ from hypothesis import given
 from hypothesis import strategies as some
 from msgspec.msgpack import Decoder
 
-from node import codec
-from node.codec import Message, UInt, decode, decode_plain, decode_trusted, encode, encode_plain, typed_decoder
-from node.errors import Malformed
+from argosy.node import codec
+from argosy.node.codec import Message, UInt, decode, decode_plain, decode_trusted, encode, encode_plain, typed_decoder
+from argosy.node.errors import Malformed
 
 FIRST_TAG = 60_000  # of this file; none of the project's is so large
 

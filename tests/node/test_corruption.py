@@ -5,13 +5,13 @@ from pathlib import Path
 
 import pytest
 
-from node.btree import KEYS_END
-from node.errors import CorruptionError, DiskError
-from node.inspection import inspect_state
-from node.layout import DIGESTS_TREE
-from node.ports import DigestComputed, DiskFailed
-from node.state import StateStore
-from node.suspicion import diverged_replicas, is_suspect
+from argosy.node.btree import KEYS_END
+from argosy.node.errors import CorruptionError, DiskError
+from argosy.node.inspection import inspect_state
+from argosy.node.layout import DIGESTS_TREE
+from argosy.node.ports import DigestComputed, DiskFailed
+from argosy.node.state import StateStore
+from argosy.node.suspicion import diverged_replicas, is_suspect
 from tests.node import damage
 from tests.node.applied import FULL_SPAN, no_inline_export, wait_for
 
@@ -120,7 +120,7 @@ def test_the_scrub_finds_damage_in_rows_that_were_verified_before(path, opened, 
 
 
 def test_a_large_snapshot_with_a_lost_row_is_not_exported(path, opened, monkeypatch):
-    monkeypatch.setattr("node.state.export_inline", no_inline_export)
+    monkeypatch.setattr("argosy.node.state.export_inline", no_inline_export)
     damage.lose_row(path, VICTIM)
     state = opened()
     state.export_snapshot(1, 1, *FULL_SPAN)

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 import argosy
-from node.errors import DiskError
-from node.front import PAGE_BYTES
-from node.journal import LogStore
-from node.ports import GroupRecord
+from argosy.node.errors import DiskError
+from argosy.node.front import PAGE_BYTES
+from argosy.node.journal import LogStore
+from argosy.node.ports import GroupRecord
 from tests.node.test_front import FRONT_BYTES, change, filled, front, killed
 from tests.node.test_journal import Opened, entries
 

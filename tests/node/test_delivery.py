@@ -4,11 +4,11 @@ from collections.abc import Callable
 
 import pytest
 
-from node import delivery
-from node.config import FOLLOWER_LOAD_MAX
-from node.ports import Frame, FrameKind
-from node.raft.messages import Entry, EntryId, EntryKind, Heartbeat, Quiesce, RaftMessage
-from node.wire import encode_raft_row
+from argosy.node import delivery
+from argosy.node.config import FOLLOWER_LOAD_MAX
+from argosy.node.ports import Frame, FrameKind
+from argosy.node.raft.messages import Entry, EntryId, EntryKind, Heartbeat, Quiesce, RaftMessage
+from argosy.node.wire import encode_raft_row
 from tests.node.test_host import GROUP, LINK, Node
 
 

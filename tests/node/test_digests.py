@@ -5,13 +5,13 @@ from random import Random
 
 import pytest
 
-from node import digests
-from node.btree import KEYS_END
-from node.digests import EMPTY_DIGEST, DigestingRowWriter, compute_digest, encode_digest
-from node.errors import CorruptionError
-from node.inspection import open_data_file
-from node.layout import StateTrees, encode_row
-from node.verify import StateVerifier
+from argosy.node import digests
+from argosy.node.btree import KEYS_END
+from argosy.node.digests import EMPTY_DIGEST, DigestingRowWriter, compute_digest, encode_digest
+from argosy.node.errors import CorruptionError
+from argosy.node.inspection import open_data_file
+from argosy.node.layout import StateTrees, encode_row
+from argosy.node.verify import StateVerifier
 from tests.node import damage
 
 

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from node import directory as directory_module
-from node import space
-from node.directory import StoredIdentity, open_data_dir, open_stopped_data_dir
-from node.errors import DirectoryError
+from argosy.node import directory as directory_module
+from argosy.node import space
+from argosy.node.directory import StoredIdentity, open_data_dir, open_stopped_data_dir
+from argosy.node.errors import DirectoryError
 from tests.node.refuse_sync import run, supported
 
 IDENTITY = StoredIdentity(b"c" * 16, 3, 1, b"token", "127.0.0.1:4000", ((1, "127.0.0.1:4001"),))
@@ -74,7 +74,7 @@ def test_two_openings_in_one_process(place: Path) -> None:
 
 def test_two_processes(place: Path) -> None:
     script = (
-        "import sys; from node.directory import open_directory; open_directory(sys.argv[1]); "
+        "import sys; from argosy.node.directory import open_directory; open_directory(sys.argv[1]); "
         "print(1, flush=True); sys.stdin.read()"
     )
     command = [sys.executable, "-c", script, str(place)]

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from node.directory import write_atomic
-from node.durability import preallocate, sync_data, sync_file
-from node.front import WriteAheadLog
+from argosy.node.directory import write_atomic
+from argosy.node.durability import preallocate, sync_data, sync_file
+from argosy.node.front import WriteAheadLog
 
 F_FULLFSYNC = 51
 

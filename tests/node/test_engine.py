@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from node.clock import Clock
-from node.drivers.engine import POLLS_MAX, EventLoop
-from node.errors import NodeError
-from node.ports import Connected, Disconnected, Effects, Frame, FrameKind, LogSynced, StateFlushed
+from argosy.node.clock import Clock
+from argosy.node.drivers.engine import POLLS_MAX, EventLoop
+from argosy.node.errors import NodeError
+from argosy.node.ports import Connected, Disconnected, Effects, Frame, FrameKind, LogSynced, StateFlushed
 from tests.node.hosted import BREAK, DURABLE, PLAIN, STOP, FakeNode, request_frame
 from tests.node.wired import LoopbackNetwork, client_hello, node_hello
 

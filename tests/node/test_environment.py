@@ -9,8 +9,8 @@ import lmdb
 import pytest
 
 import argosy
-from node.errors import DiskError
-from node.pages import check_pages
+from argosy.node.errors import DiskError
+from argosy.node.pages import check_pages
 
 ROWS = {b"%03d" % number: bytes([number]) * (number * 40) for number in range(200)}
 WRITE = "import argosy, sys\nwith argosy.open(sys.argv[1]) as db: db['key'] = 'value'"
@@ -86,7 +86,7 @@ def test_a_directory_opens_under_an_address_space_limit(tmp_path: Path):
 
 FILL = """
 import argosy, sys
-from node import feed
+from argosy.node import feed
 feed.map_size = lambda *_: 4 << 20
 with argosy.open(sys.argv[1]) as db:
     for number in range(8):

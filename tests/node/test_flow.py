@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as some
 
-from node import records
-from node.flow import (
+from argosy.node import records
+from argosy.node.flow import (
     BUSY_SECONDS_MAX,
     BYTES_PER_SECOND_MIN,
     INLINE_REPLIES_MAX,
@@ -21,8 +21,8 @@ from node.flow import (
     Sleep,
     Spawn,
 )
+from argosy.txn.puts import Put
 from tests.node.test_host import GROUP, Node
-from txn.puts import Put
 
 
 class Run:

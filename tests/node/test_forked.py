@@ -8,8 +8,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from node import forks
-from node.errors import NodeError
+from argosy.node import forks
+from argosy.node.errors import NodeError
 from tests.node.calling import TIMEOUT_SECONDS, CallerThreads
 from tests.node.hosted import PLAIN
 

@@ -8,12 +8,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as some
 
-from node import frame as frames_module
-from node.codec import encode, encode_plain
-from node.config import FRAME_BYTES_MAX
-from node.errors import Malformed
-from node.frame import HEADER, VERSION, FrameDecoder, encode_frame, encode_frames
-from node.ports import FrameKind
+from argosy.node import frame as frames_module
+from argosy.node.codec import encode, encode_plain
+from argosy.node.config import FRAME_BYTES_MAX
+from argosy.node.errors import Malformed
+from argosy.node.frame import HEADER, VERSION, FrameDecoder, encode_frame, encode_frames
+from argosy.node.ports import FrameKind
 from tests.node.wired import raft_row
 
 ROWS = raft_row(b"one"), raft_row(b"")

@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from node import front as front_module
-from node.errors import DiskError
-from node.front import PAGE_BYTES, WriteAheadLog
-from node.journal import LogStore
-from node.ports import GroupRecord, LogSynced, RecoveredLog
+from argosy.node import front as front_module
+from argosy.node.errors import DiskError
+from argosy.node.front import PAGE_BYTES, WriteAheadLog
+from argosy.node.journal import LogStore
+from argosy.node.ports import GroupRecord, LogSynced, RecoveredLog
 from tests.node.full import disk_full
 from tests.node.test_journal import Opened, entries, keys
 

@@ -9,14 +9,14 @@ from typing import Any
 
 import pytest
 
-from node import feed
-from node import journal as journal_module
-from node import state as state_module
-from node.dump import DISK_FULL_STATUS, SnapshotExport
-from node.errors import DiskError
-from node.ports import DiskFailed, GroupRecord, LogSynced, SnapshotExported, SnapshotRestored, StateFlushed
-from node.state import StateStore
-from node.writer import StateCommitter, WriterCommand, WriterResponse, encode_chunk
+from argosy.node import feed
+from argosy.node import journal as journal_module
+from argosy.node import state as state_module
+from argosy.node.dump import DISK_FULL_STATUS, SnapshotExport
+from argosy.node.errors import DiskError
+from argosy.node.ports import DiskFailed, GroupRecord, LogSynced, SnapshotExported, SnapshotRestored, StateFlushed
+from argosy.node.state import StateStore
+from argosy.node.writer import StateCommitter, WriterCommand, WriterResponse, encode_chunk
 from tests.node.applied import FULL_SPAN, apply_entry, expected_rows, no_inline_export, scan_all, wait_for
 from tests.node.full import disk_full, limit_file_size
 from tests.node.test_journal import Opened, entries, keys

@@ -5,14 +5,14 @@ Reads, and who waits for a token: tests/node/test_group_waiting.py. Orders and a
 
 import pytest
 
-from node.config import ENTRY_BYTES_MAX, LEADER_WAIT_SECONDS
-from node.desk import PendingRequests
-from node.group import LEADER_KNOWN_TOKEN, LEADER_READY_TOKEN, Replica
-from node.machine import Answer, ApplyResult, Wait
-from node.messages import OVERLOADED, Busy, NotLeader
-from node.raft.core import Raft
-from node.raft.membership import EMPTY_CONFIGURATION
-from node.raft.messages import (
+from argosy.node.config import ENTRY_BYTES_MAX, LEADER_WAIT_SECONDS
+from argosy.node.desk import PendingRequests
+from argosy.node.group import LEADER_KNOWN_TOKEN, LEADER_READY_TOKEN, Replica
+from argosy.node.machine import Answer, ApplyResult, Wait
+from argosy.node.messages import OVERLOADED, Busy, NotLeader
+from argosy.node.raft.core import Raft
+from argosy.node.raft.membership import EMPTY_CONFIGURATION
+from argosy.node.raft.messages import (
     Append,
     AppendReply,
     Entry,
@@ -26,7 +26,7 @@ from node.raft.messages import (
     TransferLeadership,
     VoteReply,
 )
-from node.raft.settings import RaftSettings
+from argosy.node.raft.settings import RaftSettings
 from tests.node.grouped import GROUP, INITIAL_ENTRY_ID, SUPPORT_EPOCH, ReplicaHarness, get, put
 
 ELSEWHERE = NotLeader(GROUP, 13, "n13")  # replica 3 leads

@@ -1,9 +1,9 @@
 """What a replica does in a cycle: persist, send, apply, seal; orders; duties; tokens that applying wakes."""
 
-from node.machine import ApplyResult, Wait
-from node.messages import Busy, Done, NotLeader, Refused
-from node.raft.membership import encode_configuration
-from node.raft.messages import (
+from argosy.node.machine import ApplyResult, Wait
+from argosy.node.messages import Busy, Done, NotLeader, Refused
+from argosy.node.raft.membership import encode_configuration
+from argosy.node.raft.messages import (
     Append,
     AppendReject,
     AppendReply,

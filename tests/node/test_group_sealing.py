@@ -1,8 +1,8 @@
 """What a replica seals: rows, applied index and mark belong together, wherever its node may die (traps 4)."""
 
-from node.machine import ApplyResult, StartGroup
-from node.mark import encode_replica_state
-from node.raft.messages import Append, Configuration, EntryId, Member
+from argosy.node.machine import ApplyResult, StartGroup
+from argosy.node.mark import encode_replica_state
+from argosy.node.raft.messages import Append, Configuration, EntryId, Member
 from tests.node.grouped import ReplicaHarness
 from tests.node.test_group_cycle import OTHERS, configures, entry, follow
 

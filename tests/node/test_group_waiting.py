@@ -2,11 +2,11 @@
 
 import pytest
 
-from node import group as group_module
-from node.config import BATCH_WAIT_SECONDS, REQUEST_TIMEOUT_SECONDS
-from node.machine import Answer, Wait
-from node.messages import OVERLOADED, NotLeader
-from node.raft.messages import Append, Heartbeat, HeartbeatReply, Ready, Role, TransferLeadership
+from argosy.node import group as group_module
+from argosy.node.config import BATCH_WAIT_SECONDS, REQUEST_TIMEOUT_SECONDS
+from argosy.node.machine import Answer, Wait
+from argosy.node.messages import OVERLOADED, NotLeader
+from argosy.node.raft.messages import Append, Heartbeat, HeartbeatReply, Ready, Role, TransferLeadership
 from tests.node.grouped import (
     GROUP,
     INITIAL_ENTRY_ID,

@@ -4,9 +4,9 @@ from math import inf
 
 import pytest
 
-from node import link as link_module
-from node.config import DIAL_SLOW_SECONDS
-from node.heartbeat import (
+from argosy.node import link as link_module
+from argosy.node.config import DIAL_SLOW_SECONDS
+from argosy.node.heartbeat import (
     CLOSE_AFTER,
     HEARTBEAT_INTERVAL_SECONDS,
     PROBE_AFTER,
@@ -14,10 +14,10 @@ from node.heartbeat import (
     SUSPECT_AFTER,
     FailureDetector,
 )
-from node.outbox import Outbox
-from node.ports import Disconnected, Effects, FrameKind, PartialFrame
-from node.sockets import is_unacknowledged
-from ranges.router import RPC_TIMEOUT_SECONDS
+from argosy.node.outbox import Outbox
+from argosy.node.ports import Disconnected, Effects, FrameKind, PartialFrame
+from argosy.node.sockets import is_unacknowledged
+from argosy.ranges.router import RPC_TIMEOUT_SECONDS
 from tests.node.wired import LoopbackNetwork
 
 LINK = 7

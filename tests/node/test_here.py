@@ -5,21 +5,21 @@ from typing import Any
 
 import pytest
 
+from argosy.node.codec import encode
+from argosy.node.config import DEFERRED_QUERIES_MAX, KEYS_SCANNED_PER_STEP, NodeSettings
+from argosy.node.flow import INLINE_REPLIES_MAX, LOCAL_NODE, Coro, CoroutineRunner, Send, Sleep, Spawn
+from argosy.node.group import encode_replica_state
+from argosy.node.here import LocalReader
+from argosy.node.host import COROUTINE_ROUNDS_MAX, Store
+from argosy.node.machine import Answer, ApplyResult, Proposal, Wait
+from argosy.node.messages import OVERLOADED, Done, GetProgress
+from argosy.node.ports import Connected, Effects, Frame, FrameKind, Hello, LogSynced, NodeIdentity, PeerRole, StoreHooks
+from argosy.node.raft.messages import Configuration, Member
+from argosy.node.replicas import INITIAL_ENTRY_ID
+from argosy.ranges.placement.messages import PutNode
 from argosy.testing.disk import MemoryLogStore, SimDisk
 from argosy.testing.rows import MemoryStateStore
-from node.codec import encode
-from node.config import DEFERRED_QUERIES_MAX, KEYS_SCANNED_PER_STEP, NodeSettings
-from node.flow import INLINE_REPLIES_MAX, LOCAL_NODE, Coro, CoroutineRunner, Send, Sleep, Spawn
-from node.group import encode_replica_state
-from node.here import LocalReader
-from node.host import COROUTINE_ROUNDS_MAX, Store
-from node.machine import Answer, ApplyResult, Proposal, Wait
-from node.messages import OVERLOADED, Done, GetProgress
-from node.ports import Connected, Effects, Frame, FrameKind, Hello, LogSynced, NodeIdentity, PeerRole, StoreHooks
-from node.raft.messages import Configuration, Member
-from node.replicas import INITIAL_ENTRY_ID
-from ranges.placement.messages import PutNode
-from txn.queries import ReadRequest, ScanRequest
+from argosy.txn.queries import ReadRequest, ScanRequest
 
 GROUP, SELF = 5, 2
 ONCE = ReadRequest((b"\x10a",), 0)  # wants a tick

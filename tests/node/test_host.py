@@ -4,15 +4,13 @@ from typing import Any
 
 import pytest
 
-from argosy.testing.disk import MemoryLogStore, SimDisk
-from argosy.testing.rows import MemoryStateStore
-from node.codec import decode, encode
-from node.config import NodeSettings
-from node.host import Store
-from node.machine import Answer, ApplyResult, Proposal, StartGroup
-from node.mark import encode_replica_state, encode_tombstone
-from node.messages import Done, GroupNotFound, NotLeader
-from node.ports import (
+from argosy.node.codec import decode, encode
+from argosy.node.config import NodeSettings
+from argosy.node.host import Store
+from argosy.node.machine import Answer, ApplyResult, Proposal, StartGroup
+from argosy.node.mark import encode_replica_state, encode_tombstone
+from argosy.node.messages import Done, GroupNotFound, NotLeader
+from argosy.node.ports import (
     Connected,
     Disconnected,
     Frame,
@@ -26,8 +24,8 @@ from node.ports import (
     StateFlushed,
     StoreHooks,
 )
-from node.raft.membership import encode_configuration
-from node.raft.messages import (
+from argosy.node.raft.membership import encode_configuration
+from argosy.node.raft.messages import (
     Append,
     AppendReply,
     Campaign,
@@ -39,9 +37,11 @@ from node.raft.messages import (
     ProbeLeader,
     SteppedDown,
 )
-from node.raft.progress import ProgressState
-from node.replicas import INITIAL_ENTRY_ID
-from node.wire import decode_raft_row, encode_raft_row
+from argosy.node.raft.progress import ProgressState
+from argosy.node.replicas import INITIAL_ENTRY_ID
+from argosy.node.wire import decode_raft_row, encode_raft_row
+from argosy.testing.disk import MemoryLogStore, SimDisk
+from argosy.testing.rows import MemoryStateStore
 
 TWO = Configuration(1, 3, (Member(1, 1), Member(2, 2)))
 GROUP, LINK = 5, 11
@@ -412,7 +412,7 @@ def test_a_frame_without_sense_closes_its_link_and_nothing_of_it_acts():
 
 
 def encode_put() -> bytes:
-    from txn.queries import ReadRequest
+    from argosy.txn.queries import ReadRequest
 
     return encode(ReadRequest((b"\x10a",), 1 << 16))
 

@@ -1,12 +1,12 @@
 import pytest
 
-from node.codec import encode
-from node.errors import Malformed
-from node.inbox import decode_raft_messages, decode_replies, decode_requests, decode_support_messages
-from node.messages import Busy, Done
-from node.raft.messages import Heartbeat
-from node.support import GetQuiesced
-from node.wire import encode_raft_row
+from argosy.node.codec import encode
+from argosy.node.errors import Malformed
+from argosy.node.inbox import decode_raft_messages, decode_replies, decode_requests, decode_support_messages
+from argosy.node.messages import Busy, Done
+from argosy.node.raft.messages import Heartbeat
+from argosy.node.support import GetQuiesced
+from argosy.node.wire import encode_raft_row
 
 BODY = encode(Done())
 

@@ -5,13 +5,13 @@ from typing import Any
 
 import pytest
 
-from node import intake as intake_module
-from node.config import BATCH_WAIT_SECONDS, REQUEST_TIMEOUT_SECONDS, NodeSettings
-from node.flow import Coro
-from node.intake import Dispatcher
-from node.joining import BatchWindow
-from node.machine import Request
-from node.messages import (
+from argosy.node import intake as intake_module
+from argosy.node.config import BATCH_WAIT_SECONDS, REQUEST_TIMEOUT_SECONDS, NodeSettings
+from argosy.node.flow import Coro
+from argosy.node.intake import Dispatcher
+from argosy.node.joining import BatchWindow
+from argosy.node.machine import Request
+from argosy.node.messages import (
     OVERLOADED,
     Busy,
     ChangeMembers,
@@ -23,9 +23,9 @@ from node.messages import (
     Refused,
     TransferLeader,
 )
-from node.ports import NodeIdentity
-from node.raft.messages import Member
-from node.requests import ServiceRequest
+from argosy.node.ports import NodeIdentity
+from argosy.node.raft.messages import Member
+from argosy.node.requests import ServiceRequest
 from tests.node.grouped import FakeMessage, FakeStore, ReplicaHarness, Signal, put, wait_for_signal
 
 TICK = 1 << 16

@@ -10,10 +10,10 @@ from weakref import WeakSet
 import pytest
 import trio
 
-from node.codec import encode_plain
-from node.drivers.interrupts import DEFAULT_INT_HANDLER, defer_signals, restore_signals
-from node.errors import NodeError
-from node.flow import DoneCallback
+from argosy.node.codec import encode_plain
+from argosy.node.drivers.interrupts import DEFAULT_INT_HANDLER, defer_signals, restore_signals
+from argosy.node.errors import NodeError
+from argosy.node.flow import DoneCallback
 from tests.node.calling import TIMEOUT_SECONDS, BlockedCoroutine, CallerThreads
 from tests.node.hosted import DURABLE, PLAIN, request_frame
 

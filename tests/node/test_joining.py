@@ -3,10 +3,10 @@
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from node.config import BATCH_WAIT_FRACTION, BATCH_WAIT_SECONDS
-from node.joining import BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, BatchWindow, build_entries, split_outcomes
-from node.machine import ApplyResult, Proposal, Request, Wait
-from node.messages import NotLeader
+from argosy.node.config import BATCH_WAIT_FRACTION, BATCH_WAIT_SECONDS
+from argosy.node.joining import BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, BatchWindow, build_entries, split_outcomes
+from argosy.node.machine import ApplyResult, Proposal, Request, Wait
+from argosy.node.messages import NotLeader
 from tests.node.grouped import GROUP, ReplicaHarness, put
 
 

@@ -11,14 +11,14 @@ from queue import SimpleQueue
 import lmdb
 import pytest
 
-from node import journal as journal_module
-from node import journal_index
-from node.errors import DiskError
-from node.journal import LogStore
-from node.journal_rows import record_key
-from node.ports import DiskFailed, GroupRecord, LogRecord, LogSynced, RecoveredLog
-from node.raft.messages import Entry
-from node.whole import ID_KEY
+from argosy.node import journal as journal_module
+from argosy.node import journal_index
+from argosy.node.errors import DiskError
+from argosy.node.journal import LogStore
+from argosy.node.journal_rows import record_key
+from argosy.node.ports import DiskFailed, GroupRecord, LogRecord, LogSynced, RecoveredLog
+from argosy.node.raft.messages import Entry
+from argosy.node.whole import ID_KEY
 from tests.node.refuse_sync import run, supported
 
 ALARM_SECONDS = 30  # at the latest then a forked child ends

@@ -5,13 +5,13 @@ from hypothesis import settings
 from hypothesis import strategies as some
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from node import journal_index
-from node.changes import LogBatch, encode_group_records
-from node.errors import DiskError
-from node.journal_index import GARBAGE_BYTES_MIN, LogIndex
-from node.journal_rows import EntryRun, GroupHeader, decode_record, encode_record, record_key
-from node.ports import GroupRecord, RecoveredLog
-from node.raft.messages import Entry
+from argosy.node import journal_index
+from argosy.node.changes import LogBatch, encode_group_records
+from argosy.node.errors import DiskError
+from argosy.node.journal_index import GARBAGE_BYTES_MIN, LogIndex
+from argosy.node.journal_rows import EntryRun, GroupHeader, decode_record, encode_record, record_key
+from argosy.node.ports import GroupRecord, RecoveredLog
+from argosy.node.raft.messages import Entry
 
 GROUPS = 3
 MOVES = some.sampled_from([False, False, True])

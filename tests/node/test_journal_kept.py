@@ -7,10 +7,10 @@ from queue import SimpleQueue
 
 import pytest
 
-from node import front
-from node.journal import LogStore, PendingWrite
-from node.ports import DiskFailed, GroupRecord, LogRecord, LogSynced
-from node.raft.messages import Entry
+from argosy.node import front
+from argosy.node.journal import LogStore, PendingWrite
+from argosy.node.ports import DiskFailed, GroupRecord, LogRecord, LogSynced
+from argosy.node.raft.messages import Entry
 
 
 class Kept:

@@ -6,12 +6,12 @@ from itertools import product
 
 import pytest
 
-from node import connection, link
-from node.config import FRAME_BYTES_MAX, HANDSHAKE_TIMEOUT_SECONDS
-from node.errors import AddressError
-from node.frame import FrameDecoder, encode_frame
-from node.handshake import ALREADY_CONNECTED_MESSAGE, encode_hello, prefer_new_connection
-from node.ports import Connected, Disconnected, Frame, FrameKind, PeerRole, SendBacklog
+from argosy.node import connection, link
+from argosy.node.config import FRAME_BYTES_MAX, HANDSHAKE_TIMEOUT_SECONDS
+from argosy.node.errors import AddressError
+from argosy.node.frame import FrameDecoder, encode_frame
+from argosy.node.handshake import ALREADY_CONNECTED_MESSAGE, encode_hello, prefer_new_connection
+from argosy.node.ports import Connected, Disconnected, Frame, FrameKind, PeerRole, SendBacklog
 from tests.node.wired import LoopbackEndpoint, LoopbackNetwork, client_hello, node_hello, raft_row
 
 

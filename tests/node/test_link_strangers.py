@@ -5,11 +5,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from node import connection, descriptors
-from node.config import FRAME_BYTES_MAX, HANDSHAKE_TIMEOUT_SECONDS, SEND_STALL_SECONDS
-from node.frame import HEADER, VERSION, encode_frame
-from node.handshake import encode_hello
-from node.ports import Disconnected, FrameKind
+from argosy.node import connection, descriptors
+from argosy.node.config import FRAME_BYTES_MAX, HANDSHAKE_TIMEOUT_SECONDS, SEND_STALL_SECONDS
+from argosy.node.frame import HEADER, VERSION, encode_frame
+from argosy.node.handshake import encode_hello
+from argosy.node.ports import Disconnected, FrameKind
 from tests.node.wired import LoopbackEndpoint, LoopbackNetwork, client_hello, node_hello, raft_row
 
 

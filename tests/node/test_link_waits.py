@@ -4,7 +4,7 @@ import socket
 from contextlib import ExitStack
 from pathlib import Path
 
-from node.sockets import READ
+from argosy.node.sockets import READ
 from tests.node.wired import LoopbackEndpoint, LoopbackNetwork, node_hello
 
 

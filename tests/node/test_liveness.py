@@ -8,13 +8,13 @@ from typing import Any
 
 import pytest
 
-from node.codec import encode
-from node.config import NodeSettings
-from node.liveness import NOTIFICATIONS_PER_STEP_MAX, ReplicaLiveness
-from node.ports import NodeIdentity
-from node.raft.leases import FortifiedLeader
-from node.raft.messages import Configuration, Member, Role, SupportGranted, SupportWithdrawn, Tick, Unquiesce
-from node.support import QuiescedResponse, SupportGrant, SupportRequest
+from argosy.node.codec import encode
+from argosy.node.config import NodeSettings
+from argosy.node.liveness import NOTIFICATIONS_PER_STEP_MAX, ReplicaLiveness
+from argosy.node.ports import NodeIdentity
+from argosy.node.raft.leases import FortifiedLeader
+from argosy.node.raft.messages import Configuration, Member, Role, SupportGranted, SupportWithdrawn, Tick, Unquiesce
+from argosy.node.support import QuiescedResponse, SupportGrant, SupportRequest
 
 MEMBERS = Configuration(1, 4, (Member(1, 1), Member(2, 2), Member(3, 3)))
 GROUPS = 3 * NOTIFICATIONS_PER_STEP_MAX

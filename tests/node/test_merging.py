@@ -4,15 +4,13 @@ from typing import Any
 
 import pytest
 
-from argosy.testing.disk import MemoryLogStore, SimDisk
-from argosy.testing.rows import MemoryStateStore
-from node.codec import encode
-from node.config import SNAPSHOT_CHUNK_TIMEOUT_SECONDS, NodeSettings
-from node.host import Store
-from node.machine import ApplyResult, StopGroup
-from node.mark import decode_tombstone, encode_replica_state
-from node.messages import Done, DurableStateResponse, GetDurableState
-from node.ports import (
+from argosy.node.codec import encode
+from argosy.node.config import SNAPSHOT_CHUNK_TIMEOUT_SECONDS, NodeSettings
+from argosy.node.host import Store
+from argosy.node.machine import ApplyResult, StopGroup
+from argosy.node.mark import decode_tombstone, encode_replica_state
+from argosy.node.messages import Done, DurableStateResponse, GetDurableState
+from argosy.node.ports import (
     Connected,
     Frame,
     FrameKind,
@@ -24,9 +22,11 @@ from node.ports import (
     StateFlushed,
     StoreHooks,
 )
-from node.raft.messages import Append, Entry, EntryId, EntryKind, SnapshotOffer
-from node.replicas import INITIAL_ENTRY_ID
-from node.wire import encode_raft_row
+from argosy.node.raft.messages import Append, Entry, EntryId, EntryKind, SnapshotOffer
+from argosy.node.replicas import INITIAL_ENTRY_ID
+from argosy.node.wire import encode_raft_row
+from argosy.testing.disk import MemoryLogStore, SimDisk
+from argosy.testing.rows import MemoryStateStore
 from tests.node.grouped import ReplicaHarness
 from tests.node.test_group_cycle import entry, follow
 from tests.node.test_host import LINK, TWO, Echo, Routes, answers

@@ -1,9 +1,9 @@
-from node.codec import UINT_MAX, decode
-from node.config import DIAL_SLOW_SECONDS
-from node.frame import FrameDecoder, encode_frames
-from node.outbox import REDIAL_SECONDS, REPLY_BYTES_MAX, Outbox
-from node.passing import ProxyRequest
-from node.ports import Effects, FrameKind
+from argosy.node.codec import UINT_MAX, decode
+from argosy.node.config import DIAL_SLOW_SECONDS
+from argosy.node.frame import FrameDecoder, encode_frames
+from argosy.node.outbox import REDIAL_SECONDS, REPLY_BYTES_MAX, Outbox
+from argosy.node.passing import ProxyRequest
+from argosy.node.ports import Effects, FrameKind
 
 ROW = (1, 2, 3, b"body")
 

@@ -7,8 +7,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as some
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
-from node import overlay
-from node.overlay import MemtableStack
+from argosy.node import overlay
+from argosy.node.overlay import MemtableStack
 
 HEADS = [b"%c\0\1" % letter for letter in b"abcdefgh"]
 TAILS = [b"\1", b"\3aa", b"\3ab", b"\3b", b"\3c"]

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from node import link as link_module
-from node.admission import PERIOD_SECONDS, RequestAdmission
-from node.codec import decode, encode
-from node.config import (
+from argosy.node import link as link_module
+from argosy.node.admission import PERIOD_SECONDS, RequestAdmission
+from argosy.node.codec import decode, encode
+from argosy.node.config import (
     ADMITTED_BYTES_MAX,
     LARGE_COMMAND_BYTES,
     LARGE_COMMAND_LOAD_MAX,
@@ -19,15 +19,15 @@ from node.config import (
     REQUEST_COST_BYTES,
     SEND_STALL_SECONDS,
 )
-from node.descriptors import HANDSHAKES_MIN, DescriptorBudget
-from node.machine import Answer, Request, Wait
-from node.messages import OVERLOADED, Done
-from node.passing import ProxyRequest
-from node.ports import Connected, Disconnected, Effects, Frame, FrameKind, LogSynced, SendBacklog
+from argosy.node.descriptors import HANDSHAKES_MIN, DescriptorBudget
+from argosy.node.machine import Answer, Request, Wait
+from argosy.node.messages import OVERLOADED, Done
+from argosy.node.passing import ProxyRequest
+from argosy.node.ports import Connected, Disconnected, Effects, Frame, FrameKind, LogSynced, SendBacklog
+from argosy.txn.puts import Put
+from argosy.txn.replies import ReadResponse
 from tests.node.test_here import COMMAND, GROUP, ONCE, STATED, Lone
 from tests.node.wired import LoopbackNetwork, client_hello, node_hello
-from txn.puts import Put
-from txn.replies import ReadResponse
 
 MIB = 1 << 20
 LARGE = ReadResponse(7, (bytes(MIB),))

@@ -10,7 +10,7 @@ from pathlib import Path
 import lmdb
 import pytest
 
-from node.pages import BRANCH, HEADER_BYTES, NODE_BYTES, CorruptPageError, check_pages
+from argosy.node.pages import BRANCH, HEADER_BYTES, NODE_BYTES, CorruptPageError, check_pages
 from tests.fuzz.lmdb_files import read_contents, start_history
 
 # Offsets in a meta page, and in the description of a tree.

@@ -2,11 +2,11 @@
 
 import pytest
 
-from node.codec import decode, encode
-from node.config import REQUEST_TIMEOUT_SECONDS
-from node.errors import Malformed
-from node.messages import GetProgress, NotLeader, ProgressResponse, Refused
-from node.passing import ProxyRequest
+from argosy.node.codec import decode, encode
+from argosy.node.config import REQUEST_TIMEOUT_SECONDS
+from argosy.node.errors import Malformed
+from argosy.node.messages import GetProgress, NotLeader, ProgressResponse, Refused
+from argosy.node.passing import ProxyRequest
 from tests.node.test_intake import Desk, request
 
 

@@ -1,12 +1,12 @@
 """Records of a node: how many the journal may have to write before commands wait for it."""
 
-from node.codec import encode
-from node.messages import GroupNotFound
-from node.ports import Frame, FrameKind, LogSynced
-from node.raft.messages import Entry, EntryId, EntryKind
-from node.records import RECORDS_IN_FLIGHT_MAX
+from argosy.node.codec import encode
+from argosy.node.messages import GroupNotFound
+from argosy.node.ports import Frame, FrameKind, LogSynced
+from argosy.node.raft.messages import Entry, EntryId, EntryKind
+from argosy.node.records import RECORDS_IN_FLIGHT_MAX
+from argosy.txn.puts import Put
 from tests.node.test_host import GROUP, Node, answers
-from txn.puts import Put
 
 
 def test_commands_go_on_while_the_journal_has_a_few_records_to_write_and_then_gather():

@@ -4,12 +4,12 @@ from typing import Any
 
 import pytest
 
-from node.config import EXPORT_RETRY_SECONDS
-from node.errors import DiskError
-from node.group import encode_replica_state
-from node.ports import Frame, FrameKind, LogSynced, RecoveredLog, SnapshotExported
-from node.raft.messages import Campaign, Configuration, Entry, EntryKind, Member, SnapshotOffer, SnapshotSent
-from node.replicas import INITIAL_ENTRY_ID
+from argosy.node.config import EXPORT_RETRY_SECONDS
+from argosy.node.errors import DiskError
+from argosy.node.group import encode_replica_state
+from argosy.node.ports import Frame, FrameKind, LogSynced, RecoveredLog, SnapshotExported
+from argosy.node.raft.messages import Campaign, Configuration, Entry, EntryKind, Member, SnapshotOffer, SnapshotSent
+from argosy.node.replicas import INITIAL_ENTRY_ID
 from tests.node.test_host import GROUP, TWO, Node, said
 
 

@@ -1,8 +1,8 @@
 """A replica begins again from its disk: it says nothing in a term that its journal does not hold."""
 
-from node.ports import LogSynced, RecoveredLog
-from node.raft.messages import AppendReply
-from node.replicas import INITIAL_ENTRY_ID
+from argosy.node.ports import LogSynced, RecoveredLog
+from argosy.node.raft.messages import AppendReply
+from argosy.node.replicas import INITIAL_ENTRY_ID
 from tests.node.test_host import GROUP, Node, said
 
 

@@ -1,6 +1,6 @@
 """Equal values become one object, and what nobody holds any more is not kept for ever."""
 
-from node.shared import INTERNED_MAX, Interner
+from argosy.node.shared import INTERNED_MAX, Interner
 
 
 def test_equal_values_are_one_object() -> None:

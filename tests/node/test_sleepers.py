@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as some
 
-from node.sleepers import QuiescedSet, hash_group
+from argosy.node.sleepers import QuiescedSet, hash_group
 
 
 class Sleep(QuiescedSet):

@@ -5,17 +5,17 @@ from typing import Any
 
 import pytest
 
-from node import replicas
-from node.codec import encode
-from node.config import CONCURRENT_SNAPSHOTS_MAX, SMALL_LOG_BYTES, SNAPSHOT_POLL_SECONDS
-from node.mark import encode_replica_state
-from node.messages import NotLeader
-from node.ports import Connected, Disconnected, Frame, FrameKind, Hello, PeerRole, SnapshotExported
-from node.raft.membership import EMPTY_CONFIGURATION
-from node.raft.messages import Entry
-from node.raft.progress import ProgressState
-from node.replicas import INITIAL_ENTRY_ID
-from ranges.marks import unpack_range_state
+from argosy.node import replicas
+from argosy.node.codec import encode
+from argosy.node.config import CONCURRENT_SNAPSHOTS_MAX, SMALL_LOG_BYTES, SNAPSHOT_POLL_SECONDS
+from argosy.node.mark import encode_replica_state
+from argosy.node.messages import NotLeader
+from argosy.node.ports import Connected, Disconnected, Frame, FrameKind, Hello, PeerRole, SnapshotExported
+from argosy.node.raft.membership import EMPTY_CONFIGURATION
+from argosy.node.raft.messages import Entry
+from argosy.node.raft.progress import ProgressState
+from argosy.node.replicas import INITIAL_ENTRY_ID
+from argosy.ranges.marks import unpack_range_state
 from tests.node.test_host import GROUP, LINK, TWO, Node, dump, led, pieces
 
 

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from node.config import DISK_SPACE_POLL_SECONDS, FREE_BYTES_MIN
-from node.requests import CommandRequest
-from node.space import DiskFullGuard, DiskSpaceMonitor, LmdbUsage, command_rejection_reason
+from argosy.node.config import DISK_SPACE_POLL_SECONDS, FREE_BYTES_MIN
+from argosy.node.requests import CommandRequest
+from argosy.node.space import DiskFullGuard, DiskSpaceMonitor, LmdbUsage, command_rejection_reason
 from tests.node.full import disk_full
 from tests.node.test_host import Node
 

@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as some
 
-from node.spans import SpanSet
+from argosy.node.spans import SpanSet
 
 KEYS = [bytes([number]) for number in range(12)]
 SPANS = some.tuples(some.sampled_from(KEYS), some.sampled_from(KEYS))

@@ -9,10 +9,10 @@ from typing import Any
 import lmdb
 import pytest
 
-from node import state as state_module
-from node.errors import DiskError
-from node.ports import DiskFailed, SnapshotExported, SnapshotRestored, StateFlushed
-from node.state import StateStore
+from argosy.node import state as state_module
+from argosy.node.errors import DiskError
+from argosy.node.ports import DiskFailed, SnapshotExported, SnapshotRestored, StateFlushed
+from argosy.node.state import StateStore
 from tests.node.applied import FULL_SPAN, apply_entry, expected_rows, no_inline_export, scan_all, wait_for
 from tests.work import lines_of
 

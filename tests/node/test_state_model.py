@@ -11,10 +11,10 @@ from hypothesis import HealthCheck, settings
 from hypothesis import strategies as some
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from node import overlay, reading
-from node import state as state_module
-from node.ports import StateFlushed
-from node.state import StateStore
+from argosy.node import overlay, reading
+from argosy.node import state as state_module
+from argosy.node.ports import StateFlushed
+from argosy.node.state import StateStore
 
 GROUPS = {1: [b"%c\0\1" % letter for letter in b"abcd"], 2: [b"%c\0\1" % letter for letter in b"efgh"]}
 SPANS = {1: (b"a", b"e"), 2: (b"e", b"i")}

@@ -13,12 +13,12 @@ from pathlib import Path
 
 import pytest
 
-from node import feed
-from node import state as state_module
-from node.errors import DiskError
-from node.ports import DiskFailed, SnapshotExported, SnapshotRestored, StateFlushed
-from node.state import StateStore
-from node.writer import encode_chunk
+from argosy.node import feed
+from argosy.node import state as state_module
+from argosy.node.errors import DiskError
+from argosy.node.ports import DiskFailed, SnapshotExported, SnapshotRestored, StateFlushed
+from argosy.node.state import StateStore
+from argosy.node.writer import encode_chunk
 from tests.node.applied import FULL_SPAN, apply_entry, expected_rows, no_inline_export, scan_all, wait_for
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -122,7 +122,7 @@ def test_a_restore_is_sent_again_to_a_new_writer(state: StateStore) -> None:
 NODE = """
 import sys
 sys.path.insert(0, sys.argv[2])
-from node.state import State
+from argosy.node.state import State
 from tests.node.applied import write
 state = State(sys.argv[1], print)
 print(state._feed.process, flush=True)

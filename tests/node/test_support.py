@@ -2,11 +2,11 @@
 
 import pytest
 
-from node.codec import decode, encode
-from node.config import NodeSettings
-from node.raft.leases import SupportTable
-from node.raft.messages import SupportGranted, SupportWithdrawn
-from node.support import (
+from argosy.node.codec import decode, encode
+from argosy.node.config import NodeSettings
+from argosy.node.raft.leases import SupportTable
+from argosy.node.raft.messages import SupportGranted, SupportWithdrawn
+from argosy.node.support import (
     GetQuiesced,
     QuiescedResponse,
     QuiescenceMismatch,

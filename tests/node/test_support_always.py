@@ -9,11 +9,11 @@ import random
 
 import pytest
 
-from node.codec import decode, encode
-from node.config import NodeSettings
-from node.raft.leases import SupportTable
-from node.raft.messages import SupportWithdrawn
-from node.support import SupportManager
+from argosy.node.codec import decode, encode
+from argosy.node.config import NodeSettings
+from argosy.node.raft.leases import SupportTable
+from argosy.node.raft.messages import SupportWithdrawn
+from argosy.node.support import SupportManager
 
 ERROR = 0.1
 SETTINGS = NodeSettings(support_seconds=0.7, support_interval_seconds=0.2, clock_rate_error=ERROR)

@@ -5,7 +5,7 @@ from math import inf
 from types import SimpleNamespace
 from typing import Any
 
-from node.timers import DUE_PER_STEP_INITIAL, DUE_PER_STEP_MAX, STEP_SECONDS_MAX, ReplicaTimers
+from argosy.node.timers import DUE_PER_STEP_INITIAL, DUE_PER_STEP_MAX, STEP_SECONDS_MAX, ReplicaTimers
 
 
 class Stage:

@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from node.certificates import create_ca, create_certificate, read_certificates
-from node.errors import AddressError, Malformed, NodeError
-from node.frame import encode_frame
-from node.handshake import encode_hello
-from node.ports import Connected, Disconnected, Frame, FrameKind
-from node.tls import READ_BYTES_MAX, TlsContexts, TlsPipe
+from argosy.node.certificates import create_ca, create_certificate, read_certificates
+from argosy.node.errors import AddressError, Malformed, NodeError
+from argosy.node.frame import encode_frame
+from argosy.node.handshake import encode_hello
+from argosy.node.ports import Connected, Disconnected, Frame, FrameKind
+from argosy.node.tls import READ_BYTES_MAX, TlsContexts, TlsPipe
 from tests.node.wired import LoopbackNetwork, client_hello, node_hello, raft_row
 
 

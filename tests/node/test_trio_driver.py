@@ -7,9 +7,9 @@ import pytest
 import trio
 import trio.testing
 
-from node.drivers import trio as driver_module
-from node.drivers.trio import TrioDriver
-from node.ports import FrameKind, LogSynced
+from argosy.node.drivers import trio as driver_module
+from argosy.node.drivers.trio import TrioDriver
+from argosy.node.ports import FrameKind, LogSynced
 from tests.node.hosted import DURABLE, PLAIN, STOP, FakeNode, request_frame
 from tests.node.wired import LoopbackNetwork, client_hello
 

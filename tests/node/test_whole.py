@@ -12,14 +12,14 @@ from struct import unpack_from
 import lmdb
 import pytest
 
-from node.directory import StoredIdentity, open_data_dir
-from node.errors import CorruptionError, DirectoryError, DiskError, NodeError
-from node.inspection import inspect_state
-from node.journal import LogStore
-from node.pages import BRANCH, HEADER_BYTES, LEAF, CorruptPageError, check_pages
-from node.ports import GroupRecord, RecoveredLog
-from node.state import StateStore
-from node.whole import id_path
+from argosy.node.directory import StoredIdentity, open_data_dir
+from argosy.node.errors import CorruptionError, DirectoryError, DiskError, NodeError
+from argosy.node.inspection import inspect_state
+from argosy.node.journal import LogStore
+from argosy.node.pages import BRANCH, HEADER_BYTES, LEAF, CorruptPageError, check_pages
+from argosy.node.ports import GroupRecord, RecoveredLog
+from argosy.node.state import StateStore
+from argosy.node.whole import id_path
 from tests.node.applied import apply_entry, scan_all
 from tests.node.test_journal import Opened, entries
 

@@ -6,12 +6,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as some
 
-from node.config import ENTRIES_PER_APPEND_MAX
-from node.errors import Malformed
-from node.frame import decode_payload, encode_payload
-from node.inbox import decode_raft_messages
-from node.ports import FrameKind
-from node.raft.messages import (
+from argosy.node.config import ENTRIES_PER_APPEND_MAX
+from argosy.node.errors import Malformed
+from argosy.node.frame import decode_payload, encode_payload
+from argosy.node.inbox import decode_raft_messages
+from argosy.node.ports import FrameKind
+from argosy.node.raft.messages import (
     Append,
     AppendReject,
     AppendReply,
@@ -29,7 +29,7 @@ from node.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from node.wire import encode_raft_row
+from argosy.node.wire import encode_raft_row
 
 CONFIGURATION = Configuration(3, 5, (Member(1, 1), Member(2, 2)), (Member(1, 1),), (Member(4, 9),))
 MESSAGES = [

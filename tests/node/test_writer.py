@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from node import writer
-from node.errors import DiskError, Malformed
-from node.layout import decode_row
-from node.writer import (
+from argosy.node import writer
+from argosy.node.errors import DiskError, Malformed
+from argosy.node.layout import decode_row
+from argosy.node.writer import (
     PipeFrameDecoder,
     StateCommitter,
     WriterCommand,

@@ -3,11 +3,11 @@
 from collections.abc import Callable
 from typing import Any
 
-from node.link import Transport
-from node.ports import Connected, Disconnected, Frame, Hello, PeerRole
-from node.raft.messages import Append, Entry, EntryId
-from node.tls import TlsContexts
-from node.wire import encode_raft_row
+from argosy.node.link import Transport
+from argosy.node.ports import Connected, Disconnected, Frame, Hello, PeerRole
+from argosy.node.raft.messages import Append, Entry, EntryId
+from argosy.node.tls import TlsContexts
+from argosy.node.wire import encode_raft_row
 
 ROUNDS_MAX = 2_000
 POLL_SECONDS = 0.01  # of one poll that finds nothing; nothing is decided by it

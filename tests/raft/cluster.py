@@ -9,11 +9,11 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from node.raft import messages as m
-from node.raft.core import Raft
-from node.raft.membership import EMPTY_CONFIGURATION, decode_configuration, node_of
-from node.raft.messages import Configuration, Entry, EntryId, HardState, Member, Ready
-from node.raft.settings import RaftSettings
+from argosy.node.raft import messages as m
+from argosy.node.raft.core import Raft
+from argosy.node.raft.membership import EMPTY_CONFIGURATION, decode_configuration, node_of
+from argosy.node.raft.messages import Configuration, Entry, EntryId, HardState, Member, Ready
+from argosy.node.raft.settings import RaftSettings
 
 INITIAL_HARD_STATE = HardState(0, 0, 0)
 LOG_START = EntryId(0, 0)

@@ -2,10 +2,10 @@
 
 from typing import Any
 
-from node.raft import messages as m
-from node.raft.core import Raft
-from node.raft.messages import Configuration, Entry, EntryId, HardState, Member, Ready, Role
-from node.raft.settings import RaftSettings
+from argosy.node.raft import messages as m
+from argosy.node.raft.core import Raft
+from argosy.node.raft.messages import Configuration, Entry, EntryId, HardState, Member, Ready, Role
+from argosy.node.raft.settings import RaftSettings
 
 THREE_VOTERS = Configuration(1, 4, (Member(1, 1), Member(2, 2), Member(3, 3)))
 

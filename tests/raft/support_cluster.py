@@ -9,8 +9,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from node.raft import messages as m
-from node.raft.settings import RaftSettings
+from argosy.node.raft import messages as m
+from argosy.node.raft.settings import RaftSettings
 from tests.raft.cluster import RaftCluster, RaftNode
 from tests.raft.lone import give_support, receive_support, withdraw_support
 

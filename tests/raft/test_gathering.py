@@ -2,10 +2,10 @@
 
 import pytest
 
-from node.raft.core import Raft
-from node.raft.membership import encode_configuration
-from node.raft.messages import Append, AppendReply, Entry, EntryKind, Heartbeat, Quiesce
-from node.raft.settings import SMALL_COMMAND_BYTES
+from argosy.node.raft.core import Raft
+from argosy.node.raft.membership import encode_configuration
+from argosy.node.raft.messages import Append, AppendReply, Entry, EntryKind, Heartbeat, Quiesce
+from argosy.node.raft.settings import SMALL_COMMAND_BYTES
 from tests.raft.lone import THREE_VOTERS, deliver, make_raft, persist
 
 SMALL = Entry(1, EntryKind.COMMAND, bytes(SMALL_COMMAND_BYTES))

@@ -5,12 +5,12 @@ Each scenario that random search finds rarely has a golden script beside this fi
 
 import pytest
 
-from node.raft import messages as m
-from node.raft.core import Raft
-from node.raft.leases import SupportTable
-from node.raft.membership import encode_configuration
-from node.raft.messages import Configuration, Entry, EntryId, EntryKind, HardState, Role
-from node.raft.settings import RaftSettings
+from argosy.node.raft import messages as m
+from argosy.node.raft.core import Raft
+from argosy.node.raft.leases import SupportTable
+from argosy.node.raft.membership import encode_configuration
+from argosy.node.raft.messages import Configuration, Entry, EntryId, EntryKind, HardState, Role
+from argosy.node.raft.settings import RaftSettings
 from tests.raft.lone import THREE_VOTERS
 from tests.raft.support_cluster import SUPPORT_SECONDS, SupportCluster
 from tests.raft.test_safety import Schedule

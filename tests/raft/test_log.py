@@ -4,8 +4,8 @@ from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
-from node.raft.log import RaftLog
-from node.raft.messages import Entry, EntryId
+from argosy.node.raft.log import RaftLog
+from argosy.node.raft.messages import Entry, EntryId
 
 
 def entries(*terms: int) -> list[Entry]:

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from node.raft.membership import (
+from argosy.node.raft.membership import (
     all_members,
     decode_configuration,
     encode_configuration,
@@ -13,8 +13,8 @@ from node.raft.membership import (
     next_configuration,
     node_of,
 )
-from node.raft.messages import Configuration, Member
-from node.raft.quorum import has_quorum, quorum_value, vote_result
+from argosy.node.raft.messages import Configuration, Member
+from argosy.node.raft.quorum import has_quorum, quorum_value, vote_result
 from tests.raft.lone import THREE_VOTERS
 
 quickly = settings(max_examples=40, deadline=None, suppress_health_check=[HealthCheck.too_slow])

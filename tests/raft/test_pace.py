@@ -4,8 +4,8 @@ from math import inf
 
 import pytest
 
-from node.raft import messages as m
-from node.raft.messages import Role
+from argosy.node.raft import messages as m
+from argosy.node.raft.messages import Role
 from tests.raft.lone import deliver, make_raft, messages_of_type, receive_support, take_ready, withdraw_support
 from tests.raft.test_promises import asleep, bound
 

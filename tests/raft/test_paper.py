@@ -2,9 +2,9 @@
 
 import pytest
 
-from node.raft import messages as m
-from node.raft.membership import encode_configuration
-from node.raft.messages import Configuration, Entry, EntryId, Member, Role
+from argosy.node.raft import messages as m
+from argosy.node.raft.membership import encode_configuration
+from argosy.node.raft.messages import Configuration, Entry, EntryId, Member, Role
 from tests.raft.lone import apply, deliver, elect, make_leader, make_raft, messages_of_type, persist, take_ready
 
 

@@ -4,10 +4,10 @@ from math import inf
 
 import pytest
 
-from node.raft import messages as m
-from node.raft.core import Raft
-from node.raft.leases import SupportTable
-from node.raft.messages import EntryId, Role
+from argosy.node.raft import messages as m
+from argosy.node.raft.core import Raft
+from argosy.node.raft.leases import SupportTable
+from argosy.node.raft.messages import EntryId, Role
 from tests.raft.lone import (
     THREE_VOTERS,
     apply,

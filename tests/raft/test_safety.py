@@ -7,10 +7,10 @@ import random
 
 import pytest
 
-from node.raft import messages as m
-from node.raft.membership import all_members
-from node.raft.messages import Role
-from node.raft.settings import RaftSettings
+from argosy.node.raft import messages as m
+from argosy.node.raft.membership import all_members
+from argosy.node.raft.messages import Role
+from argosy.node.raft.settings import RaftSettings
 from tests.raft.cluster import RaftCluster
 
 STEPS = 1_500

@@ -4,10 +4,10 @@ from math import inf
 
 import pytest
 
-from node.raft import messages as m
-from node.raft.core import Raft
-from node.raft.membership import EMPTY_CONFIGURATION
-from node.raft.messages import Configuration, Entry, EntryId, Member, Ready, Role
+from argosy.node.raft import messages as m
+from argosy.node.raft.core import Raft
+from argosy.node.raft.membership import EMPTY_CONFIGURATION
+from argosy.node.raft.messages import Configuration, Entry, EntryId, Member, Ready, Role
 from tests.raft.lone import (
     THREE_VOTERS,
     apply,

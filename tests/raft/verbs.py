@@ -9,9 +9,9 @@ read 1 7    compact 1 3              support by=2 for=1 [stretch=1 seconds=5 [la
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-from node.raft import messages as m
-from node.raft.core import Raft
-from node.raft.settings import RaftSettings
+from argosy.node.raft import messages as m
+from argosy.node.raft.core import Raft
+from argosy.node.raft.settings import RaftSettings
 from tests.golden import Command, Verb
 from tests.raft.cluster import RaftCluster
 from tests.raft.lone import give_support, receive_support, withdraw_support

@@ -3,14 +3,14 @@
 from bisect import bisect_left, insort
 from collections.abc import Iterator
 
-from node.flow import Coro
-from ranges.machine import RangeStateMachine
-from ranges.marks import RangeState
-from ranges.messages import Intent
+from argosy.node.flow import Coro
+from argosy.ranges.machine import RangeStateMachine
+from argosy.ranges.marks import RangeState
+from argosy.ranges.messages import Intent
 
 
 class FakeView:
-    """`node.machine.View` in memory.
+    """`argosy.node.machine.View` in memory.
 
     `walks` counts walks over one key's rows, `stepped` the rows that these gave, `scanned` those that scans gave.
     """

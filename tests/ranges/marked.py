@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from ranges.machine import RangeStateMachine
+from argosy.ranges.machine import RangeStateMachine
 
 
 @contextmanager

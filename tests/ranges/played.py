@@ -6,12 +6,12 @@
 from collections.abc import Callable
 from typing import Any
 
-from node.flow import Coro, CoroutineRunner, Send
-from ranges.descriptor import RangeDescriptor, ReplicaDescriptor
-from ranges.directory import RangeCache
-from ranges.keys import MAX_KEY, MIN_KEY
-from ranges.placement.messages import GetRoutes, GetTimestamps, RoutesResponse, TimestampsResponse
-from ranges.router import Router
+from argosy.node.flow import Coro, CoroutineRunner, Send
+from argosy.ranges.descriptor import RangeDescriptor, ReplicaDescriptor
+from argosy.ranges.directory import RangeCache
+from argosy.ranges.keys import MAX_KEY, MIN_KEY
+from argosy.ranges.placement.messages import GetRoutes, GetTimestamps, RoutesResponse, TimestampsResponse
+from argosy.ranges.router import Router
 
 ALL_REPLICAS = tuple(ReplicaDescriptor(node, node, True) for node in (1, 2, 3))
 

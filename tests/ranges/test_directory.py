@@ -1,8 +1,8 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ranges.descriptor import RangeDescriptor, ReplicaDescriptor
-from ranges.directory import RangeCache, key_before
+from argosy.ranges.descriptor import RangeDescriptor, ReplicaDescriptor
+from argosy.ranges.directory import RangeCache, key_before
 from tests.ranges.played import make_range
 
 

@@ -5,9 +5,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
-from ranges import floors
-from ranges.floors import RangeLeaderState, SpanTimestampCache
-from ranges.keys import TIMESTAMP_STEP
+from argosy.ranges import floors
+from argosy.ranges.floors import RangeLeaderState, SpanTimestampCache
+from argosy.ranges.keys import TIMESTAMP_STEP
 
 KEYS = [bytes([letter]) for letter in b"abcdefgh"]
 keys, times = st.sampled_from(KEYS), st.integers(1, 60)

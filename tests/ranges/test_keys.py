@@ -3,8 +3,8 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ranges import keys
-from ranges.config import KEY_BYTES_MAX
+from argosy.ranges import keys
+from argosy.ranges.config import KEY_BYTES_MAX
 
 texts = st.binary(min_size=1, max_size=6) | st.lists(st.sampled_from([0, 1, 2, 254, 255]), min_size=1).map(bytes)
 

@@ -5,19 +5,19 @@ from typing import ClassVar
 
 import pytest
 
-from node.codec import Message, encode
-from node.flow import Coro, Sleep
-from node.machine import Answer, ApplyResult, Proposal, Request, Wait
-from node.messages import Done
-from node.raft.messages import Configuration, Member
-from ranges import sampler
-from ranges.descriptor import RangeDescriptor, ReplicaDescriptor
-from ranges.floors import RangeLeaderState
-from ranges.keys import TIMESTAMP_STEP, USER_SPACE, encode_key
-from ranges.machine import RangeStateMachine
-from ranges.marks import RangeState
-from ranges.messages import EpochNotMatch, Intent, RangeNotReady
-from ranges.placement.messages import AllocateGroup, GetTimestamps
+from argosy.node.codec import Message, encode
+from argosy.node.flow import Coro, Sleep
+from argosy.node.machine import Answer, ApplyResult, Proposal, Request, Wait
+from argosy.node.messages import Done
+from argosy.node.raft.messages import Configuration, Member
+from argosy.ranges import sampler
+from argosy.ranges.descriptor import RangeDescriptor, ReplicaDescriptor
+from argosy.ranges.floors import RangeLeaderState
+from argosy.ranges.keys import TIMESTAMP_STEP, USER_SPACE, encode_key
+from argosy.ranges.machine import RangeStateMachine
+from argosy.ranges.marks import RangeState
+from argosy.ranges.messages import EpochNotMatch, Intent, RangeNotReady
+from argosy.ranges.placement.messages import AllocateGroup, GetTimestamps
 from tests.ranges.fakes import FakeView, no_resolver
 
 NAME = b"n" * 16

@@ -4,16 +4,23 @@ from typing import Any
 
 import pytest
 
-from node.codec import encode
-from node.machine import Answer, ApplyResult, Proposal, Request, StopGroup
-from node.messages import Done, Refused
-from node.raft.messages import Configuration, Member
-from ranges.admin import FindSizeSplitKey, Split
-from ranges.keys import TIMESTAMP_STEP, encode_key
-from ranges.machine import RangeStateMachine
-from ranges.marks import RangeState
-from ranges.merging import AbortMerge, CommitMerge, MergeCommitted, PrepareMerge, PrepareMergeResponse, RollbackMerge
-from ranges.messages import EpochNotMatch, Intent, RangeNotReady
+from argosy.node.codec import encode
+from argosy.node.machine import Answer, ApplyResult, Proposal, Request, StopGroup
+from argosy.node.messages import Done, Refused
+from argosy.node.raft.messages import Configuration, Member
+from argosy.ranges.admin import FindSizeSplitKey, Split
+from argosy.ranges.keys import TIMESTAMP_STEP, encode_key
+from argosy.ranges.machine import RangeStateMachine
+from argosy.ranges.marks import RangeState
+from argosy.ranges.merging import (
+    AbortMerge,
+    CommitMerge,
+    MergeCommitted,
+    PrepareMerge,
+    PrepareMergeResponse,
+    RollbackMerge,
+)
+from argosy.ranges.messages import EpochNotMatch, Intent, RangeNotReady
 from tests.ranges.fakes import FakeView, no_resolver
 from tests.ranges.marked import assert_state_versioned
 from tests.ranges.test_machine import NAME, Look, Touch, key

@@ -4,9 +4,9 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
-from ranges.keys import encode_key
-from ranges.messages import Intent
-from ranges.mvcc import MvccStorage, decode_intent, intent_commit_ts, intent_start_ts
+from argosy.ranges.keys import encode_key
+from argosy.ranges.messages import Intent
+from argosy.ranges.mvcc import MvccStorage, decode_intent, intent_commit_ts, intent_start_ts
 from tests.ranges.fakes import FakeView
 
 KEYS = [b"\x10a", b"\x10a\0", b"\x10a\0b", b"\x10b"]

@@ -3,7 +3,7 @@
 from math import inf
 from random import Random
 
-from ranges.pace import (
+from argosy.ranges.pace import (
     OUTAGE_DELAY_SECONDS_MAX,
     OUTAGE_EXPIRY_SECONDS,
     RETRY_DELAY_SECONDS_MAX,

@@ -2,12 +2,12 @@
 
 import pytest
 
-from node.machine import Answer
-from node.messages import Done, Refused
-from ranges.keys import TIMESTAMP_STEP, encode_key
-from ranges.messages import EpochNotMatch, Intent, RangeNotReady
-from ranges.mvcc import MvccStorage
-from ranges.renewal import UnsafeRecoverRange
+from argosy.node.machine import Answer
+from argosy.node.messages import Done, Refused
+from argosy.ranges.keys import TIMESTAMP_STEP, encode_key
+from argosy.ranges.messages import EpochNotMatch, Intent, RangeNotReady
+from argosy.ranges.mvcc import MvccStorage
+from argosy.ranges.renewal import UnsafeRecoverRange
 from tests.ranges.fakes import FakeView
 from tests.ranges.test_machine import NAME, Touch, key
 from tests.ranges.test_merging import MERGE, Pair, Side

@@ -1,14 +1,14 @@
 import pytest
 
-from node.flow import LOCAL_NODE
-from node.messages import Busy, Done, GroupNotFound, NotLeader
-from ranges.descriptor import RangeDescriptor
-from ranges.messages import EpochNotMatch, RangeNotReady
-from ranges.pace import RETRY_DELAY_SECONDS_MAX
-from ranges.placement.messages import GetRoutes, GetTimestamps, ListNodes
-from ranges.router import MOVED, RPC_TIMEOUT_SECONDS, SendResult
+from argosy.node.flow import LOCAL_NODE
+from argosy.node.messages import Busy, Done, GroupNotFound, NotLeader
+from argosy.ranges.descriptor import RangeDescriptor
+from argosy.ranges.messages import EpochNotMatch, RangeNotReady
+from argosy.ranges.pace import RETRY_DELAY_SECONDS_MAX
+from argosy.ranges.placement.messages import GetRoutes, GetTimestamps, ListNodes
+from argosy.ranges.router import MOVED, RPC_TIMEOUT_SECONDS, SendResult
+from argosy.txn.queries import ReadRequest
 from tests.ranges.played import ALL_REPLICAS, RouterHarness, make_range, scripted_responder
-from txn.queries import ReadRequest
 
 KEY = b"\x10k"
 READ = ReadRequest((KEY,), 0)

@@ -5,8 +5,8 @@ from bisect import bisect_left
 
 import pytest
 
-from ranges.config import LOAD_SAMPLES_MAX, LOAD_SAMPLES_MIN, LOAD_SAMPLING_SECONDS
-from ranges.sampler import LoadSplitKeyFinder
+from argosy.ranges.config import LOAD_SAMPLES_MAX, LOAD_SAMPLES_MIN, LOAD_SAMPLING_SECONDS
+from argosy.ranges.sampler import LoadSplitKeyFinder
 
 START, END = b"\x10", b"\x11"
 

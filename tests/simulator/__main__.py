@@ -5,9 +5,9 @@ from typing import Any
 
 import click
 
+from argosy.bench.options import StrictFloatRange
 from argosy.testing.trace import enable_trace
 from argosy.testing.workloads import WORKLOADS
-from bench.options import StrictFloatRange
 from tests.simulator.failures import SHRINK_SECONDS, TRACE_TAIL_LINES, report_failure
 from tests.simulator.runs import DEFAULT_SECONDS, RunConfig, run_simulation
 

@@ -4,13 +4,13 @@ from collections.abc import Callable
 from random import Random
 from typing import Any
 
+from argosy.node.flow import Coro
+from argosy.ranges.keys import USER_SPACE
 from argosy.testing.cluster import SimNode
 from argosy.testing.simulation import Simulation
 from argosy.testing.strike import FaultContext
 from argosy.testing.ways import LAN
-from node.flow import Coro
-from ranges.keys import USER_SPACE
-from txn.errors import OutcomeUnknown, Unavailable
+from argosy.txn.errors import OutcomeUnknown, Unavailable
 
 RANGE_ID = 1
 

@@ -18,11 +18,11 @@ from typing import Any
 import click
 from rich.console import Console
 
+from argosy.bench.options import StrictFloatRange
 from argosy.testing.coverage import CompiledCodeError, CoverageProbe, measure_coverage
 from argosy.testing.faults import FAULT_WEIGHTS
 from argosy.testing.points import PROBES
 from argosy.testing.workloads import WORKLOADS
-from bench.options import StrictFloatRange
 from tests.simulator.runs import DEFAULT_SECONDS, RunConfig, RunFailure, run_simulation
 
 LONG_EVERY = 10  # each tenth run goes on for ten times as long; every workload has its turn at that

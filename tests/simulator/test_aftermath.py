@@ -5,6 +5,10 @@ from itertools import chain
 
 import pytest
 
+from argosy.node.config import INBOX_REQUESTS_MAX
+from argosy.node.ports import RecoveredLog
+from argosy.ranges.keys import INTENT_SUFFIX, ROLLBACK_SUFFIX, TIMESTAMP_MAX, version_suffix
+from argosy.ranges.machine import RangeStateMachine
 from argosy.testing.aftermath import check_garbage_collected, check_queues_drained, check_replicas_caught_up
 from argosy.testing.linear import Violation
 from argosy.testing.queues import (
@@ -18,10 +22,6 @@ from argosy.testing.queues import (
     leaked_containers,
 )
 from argosy.testing.simulation import Simulation
-from node.config import INBOX_REQUESTS_MAX
-from node.ports import RecoveredLog
-from ranges.keys import INTENT_SUFFIX, ROLLBACK_SUFFIX, TIMESTAMP_MAX, version_suffix
-from ranges.machine import RangeStateMachine
 
 
 @pytest.fixture(scope="module")

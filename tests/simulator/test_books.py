@@ -2,15 +2,8 @@
 
 import pytest
 
-from argosy.testing import entries
-from argosy.testing.books import TRANSFER_SET, LedgerChecker, LedgerError, LedgerRead
-from argosy.testing.growing import SetAdd
-from argosy.testing.history import Outcome
-from argosy.testing.linear import Violation
-from argosy.testing.simulation import Simulation
-from argosy.testing.workloads.questions import CHECKED_QUERIES, TableSnapshot
-from sql_lite_frontend import ddl, indexes
-from sql_lite_frontend.keys import (
+from argosy.sql import ddl, indexes
+from argosy.sql.keys import (
     DROPPED_PREFIX,
     PRIMARY_INDEX_ID,
     TABLES_PREFIX,
@@ -19,7 +12,14 @@ from sql_lite_frontend.keys import (
     index_prefix,
     prefix_end,
 )
-from sql_lite_frontend.schema import decode_table
+from argosy.sql.schema import decode_table
+from argosy.testing import entries
+from argosy.testing.books import TRANSFER_SET, LedgerChecker, LedgerError, LedgerRead
+from argosy.testing.growing import SetAdd
+from argosy.testing.history import Outcome
+from argosy.testing.linear import Violation
+from argosy.testing.simulation import Simulation
+from argosy.testing.workloads.questions import CHECKED_QUERIES, TableSnapshot
 from tests.sql.engines import open_session
 
 OK, FAILED, UNKNOWN = Outcome.OK, Outcome.FAILED, Outcome.UNKNOWN
@@ -156,7 +156,7 @@ def test_keys_that_nobody_knows_of_are_told(run):
 
 
 def test_an_index_that_is_being_built_may_lack_entries_but_has_none_too_many(run, monkeypatch):
-    monkeypatch.setattr("sql_lite_frontend.indexes.BACKFILL_BATCH_ROWS", 2)
+    monkeypatch.setattr("argosy.sql.indexes.BACKFILL_BATCH_ROWS", 2)
 
     def stop(done, total):
         raise InterruptedError
@@ -174,7 +174,7 @@ def test_an_index_that_is_being_built_may_lack_entries_but_has_none_too_many(run
 
 
 def test_a_value_that_is_there_twice_is_no_trouble_while_its_unique_index_is_being_built(run, monkeypatch):
-    monkeypatch.setattr("sql_lite_frontend.indexes.BACKFILL_BATCH_ROWS", 2)
+    monkeypatch.setattr("argosy.sql.indexes.BACKFILL_BATCH_ROWS", 2)
 
     def stop(done, total):
         raise InterruptedError

@@ -4,17 +4,17 @@ from random import Random
 
 import pytest
 
+from argosy.node.raft.messages import Configuration, Member
+from argosy.node.scrub import compare_digests
+from argosy.node.scrub_messages import CompareReplicasResponse
+from argosy.ranges.keys import USER_SPACE, encode_key
+from argosy.ranges.placement.checking import check_group
+from argosy.ranges.placement.leaving import GetNodePlan
+from argosy.ranges.placement.messages import AdminSplit, GetClusterStatus
 from argosy.testing.cluster import SimNode
 from argosy.testing.faults import generate_schedule
 from argosy.testing.nemesis import Nemesis
 from argosy.testing.simulation import Simulation
-from node.raft.messages import Configuration, Member
-from node.scrub import compare_digests
-from node.scrub_messages import CompareReplicasResponse
-from ranges.keys import USER_SPACE, encode_key
-from ranges.placement.checking import check_group
-from ranges.placement.leaving import GetNodePlan
-from ranges.placement.messages import AdminSplit, GetClusterStatus
 from tests.simulator.formed import RANGE_ID, ClusterHarness
 
 FIRST = encode_key(USER_SPACE + b"first")

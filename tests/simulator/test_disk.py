@@ -8,10 +8,10 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
+from argosy.node.ports import GroupRecord, LogRecord, LogSynced, SnapshotExported, SnapshotRestored, StateFlushed
+from argosy.node.raft.messages import Entry
 from argosy.testing.disk import MemoryLogStore, SimDisk
 from argosy.testing.rows import MemoryStateStore
-from node.ports import GroupRecord, LogRecord, LogSynced, SnapshotExported, SnapshotRestored, StateFlushed
-from node.raft.messages import Entry
 
 SPAN = (b"a", b"z")
 

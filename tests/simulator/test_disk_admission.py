@@ -4,17 +4,17 @@ from functools import partial
 
 import pytest
 
+from argosy.node.config import FREE_BYTES_MIN
+from argosy.ranges.keys import SQL_SPACE, USER_SPACE
+from argosy.ranges.placement.messages import AdminSplit
+from argosy.sql.keys import DROPPED_PREFIX, VERSION_KEY, dropped_key, table_key, table_prefix
 from argosy.testing.disk import DISK_CAPACITY_BYTES
-from node.config import FREE_BYTES_MIN
-from ranges.keys import SQL_SPACE, USER_SPACE
-from ranges.placement.messages import AdminSplit
-from sql_lite_frontend.keys import DROPPED_PREFIX, VERSION_KEY, dropped_key, table_key, table_prefix
+from argosy.txn.collection import GcWorker
+from argosy.txn.dropped import DROP_MARKER_PREFIX, DroppedTableCleaner
+from argosy.txn.errors import Unavailable
+from argosy.txn.reclaiming import only_deletes
+from argosy.txn.settling import IntentResolver
 from tests.simulator.formed import RANGE_ID, ClusterHarness
-from txn.collection import GcWorker
-from txn.dropped import DROP_MARKER_PREFIX, DroppedTableCleaner
-from txn.errors import Unavailable
-from txn.reclaiming import only_deletes
-from txn.settling import IntentResolver
 
 LOW = FREE_BYTES_MIN - 1
 KEYS = [b"%c%03d" % (letter, number) for letter in b"az" for number in range(150)]

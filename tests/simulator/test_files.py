@@ -5,6 +5,12 @@ from random import Random
 
 import pytest
 
+from argosy.node import front
+from argosy.node.journal import LogStore
+from argosy.node.journal_index import LogIndex
+from argosy.node.journal_logs import GroupLog
+from argosy.node.ports import GroupRecord, LogRecord, StateFlushed
+from argosy.node.state import StateStore
 from argosy.testing.cluster import SYNC_SECONDS
 from argosy.testing.disk import SimDisk
 from argosy.testing.linear import Violation
@@ -12,12 +18,6 @@ from argosy.testing.real_journal import RealLogStore
 from argosy.testing.real_state import RealFileStats
 from argosy.testing.safety import RaftSafetyChecker
 from argosy.testing.simulation import Simulation
-from node import front
-from node.journal import LogStore
-from node.journal_index import LogIndex
-from node.journal_logs import GroupLog
-from node.ports import GroupRecord, LogRecord, StateFlushed
-from node.state import StateStore
 
 SECONDS = 8.0
 SEED, WORKLOAD = 2, "bank"

@@ -5,9 +5,9 @@ from collections import Counter
 import pytest
 
 from argosy.testing.simulation import SimClient, Simulation
-from txn.database import KvDatabase
-from txn.nearby import FollowerQuery, FollowerReadIndex
-from txn.replies import ReadResponse, ScanResponse
+from argosy.txn.database import KvDatabase
+from argosy.txn.nearby import FollowerQuery, FollowerReadIndex
+from argosy.txn.replies import ReadResponse, ScanResponse
 
 QUIET_SECONDS = 5.0
 

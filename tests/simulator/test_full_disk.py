@@ -5,16 +5,16 @@ from typing import Any
 
 import pytest
 
+from argosy.node.config import FREE_BYTES_MIN, LEADER_DRAIN_RETRY_SECONDS
+from argosy.node.errors import DiskError
+from argosy.node.ports import GroupRecord, LogRecord
+from argosy.node.raft.messages import Entry
+from argosy.ranges.keys import USER_SPACE
 from argosy.testing.disk import DISK_CAPACITY_BYTES, CorruptBytes, MemoryLogStore, SimDisk
-from node.config import FREE_BYTES_MIN, LEADER_DRAIN_RETRY_SECONDS
-from node.errors import DiskError
-from node.ports import GroupRecord, LogRecord
-from node.raft.messages import Entry
-from ranges.keys import USER_SPACE
+from argosy.txn.endings import PutTxnRecord, ResolveIntents, RollbackKey
+from argosy.txn.errors import Unavailable
+from argosy.txn.puts import Put
 from tests.simulator.formed import RANGE_ID, ClusterHarness
-from txn.endings import PutTxnRecord, ResolveIntents, RollbackKey
-from txn.errors import Unavailable
-from txn.puts import Put
 
 LITTLE = FREE_BYTES_MIN - 1
 

@@ -4,24 +4,24 @@ from types import SimpleNamespace
 
 import pytest
 
+from argosy.node.codec import encode
+from argosy.node.machine import Request
+from argosy.node.messages import Done, NotLeader
+from argosy.node.passing import ProxyRequest
+from argosy.node.ports import RAFT, SUPPORT, Frame, RecoveredLog
+from argosy.node.raft.messages import EntryId, SnapshotOffer, VoteRequest
+from argosy.node.replicas import INITIAL_ENTRY_ID
+from argosy.node.support import SupportGrant
+from argosy.node.wire import encode_raft_row
+from argosy.ranges.keys import LOGICAL_MAX, encode_key
+from argosy.ranges.merging import AbortMerge, CommitMerge, MergeCommitted
 from argosy.testing.grounds import PreconditionChecker, check_blocked_frame
 from argosy.testing.linear import Violation
-from node.codec import encode
-from node.machine import Request
-from node.messages import Done, NotLeader
-from node.passing import ProxyRequest
-from node.ports import RAFT, SUPPORT, Frame, RecoveredLog
-from node.raft.messages import EntryId, SnapshotOffer, VoteRequest
-from node.replicas import INITIAL_ENTRY_ID
-from node.support import SupportGrant
-from node.wire import encode_raft_row
-from ranges.keys import LOGICAL_MAX, encode_key
-from ranges.merging import AbortMerge, CommitMerge, MergeCommitted
+from argosy.txn.commands import OnePhaseCommit, Prewrite
+from argosy.txn.puts import Put
+from argosy.txn.queries import CheckTxnStatus, ReadRequest
+from argosy.txn.replies import ReadConflict, ReadResponse, TimestampPushed, TxnStatusResponse
 from tests.simulator.formed import RANGE_ID, ClusterHarness
-from txn.commands import OnePhaseCommit, Prewrite
-from txn.puts import Put
-from txn.queries import CheckTxnStatus, ReadRequest
-from txn.replies import ReadConflict, ReadResponse, TimestampPushed, TxnStatusResponse
 
 ID, KEY = b"a" * 16, b"\x10k"
 

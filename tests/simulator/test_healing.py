@@ -3,11 +3,11 @@
 from typing import Any
 
 import argosy.testing
+from argosy.node.config import PD_GROUP_ID
+from argosy.node.messages import Done
+from argosy.node.raft.membership import all_members
+from argosy.ranges.placement.messages import ClusterSettings, MoveLeader, SetSettings
 from argosy.testing import SimulatedCluster
-from node.config import PD_GROUP_ID
-from node.messages import Done
-from node.raft.membership import all_members
-from ranges.placement.messages import ClusterSettings, MoveLeader, SetSettings
 
 GRACE_SECONDS = 10.0
 

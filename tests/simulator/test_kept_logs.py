@@ -3,7 +3,7 @@
 import pytest
 
 import argosy.testing
-from node import replicas
+from argosy.node import replicas
 
 
 def test_a_range_that_rests_keeps_no_log_for_who_has_caught_up():

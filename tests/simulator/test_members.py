@@ -2,10 +2,10 @@
 
 from random import Random
 
+from argosy.node.messages import Done, Refused
+from argosy.ranges.placement.leaving import AdminNodeOperation, DrainProgressResponse, GetDrainProgress
 from argosy.testing.members import UNDO_OPERATIONS
 from argosy.testing.simulation import SimClient, Simulation
-from node.messages import Done, Refused
-from ranges.placement.leaving import AdminNodeOperation, DrainProgressResponse, GetDrainProgress
 from tests.simulator.formed import ClusterHarness
 
 

@@ -5,14 +5,14 @@ from typing import Any
 
 import pytest
 
+from argosy.node.codec import decode
+from argosy.node.messages import Done, DurableStateResponse, Refused
+from argosy.node.ports import Frame, FrameKind
+from argosy.ranges.keys import USER_SPACE
+from argosy.ranges.placement.merges import AdminMerge
+from argosy.ranges.placement.messages import AdminSplit, ListRanges
 from argosy.testing.simulation import Simulation
 from argosy.testing.ways import LAN
-from node.codec import decode
-from node.messages import Done, DurableStateResponse, Refused
-from node.ports import Frame, FrameKind
-from ranges.keys import USER_SPACE
-from ranges.placement.merges import AdminMerge
-from ranges.placement.messages import AdminSplit, ListRanges
 
 PATIENCE_SECONDS = 120.0
 

@@ -5,6 +5,15 @@ from typing import Any
 
 import pytest
 
+from argosy.node.codec import encode
+from argosy.node.config import PD_GROUP_ID
+from argosy.node.flow import Coro
+from argosy.node.messages import TransferLeader
+from argosy.node.ports import FrameKind
+from argosy.node.raft.messages import Append, Entry, EntryId
+from argosy.node.wire import encode_raft_row
+from argosy.ranges.keys import USER_SPACE
+from argosy.ranges.router import Router
 from argosy.testing import network_faults
 from argosy.testing.formed import split_at
 from argosy.testing.network import (
@@ -18,20 +27,11 @@ from argosy.testing.network import (
 from argosy.testing.strike import FaultContext
 from argosy.testing.ways import JITTERY, LAN, WAN, Slowdown, frame_bytes, random_link_model
 from argosy.testing.world import SimProcess
-from node.codec import encode
-from node.config import PD_GROUP_ID
-from node.flow import Coro
-from node.messages import TransferLeader
-from node.ports import FrameKind
-from node.raft.messages import Append, Entry, EntryId
-from node.wire import encode_raft_row
-from ranges.keys import USER_SPACE
-from ranges.router import Router
+from argosy.txn.database import KvDatabase
+from argosy.txn.replies import PrewriteResponse, TimestampPushed
+from argosy.txn.transaction import KvTransaction
 from tests.simulator.formed import RANGE_ID, ClusterHarness
 from tests.simulator.test_world import Speaker, pair, say
-from txn.database import KvDatabase
-from txn.replies import PrewriteResponse, TimestampPushed
-from txn.transaction import KvTransaction
 
 
 @pytest.fixture

@@ -5,15 +5,15 @@ from typing import Any
 
 import pytest
 
+from argosy.node.messages import Done
+from argosy.node.ports import Effects, LogRecord
+from argosy.node.raft.messages import ChangeMembership
+from argosy.ranges.placement.messages import ClusterSettings, SetSettings
 from argosy.testing import disk_faults, node_faults
 from argosy.testing.cluster import FLUSH_SECONDS, SimNode
 from argosy.testing.linear import Violation
 from argosy.testing.simulation import Simulation
 from argosy.testing.world import CLOCK_RATE_ERROR_LARGE
-from node.messages import Done
-from node.ports import Effects, LogRecord
-from node.raft.messages import ChangeMembership
-from ranges.placement.messages import ClusterSettings, SetSettings
 from tests.simulator.formed import RANGE_ID, ClusterHarness
 
 

@@ -1,9 +1,9 @@
 """A node that gets little of its processor, or of its disk: what it has too much to do for must not be the reason of
 still more."""
 
+from argosy.node.config import FOLLOWER_LOAD_MAX
+from argosy.node.flow import Coro
 from argosy.testing.formed import split_at
-from node.config import FOLLOWER_LOAD_MAX
-from node.flow import Coro
 from tests.simulator.formed import RANGE_ID, ClusterHarness
 
 RANGES = 100

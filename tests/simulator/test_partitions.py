@@ -6,16 +6,16 @@ from itertools import combinations, pairwise
 
 import pytest
 
+from argosy.node.flow import Coro, Sleep
+from argosy.node.messages import Done
+from argosy.ranges.keys import USER_SPACE
+from argosy.ranges.placement.messages import ClusterStatusResponse, GetClusterStatus, MoveLeader
 from argosy.testing.formed import split_at
 from argosy.testing.simulation import SimClient
-from node.flow import Coro, Sleep
-from node.messages import Done
-from ranges.keys import USER_SPACE
-from ranges.placement.messages import ClusterStatusResponse, GetClusterStatus, MoveLeader
+from argosy.txn.database import KvDatabase
+from argosy.txn.errors import Aborted, OutcomeUnknown, Unavailable
+from argosy.txn.transaction import KvTransaction
 from tests.simulator.formed import ClusterHarness
-from txn.database import KvDatabase
-from txn.errors import Aborted, OutcomeUnknown, Unavailable
-from txn.transaction import KvTransaction
 
 OUTAGE_SECONDS_MAX = 2.5
 PREFIXES = (b"a", b"m", b"t")  # of the ranges that nodes 1, 2 and 3 lead

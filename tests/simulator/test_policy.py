@@ -4,13 +4,13 @@ from collections import Counter
 
 import pytest
 
+from argosy.ranges.placement.config import MERGE_IDLE_SECONDS
+from argosy.ranges.placement.messages import ClusterSettings
 from argosy.testing import members
 from argosy.testing.coverage import measure_coverage
 from argosy.testing.members import random_cluster_settings
 from argosy.testing.points import PROBES
 from argosy.testing.simulation import Simulation
-from ranges.placement.config import MERGE_IDLE_SECONDS
-from ranges.placement.messages import ClusterSettings
 
 SEEDS = 1000
 NEVER = 1 << 30

@@ -1,8 +1,8 @@
 """A node that is about to stop: others lead what it led, before it has gone."""
 
 import argosy.testing
-from node.raft.messages import Role
-from node.relief import drain_leaders_for_shutdown
+from argosy.node.raft.messages import Role
+from argosy.node.relief import drain_leaders_for_shutdown
 
 
 def led(host):

@@ -4,15 +4,15 @@ from types import SimpleNamespace
 
 import pytest
 
+from argosy.node.mark import encode_replica_state
+from argosy.node.ports import GroupRecord, LogRecord
+from argosy.node.raft.log import RaftLog
+from argosy.node.raft.messages import Configuration, Entry, EntryId, Member
+from argosy.ranges.marks import RangeState
 from argosy.testing.disk import SimDisk
 from argosy.testing.linear import Violation
 from argosy.testing.rows import MemoryStateStore
 from argosy.testing.safety import CheckedLogStore, CheckedStateStore, RaftSafetyChecker
-from node.mark import encode_replica_state
-from node.ports import GroupRecord, LogRecord
-from node.raft.log import RaftLog
-from node.raft.messages import Configuration, Entry, EntryId, Member
-from ranges.marks import RangeState
 
 
 def never(seconds, act):

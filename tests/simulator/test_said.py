@@ -4,14 +4,14 @@ from types import SimpleNamespace
 
 import pytest
 
+from argosy.node.messages import NotLeader
+from argosy.node.raft.leases import SupportTable
+from argosy.node.raft.messages import Append, AppendReply, EntryId, Heartbeat, Member, VoteReply
+from argosy.node.raft.progress import Progress
 from argosy.testing.linear import Violation
 from argosy.testing.promises import DurabilityLeaseChecker
-from node.messages import NotLeader
-from node.raft.leases import SupportTable
-from node.raft.messages import Append, AppendReply, EntryId, Heartbeat, Member, VoteReply
-from node.raft.progress import Progress
+from argosy.txn.replies import ReadResponse
 from tests.simulator.test_safety import disk_with
-from txn.replies import ReadResponse
 
 
 class Station:

@@ -2,15 +2,16 @@
 
 import pytest
 
+from argosy.node.raft import candidate, core, leader
+from argosy.node.raft import messages as m
+from argosy.node.raft.log import RaftLog
 from argosy.testing.coverage import CoverageProbe, measure_coverage
 from argosy.testing.faults import FAULT_WEIGHTS
 from argosy.testing.points import PROBES, RARE_PROBE_HOURS
 from argosy.testing.simulation import Simulation
 from argosy.testing.trace import enable_trace
 from argosy.testing.workloads import WORKLOADS
-from node.raft import candidate, core, leader
-from node.raft import messages as m
-from node.raft.log import RaftLog
+from argosy.txn.settling import IntentResolver
 from tests.simulator.runs import RunConfig
 from tests.simulator.soak import (
     FILES_EVERY,
@@ -26,7 +27,6 @@ from tests.simulator.soak import (
     format_summary,
     generate_runs,
 )
-from txn.settling import IntentResolver
 
 SECONDS = 3.0
 

@@ -1,8 +1,8 @@
 """A split in the simulated world, and a node that dies before the right side's mark is durable there."""
 
-from node.replicas import INITIAL_ENTRY_ID
-from ranges.keys import USER_SPACE
-from ranges.placement.messages import AdminSplit, MoveLeader
+from argosy.node.replicas import INITIAL_ENTRY_ID
+from argosy.ranges.keys import USER_SPACE
+from argosy.ranges.placement.messages import AdminSplit, MoveLeader
 from tests.simulator.test_merges import PATIENCE_SECONDS, Joined, bystander
 
 AT, LEFT, RIGHT = b"t", 2, 3

@@ -5,21 +5,21 @@ from types import SimpleNamespace
 
 import pytest
 
+from argosy.node.machine import Request
+from argosy.node.messages import Done
+from argosy.node.passing import ProxyRequest
+from argosy.ranges.messages import Intent
+from argosy.ranges.mvcc import MvccStorage, encode_key
 from argosy.testing.linear import Violation
 from argosy.testing.timeline import MvccModel
-from node.machine import Request
-from node.messages import Done
-from node.passing import ProxyRequest
-from ranges.messages import Intent
-from ranges.mvcc import MvccStorage, encode_key
-from txn.closing import RaiseMinStartTs, RaiseSafePoint
-from txn.commands import OnePhaseCommit
-from txn.endings import PutTxnRecord, RollbackKey
-from txn.messages import CommitRequest
-from txn.nearby import FollowerQuery
-from txn.puts import Put
-from txn.queries import CheckTxnStatus, ReadRequest, ScanRequest
-from txn.replies import (
+from argosy.txn.closing import RaiseMinStartTs, RaiseSafePoint
+from argosy.txn.commands import OnePhaseCommit
+from argosy.txn.endings import PutTxnRecord, RollbackKey
+from argosy.txn.messages import CommitRequest
+from argosy.txn.nearby import FollowerQuery
+from argosy.txn.puts import Put
+from argosy.txn.queries import CheckTxnStatus, ReadRequest, ScanRequest
+from argosy.txn.replies import (  # fmt: skip
     Committed,
     IntentMissing,
     PrewriteResponse,
@@ -31,7 +31,7 @@ from txn.replies import (
     TxnAborted,
     TxnRecordResponse,
     TxnStatusResponse,
-)  # fmt: skip
+)
 
 A, B, C = b"a" * 16, b"b" * 16, b"c" * 16  # attempts
 K, L, M = b"\x10k", b"\x10l", b"\x10m"

@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
+from argosy.node.ports import Connected, Disconnected, Effects, Frame, FrameKind, Hello, PeerRole
 from argosy.testing.network import CONNECTION_TIMEOUT_SECONDS, DROPPED
 from argosy.testing.turns import ROUNDING_SECONDS, STEP_SECONDS
 from argosy.testing.world import SimProcess, SimWorld
-from node.ports import Connected, Disconnected, Effects, Frame, FrameKind, Hello, PeerRole
 
 
 class Notes:

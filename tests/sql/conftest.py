@@ -7,13 +7,13 @@ from hypothesis import HealthCheck, settings
 
 import argosy
 from argosy import dbapi
-from sql_lite_frontend.sources import SpanScan
+from argosy.sql.sources import SpanScan
 from tests.sql.engines import open_session
 
 BATCH_LIMITS = (
-    ("sql_lite_frontend.sources", "BATCH_ROWS", "LOOKUP_KEYS", "LOOKUP_SPANS", "KEYS_MAX", "SPANS_MAX"),
+    ("argosy.sql.sources", "BATCH_ROWS", "LOOKUP_KEYS", "LOOKUP_SPANS", "KEYS_MAX", "SPANS_MAX"),
     (
-        "sql_lite_frontend.joins",
+        "argosy.sql.joins",
         "BATCH_ROWS",
         "KEYS_MAX",
         "LOOKUP_KEYS",
@@ -21,10 +21,10 @@ BATCH_LIMITS = (
         "LOOKUP_SPANS",
         "LOOKUP_CACHE_SIZE",
     ),
-    ("sql_lite_frontend.groups", "BATCH_ROWS"),
-    ("sql_lite_frontend.operators", "BATCH_ROWS"),
-    ("sql_lite_frontend.indexes", "BACKFILL_BATCH_ROWS"),
-    ("sql_lite_frontend.ddl", "PURGE_BATCH_ROWS"),
+    ("argosy.sql.groups", "BATCH_ROWS"),
+    ("argosy.sql.operators", "BATCH_ROWS"),
+    ("argosy.sql.indexes", "BACKFILL_BATCH_ROWS"),
+    ("argosy.sql.ddl", "PURGE_BATCH_ROWS"),
 )
 
 

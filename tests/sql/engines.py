@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 
 import argosy
+from argosy.sql.errors import SqlError
+from argosy.sql.keys import index_prefix, prefix_end
+from argosy.sql.session import Session, SqlEngine
 from argosy.testing.entries import expected_index_entries
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.keys import index_prefix, prefix_end
-from sql_lite_frontend.session import Session, SqlEngine
 
 
 class SyncSession:

@@ -16,7 +16,7 @@ import pytest
 from hypothesis import given, note
 from hypothesis import strategies as st
 
-from sql_lite_frontend.errors import SqlError
+from argosy.sql.errors import SqlError
 from tests.sql.engines import SyncSession
 from tests.sql.random_queries import quote_name
 from tests.sql.random_tables import Table, WriteGenerator

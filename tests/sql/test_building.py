@@ -4,11 +4,11 @@ from random import Random
 
 import pytest
 
-from node.flow import Gather
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.keys import NEXT_ID_KEY, VERSION_KEY, index_key
-from txn.errors import Aborted, OutcomeUnknown, Unavailable
-from txn.transaction import KvTransaction
+from argosy.node.flow import Gather
+from argosy.sql.errors import SqlError
+from argosy.sql.keys import NEXT_ID_KEY, VERSION_KEY, index_key
+from argosy.txn.errors import Aborted, OutcomeUnknown, Unavailable
+from argosy.txn.transaction import KvTransaction
 
 
 class CutOff(Exception):
@@ -33,7 +33,7 @@ def building(run) -> list[bool]:
 @pytest.fixture
 def table(run, monkeypatch):
     """A table of fifty rows, which are filled in by seven."""
-    monkeypatch.setattr("sql_lite_frontend.indexes.BACKFILL_BATCH_ROWS", 7)
+    monkeypatch.setattr("argosy.sql.indexes.BACKFILL_BATCH_ROWS", 7)
     run("CREATE TABLE t (k INTEGER PRIMARY KEY, a INTEGER, b TEXT)")
     run.execute_many("INSERT INTO t VALUES (?, ?, 'x')", [(k, k * 10) for k in range(50)])
     return run

@@ -5,9 +5,9 @@ import datetime as dt
 import pytest
 
 import argosy
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.schema import decode_table, encode_table
-from sql_lite_frontend.session import SqlEngine
+from argosy.sql.errors import SqlError
+from argosy.sql.schema import decode_table, encode_table
+from argosy.sql.session import SqlEngine
 from tests.sql.engines import SyncSession, expect_error
 
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from sql_lite_frontend import pending
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.operators import BATCH_ROWS
+from argosy.sql import pending
+from argosy.sql.errors import SqlError
+from argosy.sql.operators import BATCH_ROWS
 from tests.sql.engines import expect_error
 
 
@@ -218,8 +218,8 @@ def test_conflicts_over_several_batches(run):
 
 
 def test_an_index_that_is_being_built_is_no_target(table, monkeypatch):
-    monkeypatch.setattr("sql_lite_frontend.indexes.BACKFILL_BATCH_ROWS", 1)
-    monkeypatch.setattr("sql_lite_frontend.session.run_backfill", lambda *_: iter(()))
+    monkeypatch.setattr("argosy.sql.indexes.BACKFILL_BATCH_ROWS", 1)
+    monkeypatch.setattr("argosy.sql.session.run_backfill", lambda *_: iter(()))
     table("CREATE UNIQUE INDEX slow ON t (n)")
     assert expect_error(table, "INSERT INTO t (k) VALUES (1) ON CONFLICT (n) DO NOTHING").state == "42P10"
     assert upsert(table, "(5, 50, 'q', 1)", "DO NOTHING") == 0

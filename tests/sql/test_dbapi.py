@@ -7,7 +7,7 @@ from operator import length_hint
 import pytest
 
 from argosy import dbapi
-from sql_lite_frontend import sources
+from argosy.sql import sources
 
 
 def counted(connection) -> int:

@@ -12,12 +12,12 @@ from click.testing import CliRunner
 import argosy
 import argosy.testing
 from argosy import dbapi
+from argosy.bench.processes import free_ports
 from argosy.cli import main
 from argosy.dbapi.errors import translate_error
-from bench.processes import free_ports
-from node.errors import NodeError
-from sql_lite_frontend.errors import SQLSTATE_NAMES, SqlError
-from sql_lite_frontend.session import SqlEngine
+from argosy.node.errors import NodeError
+from argosy.sql.errors import SQLSTATE_NAMES, SqlError
+from argosy.sql.session import SqlEngine
 
 
 def address_of(database) -> str:
@@ -203,7 +203,7 @@ def test_a_connection_that_is_forgotten_is_closed(tmp_path):
     dbapi.connect(path)
     code = f"""
 from argosy import dbapi
-from txn import transaction
+from argosy.txn import transaction
 one = dbapi.connect({str(path)!r})
 transaction.kept = lambda: one  # so it outlives other modules
 one.execute("CREATE TABLE t (k INTEGER PRIMARY KEY)")

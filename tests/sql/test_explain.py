@@ -4,10 +4,10 @@ import re
 
 import pytest
 
-from ranges.keys import SQL_SPACE
-from ranges.placement.messages import AdminSplit
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.keys import encode_value
+from argosy.ranges.keys import SQL_SPACE
+from argosy.ranges.placement.messages import AdminSplit
+from argosy.sql.errors import SqlError
+from argosy.sql.keys import encode_value
 from tests.sql.engines import open_session
 
 

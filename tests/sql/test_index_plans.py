@@ -6,7 +6,7 @@ from operator import eq, ge, gt, le, lt
 
 import pytest
 
-from sql_lite_frontend import sources
+from argosy.sql import sources
 
 
 @pytest.fixture
@@ -228,7 +228,7 @@ def test_rows_that_changed_since_their_entries_were_read_are_asked_again(table, 
 
 
 def test_an_index_that_is_building_is_not_read(table, monkeypatch):
-    monkeypatch.setattr("sql_lite_frontend.indexes.BACKFILL_BATCH_ROWS", 7)
+    monkeypatch.setattr("argosy.sql.indexes.BACKFILL_BATCH_ROWS", 7)
 
     def stop(done, total):
         raise KeyError

@@ -4,7 +4,7 @@ from decimal import Decimal
 
 import pytest
 
-from sql_lite_frontend import limits
+from argosy.sql import limits
 from tests.sql.engines import expect_error
 
 
@@ -139,7 +139,7 @@ def test_at_the_limit_of_a_transaction_the_catalog_stays_as_it_was(table, monkey
     table("BEGIN")
     with monkeypatch.context() as patched:
         for most in (1, 2, 3):
-            patched.setattr("txn.transaction.TRANSACTION_KEYS_MAX", most)
+            patched.setattr("argosy.txn.transaction.TRANSACTION_KEYS_MAX", most)
             assert expect_error(table, text).state == "54000"
             assert not table.session.transaction.has_writes
     table("COMMIT")

@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from sql_lite_frontend import operators
-from sql_lite_frontend.errors import SqlError
+from argosy.sql import operators
+from argosy.sql.errors import SqlError
 
 
 @pytest.fixture

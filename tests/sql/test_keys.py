@@ -8,14 +8,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ranges.config import KEY_BYTES_MAX
-from sql_lite_frontend.bound import Field
-from sql_lite_frontend.keys import PRIMARY_INDEX_ID, encode_tuple, encode_value, index_prefix, prefix_end, table_key
-from sql_lite_frontend.rows import RowLayout
-from sql_lite_frontend.scans import compile_decoder
-from sql_lite_frontend.sources import truncate_bound
-from sql_lite_frontend.types import Type
-from sql_lite_frontend.values import INTEGER_MAX, INTEGER_MIN
+from argosy.ranges.config import KEY_BYTES_MAX
+from argosy.sql.bound import Field
+from argosy.sql.keys import PRIMARY_INDEX_ID, encode_tuple, encode_value, index_prefix, prefix_end, table_key
+from argosy.sql.rows import RowLayout
+from argosy.sql.scans import compile_decoder
+from argosy.sql.sources import truncate_bound
+from argosy.sql.types import Type
+from argosy.sql.values import INTEGER_MAX, INTEGER_MIN
 
 integers = st.integers(INTEGER_MIN, INTEGER_MAX)
 reals = st.floats(allow_nan=False, allow_infinity=False)

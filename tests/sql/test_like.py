@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sql_lite_frontend.values import like
+from argosy.sql.values import like
 
 
 def slow(value: str, pattern: str) -> bool:

@@ -2,8 +2,8 @@
 
 import pytest
 
-from sql_lite_frontend import limits, parse
-from sql_lite_frontend.errors import SQLSTATE_NAMES, SqlError
+from argosy.sql import limits, parse
+from argosy.sql.errors import SQLSTATE_NAMES, SqlError
 
 
 def refused(text: str) -> SqlError:

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from sql_lite_frontend.errors import SqlError
+from argosy.sql.errors import SqlError
 from tests.sql.logic import hash_if_long, run_script
 
 FILES = sorted(Path(__file__).with_name("logic_files").glob("*.test"))

@@ -2,7 +2,7 @@
 
 import pytest
 
-from sql_lite_frontend import joins, operators
+from argosy.sql import joins, operators
 
 
 @pytest.fixture

@@ -5,10 +5,10 @@ from decimal import Decimal
 
 import pytest
 
-from sql_lite_frontend import many
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.schema import Schema
-from sql_lite_frontend.writes import WriteExecutor
+from argosy.sql import many
+from argosy.sql.errors import SqlError
+from argosy.sql.schema import Schema
+from argosy.sql.writes import WriteExecutor
 
 
 @pytest.fixture
@@ -124,7 +124,7 @@ def test_all_is_done_or_nothing(table, open_already):
 
 
 def test_a_statement_at_the_limit_of_its_transaction_hands_nothing_on(table, monkeypatch):
-    monkeypatch.setattr("txn.transaction.TRANSACTION_KEYS_MAX", 5)
+    monkeypatch.setattr("argosy.txn.transaction.TRANSACTION_KEYS_MAX", 5)
     table("BEGIN")
     table("INSERT INTO t (k) VALUES (1), (2)")
     assert failed(table, "INSERT INTO t (k) VALUES (?)", [(k,) for k in range(3, 9)]) == "54000"

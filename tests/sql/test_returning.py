@@ -2,10 +2,10 @@
 
 import pytest
 
-from sql_lite_frontend import limits
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.operators import BATCH_ROWS
-from sql_lite_frontend.types import Type
+from argosy.sql import limits
+from argosy.sql.errors import SqlError
+from argosy.sql.operators import BATCH_ROWS
+from argosy.sql.types import Type
 from tests.sql.engines import expect_error
 
 
@@ -107,7 +107,7 @@ def test_what_it_holds_is_bounded(table, monkeypatch):
     count = BATCH_ROWS + 10
     listed = ", ".join(f"({k})" for k in range(10, 10 + count))
     assert len(table(f"INSERT INTO t (k) VALUES {listed} RETURNING k")) == count
-    monkeypatch.setattr("sql_lite_frontend.operators.OPERATOR_MEMORY_MAX", 1 << 16)
+    monkeypatch.setattr("argosy.sql.operators.OPERATOR_MEMORY_MAX", 1 << 16)
     assert limits.OPERATOR_MEMORY_MAX > 1 << 16
     assert expect_error(table, "DELETE FROM t WHERE k >= 10 RETURNING *").state == "53200"
     assert table("SELECT count(*) FROM t") == [(count + 3,)]

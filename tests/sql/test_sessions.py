@@ -5,15 +5,15 @@ from decimal import Decimal
 
 import pytest
 
-from sql_lite_frontend import operators, sources
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.keys import NEXT_ID_KEY, VERSION_KEY
-from sql_lite_frontend.session import SqlEngine
-from txn import database, transaction
-from txn.database import KvDatabase
-from txn.errors import Aborted, OutcomeUnknown, Unavailable
-from txn.queries import ReadRequest
-from txn.transaction import KvTransaction
+from argosy.sql import operators, sources
+from argosy.sql.errors import SqlError
+from argosy.sql.keys import NEXT_ID_KEY, VERSION_KEY
+from argosy.sql.session import SqlEngine
+from argosy.txn import database, transaction
+from argosy.txn.database import KvDatabase
+from argosy.txn.errors import Aborted, OutcomeUnknown, Unavailable
+from argosy.txn.queries import ReadRequest
+from argosy.txn.transaction import KvTransaction
 
 
 def failed(run, text, parameters=()) -> str:
@@ -123,7 +123,7 @@ def test_what_a_statement_would_have_left_to_be_done_is_forgotten_when_it_fails(
         yield from body(table.engine.database.begin())
         raise Aborted("others were faster")
 
-    monkeypatch.setattr("sql_lite_frontend.indexes.BACKFILL_BATCH_ROWS", 2)
+    monkeypatch.setattr("argosy.sql.indexes.BACKFILL_BATCH_ROWS", 2)
     table.execute_many("INSERT INTO t VALUES (?, 'a')", [(k,) for k in range(5)])
     with monkeypatch.context() as broken:
         broken.setattr(table.engine.database, "run", fails)
@@ -134,7 +134,7 @@ def test_what_a_statement_would_have_left_to_be_done_is_forgotten_when_it_fails(
 
 
 def test_rows_of_a_dropped_table_are_removed(table, monkeypatch):
-    monkeypatch.setattr("sql_lite_frontend.ddl.PURGE_BATCH_ROWS", 2)
+    monkeypatch.setattr("argosy.sql.ddl.PURGE_BATCH_ROWS", 2)
     table("INSERT INTO t VALUES (1, 'a'), (2, 'b'), (3, 'c'), (4, 'd'), (5, 'e')")
     database = table.engine.database
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from sql_lite_frontend import answers
-from sql_lite_frontend.errors import SqlError
+from argosy.sql import answers
+from argosy.sql.errors import SqlError
 
 
 @pytest.fixture

@@ -5,7 +5,7 @@ import re
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sql_lite_frontend.errors import SqlError
+from argosy.sql.errors import SqlError
 from tests.sql.random_tables import WriteGenerator
 from tests.sql.random_terms import KINDS
 

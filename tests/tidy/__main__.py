@@ -9,12 +9,12 @@ CHECKS = (
     sizes.long_functions,
     imports.foreign_imports,
     imports.core_imports,
+    imports.root_name_imports,
     dead.dead_code,
     prose.broken_references,
     prose.unfinished_words,
     prose.unlisted_traps,
     prose.sleeping_tests,
-    prose.missing_markers,
 )
 
 

@@ -7,13 +7,14 @@ from pathlib import Path
 
 from vulture import Vulture
 
-from tests.tidy.sources import PACKAGES
+from tests.tidy.sources import modules
 
 CONFIDENCE = 60  # percent
 DECORATORS = ["@main.*", "@keys.*", "@pytest.fixture"]  # called by click, the prompt and pytest
 
 OUTSIDE = {
     "__getattr__": "Python calls it for names of a module that are imported late",
+    "__dir__": "Python calls it for `dir(argosy)`",
     "pytest_*": "pytest calls its hooks by their names",
     "list_commands": "click asks a group for it",
     "start_clock": "trio asks a clock for it",
@@ -38,7 +39,7 @@ OUTSIDE = {
 def dead_code(root: Path) -> list[str]:
     """Functions, classes, attributes and statements that nothing uses."""
     vulture = Vulture(ignore_names=[*OUTSIDE, "on_*"], ignore_decorators=DECORATORS)
-    vulture.scavenge([str(root / name) for name in (*PACKAGES, "tests") if (root / name).exists()])
+    vulture.scavenge([str(path) for _, path in modules(root)])
     found = []
     for item in vulture.get_unused_code(min_confidence=CONFIDENCE):
         name = Path(item.filename).resolve().relative_to(root.resolve()).as_posix()

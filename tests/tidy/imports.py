@@ -7,7 +7,7 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 
 from tests.tidy.owners import OWNERS
-from tests.tidy.sources import PACKAGES, modules, parse
+from tests.tidy.sources import LINKED_FOLDERS, PACKAGES, modules, parse
 
 
 def imported(tree: ast.Module) -> Iterator[tuple[int, str]]:
@@ -44,7 +44,17 @@ def core_imports(root: Path) -> list[str]:
     found = []
     for name, path in modules(root, "node/raft"):
         for line, module in imported(parse(path)):
-            inside = module == "node.raft" or module.startswith("node.raft.")
+            inside = module == "argosy.node.raft" or module.startswith("argosy.node.raft.")
             if not inside and module.split(".")[0] not in sys.stdlib_module_names:
                 found.append(f"{name}:{line}: floor 0 imports {module}: only the standard library is below it")
     return found
+
+
+def root_name_imports(root: Path) -> list[str]:
+    """Find imports of a root folder by its own name, which would load its modules a second time."""
+    return [
+        f"{name}:{line}: imports {module}: import it through the argosy package"
+        for name, path in modules(root)
+        for line, module in imported(parse(path))
+        if module.split(".")[0] in LINKED_FOLDERS
+    ]

@@ -89,8 +89,3 @@ def sleeping_tests(root: Path) -> list[str]:
             if isinstance(node, ast.Call) and ast.unparse(node.func) in SLEEPERS:
                 found.append(f"{name}:{node.lineno}: {ast.unparse(node.func)} in a test: wait for the condition")
     return found
-
-
-def missing_markers(root: Path) -> list[str]:
-    """Packages whose types a user's type checker would not see."""
-    return [f"{name}/py.typed: missing" for name in PACKAGES if not (root / name / "py.typed").exists()]

@@ -5,7 +5,9 @@ from collections.abc import Iterator
 from functools import lru_cache
 from pathlib import Path
 
-PACKAGES = ("argosy", "bench", "sql_lite_frontend", "txn", "ranges", "node")
+# `argosy` has a link to each of these. The checks do not follow links, so they see each file once.
+LINKED_FOLDERS = ("bench", "sql_lite_frontend", "txn", "ranges", "node")
+PACKAGES = ("argosy", *LINKED_FOLDERS)
 
 
 def modules(root: Path, *folders: str) -> Iterator[tuple[str, Path]]:

@@ -5,16 +5,16 @@ Owns what each does with what reaches it. Does not own messages under way. Read 
 
 from typing import Any
 
-from node.codec import decode, encode
-from node.flow import CoroutineRunner, Send
-from node.heartbeat import ALIVE
-from node.machine import Request
-from node.passing import ProxyRequest, serve_proxy_request
-from node.ports import Connected, Disconnected, Frame, FrameKind, Hello, PeerRole
-from ranges.router import Router
-from txn.client import Client
-from txn.coordinator import TxnCoordinator
-from txn.settling import IntentResolver
+from argosy.node.codec import decode, encode
+from argosy.node.flow import CoroutineRunner, Send
+from argosy.node.heartbeat import ALIVE
+from argosy.node.machine import Request
+from argosy.node.passing import ProxyRequest, serve_proxy_request
+from argosy.node.ports import Connected, Disconnected, Frame, FrameKind, Hello, PeerRole
+from argosy.ranges.router import Router
+from argosy.txn.client import Client
+from argosy.txn.coordinator import TxnCoordinator
+from argosy.txn.settling import IntentResolver
 
 NODES = (1, 2, 3)
 

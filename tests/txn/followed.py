@@ -8,16 +8,18 @@ from collections.abc import Iterator
 from types import SimpleNamespace
 from typing import Any
 
-from node.budget import ReplyBudget
-from node.codec import decode, encode
-from node.flow import Coro, CoroutineRunner, Send
-from node.following import READ_INDEX_TIMEOUT_SECONDS, FollowerReads
-from node.joining import split_outcomes
-from node.machine import Answer, GrantReadIndex, Request, StopGroup, Wait
-from node.messages import NotLeader, ReadIndexGrant
-from node.raft.messages import ProbeLeader
-from ranges.marks import RangeState
-from ranges.merging import CommitMerge, PrepareMerge
+from argosy.node.budget import ReplyBudget
+from argosy.node.codec import decode, encode
+from argosy.node.flow import Coro, CoroutineRunner, Send
+from argosy.node.following import READ_INDEX_TIMEOUT_SECONDS, FollowerReads
+from argosy.node.joining import split_outcomes
+from argosy.node.machine import Answer, GrantReadIndex, Request, StopGroup, Wait
+from argosy.node.messages import NotLeader, ReadIndexGrant
+from argosy.node.raft.messages import ProbeLeader
+from argosy.ranges.marks import RangeState
+from argosy.ranges.merging import CommitMerge, PrepareMerge
+from argosy.txn.nearby import FollowerQuery, FollowerReadIndex
+from argosy.txn.queries import ReadRequest, ScanRequest
 from tests.golden import Verb
 from tests.txn.stage import (
     ReplicaPair,
@@ -30,8 +32,6 @@ from tests.txn.stage import (
     parse_key,
     parse_ts,
 )
-from txn.nearby import FollowerQuery, FollowerReadIndex
-from txn.queries import ReadRequest, ScanRequest
 
 VERBS = (
     "split", "merge", "begin", "read", "near", "scan", "put", "prewrite", "end", "permit", "apply", "follow", "elect",

@@ -7,14 +7,14 @@ the state is what the ranges hold when all is settled. Read next: tests/txn/test
 from dataclasses import dataclass, field
 from typing import Any
 
-from node.flow import Coro, Sleep
-from ranges.keys import VERSION_KIND, decode_key, version_commit_ts
-from ranges.mvcc import VERSION_TXN_ID
-from ranges.router import Router
+from argosy.node.flow import Coro, Sleep
+from argosy.ranges.keys import VERSION_KIND, decode_key, version_commit_ts
+from argosy.ranges.mvcc import VERSION_TXN_ID
+from argosy.ranges.router import Router
+from argosy.txn.committing import TxnIdGenerator
+from argosy.txn.database import KvDatabase
+from argosy.txn.errors import Aborted, OutcomeUnknown, Unavailable
 from tests.txn.world import FaultRates, HistoryView, InMemoryClient, InMemoryCluster
-from txn.committing import TxnIdGenerator
-from txn.database import KvDatabase
-from txn.errors import Aborted, OutcomeUnknown, Unavailable
 
 KEYS = tuple(name.encode() for name in "abcdef")
 FOREVER = float("inf")

@@ -2,13 +2,13 @@
 
 from typing import Any
 
-from node.codec import encode, message_tags
-from node.joining import build_entries, split_outcomes
-from node.machine import ApplyResult, Proposal, Request
-from ranges.keys import TIMESTAMP_STEP, USER_SPACE
-from ranges.machine import RangeStateMachine
+from argosy.node.codec import encode, message_tags
+from argosy.node.joining import build_entries, split_outcomes
+from argosy.node.machine import ApplyResult, Proposal, Request
+from argosy.ranges.keys import TIMESTAMP_STEP, USER_SPACE
+from argosy.ranges.machine import RangeStateMachine
+from argosy.txn.puts import Put, batch_puts
 from tests.ranges.fakes import standalone_range
-from txn.puts import Put, batch_puts
 
 TXN_1, TXN_2, TXN_3, TXN_4 = (bytes([49 + place]) * 16 for place in range(4))
 KEY, OTHER_KEY = USER_SPACE + b"k", USER_SPACE + b"l"

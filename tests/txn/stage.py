@@ -8,15 +8,15 @@ from collections.abc import Callable, Iterator
 from struct import Struct
 from typing import Any
 
-from node.codec import encode
-from node.flow import Coro
-from node.joining import build_entries, split_outcomes
-from node.machine import Answer, Proposal, Request, StopGroup, Wait
-from node.messages import Refused
-from ranges.admin import Split, SplitResponse
-from ranges.config import TXN_ID_BYTES
-from ranges.descriptor import RangeDescriptor
-from ranges.keys import (
+from argosy.node.codec import encode
+from argosy.node.flow import Coro
+from argosy.node.joining import build_entries, split_outcomes
+from argosy.node.machine import Answer, Proposal, Request, StopGroup, Wait
+from argosy.node.messages import Refused
+from argosy.ranges.admin import Split, SplitResponse
+from argosy.ranges.config import TXN_ID_BYTES
+from argosy.ranges.descriptor import RangeDescriptor
+from argosy.ranges.keys import (
     LOGICAL_BITS,
     LOGICAL_MAX,
     TIMESTAMP_STEP,
@@ -25,19 +25,19 @@ from ranges.keys import (
     decode_key,
     version_commit_ts,
 )
-from ranges.machine import RangeStateMachine
-from ranges.marks import RangeState
-from ranges.messages import EpochNotMatch, Intent
-from ranges.mvcc import VERSION_TXN_ID, VERSION_VALUE
+from argosy.ranges.machine import RangeStateMachine
+from argosy.ranges.marks import RangeState
+from argosy.ranges.messages import EpochNotMatch, Intent
+from argosy.ranges.mvcc import VERSION_TXN_ID, VERSION_VALUE
+from argosy.txn import replies
+from argosy.txn.closing import CollectGarbage, RaiseMinStartTs, RaiseSafePoint
+from argosy.txn.commands import OnePhaseCommit, Prewrite
+from argosy.txn.endings import PutTxnRecord, ResolveIntents, RollbackKey
+from argosy.txn.puts import Put
+from argosy.txn.queries import CheckTxnStatus, QueryIntent, ReadRequest, Refresh, ScanIntents, ScanRequest
 from tests.golden import Verb
 from tests.ranges.fakes import FakeView, no_resolver
 from tests.ranges.marked import assert_state_versioned
-from txn import replies
-from txn.closing import CollectGarbage, RaiseMinStartTs, RaiseSafePoint
-from txn.commands import OnePhaseCommit, Prewrite
-from txn.endings import PutTxnRecord, ResolveIntents, RollbackKey
-from txn.puts import Put
-from txn.queries import CheckTxnStatus, QueryIntent, ReadRequest, Refresh, ScanIntents, ScanRequest
 
 ENTRY_HEADER = Struct(">QQII")
 FIRST_TIMESTAMP = 10

@@ -5,11 +5,11 @@ Owns when and whom they strike. Does not own what becomes of it. Read next: test
 
 from typing import Any
 
-from node.codec import encode
-from node.machine import Proposal, Request
-from ranges.admin import Split
+from argosy.node.codec import encode
+from argosy.node.machine import Proposal, Request
+from argosy.ranges.admin import Split
+from argosy.txn.collection import GcWorker
 from tests.txn.actors import NODES
-from txn.collection import GcWorker
 
 
 class FaultInjector:

@@ -2,13 +2,13 @@
 
 import pytest
 
-from node.flow import Sleep
+from argosy.node.flow import Sleep
+from argosy.txn.aging import CHECKPOINT_SECONDS, SafePointTracker
+from argosy.txn.collection import GC_START
+from argosy.txn.config import Retention
+from argosy.txn.database import KvDatabase
+from argosy.txn.errors import Unavailable
 from tests.txn.world import InMemoryCluster
-from txn.aging import CHECKPOINT_SECONDS, SafePointTracker
-from txn.collection import GC_START
-from txn.config import Retention
-from txn.database import KvDatabase
-from txn.errors import Unavailable
 
 
 class Collected:

@@ -2,15 +2,15 @@
 
 import pytest
 
-from node.codec import decode, encode
-from node.flow import LOCAL_NODE, Gather, Send
-from node.heartbeat import HEARTBEAT_INTERVAL_SECONDS
-from node.messages import Done, NotLeader
-from node.passing import ProxyRequest
-from node.ports import Connected, Disconnected, Effects, Frame, FrameKind, Hello, PeerRole
-from ranges.placement.config import TIMESTAMPS_PER_REQUEST_MAX
-from ranges.placement.messages import GetRoutes, GetTimestamps, RoutesResponse, TimestampsResponse
-from txn.client import (
+from argosy.node.codec import decode, encode
+from argosy.node.flow import LOCAL_NODE, Gather, Send
+from argosy.node.heartbeat import HEARTBEAT_INTERVAL_SECONDS
+from argosy.node.messages import Done, NotLeader
+from argosy.node.passing import ProxyRequest
+from argosy.node.ports import Connected, Disconnected, Effects, Frame, FrameKind, Hello, PeerRole
+from argosy.ranges.placement.config import TIMESTAMPS_PER_REQUEST_MAX
+from argosy.ranges.placement.messages import GetRoutes, GetTimestamps, RoutesResponse, TimestampsResponse
+from argosy.txn.client import (
     DIAL_TIMEOUT_SECONDS,
     PD_REFRESH_SECONDS,
     REDIAL_SECONDS,
@@ -18,9 +18,9 @@ from txn.client import (
     TIMESTAMP_BATCHES_MAX,
     Client,
 )
-from txn.puts import Put
-from txn.queries import ReadRequest
-from txn.replies import ReadResponse
+from argosy.txn.puts import Put
+from argosy.txn.queries import ReadRequest
+from argosy.txn.replies import ReadResponse
 
 ROUTES = ((1, "one"), (2, "two"))
 QUESTION = ReadRequest((b"\x10k",), 7)

@@ -2,19 +2,19 @@
 
 import pytest
 
-from node.messages import Done
-from ranges.keys import MIN_KEY, VERSION_KIND
-from ranges.messages import EpochNotMatch, Intent, RangeNotReady
+from argosy.node.messages import Done
+from argosy.ranges.keys import MIN_KEY, VERSION_KIND
+from argosy.ranges.messages import EpochNotMatch, Intent, RangeNotReady
+from argosy.txn.closing import CollectGarbage, RaiseMinStartTs, RaiseSafePoint
+from argosy.txn.collection import GcWorker
+from argosy.txn.database import KvDatabase
+from argosy.txn.endings import ResolveIntents
+from argosy.txn.errors import Aborted
+from argosy.txn.queries import CheckTxnStatus, ScanIntents
+from argosy.txn.replies import GcResponse, ScanIntentsResponse, TxnStatusResponse
+from argosy.txn.settling import IntentResolver
 from tests.ranges.played import RouterHarness, make_range
 from tests.txn.world import InMemoryCluster
-from txn.closing import CollectGarbage, RaiseMinStartTs, RaiseSafePoint
-from txn.collection import GcWorker
-from txn.database import KvDatabase
-from txn.endings import ResolveIntents
-from txn.errors import Aborted
-from txn.queries import CheckTxnStatus, ScanIntents
-from txn.replies import GcResponse, ScanIntentsResponse, TxnStatusResponse
-from txn.settling import IntentResolver
 
 UNTIL = 20 << 16
 M = b"\x10m"

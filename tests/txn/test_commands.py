@@ -5,12 +5,18 @@ from typing import Any
 
 import pytest
 
-from node.codec import decode, encode
-from node.errors import Malformed
-from node.machine import Answer, ApplyResult, Request, Wait
-from ranges.config import INTENT_WAIT_SECONDS, KEY_BYTES_MAX, VALUE_BYTES_MAX
-from ranges.keys import LOGICAL_MAX, TIMESTAMP_STEP, USER_SPACE, encode_key
-from ranges.messages import Intent
+from argosy.node.codec import decode, encode
+from argosy.node.errors import Malformed
+from argosy.node.machine import Answer, ApplyResult, Request, Wait
+from argosy.ranges.config import INTENT_WAIT_SECONDS, KEY_BYTES_MAX, VALUE_BYTES_MAX
+from argosy.ranges.keys import LOGICAL_MAX, TIMESTAMP_STEP, USER_SPACE, encode_key
+from argosy.ranges.messages import Intent
+from argosy.txn import replies
+from argosy.txn.closing import CollectGarbage, RaiseMinStartTs, RaiseSafePoint
+from argosy.txn.commands import OnePhaseCommit, Prewrite
+from argosy.txn.config import WAIT_DIE_GRACE_SECONDS
+from argosy.txn.endings import PutTxnRecord, ResolveIntents, RollbackKey
+from argosy.txn.puts import Put
 from tests.ranges.fakes import FakeView, standalone_range
 from tests.txn.led import (
     KEY,
@@ -26,12 +32,6 @@ from tests.txn.led import (
     make_leader,
     make_request,
 )
-from txn import replies
-from txn.closing import CollectGarbage, RaiseMinStartTs, RaiseSafePoint
-from txn.commands import OnePhaseCommit, Prewrite
-from txn.config import WAIT_DIE_GRACE_SECONDS
-from txn.endings import PutTxnRecord, ResolveIntents, RollbackKey
-from txn.puts import Put
 
 
 def write(name: bytes = TXN_1, start: int = NOW_TS, **fields: Any) -> OnePhaseCommit:

@@ -2,13 +2,12 @@
 
 import pytest
 
-from node.messages import Busy, Done, NotLeader, Refused
-from ranges.messages import EpochNotMatch, Intent
-from ranges.placement.messages import GetRoutes
-from tests.ranges.played import RouterHarness, make_range, scripted_responder
-from txn import committing as module
-from txn.commands import OnePhaseCommit
-from txn.committing import (
+from argosy.node.messages import Busy, Done, NotLeader, Refused
+from argosy.ranges.messages import EpochNotMatch, Intent
+from argosy.ranges.placement.messages import GetRoutes
+from argosy.txn import committing as module
+from argosy.txn.commands import OnePhaseCommit
+from argosy.txn.committing import (
     AVOID_COORDINATOR_SECONDS,
     ONE_PHASE_KEYS_MAX,
     CommitSet,
@@ -17,12 +16,12 @@ from txn.committing import (
     coalesce_spans,
     split_into_chunks,
 )
-from txn.config import COMMIT_SECONDS_MAX, OPERATION_TIMEOUT_SECONDS, TXN_LIVENESS_SECONDS
-from txn.endings import RollbackKey
-from txn.errors import Aborted, OutcomeUnknown, Unavailable
-from txn.messages import CHUNK_BYTES_MAX, CHUNKS_MAX, AmbiguousCommit, CommitChunk, CommitRequest
-from txn.queries import CheckTxnStatus, QueryIntent
-from txn.replies import (
+from argosy.txn.config import COMMIT_SECONDS_MAX, OPERATION_TIMEOUT_SECONDS, TXN_LIVENESS_SECONDS
+from argosy.txn.endings import RollbackKey
+from argosy.txn.errors import Aborted, OutcomeUnknown, Unavailable
+from argosy.txn.messages import CHUNK_BYTES_MAX, CHUNKS_MAX, AmbiguousCommit, CommitChunk, CommitRequest
+from argosy.txn.queries import CheckTxnStatus, QueryIntent
+from argosy.txn.replies import (
     Committed,
     Locked,
     OnePhaseRejected,
@@ -35,6 +34,7 @@ from txn.replies import (
     TxnAborted,
     TxnStatusResponse,
 )
+from tests.ranges.played import RouterHarness, make_range, scripted_responder
 
 S, C = 20 << 16, 21 << 16
 A, B, Z = b"\x10a", b"\x10b", b"\x10z"

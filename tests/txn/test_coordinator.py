@@ -2,19 +2,18 @@
 
 import pytest
 
-from node.codec import encode
-from node.machine import Request
-from node.messages import Done
-from ranges.messages import EpochNotMatch, Intent
-from ranges.pieces import FIRST_BATCH_DELAY_SECONDS, KEYS_IN_FLIGHT
-from tests.ranges.played import RouterHarness, make_range
-from txn import coordinator as module
-from txn.commands import Prewrite
-from txn.coordinator import TxnCoordinator
-from txn.endings import PutTxnRecord, ResolveIntents
-from txn.messages import AmbiguousCommit, CommitRequest
-from txn.queries import CheckTxnStatus, Refresh
-from txn.replies import (
+from argosy.node.codec import encode
+from argosy.node.machine import Request
+from argosy.node.messages import Done
+from argosy.ranges.messages import EpochNotMatch, Intent
+from argosy.ranges.pieces import FIRST_BATCH_DELAY_SECONDS, KEYS_IN_FLIGHT
+from argosy.txn import coordinator as module
+from argosy.txn.commands import Prewrite
+from argosy.txn.coordinator import TxnCoordinator
+from argosy.txn.endings import PutTxnRecord, ResolveIntents
+from argosy.txn.messages import AmbiguousCommit, CommitRequest
+from argosy.txn.queries import CheckTxnStatus, Refresh
+from argosy.txn.replies import (
     Committed,
     IntentMissing,
     Locked,
@@ -27,7 +26,8 @@ from txn.replies import (
     TxnRecordResponse,
     TxnStatusResponse,
 )
-from txn.settling import QUERY_INTENT_CONCURRENCY, IntentResolver
+from argosy.txn.settling import QUERY_INTENT_CONCURRENCY, IntentResolver
+from tests.ranges.played import RouterHarness, make_range
 
 S, C = 20 << 16, (20 << 16) + 7
 A, B, Z = b"\x10a", b"\x10b", b"\x10z"

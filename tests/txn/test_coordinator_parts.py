@@ -4,19 +4,19 @@ from sys import getrefcount
 
 import pytest
 
-from node.codec import encode
-from node.config import ENTRY_BYTES_MAX
-from node.frame import encode_frame
-from node.messages import Busy, Done, Refused
-from node.ports import FrameKind
-from ranges.config import VALUE_BYTES_MAX
-from ranges.pieces import BATCH_BYTES_MAX
+from argosy.node.codec import encode
+from argosy.node.config import ENTRY_BYTES_MAX
+from argosy.node.frame import encode_frame
+from argosy.node.messages import Busy, Done, Refused
+from argosy.node.ports import FrameKind
+from argosy.ranges.config import VALUE_BYTES_MAX
+from argosy.ranges.pieces import BATCH_BYTES_MAX
+from argosy.txn import parts as module
+from argosy.txn.commands import Prewrite
+from argosy.txn.config import TRANSACTION_KEYS_MAX, WRITE_SET_KEY_BYTES_MAX
+from argosy.txn.messages import CommitChunk, CommitRequest
+from argosy.txn.replies import Committed, PrewriteResponse
 from tests.txn.test_coordinator import NAME, A, B, C, Ranges, S, Z
-from txn import parts as module
-from txn.commands import Prewrite
-from txn.config import TRANSACTION_KEYS_MAX, WRITE_SET_KEY_BYTES_MAX
-from txn.messages import CommitChunk, CommitRequest
-from txn.replies import Committed, PrewriteResponse
 
 
 def part(number: int, *keys: bytes) -> CommitChunk:

@@ -2,19 +2,17 @@
 
 import pytest
 
-from node.messages import Busy, NotLeader, Refused
-from ranges.keys import LOGICAL_MAX
-from ranges.messages import Intent
-from ranges.placement.messages import GetTimestamps
-from ranges.router import TIMESTAMP_STALE_SECONDS
-from tests.ranges.played import RouterHarness, make_range, scripted_responder
-from tests.txn.world import FaultRates, InMemoryCluster
-from txn.database import BULK_BATCH_ROWS, KvDatabase, backoff_seconds
-from txn.endings import RollbackKey
-from txn.errors import Aborted, BadInput, OutcomeUnknown, Unavailable
-from txn.puts import Put
-from txn.queries import ReadRequest, ScanRequest
-from txn.replies import (
+from argosy.node.messages import Busy, NotLeader, Refused
+from argosy.ranges.keys import LOGICAL_MAX
+from argosy.ranges.messages import Intent
+from argosy.ranges.placement.messages import GetTimestamps
+from argosy.ranges.router import TIMESTAMP_STALE_SECONDS
+from argosy.txn.database import BULK_BATCH_ROWS, KvDatabase, backoff_seconds
+from argosy.txn.endings import RollbackKey
+from argosy.txn.errors import Aborted, BadInput, OutcomeUnknown, Unavailable
+from argosy.txn.puts import Put
+from argosy.txn.queries import ReadRequest, ScanRequest
+from argosy.txn.replies import (
     BelowSafePoint,
     Committed,
     Locked,
@@ -25,7 +23,9 @@ from txn.replies import (
     TimestampPushed,
     TxnAborted,
 )
-from txn.transaction import KvTransaction
+from argosy.txn.transaction import KvTransaction
+from tests.ranges.played import RouterHarness, make_range, scripted_responder
+from tests.txn.world import FaultRates, InMemoryCluster
 
 
 def played(*replies, **options) -> tuple[RouterHarness, KvDatabase]:

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from ranges.admin import FindLoadSplitKey, SplitKeyResponse
+from argosy.ranges.admin import FindLoadSplitKey, SplitKeyResponse
 from tests.golden import Verb, run_script, scripts
 from tests.txn.stage import ScriptHarness, format_key
 

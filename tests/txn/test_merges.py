@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from ranges.merging import AbortMerge, CommitMerge, PrepareMerge, PrepareMergeResponse, RollbackMerge
+from argosy.ranges.merging import AbortMerge, CommitMerge, PrepareMerge, PrepareMergeResponse, RollbackMerge
 from tests.golden import Verb, run_script, scripts
 from tests.txn.stage import ScriptHarness, parse_key
 

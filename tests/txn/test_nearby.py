@@ -11,17 +11,17 @@ from typing import Any
 
 import pytest
 
-from node import following
-from node.following import READS_PER_BATCH_MAX, FollowerReads
-from node.machine import Request
-from ranges.keys import USER_SPACE
+from argosy.node import following
+from argosy.node.following import READS_PER_BATCH_MAX, FollowerReads
+from argosy.node.machine import Request
+from argosy.ranges.keys import USER_SPACE
+from argosy.txn import replies
+from argosy.txn.nearby import FollowerQuery, FollowerReadIndex
+from argosy.txn.queries import ReadRequest
 from tests.golden import run_script, scripts
 from tests.txn.followed import FollowerReadHarness
 from tests.txn.stage import parse_key
 from tests.txn.test_snapshots import finish
-from txn import replies
-from txn.nearby import FollowerQuery, FollowerReadIndex
-from txn.queries import ReadRequest
 
 ATTEMPTS, KEYS = ["T1", "T2", "T3", "T4"], ["b", "d", "n", "p"]
 SCRIPTS = 300

@@ -4,21 +4,21 @@ from fractions import Fraction
 
 import pytest
 
-from node.machine import Request
-from node.messages import GroupNotFound, NotLeader, Refused
-from ranges.keys import LOGICAL_MAX, TIMESTAMP_STEP
-from ranges.messages import EpochNotMatch, RangeNotReady
-from ranges.placement.catalog import ClusterCatalog
-from ranges.placement.messages import GetTimestamps, TimestampsResponse
-from ranges.placement.moments import GetStaleTimestamp, StaleTimestampResponse
+from argosy.node.machine import Request
+from argosy.node.messages import GroupNotFound, NotLeader, Refused
+from argosy.ranges.keys import LOGICAL_MAX, TIMESTAMP_STEP
+from argosy.ranges.messages import EpochNotMatch, RangeNotReady
+from argosy.ranges.placement.catalog import ClusterCatalog
+from argosy.ranges.placement.messages import GetTimestamps, TimestampsResponse
+from argosy.ranges.placement.moments import GetStaleTimestamp, StaleTimestampResponse
+from argosy.txn.database import KvDatabase
+from argosy.txn.errors import SNAPSHOT_TOO_OLD_MESSAGE, Aborted, BadInput, Unavailable
+from argosy.txn.nearby import POINT_KEYS_MAX, FollowerQuery, FollowerReadIndex
+from argosy.txn.nearest import AVOID_SECONDS
+from argosy.txn.queries import ReadRequest, ScanRequest
+from argosy.txn.replies import BelowSafePoint, ReadResponse, ScanResponse
 from tests.ranges.fakes import FakeView, standalone_range
 from tests.ranges.played import RouterHarness, make_range, scripted_responder
-from txn.database import KvDatabase
-from txn.errors import SNAPSHOT_TOO_OLD_MESSAGE, Aborted, BadInput, Unavailable
-from txn.nearby import POINT_KEYS_MAX, FollowerQuery, FollowerReadIndex
-from txn.nearest import AVOID_SECONDS
-from txn.queries import ReadRequest, ScanRequest
-from txn.replies import BelowSafePoint, ReadResponse, ScanResponse
 
 NEAR = 2
 MOST_SECONDS = 600.0  # that a moment may lie back, as group 0 says

@@ -4,12 +4,14 @@ from typing import Any
 
 import pytest
 
-from node.codec import decode, encode
-from node.errors import Malformed
-from node.joining import build_entries
-from node.messages import Done
-from ranges.machine import RangeStateMachine
-from ranges.messages import EpochNotMatch, Intent
+from argosy.node.codec import decode, encode
+from argosy.node.errors import Malformed
+from argosy.node.joining import build_entries
+from argosy.node.messages import Done
+from argosy.ranges.machine import RangeStateMachine
+from argosy.ranges.messages import EpochNotMatch, Intent
+from argosy.txn import replies
+from argosy.txn.commands import Prewrite, PrewriteBatch
 from tests.txn.led import (
     KEY,
     NOW_TS,
@@ -22,8 +24,6 @@ from tests.txn.led import (
     make_leader,
     make_request,
 )
-from txn import replies
-from txn.commands import Prewrite, PrewriteBatch
 
 BOTH = (KEY, OTHER_KEY)
 

@@ -2,14 +2,14 @@
 
 from typing import Any
 
-from node.joining import BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, build_entries
-from node.machine import Proposal, Request
-from ranges.keys import TIMESTAMP_STEP, encode_key
-from ranges.machine import RangeStateMachine
-from ranges.messages import EpochNotMatch, Intent
+from argosy.node.joining import BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, build_entries
+from argosy.node.machine import Proposal, Request
+from argosy.ranges.keys import TIMESTAMP_STEP, encode_key
+from argosy.ranges.machine import RangeStateMachine
+from argosy.ranges.messages import EpochNotMatch, Intent
+from argosy.txn import replies
+from argosy.txn.puts import Put, batch_puts
 from tests.txn.led import KEY, NOW_TS, OTHER_KEY, TXN_1, TXN_2, TXN_3, TXN_4, apply_admitted, make_leader, make_request
-from txn import replies
-from txn.puts import Put, batch_puts
 
 
 def admitted(machine: RangeStateMachine, *puts: Put) -> list[Any]:

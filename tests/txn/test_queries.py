@@ -4,20 +4,28 @@ from typing import Any
 
 import pytest
 
-from node.codec import decode, encode
-from node.errors import Malformed
-from node.machine import Answer, Request, Wait
-from node.messages import Done
-from ranges import config
-from ranges.keys import TIMESTAMP_STEP, USER_SPACE, encode_key
-from ranges.machine import RangeStateMachine
-from ranges.messages import EpochNotMatch, Intent
+from argosy.node.codec import decode, encode
+from argosy.node.errors import Malformed
+from argosy.node.machine import Answer, Request, Wait
+from argosy.node.messages import Done
+from argosy.ranges import config
+from argosy.ranges.keys import TIMESTAMP_STEP, USER_SPACE, encode_key
+from argosy.ranges.machine import RangeStateMachine
+from argosy.ranges.messages import EpochNotMatch, Intent
+from argosy.txn import queries, replies, sights
+from argosy.txn.nearby import FollowerQuery
+from argosy.txn.queries import (
+    SHORT_READ_KEYS_MAX,
+    CheckTxnStatus,
+    QueryIntent,
+    ReadRequest,
+    Refresh,
+    ScanIntents,
+    ScanRequest,
+)
+from argosy.txn.replies import RefreshResume
 from tests.ranges.fakes import FakeView, standalone_range
 from tests.txn.led import TXN_1, TXN_2, class_tag, make_request
-from txn import queries, replies, sights
-from txn.nearby import FollowerQuery
-from txn.queries import SHORT_READ_KEYS_MAX, CheckTxnStatus, QueryIntent, ReadRequest, Refresh, ScanIntents, ScanRequest
-from txn.replies import RefreshResume
 
 NOW = 9 * TIMESTAMP_STEP
 

@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 
+from argosy.txn.collection import GcWorker
+from argosy.txn.committing import TxnCommitter
+from argosy.txn.coordinator import TxnCoordinator
+from argosy.txn.errors import Unavailable
+from argosy.txn.transaction import KvTransaction
 from tests.txn.history import find_violations, run_schedule
-from txn.collection import GcWorker
-from txn.committing import TxnCommitter
-from txn.coordinator import TxnCoordinator
-from txn.errors import Unavailable
-from txn.transaction import KvTransaction
 
 
 @pytest.mark.parametrize("focus", ["", "shots", "splits", "ends"])

@@ -2,18 +2,16 @@
 
 import pytest
 
-from node.flow import CoroutineRunner, Gather, Send
-from node.messages import Done
-from ranges.messages import EpochNotMatch, Intent
-from ranges.pieces import KEYS_IN_FLIGHT
-from tests.ranges.played import RouterHarness, make_range, scripted_responder
-from tests.txn.world import InMemoryCluster
-from txn.config import TXN_LIVENESS_SECONDS
-from txn.database import KvDatabase
-from txn.endings import PutTxnRecord, ResolveIntents, RollbackKey
-from txn.errors import Aborted
-from txn.queries import CheckTxnStatus, QueryIntent, ScanIntents
-from txn.replies import (
+from argosy.node.flow import CoroutineRunner, Gather, Send
+from argosy.node.messages import Done
+from argosy.ranges.messages import EpochNotMatch, Intent
+from argosy.ranges.pieces import KEYS_IN_FLIGHT
+from argosy.txn.config import TXN_LIVENESS_SECONDS
+from argosy.txn.database import KvDatabase
+from argosy.txn.endings import PutTxnRecord, ResolveIntents, RollbackKey
+from argosy.txn.errors import Aborted
+from argosy.txn.queries import CheckTxnStatus, QueryIntent, ScanIntents
+from argosy.txn.replies import (
     QueryIntentResponse,
     RollbackRefused,
     RolledBack,
@@ -22,7 +20,7 @@ from txn.replies import (
     TxnRecordResponse,
     TxnStatusResponse,
 )
-from txn.settling import (
+from argosy.txn.settling import (
     EAGER_RESOLVE_THRESHOLD,
     KEYS_PER_LIVENESS_PERIOD,
     QUERY_INTENT_CONCURRENCY,
@@ -30,6 +28,8 @@ from txn.settling import (
     FinalizedTxn,
     IntentResolver,
 )
+from tests.ranges.played import RouterHarness, make_range, scripted_responder
+from tests.txn.world import InMemoryCluster
 
 S, C = 20 << 16, 25 << 16
 P, K, Z = b"\x10a", b"\x10k", b"\x10z"

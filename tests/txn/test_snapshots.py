@@ -6,9 +6,9 @@ But for what the reader itself writes: it may stand at its own S, and reads noth
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ranges.keys import USER_SPACE
+from argosy.ranges.keys import USER_SPACE
+from argosy.txn import replies
 from tests.txn.stage import ScriptHarness, ScriptTxn, parse_key
-from txn import replies
 
 ATTEMPTS, KEYS = ["T1", "T2", "T3", "T4"], ["b", "d", "n", "p"]
 attempts, keys = st.sampled_from(ATTEMPTS), st.sampled_from(KEYS)

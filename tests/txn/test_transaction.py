@@ -4,21 +4,21 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from node.flow import Gather
-from node.messages import GroupNotFound, NotLeader
-from ranges.config import SCAN_ROWS_MAX
-from ranges.keys import USER_SPACE
-from ranges.messages import EpochNotMatch
+from argosy.node.flow import Gather
+from argosy.node.messages import GroupNotFound, NotLeader
+from argosy.ranges.config import SCAN_ROWS_MAX
+from argosy.ranges.keys import USER_SPACE
+from argosy.ranges.messages import EpochNotMatch
+from argosy.txn import committing
+from argosy.txn import transaction as module
+from argosy.txn.commands import OnePhaseCommit
+from argosy.txn.database import KvDatabase
+from argosy.txn.errors import Aborted, BadInput, Unavailable
+from argosy.txn.messages import CommitRequest
+from argosy.txn.queries import ReadRequest, ScanRequest
+from argosy.txn.replies import BelowSafePoint, Committed, ReadResponse, ScanResponse
 from tests.ranges.played import RouterHarness, make_range, scripted_responder
 from tests.txn.world import InMemoryCluster
-from txn import committing
-from txn import transaction as module
-from txn.commands import OnePhaseCommit
-from txn.database import KvDatabase
-from txn.errors import Aborted, BadInput, Unavailable
-from txn.messages import CommitRequest
-from txn.queries import ReadRequest, ScanRequest
-from txn.replies import BelowSafePoint, Committed, ReadResponse, ScanResponse
 
 S = 30 << 16
 

@@ -2,13 +2,13 @@
 
 import pytest
 
-from node.flow import Send
+from argosy.node.flow import Send
+from argosy.txn.database import KvDatabase
+from argosy.txn.queries import ScanRequest
+from argosy.txn.replies import ScanResponse
+from argosy.txn.transaction import KvTransaction
 from tests.ranges.played import RouterHarness
 from tests.work import lines_of
-from txn.database import KvDatabase
-from txn.queries import ScanRequest
-from txn.replies import ScanResponse
-from txn.transaction import KvTransaction
 
 S = 30 << 16
 

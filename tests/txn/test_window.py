@@ -4,17 +4,23 @@ from typing import Any
 
 import pytest
 
-from node.codec import decode, encode
-from node.config import DIAL_SLOW_SECONDS
-from node.flow import Coro, Send
-from node.heartbeat import ALIVE, HEARTBEAT_INTERVAL_SECONDS, RECEIVING, SUSPECT_AFTER
-from node.messages import OVERLOADED, Done
-from node.passing import ProxyRequest
-from node.ports import Disconnected, Effects, Frame, FrameKind, PartialFrame
+from argosy.node.codec import decode, encode
+from argosy.node.config import DIAL_SLOW_SECONDS
+from argosy.node.flow import Coro, Send
+from argosy.node.heartbeat import ALIVE, HEARTBEAT_INTERVAL_SECONDS, RECEIVING, SUSPECT_AFTER
+from argosy.node.messages import OVERLOADED, Done
+from argosy.node.passing import ProxyRequest
+from argosy.node.ports import Disconnected, Effects, Frame, FrameKind, PartialFrame
+from argosy.txn.client import FRAME_BYTES
+from argosy.txn.puts import Put
+from argosy.txn.window import (
+    GROW_SECONDS,
+    LIFO_AFTER_SECONDS,
+    QUEUE_TIMEOUT_SECONDS,
+    WINDOW_BYTES_MAX,
+    WINDOW_REQUESTS_MAX,
+)
 from tests.txn.test_client import QUESTION, Played, reply
-from txn.client import FRAME_BYTES
-from txn.puts import Put
-from txn.window import GROW_SECONDS, LIFO_AFTER_SECONDS, QUEUE_TIMEOUT_SECONDS, WINDOW_BYTES_MAX, WINDOW_REQUESTS_MAX
 
 MIB = 1 << 20
 

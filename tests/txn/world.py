@@ -12,22 +12,22 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Any
 
-from node.codec import decode, encode
-from node.flow import Coro
-from node.joining import build_entries, split_outcomes
-from node.machine import Answer, Proposal, Request, StartGroup, Wait
-from node.messages import GroupNotFound, NotLeader
-from node.raft.messages import Configuration, Member
-from ranges.descriptor import RangeDescriptor
-from ranges.directory import RangeCache
-from ranges.keys import MAX_KEY, MIN_KEY, TIMESTAMP_STEP, VERSION_KIND
-from ranges.machine import RangeStateMachine
-from ranges.marks import RangeState
-from ranges.placement.messages import GetRoutes, GetTimestamps, RoutesResponse, TimestampsResponse
+from argosy.node.codec import decode, encode
+from argosy.node.flow import Coro
+from argosy.node.joining import build_entries, split_outcomes
+from argosy.node.machine import Answer, Proposal, Request, StartGroup, Wait
+from argosy.node.messages import GroupNotFound, NotLeader
+from argosy.node.raft.messages import Configuration, Member
+from argosy.ranges.descriptor import RangeDescriptor
+from argosy.ranges.directory import RangeCache
+from argosy.ranges.keys import MAX_KEY, MIN_KEY, TIMESTAMP_STEP, VERSION_KIND
+from argosy.ranges.machine import RangeStateMachine
+from argosy.ranges.marks import RangeState
+from argosy.ranges.placement.messages import GetRoutes, GetTimestamps, RoutesResponse, TimestampsResponse
+from argosy.txn.config import TXN_LIVENESS_SECONDS
 from tests.ranges.fakes import FakeView
 from tests.txn.actors import NODES, InMemoryClient, InMemoryNode
 from tests.txn.strikes import FaultInjector
-from txn.config import TXN_LIVENESS_SECONDS
 
 
 @dataclass

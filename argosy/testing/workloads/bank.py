@@ -8,11 +8,11 @@ from collections.abc import Callable
 from random import Random
 from typing import Any
 
+from argosy.node.flow import Coro
 from argosy.testing.snapshots import BankChecker, SnapshotRead
 from argosy.testing.workloads.workload import Workload
-from node.flow import Coro
-from txn.database import KvDatabase
-from txn.transaction import KvTransaction, Row
+from argosy.txn.database import KvDatabase
+from argosy.txn.transaction import KvTransaction, Row
 
 ACCOUNTS = 24
 INITIAL_BALANCE = 100

@@ -7,11 +7,11 @@ What is checked is owned by argosy/testing/growing.py. Read next: argosy/testing
 from collections.abc import Callable
 from random import Random
 
+from argosy.node.flow import Coro
 from argosy.testing.growing import CounterChecker, CounterIncrement, CounterRead
 from argosy.testing.workloads.workload import Workload
-from node.flow import Coro
-from txn.database import KvDatabase
-from txn.transaction import KvTransaction
+from argosy.txn.database import KvDatabase
+from argosy.txn.transaction import KvTransaction
 
 COUNTERS = 6
 AMOUNT_MAX = 5

@@ -9,12 +9,12 @@ from collections.abc import Callable, Iterable
 from random import Random
 from typing import Any
 
+from argosy.node.flow import Coro, Gather, Sleep
 from argosy.testing.history import Outcome
 from argosy.testing.linear import Violation
 from argosy.testing.workloads.workload import Workload
-from node.flow import Coro, Gather, Sleep
-from txn.database import KvDatabase
-from txn.transaction import KvTransaction
+from argosy.txn.database import KvDatabase
+from argosy.txn.transaction import KvTransaction
 
 KEYS = 8
 CONCURRENT_OPS_MAX = 6  # operations of one client

@@ -8,11 +8,11 @@ argosy/testing/workloads/counters.py.
 from collections.abc import Callable
 from random import Random
 
+from argosy.node.flow import Coro
 from argosy.testing.snapshots import RingChecker, SnapshotRead
 from argosy.testing.workloads.workload import Workload
-from node.flow import Coro
-from txn.database import KvDatabase
-from txn.transaction import KvTransaction, Row
+from argosy.txn.database import KvDatabase
+from argosy.txn.transaction import KvTransaction, Row
 
 RING_SIZE = 16
 

@@ -8,13 +8,13 @@ Read next: argosy/testing/workloads/lists.py.
 from collections.abc import Callable
 from random import Random
 
+from argosy.node.flow import Coro
 from argosy.testing.history import Outcome
 from argosy.testing.linear import Violation
 from argosy.testing.serial import TxnAttempt
 from argosy.testing.workloads.lists import LISTS_END, ListAppendWorkload, to_scan_step
-from node.flow import Coro
-from txn.database import KvDatabase
-from txn.transaction import Row
+from argosy.txn.database import KvDatabase
+from argosy.txn.transaction import Row
 
 STALENESS_SECONDS = (0.0, 0.3, 1.0, 4.0)
 CLOCK_ERROR_MARGIN = 0.07  # of the seconds of a staleness: more than any two clocks of a world differ by

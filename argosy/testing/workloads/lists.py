@@ -7,12 +7,12 @@ checked is owned by argosy/testing/serial.py. Read next: bench/check.py.
 from collections.abc import Callable
 from random import Random
 
+from argosy.node.flow import Coro
 from argosy.testing.history import Outcome
 from argosy.testing.serial import ListAppend, ListRead, ListScan, SerializabilityChecker, TxnAttempt, TxnStep
 from argosy.testing.workloads.workload import Workload
-from node.flow import Coro
-from txn.database import KvDatabase
-from txn.transaction import KvTransaction, Row
+from argosy.txn.database import KvDatabase
+from argosy.txn.transaction import KvTransaction, Row
 
 SLOTS = 8
 ITEMS_PER_LIST = 40

@@ -7,12 +7,12 @@ neighbours. What is checked is owned by argosy/testing/linear.py. Read next: arg
 from collections.abc import Callable
 from random import Random
 
+from argosy.node.flow import Coro
 from argosy.testing.history import Outcome
 from argosy.testing.linear import LinearizabilityChecker, RegisterOp
 from argosy.testing.workloads.workload import OperationFields, Workload
-from node.flow import Coro
-from txn.database import KvDatabase
-from txn.transaction import KvTransaction
+from argosy.txn.database import KvDatabase
+from argosy.txn.transaction import KvTransaction
 
 PAIRS = 3
 

@@ -8,11 +8,11 @@ argosy/testing/workloads/lists.py.
 from collections.abc import Callable
 from random import Random
 
+from argosy.node.flow import Coro
 from argosy.testing.growing import SetAdd, SetChecker, SetRead
 from argosy.testing.workloads.workload import Workload
-from node.flow import Coro
-from txn.database import KvDatabase
-from txn.transaction import Row
+from argosy.txn.database import KvDatabase
+from argosy.txn.transaction import Row
 
 SETS = 4
 ELEMENTS_MAX = 100  # of a set, about

@@ -12,6 +12,13 @@ from functools import partial
 from random import Random
 from typing import Any, TypeVar
 
+from argosy.node.flow import Coro
+from argosy.ranges.keys import SQL_SPACE
+from argosy.sql import indexes
+from argosy.sql.ddl import FIRST_TABLE_ID
+from argosy.sql.errors import SqlError
+from argosy.sql.keys import PRIMARY_INDEX_ID, encode_tuple, index_prefix
+from argosy.sql.session import Session, SqlEngine
 from argosy.testing import entries
 from argosy.testing.books import TRANSFER_SET, LedgerChecker, LedgerError, LedgerRead
 from argosy.testing.growing import SetAdd
@@ -25,15 +32,8 @@ from argosy.testing.workloads.questions import (
     TableSnapshot,
 )
 from argosy.testing.workloads.workload import OperationFields, Workload
-from node.flow import Coro
-from ranges.keys import SQL_SPACE
-from sql_lite_frontend import indexes
-from sql_lite_frontend.ddl import FIRST_TABLE_ID
-from sql_lite_frontend.errors import SqlError
-from sql_lite_frontend.keys import PRIMARY_INDEX_ID, encode_tuple, index_prefix
-from sql_lite_frontend.session import Session, SqlEngine
-from txn.database import KvDatabase
-from txn.errors import Aborted, ArgosyError, OutcomeUnknown, Unavailable
+from argosy.txn.database import KvDatabase
+from argosy.txn.errors import Aborted, ArgosyError, OutcomeUnknown, Unavailable
 
 ACCOUNTS = 16
 INITIAL_BALANCE = 100

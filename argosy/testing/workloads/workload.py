@@ -8,12 +8,12 @@ from collections.abc import Callable, Generator
 from random import Random
 from typing import Any, TypeVar
 
+from argosy.node.flow import Coro
+from argosy.ranges.keys import USER_SPACE
 from argosy.testing.history import Outcome
-from node.flow import Coro
-from ranges.keys import USER_SPACE
-from txn.database import KvDatabase
-from txn.errors import Aborted, OutcomeUnknown, Unavailable
-from txn.transaction import KvTransaction, Row
+from argosy.txn.database import KvDatabase
+from argosy.txn.errors import Aborted, OutcomeUnknown, Unavailable
+from argosy.txn.transaction import KvTransaction, Row
 
 T = TypeVar("T")
 OperationFields = tuple[float, float, Outcome, int]  # the fields of an `Operation`

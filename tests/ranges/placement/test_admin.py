@@ -2,18 +2,18 @@ from typing import Any
 
 import pytest
 
-from node.codec import encode
-from node.flow import Coro
-from node.machine import Answer, ApplyResult, Proposal, Request
-from node.messages import Refused
-from node.raft.membership import decode_configuration
-from node.raft.messages import Configuration, Member
-from ranges.admin import FindSizeSplitKey, Split, SplitKeyResponse, SplitResponse
-from ranges.keys import encode_key, version_suffix
-from ranges.machine import RangeStateMachine
-from ranges.marks import RangeState
-from ranges.messages import EpochNotMatch
-from ranges.placement.moves import SplitBySize
+from argosy.node.codec import encode
+from argosy.node.flow import Coro
+from argosy.node.machine import Answer, ApplyResult, Proposal, Request
+from argosy.node.messages import Refused
+from argosy.node.raft.membership import decode_configuration
+from argosy.node.raft.messages import Configuration, Member
+from argosy.ranges.admin import FindSizeSplitKey, Split, SplitKeyResponse, SplitResponse
+from argosy.ranges.keys import encode_key, version_suffix
+from argosy.ranges.machine import RangeStateMachine
+from argosy.ranges.marks import RangeState
+from argosy.ranges.messages import EpochNotMatch
+from argosy.ranges.placement.moves import SplitBySize
 from tests.ranges.fakes import FakeView
 from tests.ranges.placement.test_driver import Cluster, start
 

@@ -2,21 +2,21 @@ from typing import Any
 
 import pytest
 
-from node.codec import decode, encode
-from node.machine import Answer, Request
-from node.messages import Done, Refused
-from node.raft.messages import Configuration, Member
-from ranges.keys import TIMESTAMP_STEP
-from ranges.placement.catalog import WINDOW_TOKEN, ClusterCatalog
-from ranges.placement.config import (
+from argosy.node.codec import decode, encode
+from argosy.node.machine import Answer, Request
+from argosy.node.messages import Done, Refused
+from argosy.node.raft.messages import Configuration, Member
+from argosy.ranges.keys import TIMESTAMP_STEP
+from argosy.ranges.placement.catalog import WINDOW_TOKEN, ClusterCatalog
+from argosy.ranges.placement.config import (
     JOIN_TOKEN_BYTES,
     RANGES_PER_HEARTBEAT_MAX,
     TIMESTAMPS_PER_REQUEST_MAX,
     WINDOW_TIMESTAMPS,
     WINDOW_TIMESTAMPS_MAX,
 )
-from ranges.placement.leaving import NodeRemoved, NodeSuperseded
-from ranges.placement.messages import (
+from argosy.ranges.placement.leaving import NodeRemoved, NodeSuperseded
+from argosy.ranges.placement.messages import (
     AllocateGroup,
     AllocateGroupResponse,
     ClusterSettings,
@@ -36,8 +36,8 @@ from ranges.placement.messages import (
     SetSettings,
     TimestampsResponse,
 )
-from ranges.placement.recovered import UnsafeRecoverCluster
-from ranges.placement.rows import NextIds, NodeRecord, PendingMerge
+from argosy.ranges.placement.recovered import UnsafeRecoverCluster
+from argosy.ranges.placement.rows import NextIds, NodeRecord, PendingMerge
 from tests.ranges.fakes import FakeView
 from tests.ranges.placement.world import CLUSTER, FULL_RANGE, CatalogHarness, join_nodes, make_descriptor
 

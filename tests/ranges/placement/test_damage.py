@@ -1,13 +1,13 @@
 """The choice of the replicas to quarantine for a set of lost keys."""
 
-from node.mark import encode_replica_state, encode_tombstone
-from node.raft.membership import EMPTY_CONFIGURATION
-from node.raft.messages import Configuration, Member
-from node.repair import classify_damage
-from node.spans import SpanSet
-from ranges.keys import encode_key
-from ranges.marks import RangeState
-from ranges.placement.damage import affected_groups
+from argosy.node.mark import encode_replica_state, encode_tombstone
+from argosy.node.raft.membership import EMPTY_CONFIGURATION
+from argosy.node.raft.messages import Configuration, Member
+from argosy.node.repair import classify_damage
+from argosy.node.spans import SpanSet
+from argosy.ranges.keys import encode_key
+from argosy.ranges.marks import RangeState
+from argosy.ranges.placement.damage import affected_groups
 
 THREE = Configuration(1, 4, (Member(1, 1), Member(2, 2), Member(3, 3)))
 

@@ -1,17 +1,17 @@
 """Nodes that drain or leave: what is refused, what survives what, and how it ends."""
 
-from node.messages import Done, Refused
-from node.raft.messages import Configuration, Member
-from ranges.placement.catalog import ClusterCatalog
-from ranges.placement.config import PLAN_OPERATORS_PER_STEP
-from ranges.placement.leaving import (
+from argosy.node.messages import Done, Refused
+from argosy.node.raft.messages import Configuration, Member
+from argosy.ranges.placement.catalog import ClusterCatalog
+from argosy.ranges.placement.config import PLAN_OPERATORS_PER_STEP
+from argosy.ranges.placement.leaving import (
     AdminNodeOperation,
     DrainProgressResponse,
     GetDrainProgress,
     GetNodePlan,
     NodeRemoved,
 )
-from ranges.placement.messages import GetClusterStatus, MoveLeader, NodeHeartbeat, PutNode, SetNodeState
+from argosy.ranges.placement.messages import GetClusterStatus, MoveLeader, NodeHeartbeat, PutNode, SetNodeState
 from tests.ranges.placement.test_driver import Cluster, served
 
 TRANSFER_SECONDS = 5

@@ -1,16 +1,21 @@
 from dataclasses import replace
 from typing import Any
 
-from node.codec import encode
-from node.machine import Request
-from node.messages import ChangeMembers, Done, NotLeader, Refused, TransferLeader
-from node.raft.membership import all_members
-from node.raft.messages import Configuration, Member
-from ranges.descriptor import RangeDescriptor, ReplicaDescriptor
-from ranges.placement.config import CATCH_UP_SECONDS, COOLDOWN_SECONDS, FAILURE_COOLDOWN_SECONDS, MERGE_IDLE_SECONDS
-from ranges.placement.driver import OperatorController
-from ranges.placement.merges import AdminMerge
-from ranges.placement.messages import (
+from argosy.node.codec import encode
+from argosy.node.machine import Request
+from argosy.node.messages import ChangeMembers, Done, NotLeader, Refused, TransferLeader
+from argosy.node.raft.membership import all_members
+from argosy.node.raft.messages import Configuration, Member
+from argosy.ranges.descriptor import RangeDescriptor, ReplicaDescriptor
+from argosy.ranges.placement.config import (
+    CATCH_UP_SECONDS,
+    COOLDOWN_SECONDS,
+    FAILURE_COOLDOWN_SECONDS,
+    MERGE_IDLE_SECONDS,
+)
+from argosy.ranges.placement.driver import OperatorController
+from argosy.ranges.placement.merges import AdminMerge
+from argosy.ranges.placement.messages import (
     AdminSplit,
     ClusterSettings,
     GetClusterStatus,
@@ -21,7 +26,7 @@ from ranges.placement.messages import (
     PutDescriptors,
     SetNodeState,
 )
-from ranges.placement.moves import ChangeReplicas, SplitBySize
+from argosy.ranges.placement.moves import ChangeReplicas, SplitBySize
 from tests.ranges.placement.world import CatalogHarness, FakeGroup
 
 RULES = ClusterSettings(dead_milliseconds=5000)

@@ -1,10 +1,10 @@
 from dataclasses import dataclass
 from typing import Any
 
-from node.ports import NodeIdentity
-from node.raft.messages import Configuration, Member
-from ranges.machine import RangeStateMachine
-from ranges.placement.holdings import LocalReplicas, ReplicaStats
+from argosy.node.ports import NodeIdentity
+from argosy.node.raft.messages import Configuration, Member
+from argosy.ranges.machine import RangeStateMachine
+from argosy.ranges.placement.holdings import LocalReplicas, ReplicaStats
 from tests.ranges.fakes import standalone_range
 
 TWO = Configuration(3, 7, (Member(1, 1), Member(4, 2)))

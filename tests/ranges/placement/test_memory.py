@@ -1,6 +1,6 @@
 """What only the leader of group 0 knows of nodes."""
 
-from ranges.placement.memory import CatalogLeaderState
+from argosy.ranges.placement.memory import CatalogLeaderState
 
 
 def test_what_a_silent_node_said_of_its_disk_is_forgotten() -> None:

@@ -4,18 +4,18 @@ from typing import Any
 
 import pytest
 
-from node.messages import Done, Refused
-from node.raft.messages import Configuration, Member
-from ranges.merging import AbortMerge, CommitMerge, PrepareMerge, RollbackMerge
-from ranges.placement.catalog import ClusterCatalog
-from ranges.placement.config import COOLDOWN_SECONDS, FAILURE_COOLDOWN_SECONDS, MERGE_IDLE_SECONDS
-from ranges.placement.known import RangeStats
-from ranges.placement.leadership import LeaderContext
-from ranges.placement.merges import AdminMerge, BeginMerge, BeginMergeResponse, EndMerge
-from ranges.placement.messages import AdminSplit, ClusterSettings, GetRoutes, MoveLeader, NodeHeartbeat
-from ranges.placement.moves import MergeRanges
-from ranges.placement.picture import ClusterView
-from ranges.placement.policy import schedule
+from argosy.node.messages import Done, Refused
+from argosy.node.raft.messages import Configuration, Member
+from argosy.ranges.merging import AbortMerge, CommitMerge, PrepareMerge, RollbackMerge
+from argosy.ranges.placement.catalog import ClusterCatalog
+from argosy.ranges.placement.config import COOLDOWN_SECONDS, FAILURE_COOLDOWN_SECONDS, MERGE_IDLE_SECONDS
+from argosy.ranges.placement.known import RangeStats
+from argosy.ranges.placement.leadership import LeaderContext
+from argosy.ranges.placement.merges import AdminMerge, BeginMerge, BeginMergeResponse, EndMerge
+from argosy.ranges.placement.messages import AdminSplit, ClusterSettings, GetRoutes, MoveLeader, NodeHeartbeat
+from argosy.ranges.placement.moves import MergeRanges
+from argosy.ranges.placement.picture import ClusterView
+from argosy.ranges.placement.policy import schedule
 from tests.ranges.placement.test_driver import EVERYTHING, Cluster
 from tests.ranges.placement.toy import SchedulerHarness
 from tests.ranges.placement.world import FakeGroup

@@ -4,11 +4,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from node.codec import decode, encode
-from node.errors import Malformed
-from ranges.keys import TIMESTAMP_STEP
-from ranges.placement.messages import GetTimestamps
-from ranges.placement.moments import SAMPLES_MAX, GetStaleTimestamp, StaleTimestampResponse, TimestampSamples
+from argosy.node.codec import decode, encode
+from argosy.node.errors import Malformed
+from argosy.ranges.keys import TIMESTAMP_STEP
+from argosy.ranges.placement.messages import GetTimestamps
+from argosy.ranges.placement.moments import SAMPLES_MAX, GetStaleTimestamp, StaleTimestampResponse, TimestampSamples
 from tests.ranges.placement.world import CatalogHarness
 
 

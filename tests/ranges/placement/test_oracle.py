@@ -1,6 +1,6 @@
-from ranges.keys import TIMESTAMP_STEP
-from ranges.placement.config import WINDOW_TIMESTAMPS
-from ranges.placement.oracle import TimestampWindow
+from argosy.ranges.keys import TIMESTAMP_STEP
+from argosy.ranges.placement.config import WINDOW_TIMESTAMPS
+from argosy.ranges.placement.oracle import TimestampWindow
 
 
 def test_ticks_follow_each_other_without_a_gap() -> None:

@@ -5,8 +5,8 @@ from math import inf
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ranges.placement.cells import Placement, PlacementIndex
-from ranges.placement.config import (
+from argosy.ranges.placement.cells import Placement, PlacementIndex
+from argosy.ranges.placement.config import (
     CATCH_UP_BYTES_PER_SECOND,
     CATCH_UP_SECONDS,
     CATCH_UP_SHORT_SECONDS,
@@ -14,10 +14,10 @@ from ranges.placement.config import (
     COMMAND_TIMEOUT_SECONDS,
     FAILURE_COOLDOWN_SECONDS,
 )
-from ranges.placement.known import RangeInfo
-from ranges.placement.messages import ClusterSettings, PutDescriptors
-from ranges.placement.moves import ChangeReplicas
-from ranges.placement.neighbours import MergeCandidates
+from argosy.ranges.placement.known import RangeInfo
+from argosy.ranges.placement.messages import ClusterSettings, PutDescriptors
+from argosy.ranges.placement.moves import ChangeReplicas
+from argosy.ranges.placement.neighbours import MergeCandidates
 from tests.ranges.placement.test_driver import Cluster, start
 from tests.ranges.placement.toy import SchedulerHarness
 from tests.ranges.placement.world import CatalogHarness, make_descriptor

@@ -5,15 +5,15 @@ from collections import Counter
 from hypothesis import HealthCheck, assume, given, settings
 from hypothesis import strategies as st
 
-from node.config import PD_GROUP_ID
-from ranges.placement.cells import Placement
-from ranges.placement.config import MERGE_IDLE_SECONDS, PLAN_OPERATORS_PER_STEP
-from ranges.placement.leaving import TARGET_STATES, NodePlanResponse
-from ranges.placement.messages import ClusterSettings, MoveLeader
-from ranges.placement.moves import ChangeReplicas, MergeRanges
-from ranges.placement.plans import check_transition, plan_node_operation
-from ranges.placement.policy import schedule
-from ranges.placement.status import alive_nodes, spare_voters
+from argosy.node.config import PD_GROUP_ID
+from argosy.ranges.placement.cells import Placement
+from argosy.ranges.placement.config import MERGE_IDLE_SECONDS, PLAN_OPERATORS_PER_STEP
+from argosy.ranges.placement.leaving import TARGET_STATES, NodePlanResponse
+from argosy.ranges.placement.messages import ClusterSettings, MoveLeader
+from argosy.ranges.placement.moves import ChangeReplicas, MergeRanges
+from argosy.ranges.placement.plans import check_transition, plan_node_operation
+from argosy.ranges.placement.policy import schedule
+from argosy.ranges.placement.status import alive_nodes, spare_voters
 from tests.ranges.placement.test_policy_always import toys
 from tests.ranges.placement.toy import SchedulerHarness
 

@@ -1,19 +1,19 @@
 import pytest
 
-from node.config import PD_GROUP_ID
-from ranges.placement.cells import Placement
-from ranges.placement.config import (
+from argosy.node.config import PD_GROUP_ID
+from argosy.ranges.placement.cells import Placement
+from argosy.ranges.placement.config import (
     HEAVY_RANGE_COST,
     LEADER_TRANSFERS_MAX,
     LIGHT_RANGE_BYTES,
     OPERATOR_BUDGET,
     SCATTER_WIDTH,
 )
-from ranges.placement.draft import desired_voter_count
-from ranges.placement.known import RangeStats
-from ranges.placement.messages import ClusterSettings, MoveLeader
-from ranges.placement.moves import ChangeReplicas, SplitByLoad, SplitBySize
-from ranges.placement.policy import schedule
+from argosy.ranges.placement.draft import desired_voter_count
+from argosy.ranges.placement.known import RangeStats
+from argosy.ranges.placement.messages import ClusterSettings, MoveLeader
+from argosy.ranges.placement.moves import ChangeReplicas, SplitByLoad, SplitBySize
+from argosy.ranges.placement.policy import schedule
 from tests.ranges.placement.toy import SchedulerHarness
 
 

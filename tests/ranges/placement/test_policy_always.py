@@ -5,9 +5,9 @@ from itertools import combinations
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from ranges.placement.config import LEADER_TOLERANCE_PERCENT
-from ranges.placement.draft import desired_voter_count, is_dead
-from ranges.placement.messages import ClusterSettings
+from argosy.ranges.placement.config import LEADER_TOLERANCE_PERCENT
+from argosy.ranges.placement.draft import desired_voter_count, is_dead
+from argosy.ranges.placement.messages import ClusterSettings
 from tests.ranges.placement.toy import SchedulerHarness
 
 

@@ -4,9 +4,9 @@ import random
 
 import pytest
 
-from ranges.placement.config import MERGE_IDLE_SECONDS
-from ranges.placement.messages import ClusterSettings
-from ranges.placement.policy import schedule
+from argosy.ranges.placement.config import MERGE_IDLE_SECONDS
+from argosy.ranges.placement.messages import ClusterSettings
+from argosy.ranges.placement.policy import schedule
 from tests.ranges.placement.toy import SchedulerHarness
 from tests.work import lines_of
 

@@ -4,18 +4,18 @@ from typing import Any
 
 import pytest
 
-from node.codec import decode, encode
-from node.raft.membership import decode_configuration, encode_configuration
-from node.raft.messages import Configuration, EntryKind, Member
-from node.recovery import LogRewrite
-from ranges.descriptor import RangeDescriptor, ReplicaDescriptor
-from ranges.keys import MAX_KEY, MIN_KEY, TIMESTAMP_STEP
-from ranges.machine import pack_entry_header
-from ranges.placement.held import RecoveryCatalogInfo, RecoveryNodeInfo, RecoveryReplicaInfo
-from ranges.placement.messages import PutDescriptors
-from ranges.placement.recovered import UnsafeRecoverCluster
-from ranges.placement.recovery import TIMESTAMP_GAP, GroupDecision, RecoveryPlan, RecoveryPlanError, make_plan
-from ranges.renewal import UnsafeRecoverRange
+from argosy.node.codec import decode, encode
+from argosy.node.raft.membership import decode_configuration, encode_configuration
+from argosy.node.raft.messages import Configuration, EntryKind, Member
+from argosy.node.recovery import LogRewrite
+from argosy.ranges.descriptor import RangeDescriptor, ReplicaDescriptor
+from argosy.ranges.keys import MAX_KEY, MIN_KEY, TIMESTAMP_STEP
+from argosy.ranges.machine import pack_entry_header
+from argosy.ranges.placement.held import RecoveryCatalogInfo, RecoveryNodeInfo, RecoveryReplicaInfo
+from argosy.ranges.placement.messages import PutDescriptors
+from argosy.ranges.placement.recovered import UnsafeRecoverCluster
+from argosy.ranges.placement.recovery import TIMESTAMP_GAP, GroupDecision, RecoveryPlan, RecoveryPlanError, make_plan
+from argosy.ranges.renewal import UnsafeRecoverRange
 
 OLD, NEW = b"o" * 16, b"n" * 16
 STAMP = len(pack_entry_header(0))

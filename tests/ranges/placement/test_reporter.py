@@ -2,15 +2,21 @@ from typing import Any
 
 import pytest
 
-from node.flow import Coro, Send
-from node.messages import DropReplica
-from node.ports import NodeIdentity
-from ranges.descriptor import RangeDescriptor, ReplicaDescriptor
-from ranges.placement.config import RANGES_PER_HEARTBEAT_MAX, REASON_CHARACTERS_MAX
-from ranges.placement.holdings import LocalReplica, ReplicaStats
-from ranges.placement.leaving import NodeRemoved, NodeSuperseded
-from ranges.placement.messages import GetRoutes, JoinCluster, NodeHeartbeat, NodeHeartbeatResponse, PutDescriptors
-from ranges.placement.reporter import HeartbeatSender
+from argosy.node.flow import Coro, Send
+from argosy.node.messages import DropReplica
+from argosy.node.ports import NodeIdentity
+from argosy.ranges.descriptor import RangeDescriptor, ReplicaDescriptor
+from argosy.ranges.placement.config import RANGES_PER_HEARTBEAT_MAX, REASON_CHARACTERS_MAX
+from argosy.ranges.placement.holdings import LocalReplica, ReplicaStats
+from argosy.ranges.placement.leaving import NodeRemoved, NodeSuperseded
+from argosy.ranges.placement.messages import (
+    GetRoutes,
+    JoinCluster,
+    NodeHeartbeat,
+    NodeHeartbeatResponse,
+    PutDescriptors,
+)
+from argosy.ranges.placement.reporter import HeartbeatSender
 from tests.ranges.placement.world import CatalogHarness
 
 

@@ -1,9 +1,9 @@
 """What reports do at group 0's leader, and which replicas are to be dropped."""
 
-from node.messages import DropReplica
-from node.raft.messages import Configuration, Member
-from ranges.descriptor import RangeDescriptor, ReplicaDescriptor
-from ranges.placement.messages import GetRoutes, ListRanges, PutDescriptors, RangeReport
+from argosy.node.messages import DropReplica
+from argosy.node.raft.messages import Configuration, Member
+from argosy.ranges.descriptor import RangeDescriptor, ReplicaDescriptor
+from argosy.ranges.placement.messages import GetRoutes, ListRanges, PutDescriptors, RangeReport
 from tests.ranges.placement.world import FULL_RANGE, CatalogHarness, join_nodes, make_descriptor
 
 

@@ -4,8 +4,8 @@ from dataclasses import replace
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ranges.descriptor import RangeDescriptor, ReplicaDescriptor
-from ranges.placement.routes import RangeEntry, RangeIndex
+from argosy.ranges.descriptor import RangeDescriptor, ReplicaDescriptor
+from argosy.ranges.placement.routes import RangeEntry, RangeIndex
 
 
 def placed(group: int, start: bytes, end: bytes, span: int, configuration: int = 1, nodes: int = 1) -> RangeEntry:

@@ -2,17 +2,12 @@
 
 import pytest
 
-from node.raft.messages import Configuration, Member
-from ranges.descriptor import RangeDescriptor, ReplicaDescriptor
-from ranges.merging import CommitMerge
-from ranges.placement.cells import Placement
-from ranges.placement.messages import (
-    ClusterSettings,
-    GetClusterStatus,
-    ListNodes,
-    RangeReport,
-)
-from ranges.placement.status import format_node_state
+from argosy.node.raft.messages import Configuration, Member
+from argosy.ranges.descriptor import RangeDescriptor, ReplicaDescriptor
+from argosy.ranges.merging import CommitMerge
+from argosy.ranges.placement.cells import Placement
+from argosy.ranges.placement.messages import ClusterSettings, GetClusterStatus, ListNodes, RangeReport
+from argosy.ranges.placement.status import format_node_state
 from tests.ranges.placement.test_driver import Cluster
 from tests.ranges.placement.test_merging import Pair
 from tests.ranges.placement.world import FULL_RANGE, CatalogHarness, join_nodes

@@ -2,12 +2,12 @@
 
 from collections import Counter
 
-from node.config import PD_GROUP_ID
-from ranges.placement.known import RangeStats
-from ranges.placement.messages import ClusterSettings, MoveLeader
-from ranges.placement.moves import ChangeReplicas, MergeRanges, Operator
-from ranges.placement.picture import ClusterView, NodeView
-from ranges.placement.policy import schedule
+from argosy.node.config import PD_GROUP_ID
+from argosy.ranges.placement.known import RangeStats
+from argosy.ranges.placement.messages import ClusterSettings, MoveLeader
+from argosy.ranges.placement.moves import ChangeReplicas, MergeRanges, Operator
+from argosy.ranges.placement.picture import ClusterView, NodeView
+from argosy.ranges.placement.policy import schedule
 
 
 class SchedulerHarness:

@@ -4,10 +4,10 @@ from collections import deque
 from collections.abc import Hashable
 from typing import Any
 
-from node.codec import decode, encode
-from node.flow import Coro, CoroutineRunner, Send
-from node.machine import Answer, ApplyResult, Proposal, Request, Wait
-from node.messages import (
+from argosy.node.codec import decode, encode
+from argosy.node.flow import Coro, CoroutineRunner, Send
+from argosy.node.machine import Answer, ApplyResult, Proposal, Request, Wait
+from argosy.node.messages import (
     ChangeMembers,
     Done,
     DurableStateResponse,
@@ -19,15 +19,22 @@ from node.messages import (
     Refused,
     TransferLeader,
 )
-from node.raft.membership import all_members, leave_joint, next_configuration
-from node.raft.messages import Configuration, Member
-from ranges.admin import FindLoadSplitKey, FindSizeSplitKey, Split, SplitKeyResponse, SplitResponse
-from ranges.descriptor import RangeDescriptor, ReplicaDescriptor, replica_descriptors
-from ranges.directory import RangeCache
-from ranges.merging import AbortMerge, CommitMerge, MergeCommitted, PrepareMerge, PrepareMergeResponse, RollbackMerge
-from ranges.placement.catalog import ClusterCatalog, RunController
-from ranges.placement.messages import ClusterSettings, JoinCluster, NodeHeartbeat, RangeReport
-from ranges.placement.rows import bootstrap_rows
+from argosy.node.raft.membership import all_members, leave_joint, next_configuration
+from argosy.node.raft.messages import Configuration, Member
+from argosy.ranges.admin import FindLoadSplitKey, FindSizeSplitKey, Split, SplitKeyResponse, SplitResponse
+from argosy.ranges.descriptor import RangeDescriptor, ReplicaDescriptor, replica_descriptors
+from argosy.ranges.directory import RangeCache
+from argosy.ranges.merging import (
+    AbortMerge,
+    CommitMerge,
+    MergeCommitted,
+    PrepareMerge,
+    PrepareMergeResponse,
+    RollbackMerge,
+)
+from argosy.ranges.placement.catalog import ClusterCatalog, RunController
+from argosy.ranges.placement.messages import ClusterSettings, JoinCluster, NodeHeartbeat, RangeReport
+from argosy.ranges.placement.rows import bootstrap_rows
 from tests.ranges.fakes import FakeView
 
 CLUSTER = b"c" * 16

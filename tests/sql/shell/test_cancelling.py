@@ -5,10 +5,10 @@ import signal
 
 import pytest
 
-from sql_lite_frontend.session import SqlEngine
-from sql_lite_frontend.shell.scanning import Statement
-from sql_lite_frontend.shell.screen import Screen
-from sql_lite_frontend.shell.shell import Shell
+from argosy.sql.session import SqlEngine
+from argosy.sql.shell.scanning import Statement
+from argosy.sql.shell.screen import Screen
+from argosy.sql.shell.shell import Shell
 
 
 class Runner:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from sql_lite_frontend.shell import records, taking
+from argosy.sql.shell import records, taking
 from tests.sql.shell.told import import_succeeded, rejected_lines
 
 

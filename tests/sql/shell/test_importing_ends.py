@@ -4,10 +4,10 @@ import signal
 
 import pytest
 
-from node.errors import DiskError
-from sql_lite_frontend.shell import records
+from argosy.node.errors import DiskError
+from argosy.sql.shell import records
+from argosy.txn.errors import OutcomeUnknown, Unavailable
 from tests.sql.shell.told import import_succeeded, rejected_lines
-from txn.errors import OutcomeUnknown, Unavailable
 
 
 def test_files_that_cannot_be_read(shell, load, tmp_path):

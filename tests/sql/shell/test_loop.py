@@ -8,11 +8,11 @@ from prompt_toolkit.document import Document
 from prompt_toolkit.input import create_pipe_input
 from prompt_toolkit.output import DummyOutput
 
-from sql_lite_frontend.session import SqlEngine
-from sql_lite_frontend.shell import loop, progress
-from sql_lite_frontend.shell.completion import SqlCompleter
-from sql_lite_frontend.shell.screen import Screen
-from sql_lite_frontend.shell.shell import Shell
+from argosy.sql.session import SqlEngine
+from argosy.sql.shell import loop, progress
+from argosy.sql.shell.completion import SqlCompleter
+from argosy.sql.shell.screen import Screen
+from argosy.sql.shell.shell import Shell
 
 
 @pytest.fixture
@@ -130,7 +130,7 @@ def test_a_history_that_cannot_be_kept_is_told(shell, tmp_path):
 
 
 def test_a_bar_shows_how_far_an_index_is(shell, monkeypatch):
-    monkeypatch.setattr("sql_lite_frontend.indexes.BACKFILL_BATCH_ROWS", 2)
+    monkeypatch.setattr("argosy.sql.indexes.BACKFILL_BATCH_ROWS", 2)
     monkeypatch.setattr(shell.screen.err, "isatty", lambda: True, raising=False)
     shown = []
     monkeypatch.setattr(progress.ProgressBar, "update", lambda self, done, what: shown.append(what))

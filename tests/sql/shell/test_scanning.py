@@ -2,7 +2,7 @@
 
 import pytest
 
-from sql_lite_frontend.shell.scanning import StatementSplitter, is_command, is_complete
+from argosy.sql.shell.scanning import StatementSplitter, is_command, is_complete
 
 
 @pytest.mark.parametrize(

@@ -29,12 +29,12 @@ if not __debug__:
     raise ImportError("argosy does not run under python -O: its safety checks are assert statements (unset -O)")
 
 if TYPE_CHECKING:
-    from argosy.asynchronous import AsyncDatabase, AsyncTransaction
-    from argosy.blocking import Database, Transaction
-    from argosy.decorating import transactional
-    from argosy.node.errors import AddressError, DirectoryError, NodeError
-    from argosy.opening import connect, open
-    from argosy.txn.errors import Aborted, BadInput, OutcomeUnknown, Unavailable
+    from argosy.api.asynchronous import AsyncDatabase, AsyncTransaction
+    from argosy.api.decorator import transactional
+    from argosy.api.sync import Database, Transaction
+    from argosy.node.base.errors import AddressError, DirectoryError, NodeError
+    from argosy.runtime.entry import connect, open
+    from argosy.txn.protocol.errors import Aborted, BadInput, OutcomeUnknown, Unavailable
 
 __all__ = [
     "Aborted",
@@ -56,12 +56,12 @@ __all__ = [
 # This module runs before every other one, also in a node's helper processes, which do not need the client API.
 # The public names are therefore imported on first use.
 _EXPORTS = {
-    "argosy.asynchronous": ("AsyncDatabase", "AsyncTransaction"),
-    "argosy.blocking": ("Database", "Transaction"),
-    "argosy.decorating": ("transactional",),
-    "argosy.node.errors": ("AddressError", "DirectoryError", "NodeError"),
-    "argosy.opening": ("connect", "open"),
-    "argosy.txn.errors": ("Aborted", "BadInput", "OutcomeUnknown", "Unavailable"),
+    "argosy.api.asynchronous": ("AsyncDatabase", "AsyncTransaction"),
+    "argosy.api.sync": ("Database", "Transaction"),
+    "argosy.api.decorator": ("transactional",),
+    "argosy.node.base.errors": ("AddressError", "DirectoryError", "NodeError"),
+    "argosy.runtime.entry": ("connect", "open"),
+    "argosy.txn.protocol.errors": ("Aborted", "BadInput", "OutcomeUnknown", "Unavailable"),
 }
 
 if not TYPE_CHECKING:  # A type checker would accept any name if it saw `__getattr__`.

@@ -12,7 +12,7 @@ from zlib import crc32
 import pytest
 
 if TYPE_CHECKING:
-    from argosy.opening import DatabaseContext
+    from argosy.runtime.entry import DatabaseContext
     from argosy.testing import AsyncSimulatedCluster, SimulatedCluster
 
 SEED_KEY: "pytest.StashKey[int]" = pytest.StashKey()
@@ -26,7 +26,7 @@ class ClusterFactory:
         self.seed = seed
 
     def __call__(self, nodes: int = 3) -> "DatabaseContext[SimulatedCluster, AsyncSimulatedCluster]":
-        """As `argosy.testing.cluster`."""
+        """As `argosy.testing.sim.cluster`."""
         from argosy import testing
 
         return testing.cluster(nodes, self.seed)

@@ -13,15 +13,15 @@
     python -m bench compare old.json new.json --fail              what changed beyond noise?
     python -m bench.demo                                          the story told in one terminal
 
-How: `bench/cluster.py` runs nodes. The load comes from one of two places. `bench/generator.py` is a lean process that
-puts and gets on the public wire protocol. `bench/runner.py` steps the workloads of `bench/workloads` through the client
+How: `bench/harness/cluster.py` runs nodes. The load comes from one of two places. `bench/harness/load_generator.py` is a lean process that
+puts and gets on the public wire protocol. `bench/harness/runner.py` steps the workloads of `bench/workloads` through the client
 library, as a program would; that costs more of a core, which each row tells. Both check every reply. CPU is what the
-kernel says of each node and of its writer process, from /proc. `bench/figures.py` puts runs into rows, and
-`bench/report.py` prints them. The suite's parts are a table, `bench/parts.py`: a new measurement is one more entry.
+kernel says of each node and of its writer process, from /proc. `bench/results/statistics.py` puts runs into rows, and
+`bench/results/console.py` prints them. The suite's parts are a table, `bench/suite/sections.py`: a new measurement is one more entry.
 
 A figure means what the machine can do with all of it at once: nodes, peers and the load share its cores. So throughput
 is told beside CPU for each request, which does not depend on who else was there; and what is compared with a peer is
 measured in turns with it, A B A B, run by run.
 
-What is left out: several machines, TLS, other databases than etcd, sqlite3 and LMDB. Read next: bench/kv.py.
+What is left out: several machines, TLS, other databases than etcd, sqlite3 and LMDB. Read next: bench/scenarios/kv.py.
 """

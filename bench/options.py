@@ -1,6 +1,6 @@
 """What several commands of the bench take: kinds of options, and the refusal of what would be ignored.
 
-Owns no command. Read next: bench/__main__.py.
+Owns no command. Read next: bench/cli.py.
 """
 
 from collections.abc import Callable, Sequence

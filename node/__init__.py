@@ -8,12 +8,12 @@
        │  └───── Machine (floors 2 and 3)             (what it means)
       journal: one synced record per step for all groups      state: rows, by a writer process
 
-1. Everything that decides is sans-IO: `Host.step(now, events) -> Effects` (node/ports.py has both lists).
+1. Everything that decides is sans-IO: `Host.step(now, events) -> Effects` (node/protocol/events.py has both lists).
 2. Nothing is acknowledged before a majority's journals hold it, synced.
 3. Entries are applied only when the own journal holds them, and rows are durable together with their applied index.
-4. Time is one clock port; liveness is kept between nodes (node/support.py has the rules of leases and sleep).
-5. What came from outside is checked whole (node/inbox.py) before anything acts on it.
+4. Time is one clock port; liveness is kept between nodes (node/liveness/support.py has the rules of leases and sleep).
+5. What came from outside is checked whole (node/raftstore/inbox.py) before anything acts on it.
 
 Left out: promises on disk, more than one loop in a node (run more nodes: a label `host` keeps their replicas apart).
-Read next: node/host.py.
+Read next: node/raftstore/store.py.
 """

@@ -57,5 +57,5 @@ follows Raft's section 6.
 
 Left out
 --------
-Merging while a node is down: ranges/merging.py says what it would take.
+Merging while a node is down: ranges/state/merge.py says what it would take.
 """

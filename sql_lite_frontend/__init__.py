@@ -3,7 +3,7 @@
 A table is a span of keys, a row one value in it, an index a span beside it with an entry for each row. A statement is
 one transaction, and BEGIN … COMMIT is one transaction over several statements, strictly serializable as all are
 (txn/__init__.py). This package knows tables and nothing of ranges. It is free of I/O: statements are flows
-(node/flow.py) over a `Database` and its `Transaction`s, so the same engine runs in the plain form, under trio, in a
+(node/base/coroutine.py) over a `Database` and its `Transaction`s, so the same engine runs in the plain form, under trio, in a
 client and in the simulated world.
 
 The life of a statement
@@ -44,7 +44,7 @@ The planner
 There are no statistics; a plan follows from the text, the primary keys and the indexes. Rules (planner.py:RULES):
 constants are folded; what is said of a column holds for those that an inner join makes equal to it; parts of conditions
 go down to where their fields are; what a scan's condition says of the primary key or of an index becomes the spans that
-it reads, and a whole key a get (sql_lite_frontend/rules/spans.py has the order of preference), also where a subquery of
+it reads, and a whole key a get (sql_lite_frontend/optimizer/index_selection.py has the order of preference), also where a subquery of
 IN gives the values; an index that holds all that is needed is read alone, else rows are fetched behind its entries,
 many at once; equal fields become the keys of a join, and a join looks right rows up by a key where the left side is a
 part of a table or turns out to have few rows, else it hashes the right side, whose keys, if they are few, say what is
@@ -106,5 +106,5 @@ Left out, and where it goes
 - Sorts and groups that go to disk. Statistics, and an order of joins by cost: of three tables and more, what narrows
   most is best written first.
 - A literal list of many rows is parsed value by value, which costs more than all the rest: parameters are faster.
-Read next: sql_lite_frontend/session.py.
+Read next: sql_lite_frontend/session/session.py.
 """

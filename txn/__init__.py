@@ -1,7 +1,7 @@
 """Atomicity and time: the commit protocol, as this package and floor 2 carry it out.
 
 Transactions over many keys in many ranges are strictly serializable: they look as if each had happened at one
-instant between its beginning and its end. No rule compares readings of two clocks; only leases (node/support.py)
+instant between its beginning and its end. No rule compares readings of two clocks; only leases (node/liveness/support.py)
 trust the rates at which clocks run. Commonly a commit costs one round of consensus. The ideas come from Percolator
 (OSDI 2010), TiKV's async commit, CockroachDB's parallel commits, timestamp cache and refreshed reads, and Calvin's
 evaluation in the order of the log. Every rule has a number, and code cites it. A rule is changed together with its
@@ -27,9 +27,9 @@ A timestamp is a 48-bit tick and a 16-bit sub-step in one integer; `above(t)` is
 tick still to come. S is where a transaction begins, age the S of its first attempt, A the least timestamp at which it
 may commit, C where it commits, T the time of a read. W is what it writes, V the keys and spans that it read, found
 or not. An id names one attempt, in all of its messages and in all copies of them. The primary is the first key of W.
-To settle an intent is to make it a version at C or to remove it. How long anybody is patient is in txn/config.py.
+To settle an intent is to make it a version at C or to remove it. How long anybody is patient is in txn/protocol/config.py.
 
-The oracle (ranges/placement/oracle.py)
+The oracle (ranges/placement/catalog/oracle.py)
 ---------------------------------------
 O1. Ticks are unique and rise. They come from a window in memory that consensus has reserved before the first tick
     of it is given away; who leads group 0 next starts above all windows.
@@ -37,7 +37,7 @@ O2. A tick is given only under a lease, or after a round with a quorum that bega
 O3. A node asks once for many callers, but a caller gets a tick of a request sent after he asked. A tick from a
     request already under way may be older than something that the caller has seen.
 
-A range's leader (ranges/machine.py, ranges/floors.py)
+A range's leader (ranges/state/state_machine.py, ranges/state/timestamp_cache.py)
 ------------------------------------------------------
 Its log makes versions, intents, verdicts, bars, `closed` and `safe`. Its memory, emptied at each election, holds the
 floor of each key and span (the largest T of a read) and all C_k that are proposed and not yet applied (pending).
@@ -47,21 +47,21 @@ L1. A new leader does nothing before it has applied an entry of its own term: wh
     is then applied.
 L2. Then it asks for a tick, which becomes its low-water mark, and lets writes in. What older leaders served was read
     below that.
-L3. Leases are those of node/support.py.
+L3. Leases are those of node/liveness/support.py.
 L4. A look into leader memory and what follows from it are one step. Whoever had to wait begins at the first rule.
 
-Reading k at T (txn/queries.py)
+Reading k at T (txn/requests/read.py)
 -------------------------------
 R1. While a write with C_k at or below T is pending on k, wait.
 R2. Raise floor(k) to T. For a scan, of its whole span as far as it is covered, whatever was found.
 R3. Somebody's intent with C_k at or below T must be settled first; one above T does not matter.
 R4. Answer the newest version at or below T; below `safe` say so instead.
 
-A replica that does not lead carries out R4 alone (node/following.py, txn/nearby.py): when its leader has done R1 and
+A replica that does not lead carries out R4 alone (node/replica/follower_reads.py, txn/requests/follower_read.py): when its leader has done R1 and
 R2 for it and it has applied the index that the leader named; or at a T at which the range is *quiet*: the leader's
 low-water mark stands at T or above, and every write with C at or below T is applied here. R3 it leaves to the leader.
 
-Committing (txn/commands.py, txn/intents.py, txn/coordinator.py)
+Committing (txn/requests/write.py, txn/evaluation/intents.py, txn/coordinator/coordinator.py)
 ----------------------------------------------------------------
 For each write the leader takes the least C_k that is at least A and above floor(k), pending(k) and the newest version
 of k, so that no number of readers holds a writer up. A floor of exactly S does not count: only the attempt itself
@@ -96,7 +96,7 @@ C6. Wait for younger attempts; for an older one only for a grace, then give way 
     and who tries again keeps his age. An attempt that holds no intent may wait for anybody, and anybody for one whose
     fate is certain: no circle of waiters goes through it.
 
-What replies say (txn/replies.py)
+What replies say (txn/protocol/replies.py)
 ---------------------------------
 F1. Pushed and Locked changed nothing: send again, same id. To a Prewrite, Conflict is for ever; to a Write it is so of
     copies that stand above S: one that comes later may stand at S, where V needs no check. Refusals by epoch, by
@@ -109,14 +109,14 @@ F3. To give up for certain: over several ranges, the verdict aborted; he alone w
     proposed.
 F4. Copies come late: bars and verdicts are kept until nothing so old is taken. Prewrite, Write and Put with S at or
     below `closed`, and all else of an attempt with S at or below `safe`, are refused, at both doors.
-F5. Collecting up to t (txn/collection.py, txn/closing.py): every range closes t; every intent with S up to t is
+F5. Collecting up to t (txn/gc/worker.py, txn/requests/gc.py): every range closes t; every intent with S up to t is
     settled, walking keys and not ranges; every range raises `safe` to t; then verdicts and bars up to t may go, and of
     each key the versions up to t but the newest, which goes too if it deletes. A snapshot holds for the retention
-    (txn/config.py), counted from before its tick was asked for: t is a tick that had come so long ago, by the time of
-    day (txn/aging.py). Who still reads below t is told BelowSafe, who still writes TooOld: Aborted, never a wrong
+    (txn/protocol/config.py), counted from before its tick was asked for: t is a tick that had come so long ago, by the time of
+    day (txn/gc/safe_point.py). Who still reads below t is told BelowSafe, who still writes TooOld: Aborted, never a wrong
     answer.
 
-Settling somebody's intent (txn/settling.py, txn/endings.py)
+Settling somebody's intent (txn/coordinator/intent_resolver.py, txn/requests/resolve.py)
 ------------------------------------------------------------
 X1. Ask the primary's range: the verdict decides, or a version by the attempt on its primary, which is its C.
 X2. None, but the primary's intent stands: ask every key of its W. All there, and V inside W or the largest C_k is S:
@@ -127,7 +127,7 @@ X4. Neither verdict nor intent at the primary: the primary is the missing key, a
     So the owner settles the primary last, when all other keys are settled.
 X5. Anybody may do all of this at any time, and again. The first verdict is the verdict.
 
-Splits, merges, moves (ranges/machine.py, ranges/admin.py, ranges/merging.py)
+Splits, merges, moves (ranges/state/state_machine.py, ranges/state/split.py, ranges/state/merge.py)
 -----------------------------------------------------------------------------
 M1. A message names the span version that it was routed by. An older one is answered with the descriptor, at both
     doors; a newer one with "not yet". The entry carries the message's, not the leader's.

@@ -2,8 +2,8 @@
 
 Owns the options, what a person sees, and exit codes: 0 done, 1 failed (one line says why), 2 wrong usage,
 3 shown and not done, since nobody said yes.
-Does not own what is done: argosy/cli/start.py runs a node, argosy/cli/orders.py and argosy/cli/leaving.py speak to one.
-Imports are late, so that `--help` is quick. Read next: argosy/cli/orders.py.
+Does not own what is done: argosy/cli/start.py runs a node, argosy/cli/admin.py and argosy/cli/decommissioning.py speak to one.
+Imports are late, so that `--help` is quick. Read next: argosy/cli/admin.py.
 """
 
 import os
@@ -18,11 +18,11 @@ import click
 
 from argosy import Unavailable
 from argosy.cli.cert import cert
-from argosy.cli.streams import flush, flushed_on_exit
-from argosy.node.errors import NodeError
+from argosy.cli.support.streams import flush, flushed_on_exit
+from argosy.node.base.errors import NodeError
 
 if TYPE_CHECKING:
-    from argosy.cli.orders import AdminSession
+    from argosy.cli.admin import AdminSession
 
 DEFAULT_ADDRESS = "127.0.0.1:4480"
 Command = TypeVar("Command", bound=Callable[..., Any])
@@ -46,7 +46,7 @@ class CliGroup(click.Group):
         except (NodeError, Unavailable) as error:
             raise click.ClickException(str(error)) from error
         except OSError as error:
-            from argosy.node.space import DISK_FULL_ERRNOS
+            from argosy.node.storage.disk.space import DISK_FULL_ERRNOS
 
             if error.errno not in DISK_FULL_ERRNOS:
                 raise
@@ -88,7 +88,7 @@ def cluster_options(command: Callable[..., None]) -> Callable[..., None]:
 
     @wraps(command)
     def asked(address: str, tls_dir: str | None, as_json: bool, **given: Any) -> None:
-        from argosy.cli.orders import AdminSession
+        from argosy.cli.admin import AdminSession
 
         command(AdminSession(address, tls_dir, as_json), **given)
 
@@ -150,9 +150,9 @@ def start(**options: Any) -> None:
 @cluster_options
 def status(session: "AdminSession") -> None:
     """Is all well, and how many more nodes may die? Exit code 1 if not."""
-    from argosy.cli import orders
+    from argosy.cli import admin
 
-    healthy = orders.print_status(session)
+    healthy = admin.print_status(session)
     sys.exit(0 if healthy else 1)
 
 
@@ -184,18 +184,18 @@ def check(session: "AdminSession", data: str | None, salvage_to: str | None) -> 
 @cluster_options
 def nodes(session: "AdminSession") -> None:
     """Every node and how it is. It holds replicas of ranges, and may hold one of group 0, which knows all others."""
-    from argosy.cli import orders
+    from argosy.cli import admin
 
-    orders.print_nodes(session)
+    admin.print_nodes(session)
 
 
 @main.command()
 @cluster_options
 def ranges(session: "AdminSession") -> None:
     """Every range: its span, replicas, leader and size."""
-    from argosy.cli import orders
+    from argosy.cli import admin
 
-    orders.print_ranges(session)
+    admin.print_ranges(session)
 
 
 def _validate_split_bytes(_: click.Context, __: click.Parameter, given: int | None) -> int | None:
@@ -213,12 +213,12 @@ def _validate_split_bytes(_: click.Context, __: click.Parameter, given: int | No
 @cluster_options
 def rules(session: "AdminSession", dead_seconds: float | None, **given: int | None) -> None:
     """Show the rules that the cluster places ranges by; each option changes one of them, for all."""
-    from argosy.cli import orders
+    from argosy.cli import admin
 
     changes = {name: value for name, value in given.items() if value is not None}
     if dead_seconds is not None:
         changes["dead_milliseconds"] = int(dead_seconds * 1000)
-    orders.show_or_set_rules(session, changes)
+    admin.show_or_set_rules(session, changes)
 
 
 @main.command(short_help="Split the range that holds KEY, at KEY.")
@@ -229,9 +229,9 @@ def split(session: "AdminSession", key: str) -> None:
 
     Small neighbours merge again after ten idle minutes. The first range is seldom so idle: the cluster writes to it.
     """
-    from argosy.cli import orders
+    from argosy.cli import admin
 
-    orders.split_range(session, key)
+    admin.split_range(session, key)
 
 
 @main.command(short_help="Merge the range that begins at KEY into its left neighbour.")
@@ -242,9 +242,9 @@ def merge(session: "AdminSession", key: str) -> None:
 
     All nodes that hold a replica of either must be up.
     """
-    from argosy.cli import orders
+    from argosy.cli import admin
 
-    orders.merge_range(session, key)
+    admin.merge_range(session, key)
 
 
 @main.command()
@@ -258,9 +258,9 @@ def move(session: "AdminSession", range_: int, node: int, source: int | None) ->
     If NODE holds a replica already, it becomes the leader; else a replica moves there, --from a node or from the
     range's leader.
     """
-    from argosy.cli import orders
+    from argosy.cli import admin
 
-    orders.move_range(session, range_, node, source)
+    admin.move_range(session, range_, node, source)
 
 
 @main.group(short_help="Begin again after a majority is lost for ever.")
@@ -344,7 +344,7 @@ def decommission(session: "AdminSession", **how: Any) -> None:
 def _drain_or_decommission(
     session: "AdminSession", operation: str, node: int, plan: bool, yes: bool, no_wait: bool
 ) -> None:
-    from argosy.cli.leaving import DecommissionOptions, drain_or_decommission
+    from argosy.cli.decommissioning import DecommissionOptions, drain_or_decommission
 
     sys.exit(drain_or_decommission(session, DecommissionOptions(node, operation, plan, yes, not no_wait)))
 
@@ -354,7 +354,7 @@ def _drain_or_decommission(
 @cluster_options
 def undrain(session: "AdminSession", node: int) -> None:
     """End the drain of NODE: it may lead and take replicas again. Its next start does the same."""
-    from argosy.cli.leaving import reactivate_node
+    from argosy.cli.decommissioning import reactivate_node
 
     reactivate_node(session, node, "undrain")
 
@@ -364,7 +364,7 @@ def undrain(session: "AdminSession", node: int) -> None:
 @cluster_options
 def recommission(session: "AdminSession", node: int) -> None:
     """Keep NODE, which is being decommissioned and still holds replicas; those that have gone do not come back."""
-    from argosy.cli.leaving import reactivate_node
+    from argosy.cli.decommissioning import reactivate_node
 
     reactivate_node(session, node, "recommission")
 
@@ -416,7 +416,7 @@ def sql(**options: Any) -> None:
 @click.argument("arguments", nargs=-1, type=click.UNPROCESSED)
 def bench(arguments: tuple[str, ...]) -> None:
     """Measure Argosy on this machine; `argosy bench --help` says what there is."""
-    from argosy.node.children import child_environment
+    from argosy.node.base.child_process import child_environment
 
     # The bench stands on this package, and so is started and not imported.
     os.execve(sys.executable, [sys.executable, "-m", "argosy.bench", *arguments], child_environment())

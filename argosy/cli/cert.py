@@ -1,7 +1,7 @@
 """`argosy cert`: a cluster's own authority, certificates of nodes and clients, and when they end.
 
-Owns the options and what is said. Does not own the form of certificates (node/certificates.py). Imports are late, so
-that `--help` is quick. Read next: node/tls.py.
+Owns the options and what is said. Does not own the form of certificates (node/transport/certificates.py). Imports are late, so
+that `--help` is quick. Read next: node/transport/tls.py.
 """
 
 import sys
@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 if TYPE_CHECKING:
-    from argosy.node.certificates import CertificateInfo
+    from argosy.node.transport.certificates import CertificateInfo
 
 DEFAULT_VALIDITY_DAYS = 3650
 EXPIRY_WARNING_DAYS = 30  # before the end of a certificate `show` says so, with exit code 1
@@ -48,7 +48,7 @@ def cert() -> None:
 @days_option
 def ca(folder: str, days: int) -> None:
     """Make an authority in FOLDER: ca.crt, which everybody gets, and ca.key, with which anybody can make nodes."""
-    from argosy.node.certificates import create_ca
+    from argosy.node.transport.certificates import create_ca
 
     create_ca(folder, days)
     click.echo(f"made an authority in {folder}: keep ca.key off the nodes")
@@ -79,7 +79,7 @@ def client(folder: str, authority: str, days: int) -> None:
 
 
 def _issue(directory: str, ca_directory: str, days: int, name: str) -> None:
-    from argosy.node.certificates import create_certificate, read_certificates
+    from argosy.node.transport.certificates import create_certificate, read_certificates
 
     created = create_certificate(ca_directory, directory, name, is_node=name == "node", days=days)
     cert_expiry, ca_expiry = (
@@ -97,8 +97,8 @@ def _issue(directory: str, ca_directory: str, days: int, name: str) -> None:
 @click.option("--json", "as_json", is_flag=True, help="Print JSON instead of a table.")
 def show(folder: str, as_json: bool) -> None:
     """The certificates in FOLDER: for whom, and when they end. Exit code 1 if one has ended, or ends within 30 days."""
-    from argosy.cli.shown import console, make_table, print_json
-    from argosy.node.certificates import read_certificates
+    from argosy.cli.support.output import console, make_table, print_json
+    from argosy.node.transport.certificates import read_certificates
 
     certificates = read_certificates(folder)
     rows = [_certificate_json(each) for each in certificates]

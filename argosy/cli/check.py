@@ -10,28 +10,28 @@ import click
 from rich.console import Console
 from rich.progress import Progress
 
-from argosy import remote
-from argosy.cli import shown
-from argosy.cli.orders import AdminSession, list_ranges
-from argosy.node.config import PD_GROUP_ID
-from argosy.node.directory import DataDir, open_stopped_data_dir
-from argosy.node.environment import convert_format
-from argosy.node.errors import DirectoryInUse, DiskError, NodeError
-from argosy.node.flow import Coro
-from argosy.node.inspection import inspect_state
-from argosy.node.layout import TREES, decode_replica_states
-from argosy.node.mark import decode_quarantine, decode_replica_state, decode_tombstone
-from argosy.node.ports import RecoveredLog
-from argosy.node.recovery import read_logs
-from argosy.node.repair import ReplicaStates, assess_damage, salvage, writer_lock
-from argosy.node.replicas import INITIAL_ENTRY_ID, reconcile_log
-from argosy.node.terminal import escape_control_chars, format_groups
-from argosy.ranges.descriptor import RangeDescriptor
-from argosy.ranges.keys import format_range_key
-from argosy.ranges.placement.checking import GroupCheckResult, check_group
-from argosy.ranges.placement.damage import affected_groups, stored_ranges
-from argosy.ranges.placement.messages import GetClusterStatus, ListNodes
-from argosy.ranges.router import Router
+from argosy.cli.admin import AdminSession, list_ranges
+from argosy.cli.support import output
+from argosy.node.base.config import PD_GROUP_ID
+from argosy.node.base.coroutine import Coro
+from argosy.node.base.errors import DirectoryInUse, DiskError, NodeError
+from argosy.node.base.terminal import escape_control_chars, format_groups
+from argosy.node.protocol.events import RecoveredLog
+from argosy.node.protocol.replica_state import decode_quarantine, decode_replica_state, decode_tombstone
+from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID, reconcile_log
+from argosy.node.storage.disk.data_dir import DataDir, open_stopped_data_dir
+from argosy.node.storage.disk.lmdb_environment import convert_format
+from argosy.node.storage.integrity.inspection import inspect_state
+from argosy.node.storage.integrity.repair import ReplicaStates, assess_damage, salvage, writer_lock
+from argosy.node.storage.recovery import read_logs
+from argosy.node.storage.state.format import TREES, decode_replica_states
+from argosy.ranges.base.descriptor import RangeDescriptor
+from argosy.ranges.base.keys import format_range_key
+from argosy.ranges.placement.controller.consistency_check import GroupCheckResult, check_group
+from argosy.ranges.placement.protocol.messages import GetClusterStatus, ListNodes
+from argosy.ranges.placement.recovery.quarantine import affected_groups, stored_ranges
+from argosy.ranges.routing.router import Router
+from argosy.runtime import remote
 
 COMPARE_TIMEOUT_SECONDS = 15.0  # for a leader to compare the replicas of one range
 
@@ -70,13 +70,13 @@ class CheckReport:
     def print(self, as_json: bool) -> None:
         """Print the findings and a summary."""
         if as_json:
-            shown.print_json({"sound": self.ok, **asdict(self)})
+            output.print_json({"sound": self.ok, **asdict(self)})
             return
         for label, findings in (("DAMAGED", self.damaged), ("NOT CHECKED", self.unchecked)):
             for each in findings:
                 click.echo(f"{label}: {each}")
         if self.ok:
-            rows, ranges = shown.format_count(self.rows, "stored row"), shown.format_count(self.ranges, "range")
+            rows, ranges = output.format_count(self.rows, "stored row"), output.format_count(self.ranges, "range")
             click.echo(f"no damage: checked {rows} in {ranges} and the cluster catalog")
         if self.advice:
             click.echo(self.advice)

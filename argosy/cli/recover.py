@@ -1,8 +1,8 @@
 """`argosy recover`: the loud way out when the majority of a range is lost for ever.
 
 Owns what people are told and asked, and the files that travel between machines. Does not own what is decided
-(ranges/placement/recovery.py) nor how a directory is changed (node/recovery.py). Read next:
-ranges/placement/recovery.py.
+(ranges/placement/recovery/plan.py) nor how a directory is changed (node/storage/recovery.py). Read next:
+ranges/placement/recovery/plan.py.
 """
 
 import json
@@ -12,8 +12,8 @@ from typing import Any
 
 import click
 
-from argosy.node.errors import Malformed, NodeError
-from argosy.ranges.keys import format_range_key
+from argosy.node.base.errors import Malformed, NodeError
+from argosy.ranges.base.keys import format_range_key
 
 PRINTED_RANGES_MAX = 50  # ranges told one by one; a plan's file has all of them
 
@@ -29,7 +29,7 @@ themselves they would still be the old cluster. This one has a new id, and refus
 
 def write_collected(data: str, output: str) -> None:
     """Write what a stopped node holds into a file."""
-    from argosy.node.codec import encode
+    from argosy.node.base.codec import encode
 
     info = _collect_node_info(data)
     lines = [f"node {info.node}: {len(info.replicas)} replicas, {'with' if info.catalog else 'without'} group 0"]
@@ -39,10 +39,10 @@ def write_collected(data: str, output: str) -> None:
 
 def write_plan(data: tuple[str, ...], collected: tuple[str, ...], lost: str, output: str) -> None:
     """Make a plan of directories and collected files, show it, and write it."""
-    from argosy.node.codec import encode
-    from argosy.node.directory import CLUSTER_ID_BYTES
-    from argosy.ranges.placement.held import RecoveryNodeInfo
-    from argosy.ranges.placement.recovery import make_plan
+    from argosy.node.base.codec import encode
+    from argosy.node.storage.disk.data_dir import CLUSTER_ID_BYTES
+    from argosy.ranges.placement.recovery.collect import RecoveryNodeInfo
+    from argosy.ranges.placement.recovery.plan import make_plan
 
     nodes = [_collect_node_info(each) for each in data]
     nodes += [_read_file(each, "recover collect", RecoveryNodeInfo) for each in collected]
@@ -60,9 +60,9 @@ def write_plan(data: tuple[str, ...], collected: tuple[str, ...], lost: str, out
 
 def apply_plan(data: str, file: str, confirmed: bool) -> None:
     """Carry a plan out in one directory."""
-    from argosy.node.directory import open_stopped_data_dir
-    from argosy.node.recovery import apply_data_dir_change
-    from argosy.ranges.placement.recovery import RecoveryPlan
+    from argosy.node.storage.disk.data_dir import open_stopped_data_dir
+    from argosy.node.storage.recovery import apply_data_dir_change
+    from argosy.ranges.placement.recovery.plan import RecoveryPlan
 
     plan = _read_file(file, "recover plan", RecoveryPlan)
     directory = open_stopped_data_dir(data)
@@ -89,10 +89,10 @@ def apply_plan(data: str, file: str, confirmed: bool) -> None:
 
 
 def _collect_node_info(data: str) -> Any:
-    import argosy.assembly  # noqa: F401  (registers what logs hold)
-    from argosy.node.recovery import open_stopped_node
-    from argosy.ranges.placement.damage import affected_groups
-    from argosy.ranges.placement.held import collect_node_info
+    import argosy.runtime.wiring  # noqa: F401  (registers what logs hold)
+    from argosy.node.storage.recovery import open_stopped_node
+    from argosy.ranges.placement.recovery.collect import collect_node_info
+    from argosy.ranges.placement.recovery.quarantine import affected_groups
 
     with open_stopped_node(data, affected_groups) as stopped:
         return collect_node_info(stopped)
@@ -161,7 +161,7 @@ def _build_audit_record(node_change: Any, logs: Any) -> bytes:
 
 
 def _write_file(output: str, kind: str, payload: bytes, lines: list[str], fields: dict[str, Any]) -> None:
-    from argosy.node.directory import write_atomic
+    from argosy.node.storage.disk.data_dir import write_atomic
 
     content = {"argosy": kind, **fields, "says": lines, "sealed": payload.hex()}
     path = Path(output)
@@ -174,7 +174,7 @@ def _write_file(output: str, kind: str, payload: bytes, lines: list[str], fields
 
 
 def _read_file(file: str, kind: str, expected_type: type) -> Any:
-    from argosy.node.codec import decode
+    from argosy.node.base.codec import decode
 
     try:
         content = json.loads(Path(file).read_bytes())

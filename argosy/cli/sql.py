@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any
 import click
 
 import argosy
-from argosy.blocking import Database
-from argosy.node.clock import Clock
+from argosy.api.sync import Database
+from argosy.node.base.clock import Clock
 
 if TYPE_CHECKING:
     from argosy.sql.shell.shell import Shell
@@ -41,7 +41,7 @@ def run(address: str, data: str | None, tls_dir: str | None, **options: Any) -> 
 
 def _run_interactive(shell: "Shell", target: str) -> None:
     try:
-        from argosy.sql.shell.loop import run as read
+        from argosy.sql.shell.repl import run as read
     except ImportError as error:
         raise click.ClickException(str(error)) from error
     read(shell, f"{target}: \\? for help, \\q to leave")
@@ -81,8 +81,8 @@ def _run_scripts(shell: "Shell", sources: Iterable[Source], keep_going: bool) ->
 
 def _make_shell(database: Database, mode: str | None) -> "Shell":
     try:
-        from argosy.sql.session import SqlEngine
-        from argosy.sql.shell.screen import Screen
+        from argosy.sql.session.session import SqlEngine
+        from argosy.sql.shell.console.pager import Screen
         from argosy.sql.shell.shell import Shell
     except ImportError as error:
         raise click.ClickException(str(error)) from error

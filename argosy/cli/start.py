@@ -1,7 +1,7 @@
 """`argosy start`: run one node until a signal comes, or until it must stop.
 
-Owns the signals, the log and the order of the end. Does not own the node (argosy/local.py) nor its turns
-(node/drivers/trio.py). Read next: argosy/local.py.
+Owns the signals, the log and the order of the end. Does not own the node (argosy/runtime/local_node.py) nor its turns
+(node/drivers/trio.py). Read next: argosy/runtime/local_node.py.
 """
 
 import resource
@@ -14,22 +14,22 @@ from typing import TYPE_CHECKING, Any
 import click
 import trio
 
-from argosy.cli.log import node_log
-from argosy.cli.reach import PeerMonitor
-from argosy.cli.watch import MONITOR_INTERVAL_SECONDS, HealthMonitor
-from argosy.local import LocalNode, NodeOptions
-from argosy.node.address import is_ip_literal, is_loopback, parse_address, parse_address_list
-from argosy.node.config import NodeSettings
-from argosy.node.drivers.collector import GcTuner
-from argosy.node.drivers.interrupts import defer_signals
+from argosy.cli.support.log import node_log
+from argosy.cli.support.monitors import MONITOR_INTERVAL_SECONDS, HealthMonitor
+from argosy.cli.support.reach import PeerMonitor
+from argosy.node.base.config import NodeSettings
+from argosy.node.base.errors import AddressError, NodeError
+from argosy.node.base.interrupts import defer_signals
+from argosy.node.base.terminal import escape_control_chars
+from argosy.node.drivers.gc_tuning import GcTuner
 from argosy.node.drivers.trio import TrioDriver
-from argosy.node.errors import AddressError, NodeError
-from argosy.node.relief import drain_leaders_for_shutdown
-from argosy.node.terminal import escape_control_chars
-from argosy.txn.config import retention_for
+from argosy.node.replica.leader_drain import drain_leaders_for_shutdown
+from argosy.node.transport.address import is_ip_literal, is_loopback, parse_address, parse_address_list
+from argosy.runtime.local_node import LocalNode, NodeOptions
+from argosy.txn.protocol.config import retention_for
 
 if TYPE_CHECKING:
-    from argosy.cli.renewal import CertificateMonitor
+    from argosy.cli.support.renewal import CertificateMonitor
 
 DISCOVERY_INTERVAL_SECONDS = 2.0  # between two looks for other nodes
 REPAIRS_MAX = 5  # The node ends if it finds corruption more often than this within the window.
@@ -64,7 +64,7 @@ def run(
 def _run_node(options: NodeOptions, seeds: list[str], log: Any) -> None:
     cert_monitor = None
     if options.tls_dir is not None:
-        from argosy.cli.renewal import CertificateMonitor
+        from argosy.cli.support.renewal import CertificateMonitor
 
         cert_monitor = CertificateMonitor(str(options.tls_dir), log)
     _raise_file_limit()

@@ -10,7 +10,7 @@
 
     dbapi.connect("10.0.0.1:4480,10.0.0.2:4480", tls_dir="tls")       # a client of a cluster
 
-What SQL there is says sql_lite_frontend/__init__.py; what each type is in Python, sql_lite_frontend/values.py.
+What SQL there is says sql_lite_frontend/__init__.py; what each type is in Python, sql_lite_frontend/base/values.py.
 
 Transactions
 ------------
@@ -52,7 +52,7 @@ from contextlib import AbstractContextManager, ExitStack
 from os import PathLike
 
 import argosy
-from argosy.blocking import Database
+from argosy.api.sync import Database
 from argosy.dbapi.connection import Connection, Cursor
 from argosy.dbapi.errors import (
     Aborted,
@@ -70,7 +70,7 @@ from argosy.dbapi.errors import (
     Warning,
     translate_connect_error,
 )
-from argosy.dbapi.values import (
+from argosy.dbapi.types import (
     BINARY,
     DATETIME,
     NUMBER,
@@ -84,11 +84,11 @@ from argosy.dbapi.values import (
     Timestamp,
     TimestampFromTicks,
 )
-from argosy.node.clock import Clock
-from argosy.node.errors import NodeError
-from argosy.opening import ReadMode, is_address, is_nearest
-from argosy.sql.session import SqlEngine
-from argosy.txn.errors import ArgosyError
+from argosy.node.base.clock import Clock
+from argosy.node.base.errors import NodeError
+from argosy.runtime.entry import ReadMode, is_address, is_nearest
+from argosy.sql.session.session import SqlEngine
+from argosy.txn.protocol.errors import ArgosyError
 
 __all__ = [
     "BINARY",

@@ -1,7 +1,7 @@
 """Connections and cursors: which transaction a statement belongs to, and rows that are pulled as they are read.
 
-Owns what may be used when, and by which thread. Does not own statements (sql_lite_frontend/session.py) nor what
-carries their flows to the end (argosy/blocking.py:Runner). Read next: argosy/dbapi/errors.py.
+Owns what may be used when, and by which thread. Does not own statements (sql_lite_frontend/session/session.py) nor what
+carries their flows to the end (argosy/api/sync.py:Runner). Read next: argosy/dbapi/errors.py.
 """
 
 import threading
@@ -13,16 +13,16 @@ from operator import length_hint
 from types import TracebackType
 from typing import Any, TypeVar
 
-from argosy.blocking import Runner
+from argosy.api.sync import Runner
 from argosy.dbapi.errors import InterfaceError, InternalError, ProgrammingError, translate_error
-from argosy.node.errors import NodeError
-from argosy.node.flow import Coro
-from argosy.sql import tree
-from argosy.sql.errors import SqlError
-from argosy.sql.parameters import Parameters
-from argosy.sql.results import Result
-from argosy.sql.session import SqlEngine
-from argosy.txn.transaction import KvTransaction
+from argosy.node.base.coroutine import Coro
+from argosy.node.base.errors import NodeError
+from argosy.sql.base.errors import SqlError
+from argosy.sql.parser import ast
+from argosy.sql.parser.parameters import Parameters
+from argosy.sql.session.result import Result
+from argosy.sql.session.session import SqlEngine
+from argosy.txn.client.transaction import KvTransaction
 
 T = TypeVar("T")
 Row = tuple[Any, ...]
@@ -149,7 +149,7 @@ class Connection:
 
     def _begin(self, operation: str) -> None:
         """Begin a transaction, if the statement does not itself say where one begins or ends."""
-        if not isinstance(self._engine.parse(operation).statement, tree.TransactionStmt):
+        if not isinstance(self._engine.parse(operation).statement, ast.TransactionStmt):
             self.session.begin()
 
     def _run(self, coroutine: Coro[T]) -> T:

@@ -1,13 +1,13 @@
 """What goes wrong, in PEP 249's classes; each error has SQL's state, and maybe a place in the text and a hint.
 
-Owns which class a state belongs to. Does not own the states (sql_lite_frontend/errors.py).
+Owns which class a state belongs to. Does not own the states (sql_lite_frontend/base/errors.py).
 Read next: argosy/dbapi/connection.py.
 """
 
-from argosy.node.errors import NodeError
-from argosy.sql.errors import SqlError
-from argosy.txn.errors import ArgosyError
-from argosy.txn.errors import Unavailable as NobodyAnswered
+from argosy.node.base.errors import NodeError
+from argosy.sql.base.errors import SqlError
+from argosy.txn.protocol.errors import ArgosyError
+from argosy.txn.protocol.errors import Unavailable as NobodyAnswered
 
 
 class Warning(Exception):

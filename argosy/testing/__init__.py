@@ -1,6 +1,6 @@
 """A whole cluster inside one process, under a virtual clock: one seed, one history.
 
-For programs that use Argosy, a cluster that fails on command (tests/argosy/test_booking.py is a whole example):
+For programs that use Argosy, a cluster that fails on command (tests/argosy/testing/test_booking_example.py is a whole example):
 
     with argosy.testing.cluster(nodes=3, seed=7) as c:            # `async with` gives the form for trio
         c.database[b"k"] = b"v"
@@ -53,7 +53,7 @@ real journal has to drop it (real_journal.py). A changed bit is found by its che
 the node is then lost with its disk, and people begin another one.
 
 Left out: clients that die (their transactions live at a coordinator's node, which does crash).
-Read next: argosy/testing/simulation.py.
+Read next: argosy/testing/runner/simulation.py.
 """
 
 import importlib
@@ -61,12 +61,12 @@ from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from argosy.opening import DatabaseContext
-from argosy.testing.linear import Violation
-from argosy.testing.plain import SimulatedCluster, open_sync_cluster
+from argosy.runtime.entry import DatabaseContext
+from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.sync_cluster import SimulatedCluster, open_sync_cluster
 
 if TYPE_CHECKING:
-    from argosy.testing.virtual import AsyncSimulatedCluster
+    from argosy.testing.trio_cluster import AsyncSimulatedCluster
 
 __all__ = ["AsyncSimulatedCluster", "SimulatedCluster", "Violation", "cluster", "run"]
 
@@ -84,7 +84,7 @@ def cluster(nodes: int = 3, seed: int = 0) -> "DatabaseContext[SimulatedCluster,
 
     def asynchronous() -> "AbstractAsyncContextManager[AsyncSimulatedCluster]":
         from argosy.testing.formed import ReadyCluster
-        from argosy.testing.virtual import open_async_cluster
+        from argosy.testing.trio_cluster import open_async_cluster
 
         return open_async_cluster(ReadyCluster(nodes, seed))
 
@@ -97,7 +97,7 @@ def run(main: "Callable[[AsyncSimulatedCluster], Awaitable[T]]", *, nodes: int =
     `trio.sleep`, `trio.move_on_after` and which task comes first belong to the history that the seed replays. What
     waits for the real world (threads, sockets) does not: simulated time goes on meanwhile.
     """
-    from argosy.testing.virtual import run_with_virtual_clock
+    from argosy.testing.trio_cluster import run_with_virtual_clock
 
     return run_with_virtual_clock(main, nodes, seed)
 
@@ -107,5 +107,5 @@ if not TYPE_CHECKING:  # a checker would take any name for one that is there
     def __getattr__(name: str) -> Any:
         """The form for trio is imported when it is first named: trio takes a while."""
         if name == "AsyncSimulatedCluster":
-            return importlib.import_module("argosy.testing.virtual").AsyncSimulatedCluster
+            return importlib.import_module("argosy.testing.trio_cluster").AsyncSimulatedCluster
         raise AttributeError(f"module 'argosy.testing' has no attribute {name!r}")

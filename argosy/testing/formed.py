@@ -2,22 +2,22 @@
 
 Owns `Formed`: the client through which the program speaks, the passing of time, and the checks at the end.
 Does not own what may be done to the cluster (commands.py) nor who lets time pass (plain.py, virtual.py).
-Read next: argosy/testing/commands.py.
+Read next: argosy/testing/controls.py.
 """
 
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from argosy.node.flow import Coro, Send, Sleep
-from argosy.node.messages import Done, Refused
-from argosy.ranges.keys import USER_SPACE
-from argosy.ranges.placement.config import COOLDOWN_SECONDS
-from argosy.ranges.placement.messages import AdminSplit, ClusterStatusResponse, GetClusterStatus
-from argosy.ranges.router import Router
-from argosy.testing.linear import Violation
-from argosy.testing.simulation import Simulation
-from argosy.txn.database import KvDatabase as Core
-from argosy.txn.errors import Unavailable
+from argosy.node.base.coroutine import Coro, Send, Sleep
+from argosy.node.protocol.messages import Done, Refused
+from argosy.ranges.base.keys import USER_SPACE
+from argosy.ranges.placement.protocol.config import COOLDOWN_SECONDS
+from argosy.ranges.placement.protocol.messages import AdminSplit, ClusterStatusResponse, GetClusterStatus
+from argosy.ranges.routing.router import Router
+from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.runner.simulation import Simulation
+from argosy.txn.client.database import KvDatabase as Core
+from argosy.txn.protocol.errors import Unavailable
 
 NODES_MAX = 20
 CALL_SECONDS_MAX = 600.0  # simulated; every call has a deadline far below

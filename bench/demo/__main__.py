@@ -6,11 +6,11 @@ import time
 import click
 
 import argosy
-from argosy.bench.cluster import BenchFailed, ProcessCluster, wait_for
 from argosy.bench.demo import accounts, airports
-from argosy.bench.demo.telling import Printer
-from argosy.bench.demo.watcher import RangeWatcher
-from argosy.ranges.placement.messages import ClusterSettings, GetClusterStatus
+from argosy.bench.demo.output import Printer
+from argosy.bench.demo.range_watcher import RangeWatcher
+from argosy.bench.harness.cluster import BenchFailed, ProcessCluster, wait_for
+from argosy.ranges.placement.protocol.messages import ClusterSettings, GetClusterStatus
 
 NODES = 3
 RULES = ClusterSettings(replicas=3, split_bytes=512 << 10, dead_milliseconds=3_000)

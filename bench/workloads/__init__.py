@@ -5,5 +5,5 @@
     transfers   money between accounts in different ranges; the sum is the same at all times
 
 They differ from the simulator's (argosy/testing/workloads) by their size: those look for wrong answers in few keys
-that everybody wants, these measure on many, and check what costs the client little. Read next: bench/runner.py.
+that everybody wants, these measure on many, and check what costs the client little. Read next: bench/harness/runner.py.
 """

@@ -1,18 +1,18 @@
 """Money between accounts in different ranges, each transfer one transaction that reads and writes two keys.
 
 Owns the accounts and what is verified: the sum at the end, and as it stood when some of the transfers were committed.
-Read next: bench/bank.py.
+Read next: bench/scenarios/bank.py.
 """
 
 from collections.abc import Callable
 from functools import partial
 from random import Random
 
-from argosy.node.flow import Coro
-from argosy.testing.linear import Violation
-from argosy.testing.workloads.workload import Workload
-from argosy.txn.database import KvDatabase
-from argosy.txn.transaction import KvTransaction
+from argosy.node.base.coroutine import Coro
+from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.workloads.base import Workload
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction
 
 INITIAL_BALANCE = 1_000
 SNAPSHOT_CHECKS = 5  # at the past

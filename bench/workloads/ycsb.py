@@ -3,7 +3,7 @@
 Owns the mixes and what is verified. A record is one value of YCSB's 1,000 bytes, and an update writes all of it. A
 value says for which record it was written and as its how-manieth; it counts as right if just that was written (or is
 on its way) for this key. A scan must be in order and miss no record that stood before it began. Read-modify-write is
-a transaction. Does not own which record comes next. Read next: bench/workloads/choosers.py.
+a transaction. Does not own which record comes next. Read next: bench/workloads/distributions.py.
 """
 
 from bisect import bisect_left, insort
@@ -13,13 +13,13 @@ from functools import partial
 from itertools import pairwise
 from random import Random
 
-from argosy.bench import keys
-from argosy.bench.workloads.choosers import KeyDistribution
-from argosy.node.flow import Coro
-from argosy.testing.linear import Violation
-from argosy.testing.workloads.workload import Workload
-from argosy.txn.database import KvDatabase
-from argosy.txn.transaction import KvTransaction, Row
+from argosy.bench.workloads import keys
+from argosy.bench.workloads.distributions import KeyDistribution
+from argosy.node.base.coroutine import Coro
+from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.workloads.base import Workload
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction, Row
 
 SCAN_ROWS_MAX = 100
 SCAN_PAGE_ROWS = 1_000

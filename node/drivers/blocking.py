@@ -2,7 +2,7 @@
 
 A client's connection is moved in the same way, without the daemon: nothing of it is due while nobody calls.
 
-Owns the lock of the turns and who holds it. Does not own the turn (node/drivers/engine.py).
+Owns the lock of the turns and who holds it. Does not own the turn (node/drivers/event_loop.py).
 
     driver = BlockingDriver(engine); driver.start()
     value = driver.run(flow)              # from any thread
@@ -19,13 +19,13 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any, Protocol, TypeVar
 
-from argosy.node.clock import ClockPort
-from argosy.node.drivers.engine import CLOSED_MESSAGE
-from argosy.node.drivers.interrupts import defer_signals, find_frame, uninterruptible
-from argosy.node.errors import NodeError
-from argosy.node.flow import Coro, DoneCallback, Send
-from argosy.node.forks import fork_registry
-from argosy.node.link import Transport
+from argosy.node.base.clock import ClockPort
+from argosy.node.base.coroutine import Coro, DoneCallback, Send
+from argosy.node.base.errors import NodeError
+from argosy.node.base.fork import fork_registry
+from argosy.node.base.interrupts import defer_signals, find_frame, uninterruptible
+from argosy.node.drivers.event_loop import CLOSED_MESSAGE
+from argosy.node.transport.transport import Transport
 
 SOLE_CALLER_SECONDS = 0.1  # without calls of another thread: then nobody is kept waiting if a caller writes the journal
 STACK_HEADROOM_FRAMES = 100  # three times as many as a turn has ever taken
@@ -93,7 +93,7 @@ class _Call:
 
 
 class Drivable(Protocol):
-    """What the callers move: a node (node/drivers/engine.py:EventLoop), or a client's connection."""
+    """What the callers move: a node (node/drivers/event_loop.py:EventLoop), or a client's connection."""
 
     stop_reason: str | None
     write_inline: bool
@@ -135,7 +135,7 @@ class BlockingDriver:
 
     1. Only the holder of `_lock` touches the engine. A waiting call is in `_coming` or `_waiting`, not in both.
     2. Who gives the lock up looks at `_coming` afterwards: no call stays without a leader.
-    3. A caller that has been the only one for a while writes the journal itself (node/drivers/engine.py).
+    3. A caller that has been the only one for a while writes the journal itself (node/drivers/event_loop.py).
     4. While callers come, sockets and timers are looked at every NAP_SECONDS, though no flow needs it.
     """
 

@@ -1,13 +1,13 @@
 """The trio driver: one task that takes an engine's turns, for nodes and for the async form.
 
-Owns when the loop waits and when other tasks get their time. Does not own the turn (node/drivers/engine.py).
+Owns when the loop waits and when other tasks get their time. Does not own the turn (node/drivers/event_loop.py).
 No task per request and none per link: the task waits for one descriptor, behind which all sockets stand.
 """
 
 import trio
 
-from argosy.node.drivers.collector import MallocTuner
-from argosy.node.drivers.engine import EventLoop
+from argosy.node.drivers.event_loop import EventLoop
+from argosy.node.drivers.gc_tuning import MallocTuner
 
 TIME_SLICE_SECONDS = 0.05  # of turns in a row, before other tasks get their time
 DIRECT_WAIT_SECONDS = 0.05  # that a loop with nobody beside it waits by itself, before it lets trio wait
@@ -22,7 +22,7 @@ class TrioDriver:
     1. All calls come from the thread that trio runs in.
     2. `alone`: no other task needs its time soon. The loop then waits for sockets itself, which spares a wait of trio's
        for every turn: that is a third of what an idle node does. Who waits for his time waits no longer than both of
-       the times above. It also writes the journal itself, as long as the disk is quick (node/drivers/engine.py).
+       the times above. It also writes the journal itself, as long as the disk is quick (node/drivers/event_loop.py).
     """
 
     def __init__(self, loop: EventLoop, exclusive: bool = False) -> None:

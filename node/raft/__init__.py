@@ -3,7 +3,7 @@
 What it is
     The algorithm of Ongaro and Ousterhout ("paper": In Search of an Understandable Consensus Algorithm, extended
     version; "thesis": Consensus, Bridging Theory and Practice), with what a database of many groups needs beside it:
-    leases and sleep by support between nodes (rules P1 to P7, Z1 to Z7 in node/support.py). The core is sans-IO and
+    leases and sleep by support between nodes (rules P1 to P7, Z1 to Z7 in node/liveness/support.py). The core is sans-IO and
     imports the standard library only: no socket, no disk, no clock, no randomness of its own.
 
 How it works
@@ -66,10 +66,10 @@ What the host owes the core
 Paper and thesis: 5.1 gate.py; 5.2, 5.4.1 candidate.py; 5.3 follower.py, leader.py, log.py; 5.4.2 leader.advance;
 6 membership.py, leader.configure; 7 follower.on_snapshot_offer; thesis 3.10 orders.on_transfer, leader.hand_over;
 4.1 orders.on_change; 4.2.2 Raft.may_campaign; 4.2.3 gate.py; 6.4 reads.py; 9.6 candidate.stand; 10.2.1 sending.py,
-log.agree. tests/raft/test_paper.py has a test for each, tests/raft/*.txt the scenarios.
+log.agree. tests/node/raft/test_paper.py has a test for each, tests/raft/*.txt the scenarios.
 
 What is left out, and what it would take
-    - Reads at followers as messages of the core: they are the host's (node/following.py), since the machine must agree.
+    - Reads at followers as messages of the core: they are the host's (node/replica/follower_reads.py), since the machine must agree.
     - Votes that are lost with a disk: a replica whose journal is gone must come back as a new member.
     - Witnesses, flexible quorums: quorum.py alone would change for the latter.
     - Recovery from the loss of a majority: a loud order outside of Raft that rewrites a configuration.

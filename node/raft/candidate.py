@@ -1,18 +1,18 @@
 """Elections: pre-vote, vote, and the campaign that a leader asks for (paper 5.2, 5.4.1; thesis 9.6, 3.10).
 
 Owns VoteRequest, VoteReply and TimeoutNow. Does not own who may not vote because of a promise
-(node/raft/leases.py, asked at the gate in node/raft/gate.py). Read next: node/raft/leader.py.
+(node/raft/lease.py, asked at the gate in node/raft/gate.py). Read next: node/raft/leader.py.
 """
 
 from typing import TYPE_CHECKING
 
 from argosy.node.raft.follower import check_may_campaign
 from argosy.node.raft.leader import become_leader
-from argosy.node.raft.leases import campaign_interval, has_quorum_support, is_fortifying, is_sole_voter
+from argosy.node.raft.lease import campaign_interval, has_quorum_support, is_fortifying, is_sole_voter
 from argosy.node.raft.membership import all_members, is_voter
 from argosy.node.raft.messages import Campaign, TimeoutNow, VoteReply, VoteRequest
+from argosy.node.raft.quiescence import probe_leader
 from argosy.node.raft.quorum import vote_result
-from argosy.node.raft.sleep import probe_leader
 
 if TYPE_CHECKING:
     from argosy.node.raft.core import Raft

@@ -7,14 +7,14 @@ file of their own; the chapter is node/raft/__init__.py. Read next: node/raft/ga
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from argosy.node.raft import candidate, follower, gate, leader, leases, orders, sending, sleep, watch
+from argosy.node.raft import candidate, follower, gate, leader, leader_tick, lease, orders, quiescence, sending
 from argosy.node.raft import messages as m
-from argosy.node.raft.leases import FortifiedLeader, SupportTable
+from argosy.node.raft.config import RaftSettings
+from argosy.node.raft.lease import FortifiedLeader, SupportTable
 from argosy.node.raft.log import RaftLog
 from argosy.node.raft.membership import decode_configuration, is_voter
 from argosy.node.raft.messages import Configuration, Entry, EntryId, EntryKind, HardState, RaftStatus, Ready, Role
 from argosy.node.raft.progress import LeaderState
-from argosy.node.raft.settings import RaftSettings
 
 _new_tuple: Final[Any] = tuple.__new__  # makes a HardState in half the time that its own constructor takes
 
@@ -88,7 +88,7 @@ class Raft:
         self.term, self.vote, _ = hard_state
         self.log = RaftLog(base, entries)
         self.commit = min(max(hard_state.commit, applied), self.log.last_index)
-        self.commit_advanced_at = leases.NEVER  # when it last took a commit index from a leader
+        self.commit_advanced_at = lease.NEVER  # when it last took a commit index from a leader
         self.applied = self.applying = applied
         self.configuration = configuration
         self.configuration_index = 0
@@ -108,11 +108,11 @@ class Raft:
                 decoded = decode_configuration(entry[2])
                 if decoded.version > self.configuration.version:
                     self.push_configuration(base.index + offset + 1, decoded)
-        self.grace_until = leases.restart_grace_until(self, now)
+        self.grace_until = lease.restart_grace_until(self, now)
         self.reset_election_timer()
         # deadline is its turn to campaign, not the timer of an election that has begun (Z5)
         self.campaign_scheduled = True
-        if leases.is_sole_voter(self):
+        if lease.is_sole_voter(self):
             self.deadline = now  # nobody else could lead: no wait
 
     # -- in --------------------------------------------------------------------------------------------------------
@@ -144,7 +144,7 @@ class Raft:
         """Time is a number that others bring."""
         self.now = event.now
         if self.leader_state is not None:
-            watch.on_leader_tick(self, self.leader_state)
+            leader_tick.on_leader_tick(self, self.leader_state)
         elif self.now >= self.deadline:
             candidate.on_election_timeout(self)
 
@@ -326,7 +326,7 @@ class Raft:
     @property
     def lease_until(self) -> float:
         """Until when this leader may read without asking, in seconds of the node's clock; -inf without a lease (P4)."""
-        return leases.lease_until(self)
+        return lease.lease_until(self)
 
     def status(self) -> RaftStatus:
         """Everything that may be shown of this replica."""
@@ -345,13 +345,13 @@ INPUT_HANDLERS: dict[type, Callable[[Raft, Any], str | None]] = {
     m.ChangeMembership: orders.on_change_membership,
     m.ReadIndex: orders.on_read_index,
     m.TransferLeadership: orders.on_transfer,
-    m.SupportGranted: sleep.on_support_granted,
-    m.SupportWithdrawn: leases.on_support_withdrawn,
+    m.SupportGranted: quiescence.on_support_granted,
+    m.SupportWithdrawn: lease.on_support_withdrawn,
     m.SnapshotSent: leader.on_snapshot_sent,
     m.SnapshotApplied: follower.on_restored,
     m.SnapshotRejected: follower.on_not_restored,
     m.Compact: Raft.on_compact,
-    m.Unquiesce: sleep.on_unquiesce,
+    m.Unquiesce: quiescence.on_unquiesce,
     m.Campaign: candidate.on_campaign,
 }
 
@@ -365,7 +365,7 @@ MESSAGE_HANDLERS: dict[type, Callable[[Raft, int, Any], None]] = {
     m.HeartbeatReply: leader.on_heartbeat_reply,
     m.SnapshotOffer: follower.on_snapshot_offer,
     m.TimeoutNow: candidate.on_timeout_now,
-    m.Quiesce: sleep.on_quiesce,
-    m.SteppedDown: sleep.on_stepped_down,
-    m.ProbeLeader: sleep.on_probe_leader,
+    m.Quiesce: quiescence.on_quiesce,
+    m.SteppedDown: quiescence.on_stepped_down,
+    m.ProbeLeader: quiescence.on_probe_leader,
 }

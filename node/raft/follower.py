@@ -1,14 +1,15 @@
 """What a replica does with its leader's messages, and with silence.
 
 Owns Append, Heartbeat, SnapshotOffer and Restored, and the election timer of who does not lead.
-Does not own votes (node/raft/candidate.py) or promises (node/raft/leases.py). Read next: node/raft/candidate.py.
+Does not own votes (node/raft/candidate.py) or promises (node/raft/lease.py). Read next: node/raft/candidate.py.
 """
 
 from collections.abc import Sequence
 from math import inf
 from typing import TYPE_CHECKING
 
-from argosy.node.raft.leases import FortifiedLeader, current_support_epoch
+from argosy.node.raft.config import SMALL_COMMAND_BYTES
+from argosy.node.raft.lease import FortifiedLeader, current_support_epoch
 from argosy.node.raft.membership import decode_configuration, node_of
 from argosy.node.raft.messages import (
     COMMAND,
@@ -23,7 +24,6 @@ from argosy.node.raft.messages import (
     SnapshotOffer,
     SnapshotRejected,
 )
-from argosy.node.raft.settings import SMALL_COMMAND_BYTES
 
 if TYPE_CHECKING:
     from argosy.node.raft.core import Raft
@@ -77,7 +77,7 @@ def _should_defer_commit(raft: "Raft", message: Append) -> bool:
     """Whether to pass over an Append's commit index: small commands that come one by one are applied several at once.
 
     That is as safe as a leader who names an older one. The next Append or heartbeat names it again, and a reader who
-    waits for it asks (node/following.py). Never with a configuration: merges count on that (ranges/merging.py, 4).
+    waits for it asks (node/replica/follower_reads.py). Never with a configuration: merges count on that (ranges/state/merge.py, 4).
     """
     settings, entries = raft.settings, message.entries
     if message.commit - raft.commit >= settings.apply_batch_entries_max or len(entries) != 1:

@@ -7,7 +7,7 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from argosy.node.raft.leader import step_down
-from argosy.node.raft.leases import is_fortifying
+from argosy.node.raft.lease import is_fortifying
 from argosy.node.raft.messages import (
     Append,
     AppendReject,
@@ -23,7 +23,7 @@ from argosy.node.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from argosy.node.raft.sleep import send_heartbeat
+from argosy.node.raft.quiescence import send_heartbeat
 
 if TYPE_CHECKING:
     from argosy.node.raft.core import Raft

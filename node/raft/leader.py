@@ -1,13 +1,13 @@
 """What a leader does with replies, and how its commit index rises.
 
 Owns taking and leaving office, counting (paper 5.3, 5.4.2), the followers' answers. Does not own what it sends
-(node/raft/sending.py), orders (node/raft/orders.py), or its own checks (node/raft/watch.py). Read next: sending.py.
+(node/raft/sending.py), orders (node/raft/orders.py), or its own checks (node/raft/leader_tick.py). Read next: sending.py.
 """
 
 from math import inf
 from typing import TYPE_CHECKING
 
-from argosy.node.raft.leases import record_support_epoch
+from argosy.node.raft.lease import record_support_epoch
 from argosy.node.raft.membership import encode_configuration, is_voter, leave_joint, node_of
 from argosy.node.raft.messages import (
     AppendReject,

@@ -249,7 +249,7 @@ class TransferLeadership:
 
 @dataclass(frozen=True, slots=True)
 class SupportGranted:
-    """This node has promised us support, in this stretch (P2): it is in the table by now (node/raft/leases.py)."""
+    """This node has promised us support, in this stretch (P2): it is in the table by now (node/raft/lease.py)."""
 
     node: int
     support_epoch: int

@@ -1,6 +1,6 @@
 """What a host asks of a leader: to append, to change the members, to hand over, to confirm its leadership.
 
-Owns the conditions under which each is taken. Does not own what follows from it. Read next: node/raft/watch.py.
+Owns the conditions under which each is taken. Does not own what follows from it. Read next: node/raft/leader_tick.py.
 """
 
 from typing import TYPE_CHECKING, Any, Final
@@ -20,9 +20,9 @@ from argosy.node.raft.messages import (
     TransferLeadership,
 )
 from argosy.node.raft.progress import LeaderState
+from argosy.node.raft.quiescence import unquiesce
 from argosy.node.raft.quorum import has_quorum
 from argosy.node.raft.sending import send_heartbeats
-from argosy.node.raft.sleep import unquiesce
 
 if TYPE_CHECKING:
     from argosy.node.raft.core import Raft

@@ -1,7 +1,7 @@
 """What only a leader knows: how far each follower is, and what the leadership itself waits for.
 
 Owns `Standing` (one follower, paper figure 2) and `Leadership` (one term's). Both exist on leaders alone.
-Does not own what is sent when (node/raft/sending.py). Read next: node/raft/reads.py.
+Does not own what is sent when (node/raft/sending.py). Read next: node/raft/read_index.py.
 """
 
 from bisect import bisect_right
@@ -11,7 +11,7 @@ from typing import Final
 from argosy.node.raft.membership import all_members
 from argosy.node.raft.messages import Append, Configuration, Member, ProgressStatus
 from argosy.node.raft.quorum import voter_sets
-from argosy.node.raft.reads import ReadIndexQueue
+from argosy.node.raft.read_index import ReadIndexQueue
 
 
 class ProgressState(Enum):

@@ -1,7 +1,7 @@
 """What a leader sends: Appends under limits, heartbeats, snapshots' beginnings.
 
 Owns the flow of entries to followers (thesis 10.2.1). Does not own what replies mean (node/raft/leader.py).
-Read next: node/raft/watch.py.
+Read next: node/raft/leader_tick.py.
 """
 
 from collections.abc import Sequence

@@ -15,7 +15,7 @@
 
 Left out: compressed files; CSV with other delimiters than comma, semicolon and tab, if no line `sep=|` tells them.
 
-It takes an engine (sql_lite_frontend/session.py) and what runs flows, and knows nothing of how they came to be:
+It takes an engine (sql_lite_frontend/session/session.py) and what runs flows, and knows nothing of how they came to be:
 argosy/cli/sql.py puts them together. Importing this package's modules needs `pip install 'argosy[sql]'`.
 Read next: sql_lite_frontend/shell/shell.py.
 """

@@ -2,7 +2,7 @@
 
 After a table's name or alias and a point only its columns are offered; columns of tables that the text names come
 before those of others. Owns which words there are and in which order. Does not own the catalog
-(sql_lite_frontend/shell/catalog.py). Read next: sql_lite_frontend/shell/catalog.py.
+(sql_lite_frontend/shell/catalog_cache.py). Read next: sql_lite_frontend/shell/catalog_cache.py.
 """
 
 import re
@@ -11,14 +11,14 @@ from collections.abc import Iterable, Iterator
 from prompt_toolkit.completion import CompleteEvent, Completer, Completion, PathCompleter
 from prompt_toolkit.document import Document
 
-from argosy.sql.aggregates import AGGREGATES
-from argosy.sql.functions import FUNCTIONS
-from argosy.sql.schema import Table
-from argosy.sql.shell.catalog import CatalogCache
-from argosy.sql.shell.commands import COMMANDS
-from argosy.sql.shell.exporting import OVERWRITE
-from argosy.sql.shell.forms import FORMATTERS
-from argosy.sql.shell.scanning import is_command
+from argosy.sql.functions.aggregate import AGGREGATES
+from argosy.sql.functions.scalar import FUNCTIONS
+from argosy.sql.shell.catalog_cache import CatalogCache
+from argosy.sql.shell.console.formats import FORMATTERS
+from argosy.sql.shell.console.splitter import is_command
+from argosy.sql.shell.meta_commands import COMMANDS
+from argosy.sql.shell.transfer.exporter import OVERWRITE
+from argosy.sql.storage.catalog import Table
 
 FILE_COMMANDS = ("\\i", ".import", ".export")
 IMPORT_OPTIONS = ("PRIMARY KEY (", "NULL '", "FROM LINE ")

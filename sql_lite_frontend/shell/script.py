@@ -1,12 +1,12 @@
 """Statements and commands of a text: a file, a pipe or an option. The first that fails ends it, if nobody says not to.
 
-Read next: sql_lite_frontend/shell/scanning.py.
+Read next: sql_lite_frontend/shell/console/splitter.py.
 """
 
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from argosy.sql.shell.scanning import split_statements
+from argosy.sql.shell.console.splitter import split_statements
 
 if TYPE_CHECKING:
     from argosy.sql.shell.shell import Shell

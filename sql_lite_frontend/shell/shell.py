@@ -1,30 +1,30 @@
 """The shell at work: one statement or command after another, with its result shown or its error told.
 
 Owns what a user has set (form, timing) and how statements are answered. Does not own where input comes from
-(sql_lite_frontend/shell/loop.py, script.py) nor the commands (commands.py). Read next:
-sql_lite_frontend/shell/commands.py.
+(sql_lite_frontend/shell/repl.py, script.py) nor the commands (commands.py). Read next:
+sql_lite_frontend/shell/meta_commands.py.
 """
 
 import re
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from argosy.node.clock import Clock
-from argosy.node.errors import NodeError
-from argosy.node.flow import Coro
-from argosy.sql import tree
-from argosy.sql.errors import SqlError
-from argosy.sql.results import Result
-from argosy.sql.session import SqlEngine
-from argosy.sql.shell import commands
-from argosy.sql.shell.cancelling import Canceller, Runner
-from argosy.sql.shell.catalog import CatalogCache
-from argosy.sql.shell.complaints import ShellError, format_error
-from argosy.sql.shell.forms import FORMATTERS, Rows, format_row_count
-from argosy.sql.shell.progress import lazy_progress
-from argosy.sql.shell.scanning import Statement, is_command
-from argosy.sql.shell.screen import Screen
-from argosy.txn.errors import ArgosyError
+from argosy.node.base.clock import Clock
+from argosy.node.base.coroutine import Coro
+from argosy.node.base.errors import NodeError
+from argosy.sql.base.errors import SqlError
+from argosy.sql.parser import ast
+from argosy.sql.session.result import Result
+from argosy.sql.session.session import SqlEngine
+from argosy.sql.shell import meta_commands
+from argosy.sql.shell.cancellation import Canceller, Runner
+from argosy.sql.shell.catalog_cache import CatalogCache
+from argosy.sql.shell.console.errors import ShellError, format_error
+from argosy.sql.shell.console.formats import FORMATTERS, Rows, format_row_count
+from argosy.sql.shell.console.pager import Screen
+from argosy.sql.shell.console.progress import lazy_progress
+from argosy.sql.shell.console.splitter import Statement, is_command
+from argosy.txn.protocol.errors import ArgosyError
 
 MODES_WITH_ROW_COUNT = ("table", "line", "markdown")  # forms for a person, who is told how many rows there are
 CANCELLED_STATES = ("57014", "40003")
@@ -77,7 +77,7 @@ class Shell:
         try:
             with self.canceller.catch_interrupts():
                 if is_command(statement.text):
-                    commands.run_command(self, statement.text)
+                    meta_commands.run_command(self, statement.text)
                 else:
                     self.execute(statement.text)
         except (NodeError, BrokenPipeError):
@@ -138,6 +138,6 @@ class Shell:
 
 def command_tag(statement: Any) -> str:
     """What kind of statement it is: `CREATE TABLE`."""
-    if isinstance(statement, tree.TransactionStmt):
+    if isinstance(statement, ast.TransactionStmt):
         return statement.action.upper()
     return re.sub(r"(?<!^)(?=[A-Z])", " ", type(statement).__name__).upper()

@@ -31,7 +31,7 @@ connection.close()"""
 
 
 def test_helper_processes_do_not_import_the_client_api():
-    code = "import argosy.node.writer, sys; print([name for name in sys.modules if name.startswith('argosy.txn')])"
+    code = "import argosy.node.storage.state.writer_process, sys; print([name for name in sys.modules if name.startswith('argosy.txn')])"
     assert run_python("-c", code, path=str(ROOT)).stdout == "[]\n"
 
 
@@ -61,7 +61,7 @@ def test_the_import_is_light():
 def test_a_plain_program_does_without_trio(tmp_path):
     code = f"import argosy, sys\nwith argosy.open({str(tmp_path / 'data')!r}): print('trio' in sys.modules)"
     assert run_python("-c", code, path=str(ROOT)).stdout == "False\n"
-    code = "import argosy.cli.orders, sys; print('trio' in sys.modules)"
+    code = "import argosy.cli.admin, sys; print('trio' in sys.modules)"
     assert run_python("-c", code, path=str(ROOT)).stdout == "False\n"
 
 

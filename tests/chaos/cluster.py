@@ -9,14 +9,20 @@ from pathlib import Path
 from typing import Any
 
 import argosy
-from argosy import remote
-from argosy.bench.processes import free_ports
-from argosy.cli.orders import list_ranges
-from argosy.node.children import child_environment
-from argosy.node.config import PD_GROUP_ID
-from argosy.node.messages import Done
-from argosy.ranges.keys import USER_SPACE
-from argosy.ranges.placement.messages import AdminSplit, ClusterSettings, GetClusterStatus, MoveLeader, SetSettings
+from argosy.bench.harness.processes import free_ports
+from argosy.cli.admin import list_ranges
+from argosy.node.base.child_process import child_environment
+from argosy.node.base.config import PD_GROUP_ID
+from argosy.node.protocol.messages import Done
+from argosy.ranges.base.keys import USER_SPACE
+from argosy.ranges.placement.protocol.messages import (
+    AdminSplit,
+    ClusterSettings,
+    GetClusterStatus,
+    MoveLeader,
+    SetSettings,
+)
+from argosy.runtime import remote
 from tests.chaos import client, system
 from tests.chaos.disks import Disk
 from tests.chaos.history import HistoryReader, Record

@@ -10,9 +10,16 @@ from collections.abc import Iterable
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from argosy.testing.history import Outcome
-from argosy.testing.linear import LinearizabilityChecker, RegisterOp
-from argosy.testing.serial import ListAppend, ListRead, ListScan, SerializabilityChecker, TxnAttempt, TxnStep
+from argosy.testing.checkers.history import Outcome
+from argosy.testing.checkers.linearizability import LinearizabilityChecker, RegisterOp
+from argosy.testing.checkers.serializability import (
+    ListAppend,
+    ListRead,
+    ListScan,
+    SerializabilityChecker,
+    TxnAttempt,
+    TxnStep,
+)
 
 
 @dataclass(frozen=True)

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import click
 
-from argosy.node.directory import FORMAT_VERSION
+from argosy.node.storage.disk.data_dir import FORMAT_VERSION
 from tests.compat import archives, contract, json_output, message_formats, public_api
 
 

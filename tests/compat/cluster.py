@@ -9,7 +9,7 @@ from typing import Any
 
 from click.testing import CliRunner
 
-from argosy.bench.cluster import wait_for
+from argosy.bench.harness.cluster import wait_for
 from argosy.cli import main
 
 NODES = (1, 2, 3)

@@ -10,10 +10,10 @@ from typing import Any
 from unittest.mock import patch
 
 import argosy
-from argosy.bench.cluster import wait_for
-from argosy.cli.orders import AdminSession
-from argosy.ranges.placement.leaving import NodePlanResponse
-from argosy.ranges.placement.messages import ClusterStatusResponse
+from argosy.bench.harness.cluster import wait_for
+from argosy.cli.admin import AdminSession
+from argosy.ranges.placement.protocol.decommission import NodePlanResponse
+from argosy.ranges.placement.protocol.messages import ClusterStatusResponse
 from tests.compat.cluster import NODES, Cluster, cli
 from tests.compat.contract import Contract
 

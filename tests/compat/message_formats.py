@@ -9,9 +9,9 @@ from typing import Any
 import msgspec
 from msgspec import inspect
 
-import argosy.assembly  # noqa: F401 - imports most message classes
-import argosy.ranges.placement.recovery  # noqa: F401 - imports those of offline recovery
-from argosy.node.codec import Message
+import argosy.ranges.placement.recovery.plan  # noqa: F401 - imports those of offline recovery
+import argosy.runtime.wiring  # noqa: F401 - imports most message classes
+from argosy.node.base.codec import Message
 from tests.compat.contract import Contract
 
 

@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 import argosy
-import argosy.bench.__main__
+import argosy.bench.cli
 import argosy.cli
 import argosy.dbapi
 import argosy.plugin
@@ -38,7 +38,7 @@ def describe() -> Contract:
         else:
             contract[name] = [f"equals {value!r}"] if type(value) in (str, int) else []
     contract.update(describe_command("$ argosy", argosy.cli.main))
-    contract.update(describe_command("$ python -m bench", argosy.bench.__main__.main))
+    contract.update(describe_command("$ python -m bench", argosy.bench.cli.main))
     return contract
 
 

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 import argosy
-from argosy.node.directory import FORMAT_VERSION
+from argosy.node.storage.disk.data_dir import FORMAT_VERSION
 from tests.compat import archives, dataset
 from tests.compat.cluster import NODES, Cluster
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import lmdb
 
-from argosy.node.pages import check_pages
+from argosy.node.storage.disk.lmdb_pages import check_pages
 
 NAMES = (b"first", b"second")
 MAP_BYTES = 256 << 20

@@ -18,22 +18,24 @@ from zlib import crc32
 
 from msgspec import inspect
 
-import argosy.assembly  # noqa: F401 - importing it defines every message class
-from argosy.node import codec, frame, handshake, wire
-from argosy.node.changes import LogBatch, encode_group_records
-from argosy.node.errors import DiskError, Malformed
-from argosy.node.front import PAGE_BYTES, WriteAheadLog
-from argosy.node.journal_rows import GroupHeader, decode_record, encode_record, make_entry_run, record_key
-from argosy.node.pages import BRANCH, HEADER_BYTES, LEAF, META_BYTES, CorruptPageError, check_pages
-from argosy.node.ports import FrameKind, GroupRecord, Hello, PeerRole
+import argosy.runtime.wiring  # noqa: F401 - importing it defines every message class
+from argosy.node.base import codec
+from argosy.node.base.errors import DiskError, Malformed
+from argosy.node.protocol import raft_codec
+from argosy.node.protocol.events import FrameKind, GroupRecord, Hello, PeerRole
 from argosy.node.raft import messages as raft
-from argosy.node.writer import decode_chunk, encode_chunk
-from argosy.ranges import keys
-from argosy.sql.bound import Field
-from argosy.sql.keys import encode_tuple, prefix_end
-from argosy.sql.rows import row_layout
-from argosy.sql.scans import compile_decoder
-from argosy.sql.types import Type
+from argosy.node.storage.disk.lmdb_pages import BRANCH, HEADER_BYTES, LEAF, META_BYTES, CorruptPageError, check_pages
+from argosy.node.storage.log.batch import LogBatch, encode_group_records
+from argosy.node.storage.log.record import GroupHeader, decode_record, encode_record, make_entry_run, record_key
+from argosy.node.storage.log.wal import PAGE_BYTES, WriteAheadLog
+from argosy.node.storage.state.writer_process import decode_chunk, encode_chunk
+from argosy.node.transport import frame, handshake
+from argosy.ranges.base import keys
+from argosy.sql.base.types import Type
+from argosy.sql.expression.nodes import Field
+from argosy.sql.storage.key_encoding import encode_tuple, prefix_end
+from argosy.sql.storage.row_decoder import compile_decoder
+from argosy.sql.storage.row_encoding import row_layout
 from tests.fuzz import lmdb_files
 from tests.fuzz.inputs import blob, mutate, mutate_tree, natural, plain, several, text, typed
 
@@ -131,15 +133,15 @@ def raft_rows(rng: Random, _: Path) -> None:
         *(cls(term) for cls in (raft.TimeoutNow, raft.SteppedDown, raft.ProbeLeader)),
     )
     sent = natural(rng), natural(rng), natural(rng), rng.choice(choices)
-    row = wire.encode_raft_row(*sent)
+    row = raft_codec.encode_raft_row(*sent)
     body = frame.encode_payload(FrameKind.RAFT, (row,))
-    assert [wire.decode_raft_row(each) for each in frame.decode_payload(FrameKind.RAFT, body)] == [sent]
+    assert [raft_codec.decode_raft_row(each) for each in frame.decode_payload(FrameKind.RAFT, body)] == [sent]
     for rows in ((mutate_tree(rng, row),), ((rng.randrange(14), *row[1:]),), None):
         with suppress(Malformed):
             for each in frame.decode_payload(
                 FrameKind.RAFT, frame.encode_payload(FrameKind.RAFT, rows) if rows else mutate(rng, body)
             ):
-                wire.decode_raft_row(each)
+                raft_codec.decode_raft_row(each)
 
 
 def handshakes(rng: Random, _: Path) -> None:

@@ -14,7 +14,7 @@ from tests.fuzz.__main__ import main
 from tests.fuzz.targets import TARGETS
 
 CASES = 300
-# Targets whose cases write files get fewer. tests/node/test_pages.py runs more LMDB histories.
+# Targets whose cases write files get fewer. tests/node/storage/disk/test_lmdb_pages.py runs more LMDB histories.
 FILE_CASES = {"wal-file": 20, "lmdb-histories": 2, "lmdb-bit-flips": 200, "lmdb-garbage": 150}
 CASES_OF = FILE_CASES | {"plain-values": 5000, "messages": 3000}
 

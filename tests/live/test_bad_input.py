@@ -9,8 +9,8 @@ import sys
 import pytest
 
 import argosy
-from argosy.bench.cluster import ProcessCluster
-from argosy.bench.processes import free_ports
+from argosy.bench.harness.cluster import ProcessCluster
+from argosy.bench.harness.processes import free_ports
 
 SECONDS = 30.0
 

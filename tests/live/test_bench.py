@@ -6,8 +6,9 @@ import signal
 import subprocess
 import sys
 
-from argosy.bench import report, ycsb
-from argosy.bench.processes import child_pids
+from argosy.bench.harness.processes import child_pids
+from argosy.bench.results import console
+from argosy.bench.scenarios import ycsb
 
 
 def test_a_mix_is_measured_and_every_read_is_verified():
@@ -18,7 +19,7 @@ def test_a_mix_is_measured_and_every_read_is_verified():
         assert row["per_second"] > 0
         assert row["cpu_us_per_request_all"] >= 0
         assert sum(each["count"] for each in row["by_operation"].values()) >= 1
-        assert "per_second" in report.flatten_row(row)
+        assert "per_second" in console.flatten_row(row)
 
 
 def test_ctrl_c_reports_what_was_measured_and_ends_the_nodes(tmp_path):

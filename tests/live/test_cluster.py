@@ -6,11 +6,11 @@ import pytest
 from click.testing import CliRunner
 
 import argosy
-from argosy.bench.cluster import ProcessCluster, wait_for
-from argosy.bench.processes import free_ports
+from argosy.bench.harness.cluster import ProcessCluster, wait_for
+from argosy.bench.harness.processes import free_ports
 from argosy.cli import main
-from argosy.ranges.keys import USER_SPACE
-from argosy.ranges.placement.messages import ListRanges
+from argosy.ranges.base.keys import USER_SPACE
+from argosy.ranges.placement.protocol.messages import ListRanges
 
 WRITERS = 4
 

@@ -6,10 +6,10 @@ import pytest
 from click.testing import CliRunner
 
 import argosy
-from argosy.bench.cluster import ProcessCluster, wait_for
+from argosy.bench.harness.cluster import ProcessCluster, wait_for
 from argosy.cli import main
-from argosy.ranges.keys import USER_SPACE
-from tests.node import damage
+from argosy.ranges.base.keys import USER_SPACE
+from tests.node.support import corruption
 
 ROWS = {b"acct%03d" % number: b"1000" for number in range(600)}
 VICTIM = USER_SPACE + b"acct401"
@@ -46,7 +46,7 @@ def test_corrupt_and_diverged_replicas_are_replaced(tmp_path):
         node = next(each.node for each in cluster.nodes() if each.address == cluster.addresses[2])
 
         before, state = replica_id(cluster, node), stop(cluster, 3)
-        damage.drop_rows(state, VICTIM)
+        corruption.drop_rows(state, VICTIM)
         cluster.restart(3)
         await_replacement(cluster, node, before)
         assert {"range": 1, "node": node} in json.loads(cli(cluster, "status", "--json").output)["replaced"]
@@ -54,7 +54,7 @@ def test_corrupt_and_diverged_replicas_are_replaced(tmp_path):
         assert list(state.glob("corrupt-*")) == []
 
         before = replica_id(cluster, node)
-        damage.forge_value(stop(cluster, 3), VICTIM)
+        corruption.forge_value(stop(cluster, 3), VICTIM)
         cluster.restart(3)
         output = wait_for("a finding", lambda: (text := cli(cluster, "check").output).startswith("DAMAGED") and text)
         assert (
@@ -69,7 +69,7 @@ def test_corrupt_and_diverged_replicas_are_replaced(tmp_path):
             assert dict(db.scan()) == ROWS
 
 
-@pytest.mark.parametrize("harm", [damage.flip_value, damage.lose_row])
+@pytest.mark.parametrize("harm", [corruption.flip_value, corruption.lose_row])
 def test_a_lone_node_ends_with_one_error_and_does_not_start_as_healthy(tmp_path, harm):
     with ProcessCluster(str(tmp_path)) as cluster:
         cluster.start(1)

@@ -8,11 +8,11 @@ import textwrap
 import pytest
 
 import argosy
-from argosy.bench.cluster import ProcessCluster, wait_for
-from argosy.bench.processes import child_pids
-from argosy.node.children import PACKAGE_ROOT
-from tests.live.small_disks import SCENARIOS
-from tests.node.full import limit_file_size
+from argosy.bench.harness.cluster import ProcessCluster, wait_for
+from argosy.bench.harness.processes import child_pids
+from argosy.node.base.child_process import PACKAGE_ROOT
+from tests.live.full_disk_scenarios import SCENARIOS
+from tests.node.support.full_disk import limit_file_size
 
 VALUE = bytes(20_000)
 SECONDS = 120.0
@@ -157,6 +157,6 @@ def test_a_node_on_a_small_disk_refuses_writes_in_time_and_takes_them_again(tmp_
 @pytest.mark.parametrize("scenario", SCENARIOS)
 def test_deletes_recover_a_full_disk(tmp_path, scenario):
     require_mount_namespace()
-    command = ["unshare", "-rm", sys.executable, "-m", "tests.live.small_disks", scenario, str(tmp_path)]
+    command = ["unshare", "-rm", sys.executable, "-m", "tests.live.full_disk_scenarios", scenario, str(tmp_path)]
     done = subprocess.run(command, cwd=PACKAGE_ROOT, capture_output=True, text=True, timeout=3 * SECONDS, check=False)
     assert done.returncode == 0, done.stderr

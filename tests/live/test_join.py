@@ -7,10 +7,10 @@ import sys
 
 import pytest
 
-from argosy import remote
-from argosy.bench.cluster import wait_for
-from argosy.bench.processes import free_ports
-from argosy.ranges.placement.messages import ListNodes
+from argosy.bench.harness.cluster import wait_for
+from argosy.bench.harness.processes import free_ports
+from argosy.ranges.placement.protocol.messages import ListNodes
+from argosy.runtime import remote
 
 SECONDS = 60.0
 

@@ -8,7 +8,7 @@ import pytest
 from click.testing import CliRunner
 
 import argosy
-from argosy.bench.cluster import START_SECONDS_MAX, ProcessCluster, wait_for
+from argosy.bench.harness.cluster import START_SECONDS_MAX, ProcessCluster, wait_for
 from argosy.cli import main
 
 

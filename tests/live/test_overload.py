@@ -6,8 +6,8 @@ from pathlib import Path
 import trio
 
 import argosy
-from argosy.bench import overload
-from argosy.bench.cluster import ProcessCluster
+from argosy.bench.harness.cluster import ProcessCluster
+from argosy.bench.scenarios import overload
 
 GETS = 300
 VALUE = bytes(1 << 20)

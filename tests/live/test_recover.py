@@ -7,11 +7,16 @@ import pytest
 from click.testing import CliRunner, Result
 
 import argosy
-from argosy import remote
-from argosy.bench.cluster import ProcessCluster, wait_for
+from argosy.bench.harness.cluster import ProcessCluster, wait_for
 from argosy.cli import main
-from argosy.node.directory import open_stopped_data_dir
-from argosy.ranges.placement.messages import ClusterSettings, ClusterStatusResponse, GetClusterStatus, SetSettings
+from argosy.node.storage.disk.data_dir import open_stopped_data_dir
+from argosy.ranges.placement.protocol.messages import (
+    ClusterSettings,
+    ClusterStatusResponse,
+    GetClusterStatus,
+    SetSettings,
+)
+from argosy.runtime import remote
 from tests.live.test_cluster import Writer, wait_for_progress
 
 ROWS = {b"%04d" % number: b"value %d" % number for number in range(1000)}

@@ -8,11 +8,11 @@ import pytest
 from click.testing import CliRunner
 
 import argosy
-from argosy.bench.cluster import wait_for
-from argosy.bench.processes import free_ports
+from argosy.bench.harness.cluster import wait_for
+from argosy.bench.harness.processes import free_ports
 from argosy.cli import main
-from argosy.node.certificates import create_certificate, read_certificates
-from argosy.node.errors import AddressError
+from argosy.node.base.errors import AddressError
+from argosy.node.transport.certificates import create_certificate, read_certificates
 
 
 def cert(*arguments: str, code: int = 0) -> str:

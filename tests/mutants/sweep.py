@@ -3,7 +3,7 @@
     python -m tests.mutants.sweep SECONDS DISK WORKLOAD …        in a tree that has a bug; DISK: files or simulated
 
 Owns the order of the seeds, and what counts as a failure: an exception that is no slip of a name, and a seed that
-does not come to its end. Does not own the bugs. Read next: argosy/testing/simulation.py.
+does not come to its end. Does not own the bugs. Read next: argosy/testing/runner/simulation.py.
 """
 
 import json
@@ -13,7 +13,7 @@ import time
 from collections.abc import Sequence
 from types import FrameType
 
-from argosy.testing.simulation import Simulation
+from argosy.testing.runner.simulation import Simulation
 
 FIRST_SEED = 1000
 SEED_SECONDS_MAX = 120  # of a core, not of the clock: a seed takes two or three, one of SQL fifteen

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.node.wired import LoopbackNetwork
+from tests.node.support.loopback import LoopbackNetwork
 
 
 @pytest.fixture

@@ -6,9 +6,9 @@ from typing import Any
 import click
 
 from argosy.bench.options import StrictFloatRange
-from argosy.testing.trace import enable_trace
+from argosy.testing.runner.trace import enable_trace
 from argosy.testing.workloads import WORKLOADS
-from tests.simulator.failures import SHRINK_SECONDS, TRACE_TAIL_LINES, report_failure
+from tests.simulator.failure_report import SHRINK_SECONDS, TRACE_TAIL_LINES, report_failure
 from tests.simulator.runs import DEFAULT_SECONDS, RunConfig, run_simulation
 
 

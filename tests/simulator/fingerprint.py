@@ -9,7 +9,7 @@ import re
 import sys
 from pathlib import Path
 
-from argosy.testing.trace import enable_trace
+from argosy.testing.runner.trace import enable_trace
 from argosy.testing.workloads import WORKLOADS
 from tests.simulator.runs import RunConfig
 

@@ -9,8 +9,8 @@ import traceback
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from argosy.testing.faults import generate_schedule
-from argosy.testing.simulation import Simulation
+from argosy.testing.faults.schedule import generate_schedule
+from argosy.testing.runner.simulation import Simulation
 
 DEFAULT_SECONDS = 30.0
 PROJECT_ROOT = Path(__file__).resolve().parents[2]

@@ -1,7 +1,7 @@
 """Fresh seeds on all cores, for as long as one likes: `make soak`, or `python -m tests.simulator.soak --minutes 10`.
 
 Owns the worker processes, what they add up to, and what is printed. Does not own a run (runs.py) nor the list of what
-must be reached (argosy/testing/points.py). Read next: tests/simulator/runs.py.
+must be reached (argosy/testing/runner/coverage_points.py). Read next: tests/simulator/runs.py.
 """
 
 import os
@@ -19,9 +19,9 @@ import click
 from rich.console import Console
 
 from argosy.bench.options import StrictFloatRange
-from argosy.testing.coverage import CompiledCodeError, CoverageProbe, measure_coverage
-from argosy.testing.faults import FAULT_WEIGHTS
-from argosy.testing.points import PROBES
+from argosy.testing.faults.schedule import FAULT_WEIGHTS
+from argosy.testing.runner.coverage import CompiledCodeError, CoverageProbe, measure_coverage
+from argosy.testing.runner.coverage_points import PROBES
 from argosy.testing.workloads import WORKLOADS
 from tests.simulator.runs import DEFAULT_SECONDS, RunConfig, RunFailure, run_simulation
 

@@ -9,10 +9,10 @@ import sys
 
 import pytest
 
-from argosy.testing.coverage import measure_coverage
-from argosy.testing.points import PROBES
+from argosy.testing.runner.coverage import measure_coverage
+from argosy.testing.runner.coverage_points import PROBES
 from argosy.testing.workloads import WORKLOADS
-from tests.simulator.kept import REGRESSION_RUNS
+from tests.simulator.regression_seeds import REGRESSION_RUNS
 from tests.simulator.runs import RunConfig
 
 SEEDS = 26  # of each workload: with those below, and the kept ones, two hundred

@@ -5,13 +5,13 @@ import pytest
 from argosy.node.raft import candidate, core, leader
 from argosy.node.raft import messages as m
 from argosy.node.raft.log import RaftLog
-from argosy.testing.coverage import CoverageProbe, measure_coverage
-from argosy.testing.faults import FAULT_WEIGHTS
-from argosy.testing.points import PROBES, RARE_PROBE_HOURS
-from argosy.testing.simulation import Simulation
-from argosy.testing.trace import enable_trace
+from argosy.testing.faults.schedule import FAULT_WEIGHTS
+from argosy.testing.runner.coverage import CoverageProbe, measure_coverage
+from argosy.testing.runner.coverage_points import PROBES, RARE_PROBE_HOURS
+from argosy.testing.runner.simulation import Simulation
+from argosy.testing.runner.trace import enable_trace
 from argosy.testing.workloads import WORKLOADS
-from argosy.txn.settling import IntentResolver
+from argosy.txn.coordinator.intent_resolver import IntentResolver
 from tests.simulator.runs import RunConfig
 from tests.simulator.soak import (
     FILES_EVERY,

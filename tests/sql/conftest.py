@@ -7,13 +7,13 @@ from hypothesis import HealthCheck, settings
 
 import argosy
 from argosy import dbapi
-from argosy.sql.sources import SpanScan
-from tests.sql.engines import open_session
+from argosy.sql.executor.scan import SpanScan
+from tests.sql.support.sync_session import open_session
 
 BATCH_LIMITS = (
-    ("argosy.sql.sources", "BATCH_ROWS", "LOOKUP_KEYS", "LOOKUP_SPANS", "KEYS_MAX", "SPANS_MAX"),
+    ("argosy.sql.executor.scan", "BATCH_ROWS", "LOOKUP_KEYS", "LOOKUP_SPANS", "KEYS_MAX", "SPANS_MAX"),
     (
-        "argosy.sql.joins",
+        "argosy.sql.executor.join",
         "BATCH_ROWS",
         "KEYS_MAX",
         "LOOKUP_KEYS",
@@ -21,10 +21,10 @@ BATCH_LIMITS = (
         "LOOKUP_SPANS",
         "LOOKUP_CACHE_SIZE",
     ),
-    ("argosy.sql.groups", "BATCH_ROWS"),
-    ("argosy.sql.operators", "BATCH_ROWS"),
-    ("argosy.sql.indexes", "BACKFILL_BATCH_ROWS"),
-    ("argosy.sql.ddl", "PURGE_BATCH_ROWS"),
+    ("argosy.sql.executor.aggregation", "BATCH_ROWS"),
+    ("argosy.sql.executor.operators", "BATCH_ROWS"),
+    ("argosy.sql.statements.index", "BACKFILL_BATCH_ROWS"),
+    ("argosy.sql.statements.table", "PURGE_BATCH_ROWS"),
 )
 
 

@@ -12,7 +12,8 @@ UNFINISHED = re.compile(r"\b(TO" + r"DO|FIX" + r"ME|XX" + r"X|HA" + r"CK)\b")
 TRAPS = re.compile(r"\btraps:? (\d+(?:, \d+)*)")
 LISTED = re.compile(r"^\| (\d+) \| ", re.MULTILINE)
 SLEEPERS = ("time.sleep", "trio.sleep", "asyncio.sleep")
-MAY_SLEEP = ("tests/live/", "tests/chaos/", "tests/argosy/test_testing_trio.py")  # real processes; simulated time
+# real processes; simulated time
+MAY_SLEEP = ("tests/live/", "tests/chaos/", "tests/argosy/testing/test_async_cluster.py")
 
 
 def broken_references(root: Path) -> list[str]:

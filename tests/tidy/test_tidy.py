@@ -23,10 +23,15 @@ def write(root: Path, name: str, text: str) -> None:
 CASES = [
     (sizes.long_functions, "txn/long.py", "def run():\n" + "    x = 1\n" * 50, "run has 51 lines"),
     (imports.foreign_imports, "ranges/disk.py", "import lmdb\n", "imports lmdb"),
-    (imports.foreign_imports, "node/host.py", "def now():\n    from time import monotonic\n", "imports time"),
+    (
+        imports.foreign_imports,
+        "node/raftstore/store.py",
+        "def now():\n    from time import monotonic\n",
+        "imports time",
+    ),
     (imports.foreign_imports, "txn/new.py", "import numpy\n", "numpy has no owner"),
     (imports.foreign_imports, "txn/near.py", "from . import new\n", "relative import"),
-    (imports.core_imports, "node/raft/core.py", "from argosy.node import codec\n", "floor 0 imports node"),
+    (imports.core_imports, "node/raft/core.py", "from argosy.node.base import codec\n", "floor 0 imports node"),
     (imports.core_imports, "node/raft/log.py", "import sortedcontainers\n", "floor 0 imports sortedcontainers"),
     (prose.broken_references, "README.md", "see node/absent.py\n", "node/absent.py does not exist"),
     (prose.broken_references, "txn/a.py", '"""Read next: txn/a.py:Gone."""\n', "txn/a.py:Gone does not exist"),
@@ -46,7 +51,7 @@ def test_a_fault_is_found(tmp_path, check, name, text, finding):
 
 GOOD = [
     (sizes.long_functions, "txn/long.py", "def run():\n" + "    x = 1\n" * 49),
-    (imports.foreign_imports, "node/codec.py", "import cbor2\nimport struct\n"),
+    (imports.foreign_imports, "node/base/codec.py", "import cbor2\nimport struct\n"),
     (imports.core_imports, "node/raft/core.py", "from argosy.node.raft import log\nimport heapq\n"),
     (prose.broken_references, "txn/a.py", '"""See txn/a.py:A.y."""\nclass A:\n    y: int = 1\n'),
     (prose.sleeping_tests, "tests/live/test_a.py", "import time\ntime.sleep(1)\n"),
@@ -76,12 +81,12 @@ def lint_imports(root: Path) -> str:
 @pytest.mark.parametrize(
     ("name", "text", "finding"),
     [
-        ("node/host.py", "import ranges\n", "node is not allowed to import ranges"),
+        ("node/raftstore/store.py", "import ranges\n", "node is not allowed to import ranges"),
         ("ranges/__init__.py", "from argosy import x\n", "ranges is not allowed to import argosy"),
         (
             "node/raft/__init__.py",
-            "import argosy.node.host\n",
-            "argosy.node.raft is not allowed to import argosy.node.host",
+            "import argosy.node.raftstore.store\n",
+            "argosy.node.raft is not allowed to import argosy.node.raftstore.store",
         ),
         ("txn/__init__.py", "import ranges\n", "2 kept, 0 broken"),
     ],

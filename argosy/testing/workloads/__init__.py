@@ -1,6 +1,6 @@
 """Workloads that know how to check themselves: `prepare`, many `step`s at once, `finish`, `check`.
 
-All of them are flows over txn/database.py, so that the simulator and the bench run the same ones. One file each:
+All of them are flows over txn/client/database.py, so that the simulator and the bench run the same ones. One file each:
 
     bank        transfers between accounts; every snapshot, a past one too, holds the same sum
     counters    counted up in retried transactions, alone or two together; nothing is lost or counted twice
@@ -12,23 +12,23 @@ All of them are flows over txn/database.py, so that the simulator and the bench 
     sets        elements as keys of their own, which appear in the middle of scans; none is lost
     sql         transfers between rows of a table, their log and its archive, while indexes are built and dropped
 
-Owns the table of them. What a legal history is, is owned by the checkers that they feed (argosy/testing/history.py).
+Owns the table of them. What a legal history is, is owned by the checkers that they feed (argosy/testing/checkers/history.py).
 Does not own who runs them, nor for how long.
-Read next: argosy/testing/workloads/workload.py.
+Read next: argosy/testing/workloads/base.py.
 """
 
 from collections.abc import Callable
 from random import Random
 
 from argosy.testing.workloads.bank import BankWorkload
+from argosy.testing.workloads.base import Workload
+from argosy.testing.workloads.contention import ContentionWorkload
 from argosy.testing.workloads.counters import CounterWorkload
-from argosy.testing.workloads.crowd import ContentionWorkload
 from argosy.testing.workloads.cycle import CycleWorkload
-from argosy.testing.workloads.followers import FollowerReadWorkload
-from argosy.testing.workloads.lists import ListAppendWorkload
+from argosy.testing.workloads.follower_reads import FollowerReadWorkload
+from argosy.testing.workloads.list_append import ListAppendWorkload
 from argosy.testing.workloads.registers import RegisterWorkload
 from argosy.testing.workloads.sets import SetWorkload
-from argosy.testing.workloads.workload import Workload
 
 __all__ = ["WORKLOADS", "Workload"]
 

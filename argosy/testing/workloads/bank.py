@@ -1,18 +1,18 @@
 """`bank`: transfers between accounts in several ranges; every snapshot holds the same sum.
 
 Owns its steps: transfers, looks by scans and by gets, and looks at the past. What is checked is owned by
-argosy/testing/snapshots.py. Read next: argosy/testing/workloads/cycle.py.
+argosy/testing/checkers/snapshot_invariants.py. Read next: argosy/testing/workloads/cycle.py.
 """
 
 from collections.abc import Callable
 from random import Random
 from typing import Any
 
-from argosy.node.flow import Coro
-from argosy.testing.snapshots import BankChecker, SnapshotRead
-from argosy.testing.workloads.workload import Workload
-from argosy.txn.database import KvDatabase
-from argosy.txn.transaction import KvTransaction, Row
+from argosy.node.base.coroutine import Coro
+from argosy.testing.checkers.snapshot_invariants import BankChecker, SnapshotRead
+from argosy.testing.workloads.base import Workload
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction, Row
 
 ACCOUNTS = 24
 INITIAL_BALANCE = 100

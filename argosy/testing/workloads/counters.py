@@ -1,17 +1,17 @@
 """`counters`: counted up in transactions that are tried again, one or two counters at once.
 
 A transaction that is tried again although it has happened counts twice; one that overwrites another loses a count.
-What is checked is owned by argosy/testing/growing.py. Read next: argosy/testing/workloads/sets.py.
+What is checked is owned by argosy/testing/checkers/sets_counters.py. Read next: argosy/testing/workloads/sets.py.
 """
 
 from collections.abc import Callable
 from random import Random
 
-from argosy.node.flow import Coro
-from argosy.testing.growing import CounterChecker, CounterIncrement, CounterRead
-from argosy.testing.workloads.workload import Workload
-from argosy.txn.database import KvDatabase
-from argosy.txn.transaction import KvTransaction
+from argosy.node.base.coroutine import Coro
+from argosy.testing.checkers.sets_counters import CounterChecker, CounterIncrement, CounterRead
+from argosy.testing.workloads.base import Workload
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction
 
 COUNTERS = 6
 AMOUNT_MAX = 5

@@ -1,18 +1,18 @@
 """`cycle`: keys that form a ring, each holding the next one; steps change the order of three neighbours.
 
 After FoundationDB's workload of that name: what a step writes follows from reads that follow from each other, so one
-stale read breaks the ring for ever. What is checked is owned by argosy/testing/snapshots.py. Read next:
+stale read breaks the ring for ever. What is checked is owned by argosy/testing/checkers/snapshot_invariants.py. Read next:
 argosy/testing/workloads/counters.py.
 """
 
 from collections.abc import Callable
 from random import Random
 
-from argosy.node.flow import Coro
-from argosy.testing.snapshots import RingChecker, SnapshotRead
-from argosy.testing.workloads.workload import Workload
-from argosy.txn.database import KvDatabase
-from argosy.txn.transaction import KvTransaction, Row
+from argosy.node.base.coroutine import Coro
+from argosy.testing.checkers.snapshot_invariants import RingChecker, SnapshotRead
+from argosy.testing.workloads.base import Workload
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction, Row
 
 RING_SIZE = 16
 

@@ -1,7 +1,7 @@
 """What the workload `sql` asks of its tables: queries, and their answers by hand from all rows of the same snapshot.
 
 Rows of whole tables come by the primary key; these queries may be carried out by whichever index there is just now, so
-an index that disagrees with its table is seen by the difference. Owns the queries. Read next: argosy/testing/books.py.
+an index that disagrees with its table is seen by the difference. Owns the queries. Read next: argosy/testing/checkers/sql_ledger.py.
 """
 
 from collections import Counter

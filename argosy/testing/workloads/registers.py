@@ -1,18 +1,18 @@
 """`registers`: single keys, written and read by every kind of operation that there is: each key is linearizable.
 
 Registers stand in pairs without room for a key between them, so that a split at the second of a pair parts
-neighbours. What is checked is owned by argosy/testing/linear.py. Read next: argosy/testing/workloads/bank.py.
+neighbours. What is checked is owned by argosy/testing/checkers/linearizability.py. Read next: argosy/testing/workloads/bank.py.
 """
 
 from collections.abc import Callable
 from random import Random
 
-from argosy.node.flow import Coro
-from argosy.testing.history import Outcome
-from argosy.testing.linear import LinearizabilityChecker, RegisterOp
-from argosy.testing.workloads.workload import OperationFields, Workload
-from argosy.txn.database import KvDatabase
-from argosy.txn.transaction import KvTransaction
+from argosy.node.base.coroutine import Coro
+from argosy.testing.checkers.history import Outcome
+from argosy.testing.checkers.linearizability import LinearizabilityChecker, RegisterOp
+from argosy.testing.workloads.base import OperationFields, Workload
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction
 
 PAIRS = 3
 

@@ -1,18 +1,18 @@
 """`sets`: elements that are keys of their own, added one by one or to two sets at once, and read by scans.
 
 Every added element is a new row between others, so a scan that overlooks what appears in its span loses one. A set
-that has grown large is followed by a fresh one. What is checked is owned by argosy/testing/growing.py. Read next:
-argosy/testing/workloads/lists.py.
+that has grown large is followed by a fresh one. What is checked is owned by argosy/testing/checkers/sets_counters.py. Read next:
+argosy/testing/workloads/list_append.py.
 """
 
 from collections.abc import Callable
 from random import Random
 
-from argosy.node.flow import Coro
-from argosy.testing.growing import SetAdd, SetChecker, SetRead
-from argosy.testing.workloads.workload import Workload
-from argosy.txn.database import KvDatabase
-from argosy.txn.transaction import Row
+from argosy.node.base.coroutine import Coro
+from argosy.testing.checkers.sets_counters import SetAdd, SetChecker, SetRead
+from argosy.testing.workloads.base import Workload
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import Row
 
 SETS = 4
 ELEMENTS_MAX = 100  # of a set, about

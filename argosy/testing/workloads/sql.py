@@ -12,17 +12,18 @@ from functools import partial
 from random import Random
 from typing import Any, TypeVar
 
-from argosy.node.flow import Coro
-from argosy.ranges.keys import SQL_SPACE
-from argosy.sql import indexes
-from argosy.sql.ddl import FIRST_TABLE_ID
-from argosy.sql.errors import SqlError
-from argosy.sql.keys import PRIMARY_INDEX_ID, encode_tuple, index_prefix
-from argosy.sql.session import Session, SqlEngine
-from argosy.testing import entries
-from argosy.testing.books import TRANSFER_SET, LedgerChecker, LedgerError, LedgerRead
-from argosy.testing.growing import SetAdd
-from argosy.testing.history import Outcome
+from argosy.node.base.coroutine import Coro
+from argosy.ranges.base.keys import SQL_SPACE
+from argosy.sql.base.errors import SqlError
+from argosy.sql.session.session import Session, SqlEngine
+from argosy.sql.statements import index as indexes
+from argosy.sql.statements.table import FIRST_TABLE_ID
+from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_tuple, index_prefix
+from argosy.testing.checkers import sql_indexes
+from argosy.testing.checkers.history import Outcome
+from argosy.testing.checkers.sets_counters import SetAdd
+from argosy.testing.checkers.sql_ledger import TRANSFER_SET, LedgerChecker, LedgerError, LedgerRead
+from argosy.testing.workloads.base import OperationFields, Workload
 from argosy.testing.workloads.questions import (
     CHECKED_QUERIES,
     SELECT_ACCOUNTS,
@@ -31,9 +32,8 @@ from argosy.testing.workloads.questions import (
     SELECT_TOTALS,
     TableSnapshot,
 )
-from argosy.testing.workloads.workload import OperationFields, Workload
-from argosy.txn.database import KvDatabase
-from argosy.txn.errors import Aborted, ArgosyError, OutcomeUnknown, Unavailable
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.protocol.errors import Aborted, ArgosyError, OutcomeUnknown, Unavailable
 
 ACCOUNTS = 16
 INITIAL_BALANCE = 100
@@ -330,7 +330,7 @@ class SqlWorkload(Workload):
         keyspace_error = ""
         if full_check or self.rng.random() < 0.2:
             assert session.transaction is not None, "BEGIN has begun one"
-            keyspace_error = yield from entries.find_keyspace_error(session.transaction)
+            keyspace_error = yield from sql_indexes.find_keyspace_error(session.transaction)
         yield from session.execute("COMMIT")
         return snapshot, keyspace_error
 

@@ -8,11 +8,11 @@ import io
 import pytest
 
 import argosy
-from argosy.sql.session import SqlEngine
-from argosy.sql.shell.scanning import Statement
-from argosy.sql.shell.screen import Screen
+from argosy.sql.session.session import SqlEngine
+from argosy.sql.shell.console.pager import Screen
+from argosy.sql.shell.console.splitter import Statement
 from argosy.sql.shell.shell import Shell
-from tests.sql.engines import SyncSession
+from tests.sql.support.sync_session import SyncSession
 
 
 class ShellHarness(Shell):

@@ -1,0 +1,106 @@
+"""Serializers for the `--json` output of the admin commands.
+
+The keys are a public interface. They are spelled out here so that renaming a message field cannot change them.
+"""
+
+from typing import Any
+
+from argosy.ranges.base.keys import format_range_key
+from argosy.ranges.placement.protocol.decommission import NodePlanResponse
+from argosy.ranges.placement.protocol.messages import ClusterSettings, ClusterStatusResponse, NodeStatus, RangeStatus
+
+
+def status_json(status: ClusterStatusResponse) -> dict[str, Any]:
+    """Return the output of `argosy status`, apart from the certificates."""
+    return {
+        "healthy": status.healthy,
+        "failures": status.fault_tolerance,
+        "nodes": status.nodes,
+        "ranges": status.ranges,
+        "silent": status.suspect_nodes,
+        "draining": status.draining,
+        "leaving": [{"node": node, "replicas": remaining} for node, remaining in status.decommissioning],
+        "full": status.write_stall_reasons,
+        "short": status.under_replicated,
+        "stopped": status.unavailable,
+        "leaderless": status.leaderless,
+        "moving": status.active_operators,
+        "splitting": [{"range": group_id, "by_load": by_load} for group_id, by_load in status.splitting],
+        "merging": [{"range": right, "into": left} for left, right in status.merging],
+        "kept_seconds": status.retention_seconds,
+        "rules": settings_json(status.settings),
+        "quarantined": [{"range": group_id, "node": node} for group_id, node in status.quarantined],
+        "replaced": [{"range": group_id, "node": node} for group_id, node in status.replaced],
+        "inconsistent": status.inconsistent,
+        "broken_links": [{"nodes": list(pair)} for pair in status.broken_links],
+    }
+
+
+def settings_json(settings: ClusterSettings) -> dict[str, Any]:
+    """Return the output of `argosy rules`."""
+    return {
+        "replicas": settings.replicas,
+        "split_bytes": settings.split_bytes,
+        "split_load": settings.split_load,
+        "dead_milliseconds": settings.dead_milliseconds,
+        "merge_bytes": settings.merge_bytes,
+    }
+
+
+def node_json(status: NodeStatus) -> dict[str, Any]:
+    """Return one element of the output of `argosy nodes`."""
+    return {
+        "node": status.node,
+        "address": status.address,
+        "labels": dict(status.labels),
+        "life": status.incarnation,
+        "state": status.state,
+        "silent_milliseconds": status.silent_milliseconds,
+        "dead": status.dead,
+        "replicas": status.replicas,
+        "leaders": status.leaders,
+        "short": status.write_stall_reason,
+    }
+
+
+def range_json(status: RangeStatus) -> dict[str, Any]:
+    """Return one element of the output of `argosy ranges`."""
+    descriptor = status.descriptor
+    return {
+        "range": descriptor.group_id,
+        "start": format_range_key(descriptor.start),
+        "end": format_range_key(descriptor.end),
+        "start_hex": descriptor.start.hex(),
+        "end_hex": descriptor.end.hex(),
+        "span_version": descriptor.range_version,
+        "configuration_version": descriptor.configuration_version,
+        "replicas": [
+            {"node": each.node, "replica": each.replica_id, "voter": each.is_voter} for each in descriptor.replicas
+        ],
+        "leader": status.leader,
+        "size": status.size,
+        "load": status.load,
+    }
+
+
+def plan_json(plan: NodePlanResponse) -> dict[str, Any]:
+    """Return the plan that `argosy drain` and `argosy decommission` print."""
+    unit = "leaders" if plan.operation == "drain" else "replicas"
+    return {
+        "node": plan.node,
+        "order": plan.operation,
+        "state": plan.state,
+        "dead": plan.dead,
+        "silent_milliseconds": plan.silent_milliseconds,
+        "replicas": plan.replica_counts,
+        "leaders": plan.leader_counts,
+        "bytes": plan.bytes,
+        "unheard": plan.unreported_ranges,
+        "targets": [{"node": node, unit: count, "bytes": size} for node, count, size in plan.targets],
+        "failures": plan.fault_tolerance,
+        "failures_after": plan.fault_tolerance_after,
+        "stuck_ranges": plan.blocked_count,
+        "stuck": [{"group": group_id, "why": reason} for group_id, reason in plan.blocked],
+        "why": plan.reason,
+        "possible": not plan.reason,
+    }

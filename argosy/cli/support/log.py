@@ -1,0 +1,57 @@
+"""The log of `argosy start`: lines on standard error, formatted for people or as JSON."""
+
+import logging
+import os
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import Any
+
+import structlog
+
+from argosy.node.base.terminal import escape_control_chars
+
+
+class _StderrLogger:
+    """The sink of rendered lines. A node keeps serving if the reader of its log goes away or the log's disk is full."""
+
+    def _write(self, line: str) -> None:
+        with suppress(OSError):
+            sys.stderr.write(line + "\n")
+            sys.stderr.flush()
+
+    info = warning = error = _write
+
+
+class _ForwardingHandler(logging.Handler):
+    """A handler that passes the records of the standard `logging` module to the node's log."""
+
+    def __init__(self, log: Any) -> None:
+        super().__init__(logging.WARNING)
+        self._log = log
+
+    def emit(self, record: logging.LogRecord) -> None:
+        """Write one record as one line."""
+        write = self._log.error if record.levelno >= logging.ERROR else self._log.warning
+        error = record.exc_info and record.exc_info[1]
+        write(
+            escape_control_chars(record.getMessage()), **({"why": escape_control_chars(repr(error))} if error else {})
+        )
+
+
+@contextmanager
+def node_log(as_json: bool) -> Iterator[Any]:
+    """Yield the log. Within the block it also receives the warnings that lower layers send to the logger "argosy"."""
+    colors = sys.stderr.isatty() and not os.environ.get("NO_COLOR") and os.environ.get("TERM") != "dumb"
+    renderer: Any = structlog.processors.JSONRenderer() if as_json else structlog.dev.ConsoleRenderer(colors=colors)
+    log = structlog.wrap_logger(
+        _StderrLogger(),
+        processors=[structlog.processors.add_log_level, structlog.processors.TimeStamper(fmt="iso"), renderer],
+        wrapper_class=structlog.make_filtering_bound_logger("info"),
+    ).bind()
+    logger, forwarder = logging.getLogger("argosy"), _ForwardingHandler(log)
+    logger.addHandler(forwarder)
+    try:
+        yield log
+    finally:
+        logger.removeHandler(forwarder)

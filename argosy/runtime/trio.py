@@ -1,0 +1,160 @@
+"""The forms for trio, of a node in this process and of a client: tasks begin flows, and others beside them serve them.
+
+A module of its own, since `import trio` takes longer than all that a plain program needs. Does not own what it opens
+(argosy/runtime/embedded.py, argosy/runtime/remote.py). Read next: argosy/runtime/trio_wait.py.
+"""
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import Any, TypeVar
+
+import trio
+from trio.lowlevel import checkpoint_if_cancelled, enable_ki_protection
+
+from argosy.api.asynchronous import AsyncDatabase
+from argosy.node.base.config import NodeSettings
+from argosy.node.base.coroutine import Coro
+from argosy.node.base.errors import NodeError
+from argosy.node.drivers.event_loop import CLOSED_MESSAGE
+from argosy.node.drivers.trio import TrioDriver
+from argosy.ranges.placement.protocol.messages import GetTimestamps
+from argosy.runtime.embedded import make_core
+from argosy.runtime.local_node import LocalNode, NodeOptions
+from argosy.runtime.remote import CONNECT_TIMEOUT_SECONDS, ClusterConnection, StrPath
+from argosy.runtime.trio_wait import PendingCalls, TrioFuture, background_tasks
+
+EXTRA_POLLS_MAX = 32  # further reads of 256 KiB in one step
+T = TypeVar("T")
+
+
+class EmbeddedTrioRunner:
+    """Runs flows in tasks of trio's; another task takes the node's turns."""
+
+    def __init__(self, driver: TrioDriver) -> None:
+        self._driver = driver
+        self.pending_calls = PendingCalls()
+
+    @enable_ki_protection
+    async def run(self, coroutine: Coro[T]) -> T:
+        """The flow's result, or its exception. If it is cancelled, the flow ends; what it has sent may still happen."""
+        await checkpoint_if_cancelled()
+        future: TrioFuture[T] = TrioFuture()
+        self._driver.loop.spawn(coroutine, future.resolve)
+        self._driver.step()
+        return await self.pending_calls.wait(future, coroutine)
+
+    async def serve(self) -> None:
+        """The task that takes the node's turns. Raises `NodeError` when the node must stop."""
+        await self._driver.run()
+        raise NodeError(self._driver.loop.stop_reason or "the node stopped")
+
+
+@asynccontextmanager
+@enable_ki_protection
+async def open_trio(options: NodeOptions, nearest: bool = False) -> AsyncIterator[AsyncDatabase]:
+    """The form for trio: the node is a task that lives as long as the block."""
+    node = LocalNode(options, NodeSettings())
+    runner = EmbeddedTrioRunner(TrioDriver(node.event_loop))
+    try:
+        async with background_tasks(runner.serve):
+            yield AsyncDatabase(make_core(node, nearest), runner)
+    finally:
+        runner.pending_calls.fail_all(node.event_loop.stop_reason or CLOSED_MESSAGE)
+        node.close()
+
+
+class RemoteTrioRunner:
+    """Runs flows of many tasks; one task waits for the sockets, one sends what the others have begun.
+
+    1. Flows begun by tasks that run in one pass of trio's leave together, in one frame for each node.
+    """
+
+    def __init__(self, connection: ClusterConnection) -> None:
+        self._connection = connection
+        self.pending_calls = PendingCalls()
+        self._sender: trio.lowlevel.Task | None = None
+        self._wait_until = 0.0
+        self._connected: TrioFuture[Any] = TrioFuture()
+
+    @enable_ki_protection
+    async def run(self, coroutine: Coro[T]) -> T:
+        """The flow's result, or its exception. If it is cancelled, the flow ends; what it has sent may still happen."""
+        await checkpoint_if_cancelled()
+        if self._connection.stop_reason is not None:
+            raise NodeError(self._connection.stop_reason)
+        future: TrioFuture[T] = TrioFuture()
+        self._connection.client.start_task(coroutine, future.resolve)
+        if self._sender is not None:
+            task, self._sender = self._sender, None
+            trio.lowlevel.reschedule(task)
+        return await self.pending_calls.wait(future, coroutine)
+
+    async def wait_connected(self) -> None:
+        """Wait for group 0's first answer. Raises `AddressError` or `Unavailable`."""
+        connection, self._connected = self._connection, TrioFuture()
+        connection.client.start_task(
+            connection.admin_request(GetTimestamps(1), CONNECT_TIMEOUT_SECONDS), self._connected.resolve
+        )
+        connection.step(())
+        await self._connected.wait()
+
+    async def send_loop(self) -> None:
+        """The task that steps the client for those who have begun something."""
+        connection = self._connection
+        while True:
+            self._sender = trio.lowlevel.current_task()
+            await trio.lowlevel.wait_task_rescheduled(self._abort_sender)
+            connection.step(())
+            if connection.wake_at < self._wait_until:
+                connection.transport.wake()
+
+    async def receive_loop(self) -> None:
+        """The task that waits for the sockets and for what is due."""
+        connection = self._connection
+        while True:
+            timeout = connection.poll_timeout
+            self._wait_until = connection.clock.now() + timeout
+            if timeout > 0.0:
+                with trio.move_on_after(timeout):
+                    await trio.lowlevel.wait_readable(connection.transport.fileno())
+            else:
+                await trio.lowlevel.checkpoint()
+            connection.step(self._poll())
+            if connection.connect_failed:
+                self._connected.resolve(None, connection.no_response_error())
+
+    def _poll(self) -> list[Any]:
+        """Return the events of the sockets, and keep reading while large replies arrive.
+
+        One read per pass of trio's scheduler would starve those replies when many other tasks are runnable.
+        """
+        links, now = self._connection.transport, self._connection.clock.now()
+        events = links.poll(now)
+        if links.large_frame_at == now:
+            for _ in range(EXTRA_POLLS_MAX):
+                more = links.poll(now)
+                if not more:
+                    break
+                events += more
+        return events
+
+    def _abort_sender(self, _: Any) -> trio.lowlevel.Abort:
+        self._sender = None
+        return trio.lowlevel.Abort.SUCCEEDED
+
+
+@asynccontextmanager
+@enable_ki_protection
+async def connect_trio(
+    addresses: str, tls_dir: StrPath | None = None, nearest: bool = False
+) -> AsyncIterator[AsyncDatabase]:
+    """The form for trio; two tasks live as long as the block. Raises `AddressError` if no node answers."""
+    connection = ClusterConnection(addresses, tls_dir, nearest=nearest)
+    runner = RemoteTrioRunner(connection)
+    try:
+        async with background_tasks(runner.send_loop, runner.receive_loop):
+            await runner.wait_connected()
+            yield AsyncDatabase(connection.core, runner)
+    finally:
+        runner.pending_calls.fail_all(CLOSED_MESSAGE)
+        connection.close()

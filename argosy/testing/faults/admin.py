@@ -1,0 +1,132 @@
+"""What an operator orders while faults go on: splits, merges, moves, collections, and that nodes go.
+
+Owns `Orders`: of which range or node each is given, and how many were carried out. Does not own when (faults.py) nor
+who is sent away (members.py). Read next: argosy/testing/faults/membership.py.
+"""
+
+from collections.abc import Callable
+from itertools import pairwise
+from random import Random
+from typing import Any
+
+from argosy.node.base.coroutine import Coro, Sleep
+from argosy.node.protocol.messages import Done
+from argosy.ranges.base.keys import USER_SPACE
+from argosy.ranges.placement.metadata.merges import AdminMerge
+from argosy.ranges.placement.protocol.decommission import AdminNodeOperation
+from argosy.ranges.placement.protocol.messages import (
+    AdminSplit,
+    ListRanges,
+    ListRangesResponse,
+    MoveLeader,
+    MoveReplica,
+)
+from argosy.ranges.routing.router import Router
+from argosy.testing.faults.membership import MembershipAdmin
+from argosy.testing.sim.cluster import SimCluster
+from argosy.testing.workloads import Workload
+from argosy.txn.coordinator.intent_resolver import IntentResolver
+from argosy.txn.gc.worker import GcWorker
+
+ADMIN_TIMEOUT_SECONDS = 5.0
+MERGE_ATTEMPTS = 10  # a merge needs every node of both sides, and a moment in which nothing else is done with them
+RETRY_SECONDS = 1.0  # until what was refused is ordered again
+GC_AGE_SECONDS = (0.0, 3.0)  # how old what is collected is: what has just begun, too, in every other collection
+
+
+class AdminOperations:
+    """An operator's orders, each drawn by the chance of its fault; the cluster gets them by their names."""
+
+    def __init__(
+        self,
+        cluster: SimCluster,
+        spawn: Callable[[Coro[Any]], None],
+        router: Router,
+        membership: MembershipAdmin,
+        workload: Workload,
+    ) -> None:
+        self.counts: dict[str, int] = {}  # of each kind, how many were done, and how many refused
+        self._cluster = cluster
+        self._spawn = spawn
+        self._router = router
+        self._workload = workload
+        cluster.admin_operations = {
+            "split": self._split,
+            "merge": self._merge,
+            "move leader": self._move_leader,
+            "move replica": self._move_replica,
+            "collect": self._run_gc,
+            "drain": lambda rng: self._submit(lambda ranges: membership.next_node_request("drain", rng)),
+            "decommission": lambda rng: self._submit(lambda ranges: membership.next_node_request("decommission", rng)),
+        }
+
+    def send_until_done(self, message: Any) -> Coro[bool]:
+        """Order it until it is done."""
+        while not isinstance((yield from self._router.call_pd(message, ADMIN_TIMEOUT_SECONDS)), Done):
+            yield Sleep(0.2)
+        return True
+
+    def _split(self, rng: Random) -> None:
+        key = self._workload.keyspace + rng.choice(self._workload.keys)
+        self._submit(lambda ranges: AdminSplit(key))
+
+    def _merge(self, rng: Random) -> None:
+        def order(ranges: ListRangesResponse) -> Any:
+            pairs = [pair for pair in pairwise(ranges.ranges) if pair[1].descriptor.start > USER_SPACE]
+            apart = [pair for pair in pairs if pair[0].leader != pair[1].leader]  # more can go wrong
+            return AdminMerge(rng.choice(apart or pairs)[1].descriptor.start) if pairs else None
+
+        self._submit(order, MERGE_ATTEMPTS)
+
+    def _move_leader(self, rng: Random) -> None:
+        def order(ranges: ListRangesResponse) -> Any:
+            one = rng.choice(ranges.ranges).descriptor
+            return MoveLeader(one.group_id, rng.choice(one.replicas).node)
+
+        self._submit(order)
+
+    def _move_replica(self, rng: Random) -> None:
+        def order(ranges: ListRangesResponse) -> Any:
+            one = rng.choice(ranges.ranges).descriptor
+            present = [replica.node for replica in one.replicas]
+            absent = [node.node for node in self._cluster.nodes if node.node not in present]
+            target = rng.choice(absent or present)
+            return MoveReplica(one.group_id, rng.choice(present), target)
+
+        self._submit(order)
+
+    def _run_gc(self, rng: Random) -> None:
+        router = self._router
+
+        def flow() -> Coro[None]:
+            ts = yield from router.get_timestamps(1)
+            if ts is not None:
+                yield Sleep(rng.choice((0.0, rng.uniform(*GC_AGE_SECONDS))))
+                done = yield from GcWorker(router, IntentResolver(router)).collect(ts)
+                self._count_result("Collection", done)
+
+        self._spawn(flow())
+
+    def _submit(self, make_request: Callable[[ListRangesResponse], Any], attempts: int = 1) -> None:
+        router = self._router
+
+        def flow() -> Coro[None]:
+            for _ in range(attempts):
+                ranges = yield from router.call_pd(ListRanges(USER_SPACE, 100), ADMIN_TIMEOUT_SECONDS)
+                if isinstance(ranges, ListRangesResponse) and any(each.descriptor.replicas for each in ranges.ranges):
+                    message = make_request(ranges)
+                    if message is None:
+                        return
+                    reply = yield from router.call_pd(message, ADMIN_TIMEOUT_SECONDS)
+                    self._cluster.log(f"operator: {message} -> {reply}")
+                    name = message.operation if isinstance(message, AdminNodeOperation) else type(message).__name__
+                    self._count_result(name, isinstance(reply, Done))
+                    if isinstance(reply, Done):
+                        return
+                yield Sleep(RETRY_SECONDS)
+
+        self._spawn(flow())
+
+    def _count_result(self, name: str, done: bool) -> None:
+        name = name if done else f"{name} refused"
+        self.counts[name] = self.counts.get(name, 0) + 1

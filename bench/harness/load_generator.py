@@ -1,0 +1,204 @@
+"""The load: one lean process that keeps so many requests in flight on so many connections, and checks each reply.
+
+Speaks the public wire protocol with bodies encoded ahead: an encoded request is cut once where its id, key and
+value stand, and put together again for each request. Reads its order as one JSON line from standard input, then
+one number of seconds per line; answers each with one JSON line. Owns no cluster. Read next: bench/scenarios/kv.py.
+"""
+
+import json
+import os
+import random
+import select
+import signal
+import sys
+import time
+from dataclasses import dataclass
+from typing import Any
+
+from argosy.bench.harness.wire_client import (
+    OVERLOADED_BODY,
+    LoadRoute,
+    RequestTemplate,
+    WireConnection,
+    is_retryable_reply,
+)
+from argosy.bench.workloads.keys import numeric_key
+from argosy.node.base.codec import decode, encode
+
+VALUE_BYTES = 100
+DRAIN_SECONDS_MAX = 15.0
+WRITES_PER_FRAME = 256
+
+
+def expected_value(key: bytes) -> bytes:
+    """The value that belongs to a key, so that a reader can check what it gets."""
+    return (key * 7)[:VALUE_BYTES]
+
+
+@dataclass(slots=True)
+class GeneratorConfig:
+    """An order: what to send, and how much of it at once. Keys are numbers from each route's `first` to `last`."""
+
+    operation: str
+    connections: int
+    inflight: int
+    keys: int
+    seed: int
+    created_ts: int
+    routes: list[LoadRoute]
+
+
+class LoadGenerator:
+    """Runs loads over its connections. `latencies` are microseconds of the present run."""
+
+    def __init__(self, config: GeneratorConfig) -> None:
+        self._config = config
+        self._rng = random.Random(config.seed)
+        self._txn_id_prefix = os.urandom(8)
+        self._request_id = self._txn_counter = 0
+        self._stopping = False
+        self._is_put = config.operation == "put"
+        self._template = RequestTemplate.put(VALUE_BYTES) if self._is_put else RequestTemplate.get(VALUE_BYTES)
+        self._last_commit_ts = encode(config.created_ts)  # the last timestamp that came back: a put's born
+        self.latencies: list[float] = []
+        self.refused = 0
+        self._poller = select.epoll()
+        self._connections = [WireConnection(config.routes[at % len(config.routes)]) for at in range(config.connections)]
+        for each in self._connections:
+            each.socket.setblocking(False)
+            self._poller.register(each.socket, select.EPOLLIN)
+        self._by_fd = {each.socket.fileno(): each for each in self._connections}
+
+    def run(self, seconds: float) -> dict[str, Any]:
+        """Keep the load up for so long, then let it drain; the figures of the run."""
+        self.latencies, self.refused, self._stopping = [], 0, False
+        cpu = time.process_time()
+        started = time.perf_counter()
+        stop = started + seconds
+        for each in self._connections:
+            self._submit(each, self._config.inflight, started)
+        running = True
+        while running:
+            self._poll()
+            now = time.perf_counter()
+            self._stopping = now >= stop
+            running = not self._stopping or any(each.in_flight for each in self._connections)
+            if now > stop + DRAIN_SECONDS_MAX:
+                raise SystemExit(
+                    f"{sum(len(each.in_flight) for each in self._connections)} requests were never answered"
+                )
+        elapsed = time.perf_counter() - started
+        return {
+            "requests": len(self.latencies),
+            "seconds": elapsed,
+            "latencies": sorted(round(each) for each in self.latencies),
+            "generator_share": (time.process_time() - cpu) / elapsed,
+            "refused": self.refused,
+        }
+
+    def preload(self) -> int:
+        """Write every key of every route once (before reads); how many."""
+        put, filled = RequestTemplate.put(VALUE_BYTES), 0
+        for route in self._config.routes:
+            connection = WireConnection(route)
+            numbers = key_numbers(route, self._config.keys)
+            for index in range(0, len(numbers), WRITES_PER_FRAME):
+                bodies = [
+                    self._encode_request(put, number, write=True)
+                    for number in numbers[index : index + WRITES_PER_FRAME]
+                ]
+                for _, body in connection.exchange(list(enumerate(bodies))):
+                    if not put.is_expected_reply(body, b""):
+                        raise SystemExit(f"a wrong reply while filling: {decode(body)}")
+                    filled += 1
+            connection.socket.close()
+        return filled
+
+    def _poll(self) -> None:
+        for fd, mask in self._poller.poll(1.0):
+            connection = self._by_fd[fd]
+            if mask & select.EPOLLOUT:
+                connection.flush()
+                if not connection.unsent:
+                    self._poller.modify(connection.socket, select.EPOLLIN)
+            if mask & ~select.EPOLLOUT:  # an error, too
+                self._receive(connection)
+
+    def _receive(self, connection: WireConnection) -> None:
+        replies = connection.read_replies()
+        now = time.perf_counter()
+        for request_id, body in replies:
+            sent_at, number = connection.in_flight.pop(request_id)
+            if self._check_reply(body, number):
+                self.latencies.append((now - sent_at) * 1e6)
+                if self._is_put:
+                    self._last_commit_ts = self._template.commit_ts_bytes(body)
+        if replies and not self._stopping:
+            self._submit(connection, len(replies), now)
+
+    def _check_reply(self, body: bytes, number: int) -> bool:
+        """Is this the right reply? A refusal is counted; anything else ends the run."""
+        if self._template.is_expected_reply(body, b"" if self._is_put else expected_value(numeric_key(number))):
+            return True
+        if body == OVERLOADED_BODY:  # more is in flight than the node admits; the next request takes its place
+            return False
+        self.refused += 1
+        if not is_retryable_reply(body):
+            raise SystemExit(f"a wrong reply to the request for key {number}: {decode(body)}")
+        return False
+
+    def _submit(self, connection: WireConnection, count: int, now: float) -> None:
+        """Send so many fresh requests in one frame."""
+        route, rng, keys = connection.route, self._rng.random, self._config.keys
+        step = _key_stride(route, keys)
+        rows = []
+        for _ in range(count):
+            number = route.first + int(rng() * keys) * step
+            self._request_id += 1
+            connection.in_flight[self._request_id] = (now, number)
+            rows.append(
+                (
+                    self._request_id,
+                    route.group_id,
+                    route.range_version,
+                    self._encode_request(self._template, number, self._is_put),
+                )
+            )
+        connection.send(rows)
+        if connection.unsent:
+            self._poller.modify(connection.socket, select.EPOLLIN | select.EPOLLOUT)
+
+    def _encode_request(self, template: RequestTemplate, number: int, write: bool) -> bytes:
+        key = numeric_key(number)
+        if not write:
+            return template.render(b"", b"", key, b"")
+        self._txn_counter += 1
+        return template.render(
+            self._txn_id_prefix + self._txn_counter.to_bytes(8, "big"), self._last_commit_ts, key, expected_value(key)
+        )
+
+
+def _key_stride(route: LoadRoute, keys: int) -> int:
+    """The distance of one key's number from the next."""
+    return (route.last - route.first) // keys or 1
+
+
+def key_numbers(route: LoadRoute, keys: int) -> list[int]:
+    """Return the numbers of so many keys, spread evenly over a route."""
+    return [route.first + index * _key_stride(route, keys) for index in range(keys)]
+
+
+def main() -> None:
+    """Take the order, then run once for each line. Ctrl-C is for the bench, which then ends its generator."""
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    options = json.loads(sys.stdin.readline())
+    routes = [LoadRoute(**each) for each in options.pop("routes")]
+    generator = LoadGenerator(GeneratorConfig(routes=routes, **options))
+    filled = generator.preload() if options["operation"] == "get" else 0
+    print(json.dumps({"ready": True, "filled": filled}), flush=True)
+    for line in sys.stdin:
+        print(json.dumps(generator.run(float(line))), flush=True)
+
+
+if __name__ == "__main__":
+    main()

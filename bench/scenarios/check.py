@@ -1,0 +1,109 @@
+"""`bench check`: a workload that checks itself, on real nodes, one of which may be killed in the middle.
+
+Owns the run: clients with a connection each in one trio loop, the kill and the restart, the last look, the verdict.
+The workloads are those of the simulator (argosy/testing/workloads); their clock is this process's, so that real time
+is one for all clients. Read next: argosy/testing/workloads/__init__.py.
+"""
+
+import random
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+import trio
+
+from argosy.bench.harness.cluster import ProcessCluster
+from argosy.bench.harness.runner import connect_client, finish, prepare
+from argosy.testing.workloads import WORKLOADS, Workload
+
+SPLITS = 3  # of the workload's keys, spread over them
+KILL_AT_FRACTION = 1 / 3  # of the run
+RESTART_AT_FRACTION = 2 / 3
+
+
+@dataclass(frozen=True, slots=True)
+class CheckParams:
+    """What to run. It ends after `seconds`, or after `operations` if they are not 0."""
+
+    workload: str
+    nodes: int = 3
+    clients: int = 8
+    seconds: float = 10.0
+    operations: int = 0
+    kill: bool = False
+    seed: int = 0
+
+
+class RunProgress:
+    """How much of the run is over, from 0 to 1, and what is to be done when."""
+
+    def __init__(self, params: CheckParams, scheduled: list[tuple[float, Callable[[], None]]]) -> None:
+        self._params = params
+        self._scheduled = scheduled
+        self._started = time.monotonic()
+        self.steps = 0
+
+    @property
+    def elapsed(self) -> float:
+        """Since it began."""
+        return time.monotonic() - self._started
+
+    def next_step(self) -> bool:
+        """Is there one more step to take? Before it, what is due is done."""
+        params = self._params
+        fraction = self.steps / params.operations if params.operations else self.elapsed / params.seconds
+        while self._scheduled and fraction >= self._scheduled[0][0]:
+            self._scheduled.pop(0)[1]()
+        self.steps += fraction < 1.0
+        return fraction < 1.0
+
+
+def run(params: CheckParams) -> dict[str, Any]:
+    """One row of figures. Raises `Violation` if a promise was broken."""
+    workload = WORKLOADS[params.workload](random.Random(params.seed), time.monotonic)
+    with ProcessCluster() as cluster:
+        cluster.start(params.nodes)
+        step = max(1, len(workload.keys) // (SPLITS + 1))
+        cluster.split_at(workload.keys[step::step][:SPLITS], key_space=workload.keyspace)
+        cluster.wait_healthy(params.nodes)
+        prepare(cluster, workload)
+        steps, seconds = trio.run(_run_clients, cluster, workload, params)
+        cluster.wait_healthy(params.nodes)
+        finish(cluster, workload)
+    started = time.process_time()
+    workload.check()
+    return {
+        "workload": params.workload,
+        "nodes": params.nodes,
+        "clients": params.clients,
+        "killed": int(params.kill),
+        "operations": steps,
+        "per_second": round(steps / seconds),
+        **dict(sorted(workload.outcomes.items())),
+        "check_ms": round((time.process_time() - started) * 1000),
+        "verdict": "ok",
+    }
+
+
+async def _run_clients(cluster: ProcessCluster, workload: Workload, params: CheckParams) -> tuple[int, float]:
+    """All clients at once; how many steps they took, and in what time."""
+    progress = RunProgress(params, _kill_and_restart(cluster) if params.kill else [])
+    async with trio.open_nursery() as nursery:
+        for number in range(1, params.clients + 1):
+            nursery.start_soon(_client_loop, cluster.address(), workload, number, progress)
+    return progress.steps, progress.elapsed
+
+
+def _kill_and_restart(cluster: ProcessCluster) -> list[tuple[float, Callable[[], None]]]:
+    """SIGKILL the node that leads the most, and start it again on its directory."""
+    leaders = [found.leader for found in cluster.ranges()]
+    slot = cluster.slot_of(max(leaders, key=leaders.count))
+    return [(KILL_AT_FRACTION, lambda: cluster.kill(slot)), (RESTART_AT_FRACTION, lambda: cluster.restart(slot))]
+
+
+async def _client_loop(address: str, workload: Workload, number: int, progress: RunProgress) -> None:
+    async with connect_client(address) as execute:
+        while progress.next_step():
+            await execute(partial(workload.step, number))

@@ -1,0 +1,175 @@
+"""`bench embedded`: one node in this process beside sqlite3 and bare LMDB on files in the same directory.
+
+Owns the loads: point gets of present keys, and single durable puts, one after the other in one thread. sqlite3 runs in
+WAL mode with synchronous=FULL, and LMDB syncs each transaction: each commit is on disk, as ours is. LMDB is what our
+state stands on, so it shows what versions, a log and a loop cost on top of it. Read next: argosy/runtime/embedded.py.
+"""
+
+import os
+import random
+import sqlite3
+import tempfile
+import time
+from collections.abc import Callable
+from contextlib import ExitStack
+from pathlib import Path
+from statistics import median
+from typing import Protocol
+
+import lmdb
+
+import argosy
+from argosy.bench.results.console import ProgressFn
+from argosy.bench.results.statistics import ResultRow, ratio_row
+from argosy.bench.workloads.keys import numeric_key
+
+KEYS = 10_000
+OPS_PER_CLOCK_CHECK = 64  # operations between two looks at the clock
+MAP_BYTES = 1 << 30
+ROUNDING_THRESHOLD = 100  # operations a second; below, parts of one matter
+VALUE = b"v" * 100
+
+
+class KvBackend(Protocol):
+    """What is measured."""
+
+    def get(self, number: int) -> None:
+        """One point get, verified."""
+        ...
+
+    def put(self, number: int) -> None:
+        """One durable put."""
+        ...
+
+    def close(self) -> None:
+        """End."""
+        ...
+
+
+def measure_rate(operation: Callable[[int], None], seconds: float, seed: int) -> float:
+    """How often a second."""
+    rng = random.Random(seed)
+    numbers = [rng.randrange(KEYS) for _ in range(64 * OPS_PER_CLOCK_CHECK)]
+    done, started = 0, time.perf_counter()
+    while time.perf_counter() - started < seconds:
+        offset = done % len(numbers)
+        for number in numbers[offset : offset + OPS_PER_CLOCK_CHECK]:
+            operation(number)
+        done += OPS_PER_CLOCK_CHECK
+    return done / (time.perf_counter() - started)
+
+
+def _check_value(value: object) -> None:
+    assert value == VALUE, "a wrong value was read"
+
+
+class ArgosyBackend:
+    """Argosy, embedded."""
+
+    def __init__(self, directory: Path) -> None:
+        self._context = argosy.open(directory / "argosy")
+        self._db = self._context.__enter__()
+        self._db.batch((numeric_key(number), VALUE) for number in range(KEYS))
+
+    def get(self, number: int) -> None:
+        """One point get."""
+        _check_value(self._db.get(numeric_key(number)))
+
+    def put(self, number: int) -> None:
+        """One durable put."""
+        self._db.put(numeric_key(number), VALUE)
+
+    def close(self) -> None:
+        """End."""
+        self._context.__exit__(None, None, None)
+
+
+class SqliteBackend:
+    """sqlite3, one table."""
+
+    def __init__(self, directory: Path) -> None:
+        self._connection = sqlite3.connect(directory / "peer.sqlite3", isolation_level=None)
+        self._connection.execute("pragma journal_mode=wal")
+        self._connection.execute("pragma synchronous=full")
+        self._connection.execute("create table rows (key blob primary key, value blob) without rowid")
+        rows = [(numeric_key(number), VALUE) for number in range(KEYS)]
+        self._connection.execute("begin")
+        self._connection.executemany("insert into rows values (?, ?)", rows)
+        self._connection.execute("commit")
+
+    def get(self, number: int) -> None:
+        """One point get."""
+        row = self._connection.execute("select value from rows where key = ?", (numeric_key(number),)).fetchone()
+        _check_value(row[0])
+
+    def put(self, number: int) -> None:
+        """One durable put."""
+        self._connection.execute("insert or replace into rows values (?, ?)", (numeric_key(number), VALUE))
+
+    def close(self) -> None:
+        """End."""
+        self._connection.close()
+
+
+class LmdbBackend:
+    """LMDB through py-lmdb, one transaction for each operation."""
+
+    def __init__(self, directory: Path) -> None:
+        self._environment = lmdb.open(str(directory / "lmdb"), map_size=MAP_BYTES)
+        with self._environment.begin(write=True) as transaction:
+            for number in range(KEYS):
+                transaction.put(numeric_key(number), VALUE)
+
+    def get(self, number: int) -> None:
+        """One point get."""
+        with self._environment.begin() as transaction:
+            _check_value(transaction.get(numeric_key(number)))
+
+    def put(self, number: int) -> None:
+        """One durable put."""
+        with self._environment.begin(write=True) as transaction:
+            transaction.put(numeric_key(number), VALUE)
+
+    def close(self) -> None:
+        """End."""
+        self._environment.close()
+
+
+BACKENDS: dict[str, Callable[[Path], KvBackend]] = {
+    "argosy": ArgosyBackend,
+    "sqlite3": SqliteBackend,
+    "lmdb": LmdbBackend,
+}
+
+
+def run(seconds: float, runs: int, seed: int, progress: ProgressFn) -> list[ResultRow]:
+    """Each store's rate, all in turns, and the ratios of the first to the others."""
+    rows: list[ResultRow] = []
+    with ExitStack() as stack:
+        base = os.environ.get("ARGOSY_BENCH_DIR")
+        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="argosy-", dir=base)))
+        backends = {name: make(directory) for name, make in BACKENDS.items()}
+        for backend in backends.values():
+            stack.callback(backend.close)
+        for operation in ("get", "put"):
+            rates: dict[str, list[float]] = {name: [] for name in backends}
+            for number in range(runs):
+                for name, backend in backends.items():
+                    progress(f"embedded: {operation}, run {number + 1} of {runs}: {name}")
+                    rates[name].append(measure_rate(getattr(backend, operation), seconds, seed))
+            shape = {"keys": KEYS}
+            ours, *theirs = (rate_row(name, f"embedded-{operation}", shape, found) for name, found in rates.items())
+            rows += [ours, *theirs, *(ratio_row(ours, other) for other in theirs)]
+    return rows
+
+
+def rate_row(name: str, operation: str, shape: ResultRow, rates: list[float]) -> ResultRow:
+    """What one store did, each of the rates in a run of its own."""
+    middle, rounded = _round_rate(median(rates)), list(map(_round_rate, rates))
+    found = {"peer": name, "operation": operation, "shape": shape, "per_second": middle}
+    found |= {"per_second_min": min(rounded), "per_second_max": max(rounded)}
+    return found | {"us": round(1e6 / middle, 1), "runs": {"per_second": rounded}}
+
+
+def _round_rate(rate: float) -> float:
+    return round(rate) if rate >= ROUNDING_THRESHOLD else round(rate, 2)

@@ -1,0 +1,188 @@
+"""`bench sql`: SQL in this process, through the driver for Python programs, beside sqlite3 on a file.
+
+Both are asked by the same lines, as both drivers have the same interface (PEP 249): the same tables, rows, statements
+and parameters, each by `connection.execute`. A statement is a transaction of its own, but a load, which is one for all
+its rows. sqlite3 runs in WAL mode with synchronous=FULL: each commit is on disk, as ours is. Owns the statements and
+what they must give; every row that is read is verified. Read next: argosy/dbapi/__init__.py.
+"""
+
+import os
+import random
+import sqlite3
+import tempfile
+import time
+from collections.abc import Callable, Generator, Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any
+
+from argosy import dbapi
+from argosy.bench.harness.cluster import BenchFailed
+from argosy.bench.results.console import ProgressFn
+from argosy.bench.results.statistics import ResultRow, ratio_row
+from argosy.bench.scenarios.embedded import rate_row
+
+CUSTOMERS = 10_000
+ORDERS = 100_000
+LOAD_BATCH_ROWS = 10_000  # rows of one executemany
+JOIN_ROWS = 10  # rows that a join gives
+AMOUNT_MAX = 1_000
+SETTLE_SECONDS = 2.0  # after the tables are filled: behind a load the node still moves rows to where they stay
+
+TABLES = (
+    "CREATE TABLE customers (id INTEGER PRIMARY KEY, name TEXT NOT NULL, visits INTEGER NOT NULL)",
+    "CREATE TABLE orders (id INTEGER PRIMARY KEY, customer INTEGER NOT NULL, amount INTEGER NOT NULL, note TEXT)",
+    "CREATE TABLE loaded (id INTEGER PRIMARY KEY, customer INTEGER NOT NULL, amount INTEGER NOT NULL, note TEXT)",
+)
+SELECT = "SELECT name FROM customers WHERE id = ?"
+UPDATE = "UPDATE customers SET visits = ? WHERE id = ?"
+JOIN = (
+    "SELECT orders.id, customers.name FROM orders JOIN customers ON customers.id = orders.customer "
+    "WHERE orders.id >= ? AND orders.id < ? ORDER BY orders.id"
+)
+AGGREGATE = "SELECT count(*), sum(amount) FROM orders WHERE amount < ?"
+LOAD = "INSERT INTO loaded VALUES (?, ?, ?, ?)"
+
+
+def customer_of(order: int) -> int:
+    """Whose order it is."""
+    return order * 7 % CUSTOMERS
+
+
+def amount_of(order: int) -> int:
+    """What it costs."""
+    return order * 31 % AMOUNT_MAX
+
+
+def order_rows(first: int, count: int) -> list[tuple[int, int, int, str]]:
+    """Rows of orders."""
+    return [(each, customer_of(each), amount_of(each), f"order {each}") for each in range(first, first + count)]
+
+
+class SqlBackend:
+    """One database, with what was written to it."""
+
+    def __init__(self, connection: Any) -> None:
+        self._connection = connection
+        self._execute = connection.execute
+        self._visits: dict[int, int] = {}
+        self._updates = self._loaded = 0
+        for statement in TABLES:
+            self._execute(statement)
+        self._insert_many(
+            "INSERT INTO customers VALUES (?, ?, 0)", [(each, f"name {each}") for each in range(CUSTOMERS)]
+        )
+        for first in range(0, ORDERS, LOAD_BATCH_ROWS):
+            self._insert_many("INSERT INTO orders VALUES (?, ?, ?, ?)", order_rows(first, LOAD_BATCH_ROWS))
+
+    def _insert_many(self, statement: str, rows: Sequence[Any]) -> None:
+        """One transaction for all rows."""
+        self._execute("BEGIN")
+        self._connection.executemany(statement, rows)
+        self._execute("COMMIT")
+
+    def select(self, number: int) -> int:
+        """A row by its primary key."""
+        number %= CUSTOMERS
+        _require(self._execute(SELECT, (number,)).fetchone() == (f"name {number}",))
+        return 1
+
+    def update(self, number: int) -> int:
+        """A durable change of one row, by its primary key."""
+        number %= CUSTOMERS
+        self._updates += 1
+        _require(self._execute(UPDATE, (self._updates, number)).rowcount == 1)
+        self._visits[number] = self._updates
+        return 1
+
+    def join(self, number: int) -> int:
+        """Some rows, each with one of another table by that one's primary key."""
+        number %= ORDERS - JOIN_ROWS
+        found = self._execute(JOIN, (number, number + JOIN_ROWS)).fetchall()
+        _require(found == [(each, f"name {customer_of(each)}") for each in range(number, number + JOIN_ROWS)])
+        return 1
+
+    def aggregate(self, number: int) -> int:
+        """Count and sum over about half of the orders."""
+        most = AMOUNT_MAX // 2 + number % 10
+        each = ORDERS // AMOUNT_MAX  # orders of every amount
+        expected = (each * most, each * most * (most - 1) // 2)
+        _require(self._execute(AGGREGATE, (most,)).fetchone() == expected)
+        return 1
+
+    def load(self, _: int) -> int:
+        """Fresh rows in one transaction; how many."""
+        self._insert_many(LOAD, order_rows(self._loaded, LOAD_BATCH_ROWS))
+        self._loaded += LOAD_BATCH_ROWS
+        return LOAD_BATCH_ROWS
+
+    def verify(self) -> None:
+        """All that was written is there. Raises BenchFailed."""
+        found = dict(self._execute("SELECT id, visits FROM customers WHERE visits > 0").fetchall())
+        _require(found == self._visits)
+        expected = sum(map(amount_of, range(self._loaded))) if self._loaded else None
+        _require(self._execute("SELECT count(*), sum(amount) FROM loaded").fetchone() == (self._loaded, expected))
+
+
+def _require(condition: bool) -> None:
+    if not condition:
+        raise BenchFailed("a statement gave other rows than it should")
+
+
+def connect_argosy(directory: Path) -> dbapi.Connection:
+    """A node in this process."""
+    return dbapi.connect(directory / "argosy", autocommit=True)
+
+
+def connect_sqlite(directory: Path) -> sqlite3.Connection:
+    """A file of sqlite3's."""
+    connection = sqlite3.connect(directory / "peer.sqlite3", isolation_level=None)
+    connection.execute("PRAGMA journal_mode=wal")
+    connection.execute("PRAGMA synchronous=full")
+    return connection
+
+
+CONNECTORS: dict[str, Callable[[Path], Any]] = {"argosy": connect_argosy, "sqlite3": connect_sqlite}
+# statements between looks at the clock
+OPS_PER_CLOCK_CHECK = {"select": 64, "update": 16, "join": 16, "aggregate": 1, "load": 1}
+
+
+def run(seconds: float, runs: int, seed: int, progress: ProgressFn) -> Generator[Sequence[ResultRow], None, None]:
+    """Of each operation the stores' rates, all in turns, and the ratios of ours to the other's."""
+    with ExitStack() as stack:
+        base = os.environ.get("ARGOSY_BENCH_DIR")
+        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="argosy-", dir=base)))
+        backends = {}
+        for name, connect in CONNECTORS.items():
+            progress(f"sql: {name} is filled")
+            connection = connect(directory)
+            stack.callback(connection.close)
+            backends[name] = SqlBackend(connection)
+        time.sleep(SETTLE_SECONDS)
+        for operation, burst in OPS_PER_CLOCK_CHECK.items():
+            rates: dict[str, list[float]] = {name: [] for name in backends}
+            for number in range(runs):
+                for name, backend in backends.items():
+                    progress(f"sql: {operation}, run {number + 1} of {runs}: {name}")
+                    rates[name].append(_measure_rate(getattr(backend, operation), burst, seconds, seed + number))
+            ours, theirs = (
+                rate_row(name, f"sql-{operation}", {"rows": ORDERS}, found) for name, found in rates.items()
+            )
+            yield ours, theirs, ratio_row(ours, theirs)
+        for backend in backends.values():
+            backend.verify()
+
+
+def _measure_rate(operation: Callable[[int], int], burst: int, seconds: float, seed: int) -> float:
+    """How many a second, after some that do not count: plans are made, and pages come into memory."""
+    rng = random.Random(seed)
+    numbers = [rng.randrange(ORDERS) for _ in range(64 * burst)]
+    for number in numbers[:burst]:
+        operation(number)
+    done = offset = 0
+    started = time.perf_counter()
+    while (elapsed := time.perf_counter() - started) < seconds or not done:
+        for number in numbers[offset : offset + burst]:
+            done += operation(number)
+        offset = (offset + burst) % len(numbers)
+    return done / elapsed

@@ -1,0 +1,68 @@
+"""`bench kv --ycsb`: YCSB's mixes on a cluster of local nodes, every read verified.
+
+Owns the run and its row. Read next: bench/workloads/ycsb.py.
+"""
+
+import random
+import time
+from collections.abc import Generator
+from dataclasses import asdict, dataclass
+from typing import Any
+
+from argosy.bench.harness import runner
+from argosy.bench.harness.cluster import ProcessCluster
+from argosy.bench.results.console import ProgressFn
+from argosy.bench.results.statistics import ResultRow, summary_row
+from argosy.bench.workloads.distributions import DISTRIBUTIONS
+from argosy.bench.workloads.keys import split_keys
+from argosy.bench.workloads.ycsb import MIXES, RecordTracker, YcsbWorkload
+
+
+@dataclass(frozen=True, slots=True)
+class YcsbParams:
+    """What to measure. `keys` empty: as the mix has it."""
+
+    mixes: tuple[str, ...]
+    nodes: int = 3
+    connections: int = 8
+    inflight: int = 8
+    ranges: int = 4
+    keys: str = ""
+    records: int = 10_000
+    value_bytes: int = 1_000
+    seconds: float = 5.0
+    runs: int = 3
+    seed: int = 1
+
+    def to_json(self, mix: str) -> dict[str, Any]:
+        """As a row has it: what makes two rows comparable."""
+        shape = asdict(self)
+        for name in ("mixes", "seconds", "runs", "seed"):
+            del shape[name]
+        return shape | {"keys": self.keys or MIXES[mix].distribution}
+
+
+def run(params: YcsbParams, progress: ProgressFn) -> Generator[ResultRow, None, None]:
+    """A row for each mix, one after the other on one cluster and over the same records. Raises `Violation`."""
+    records = RecordTracker(params.records, params.value_bytes)
+    with ProcessCluster() as cluster:
+        progress(f"{params.nodes} nodes start, {params.ranges} ranges")
+        cluster.start_settled(params.nodes, split_keys(params.ranges))
+        for mix in params.mixes:
+            yield _measure(cluster, params, mix, records, progress)
+
+
+def _measure(
+    cluster: ProcessCluster, params: YcsbParams, name: str, records: RecordTracker, progress: ProgressFn
+) -> ResultRow:
+    mix, rng = MIXES[name], random.Random(params.seed)
+    distribution = DISTRIBUTIONS[params.keys or mix.distribution](rng)
+    workload = YcsbWorkload(rng, time.perf_counter, mix, records, distribution)
+    progress(f"YCSB {name}: the records are loaded")
+    runner.prepare(cluster, workload)
+    load = runner.LoadConfig(params.connections, params.inflight, params.seconds, workload.current_operations)
+    runs = [runner.measure(cluster, workload, load, progress) for _ in range(params.runs)]
+    progress(f"YCSB {name}: all records are read back")
+    runner.finish(cluster, workload)
+    workload.check()
+    return summary_row("argosy", f"ycsb-{name}", params.to_json(name), runs, mix=mix.description)

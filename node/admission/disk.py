@@ -1,0 +1,307 @@
+"""Admission control for commands while disks are nearly full.
+
+A follower cannot decline log entries, so the leader decides for the whole group. Each node that is low on space sends
+its budget to its peers, and the leader checks every command against the budget of every live voter:
+
+- New data needs a quorum with space above the reserve (node/storage/disk/space.py). Deletes may use most of the reserve. Commands
+  that resolve transactions or collect garbage are never refused, because readers and the recovery of space need them.
+- All three kinds are paced. LMDB copies every page that a commit touches and reuses the old copy two commits later, so
+  even a delete can need as much space as the rows that it removes. Small commits keep that need within the reserve.
+
+A command takes part by setting `row_count`. It sets `only_deletes` or `ends` to be of the second or third kind.
+While all disks have ample space, `DiskAdmission.active` is False and commands bypass this module.
+"""
+
+from collections.abc import Sequence
+from enum import IntEnum
+from typing import Final, NamedTuple, cast
+
+from argosy.node.base.config import DISK_SPACE_POLL_SECONDS
+from argosy.node.base.coroutine import Coro, Send, Sleep
+from argosy.node.protocol.disk_messages import DiskFull, DiskReport
+from argosy.node.protocol.messages import Busy, Done
+from argosy.node.protocol.requests import CommandRequest
+from argosy.node.protocol.state_machine import Request
+from argosy.node.raft.lease import SupportTable
+from argosy.node.raft.membership import all_members
+from argosy.node.raft.quorum import has_quorum
+from argosy.node.replica.context import PeerConnections, StoreContext
+from argosy.node.replica.replica import Replica
+from argosy.node.storage.disk.space import PAGE_BYTES, DiskSpaceMonitor, disk_monitor_of
+
+AMPLE_BYTES: Final = 512 << 20  # More than a node can write between two measurements.
+LOW_SPACE_CHECK_SECONDS: Final = 0.1  # between measurements and reports while space is not ample
+PACED_CHECK_SECONDS: Final = 0.01  # the same, while commands are being paced
+QUEUE_SECONDS: Final = 0.3  # The longest wait in the queue. It must end before the client sends a second copy.
+QUEUE_REQUESTS_MAX: Final = 256
+SCARCE_BYTES: Final = 128 << 20  # With less room for deletes, rows are committed without delay.
+REPORT_VALID_SECONDS: Final = 3.0
+IDLE_IN_FLIGHT_BYTES: Final = 256 << 10  # With no more than this in flight, any command that fits at all is admitted.
+INDIVISIBLE_ROWS: Final = 64
+ROW_OVERHEAD_BYTES: Final = 64
+WRITE_AMPLIFICATION: Final = 3  # A command is stored in the log, and then in pages that may be half empty.
+
+
+class DiskDecision(IntEnum):
+    """The result of checking a command against one node's budget. A larger value takes precedence."""
+
+    ADMIT = 0
+    WAIT = 1
+    SPLIT = 2
+    FULL = 3
+
+
+class DiskDemand(NamedTuple):
+    """The disk space that a command needs."""
+
+    rows: int
+    size: int  # The bytes that it adds for good.
+    peak: int  # The bytes that it may need until its commit is done.
+    only_deletes: bool
+    essential: bool
+
+
+def estimate_demand(request: Request) -> DiskDemand | None:
+    """Return the demand of a command, or None if the command is not subject to admission control."""
+    message = request.message
+    if not isinstance(message, CommandRequest):
+        return None
+    rows = message.row_count
+    if rows is None:
+        return None
+    size = len(request.body) + rows * ROW_OVERHEAD_BYTES
+    peak = WRITE_AMPLIFICATION * len(request.body) + rows * PAGE_BYTES
+    return DiskDemand(rows, size, peak, message.only_deletes, message.allowed_when_disk_full)
+
+
+def check_budget(budget: DiskReport, demand: DiskDemand) -> DiskDecision:
+    """Check a command against one node's budget."""
+    adds_data = not (demand.only_deletes or demand.essential)
+    if (adds_data and budget.reason) or (demand.only_deletes and not demand.essential and budget.delete_headroom <= 0):
+        return DiskDecision.FULL
+    if demand.rows > INDIVISIBLE_ROWS and demand.peak > budget.delete_headroom // 3:
+        return DiskDecision.SPLIT
+    if not demand.essential and demand.size > budget.delete_headroom // 2:
+        return DiskDecision.FULL
+    # New data in flight must also fit if fragmentation makes every reusable page useless to it.
+    window = min(budget.write_headroom, budget.free) // 2 if adds_data else budget.delete_headroom // 4
+    if budget.stalled or budget.in_flight <= IDLE_IN_FLIGHT_BYTES or budget.in_flight + demand.peak <= window:
+        return DiskDecision.ADMIT  # Waiting for a stalled node would never end.
+    return DiskDecision.WAIT
+
+
+class DispatchQueues:
+    """The requests that have passed disk admission and have not reached their replica. The dispatcher extends it."""
+
+    def __init__(self) -> None:
+        self.batched: dict[int, list[Request]] = {}  # Commands that wait to share a log entry, by group.
+        self.awaiting_timestamp: list[tuple[Replica, Request]] = []  # Requests that wait for a timestamp.
+
+    def dispatch(self, request: Request) -> None:
+        """Dispatch a request from the beginning, which includes disk admission."""
+        raise NotImplementedError
+
+
+class DiskAdmission:
+    """The disk budgets of a node and of its peers.
+
+    Each admitted command is added to `in_flight` of the budgets that it affects, until a new measurement or report
+    replaces them. `_charged` holds the groups that may have admitted commands which are not applied yet.
+    """
+
+    def __init__(
+        self, store: StoreContext, queues: DispatchQueues, peers: PeerConnections, support: SupportTable
+    ) -> None:
+        self._store = store
+        self._dispatch = queues
+        self._peers = peers
+        self._support = support
+        self._monitors: Sequence[DiskSpaceMonitor] = ()
+        self._budgets: dict[int, DiskReport] = {}  # of the nodes that are low on space, possibly including this one
+        self._updated_at: dict[int, float] = {}  # The time at which each budget was measured or received.
+        self._charged_groups: set[int] = set()
+        self._queue: list[Request] = []  # Commands that wait for a commit or for a fresh budget.
+        self._busy_until = 0.0
+        self.active = False
+
+    def run(self, monitors: Sequence[DiskSpaceMonitor]) -> Coro[None]:
+        """Measure the disks, maintain their ballast, and report to the peers, for as long as the node runs."""
+        store, was_low_space = self._store, False
+        self._monitors = monitors
+        while True:
+            budget = self._measure()
+            if not budget.stalled:
+                for monitor in monitors:
+                    monitor.adjust_ballast()
+            elif (state := disk_monitor_of(store.state)) is not None:
+                state.release_ballast()  # The journal keeps its ballast until it needs it: reads depend on it.
+            low_space = _is_low_on_space(budget)
+            if low_space or was_low_space:
+                for node in list(self._peers.connection_by_node):
+                    store.start_task(_send_report(node, budget))
+            was_low_space = low_space
+            for node in [
+                node for node, updated_at in self._updated_at.items() if updated_at + REPORT_VALID_SECONDS <= store.now
+            ]:
+                self._set_budget(node, None)
+            pause = LOW_SPACE_CHECK_SECONDS if low_space else DISK_SPACE_POLL_SECONDS
+            yield Sleep(PACED_CHECK_SECONDS if store.now < self._busy_until else pause)
+
+    def on_report(self, request: Request) -> Coro[Done]:
+        """Serve a `DiskReport`."""
+        report = cast(DiskReport, request.message)
+        if report.node in self._peers.connection_by_node:
+            self._set_budget(report.node, report if _is_low_on_space(report) else None)
+        yield from ()
+        return Done()
+
+    def _set_budget(self, node: int, budget: DiskReport | None) -> None:
+        if budget is None:
+            self._budgets.pop(node, None)
+            self._updated_at.pop(node, None)
+        else:
+            self._budgets[node] = budget
+            self._updated_at[node] = self._store.now
+        self.active = bool(self._budgets)
+        for monitor in self._monitors:
+            monitor.full_nodes = {each.node for each in self._budgets.values() if each.reason}
+
+    def _measure(self) -> DiskReport:
+        """Replace this node's budget, and have the applied rows committed if space is tight."""
+        store, monitors = self._store, self._monitors
+        for monitor in monitors:
+            monitor.refresh()
+        budget = DiskReport(
+            store.identity.node,
+            min([each.write_headroom for each in monitors]),
+            min([each.delete_headroom for each in monitors]),
+            min([each.free for each in monitors]),
+            sum([each.uncommitted for each in monitors]) + self._unapplied_bytes(),
+            store.replicas.write_stall_reason(),
+            any(each.write_error for each in monitors),
+        )
+        low_space = _is_low_on_space(budget)
+        self._set_budget(budget.node, budget if low_space else None)
+        needs_commit = budget.delete_headroom < SCARCE_BYTES or budget.in_flight > budget.write_headroom // 4
+        if low_space and needs_commit and budget.in_flight > IDLE_IN_FLIGHT_BYTES and not budget.stalled:
+            self._busy_until = store.now + LOW_SPACE_CHECK_SECONDS
+            for monitor in monitors:
+                if monitor.uncommitted:
+                    monitor.commit_soon()
+        return budget
+
+    def _unapplied_bytes(self) -> int:
+        """Return the peak demand of the commands that were admitted here and are not applied yet."""
+        store, total = self._store, 0
+        for group_id in list(self._charged_groups):
+            requests = list(self._dispatch.batched.get(group_id, ()))
+            replica = store.replicas.by_group.get(group_id)
+            if replica is not None:
+                requests += [request for _, request in replica.pending().unproposed]
+                for entry in replica.pending().proposed.values():
+                    requests += entry.batch or (entry,)
+            if not requests:
+                self._charged_groups.discard(group_id)
+            total += sum([demand.peak for demand in map(estimate_demand, requests) if demand is not None])
+        return total + sum(
+            [
+                each.peak
+                for _, request in self._dispatch.awaiting_timestamp
+                if (each := estimate_demand(request)) is not None
+            ]
+        )
+
+    def intercept(self, request: Request) -> bool:
+        """Refuse or queue a command that does not fit. Returns False if the command may proceed."""
+        store = self._store
+        replica, demand = store.replicas.by_group.get(request.group_id), estimate_demand(request)
+        if replica is None or demand is None or (replica.is_follower and replica.raft.leader):
+            return False
+        reply = self._decide(replica, demand)
+        if replica.is_follower:
+            # Full disks can prevent an election, and then no leader is left to tell the client.
+            if type(reply) is not DiskFull or reply.splittable:
+                return False
+        elif reply is None:
+            self._charge(replica, demand)
+            return False
+        # Space may just have been freed, so a final refusal waits for budgets that are newer than the request.
+        stale = min(self._updated_at.values()) <= request.arrived_at
+        waits = not reply.splittable and stale if isinstance(reply, DiskFull) else True
+        if waits and store.now - request.arrived_at < QUEUE_SECONDS and len(self._queue) < QUEUE_REQUESTS_MAX:
+            if not self._queue:
+                store.start_task(self._retry_queue())
+            self._queue.append(request)
+        else:
+            store.reply(request, reply)
+        return True
+
+    def _retry_queue(self) -> Coro[None]:
+        """Dispatch the queued commands again after a short pause, in their order of arrival."""
+        yield Sleep(PACED_CHECK_SECONDS)
+        if self._monitors:
+            self._measure()
+        queue, self._queue = self._queue, []
+        for request in queue:
+            self._dispatch.dispatch(request)
+
+    def _decide(self, replica: Replica, demand: DiskDemand) -> Busy | DiskFull | None:
+        configuration, own_node = replica.raft.configuration, self._store.identity.node
+        live = {each.node for each in (*configuration.voters, *configuration.outgoing) if self._is_live(each.node)}
+        decisions = {node: check_budget(self._budgets[node], demand) for node in sorted(live) if node in self._budgets}
+        full = [node for node, decision in decisions.items() if decision == DiskDecision.FULL]
+        if full:
+            writable = live.difference(full)
+            reachable = has_quorum(configuration, lambda each: each.node in live)
+            if reachable and not has_quorum(configuration, lambda each: each.node in writable):
+                return DiskFull(self._describe_full(full, demand))
+            if own_node in full:
+                reason = self._describe_full([own_node], demand)
+                # A full node transfers its leaderships.
+                return Busy(reason) if self._budgets[own_node].reason else DiskFull(reason)
+        worst = max(
+            [decision for decision in decisions.values() if decision != DiskDecision.FULL], default=DiskDecision.ADMIT
+        )
+        if worst == DiskDecision.ADMIT:
+            return None
+        node = min([node for node, decision in decisions.items() if decision == worst])
+        reason = f"the disk of node {node} is almost full, so writes are committed in small steps"
+        return DiskFull(reason, splittable=True) if worst == DiskDecision.SPLIT else Busy(reason)
+
+    def _is_live(self, node: int) -> bool:
+        store = self._store
+        if node == store.identity.node:
+            return True
+        if node not in self._peers.connection_by_node:
+            return False
+        if node in self._budgets and store.now - self._updated_at[node] < DISK_SPACE_POLL_SECONDS:
+            return True  # A node that has just started sends reports before it gives support.
+        return not store.settings.leases or self._support.is_supported_by(node, store.now)
+
+    def _describe_full(self, nodes: Sequence[int], demand: DiskDemand) -> str:
+        """Return the error text for a command that does not fit on these nodes."""
+        first = self._budgets[nodes[0]]
+        reason = first.reason or (
+            f"the disk of node {first.node} is too full for a write of {demand.size:,} bytes; write less at a time, or "
+            "make room there"
+        )
+        if len(nodes) > 1:
+            reason += f"; also out of disk space: {', '.join([f'node {node}' for node in nodes[1:]])}"
+        if demand.only_deletes:
+            reason += "; the reserve for deletes is used up until garbage collection has removed earlier deletes"
+        return reason
+
+    def _charge(self, replica: Replica, demand: DiskDemand) -> None:
+        self._charged_groups.add(replica.group_id)
+        for member in all_members(replica.raft.configuration):
+            budget = self._budgets.get(member.node)
+            if budget is not None:
+                self._budgets[member.node] = budget.replace(in_flight=budget.in_flight + demand.peak)
+
+
+def _is_low_on_space(budget: DiskReport) -> bool:
+    return bool(budget.reason) or budget.write_headroom - budget.in_flight < AMPLE_BYTES
+
+
+def _send_report(node: int, report: DiskReport) -> Coro[None]:
+    yield Send(node, 0, 0, report, DISK_SPACE_POLL_SECONDS)

@@ -1,0 +1,104 @@
+"""Child processes of a node: which code they run, and that they end with it.
+
+Owns how they start and what signals mean to them. Does not own what they do. Read next: node/storage/state/writer_process.py, node/storage/state/snapshot_export.py.
+"""
+
+import ctypes
+import errno
+import fcntl
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+# The directory that holds the `argosy` package. The path is not resolved, because `argosy/node` is a link in a clone.
+PACKAGE_ROOT = Path(__file__).absolute().parents[3]
+_PR_SET_PDEATHSIG = 1
+_FIRST_PRIVATE_DESCRIPTOR = 3
+_EXIT_TIMEOUT_SECONDS = 1.0
+INTERPRETER_ADVICE = (
+    "Argosy runs its helper processes with sys.executable, which must be a Python interpreter that can import argosy; "
+    "if Python is embedded in another program, such as uWSGI or a frozen application, set sys.executable to such an "
+    "interpreter before opening the database"
+)
+
+
+def start_child(module: str, arguments: Sequence[str], descriptors: Sequence[int]) -> subprocess.Popen[bytes]:
+    """Start `python -m module` with this very package, whatever the working directory holds under its name.
+
+    It has a process group of its own, so that Ctrl-C at our terminal does not reach it while it still starts.
+    The child inherits `descriptors`, which must come from `private_descriptor`. Its standard input and output are
+    /dev/null, because a `sitecustomize` module or a wrapper script may use them. Raises `OSError`.
+    """
+    if not sys.executable:
+        raise OSError(errno.ENOENT, f"sys.executable is {sys.executable!r}. {INTERPRETER_ADVICE}")
+    if getattr(sys, "frozen", False) and not Path(sys.executable).name.startswith("python"):
+        # Running it would start the application again, which would start another child, and so on.
+        raise OSError(errno.ENOEXEC, f"{sys.executable} is a frozen application. {INTERPRETER_ADVICE}")
+    command = [sys.executable, "-m", module, *arguments]
+    try:
+        return subprocess.Popen(
+            command, env=child_environment(), process_group=0, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
+            pass_fds=descriptors,
+        )  # fmt: skip
+    except OSError as error:
+        if error.errno not in (errno.ENOENT, errno.EACCES, errno.ENOEXEC):
+            raise
+        raise OSError(error.errno, f"{sys.executable} cannot be run: {error.strerror}. {INTERPRETER_ADVICE}") from error
+
+
+def stop_child(child: subprocess.Popen[bytes]) -> None:
+    """Give a child a moment to exit with its own status, then kill it together with any processes that it started."""
+    try:
+        child.wait(_EXIT_TIMEOUT_SECONDS)
+    except subprocess.TimeoutExpired:
+        os.killpg(child.pid, signal.SIGKILL)
+
+
+def private_descriptor(descriptor: int) -> int:
+    """Return a descriptor for the same file that is not 0, 1 or 2, and close the original if it was one of those.
+
+    A process that has closed its standard streams gets their numbers for new files, and a child would mistake such a
+    file for its own standard stream.
+    """
+    if descriptor >= _FIRST_PRIVATE_DESCRIPTOR:
+        return descriptor
+    try:
+        return fcntl.fcntl(descriptor, fcntl.F_DUPFD_CLOEXEC, _FIRST_PRIVATE_DESCRIPTOR)
+    finally:
+        os.close(descriptor)
+
+
+def private_pipe() -> tuple[int, int]:
+    """Return the read end and the write end of a new pipe, both private descriptors."""
+    read_fd, write_fd = os.pipe()
+    return private_descriptor(read_fd), private_descriptor(write_fd)
+
+
+def child_environment(root: Path = PACKAGE_ROOT) -> dict[str, str]:
+    """In which `python -m` finds the package below `root`, this very one, and never what the working directory holds
+    under its name."""
+    inherited = os.environ.get("PYTHONPATH")
+    path = str(root) if not inherited else os.pathsep.join((str(root), inherited))
+    return {**os.environ, "PYTHONPATH": path, "PYTHONSAFEPATH": "1"}
+
+
+def exit_with_parent(parent_pid: int) -> None:
+    """End when the node's process ends, where the system can tell; an interrupt is for the node alone (traps 34).
+
+    The kernel's signal comes when the *thread* that started us ends: so we look whether the process is still there.
+    """
+
+    def look(*_: Any) -> None:
+        if os.getppid() != parent_pid:
+            os._exit(1)
+
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    signal.signal(signal.SIGUSR1, look)
+    signal.pthread_sigmask(signal.SIG_SETMASK, ())  # the node's program may block signals, and we have its mask
+    if sys.platform == "linux":
+        ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, int(signal.SIGUSR1), 0, 0, 0)
+    look()

@@ -1,0 +1,64 @@
+"""The messages with which replicas are verified and compared. Each request names its group in the frame."""
+
+from argosy.node.base.codec import Message, UInt
+from argosy.node.protocol.requests import ServiceRequest
+
+
+class ScrubRequest(ServiceRequest):
+    """A request that the node serves with a coroutine."""
+
+    __slots__ = ()
+
+
+class VerifyRows(ScrubRequest, Message, frozen=True, tag=190):
+    """Asks any replica to verify its next few thousand stored rows. The reply is `RowsVerified` or `NoGroup`."""
+
+    start: bytes = b""
+
+
+class VerifyRowsResponse(Message, frozen=True, tag=191):
+    """`resume` is the next `start`, or None at the end of the span. `problem` is empty if the rows are sound."""
+
+    rows: int
+    resume: bytes | None
+    problem: str = ""
+
+
+class CompareReplicas(ScrubRequest, Message, frozen=True, tag=192):
+    """Asks a leader to compare the rows of all replicas at one log index. The reply is `Comparison` or `NotLeader`."""
+
+
+class CompareReplicasResponse(Message, frozen=True, tag=193):
+    """The nodes of a group's members, by the outcome of a comparison.
+
+    `agreeing` is a majority of the voters with equal rows, and `differing` are the others that answered. If there is no
+    such majority, `agreeing` is empty, and `differing` has all that answered unless these are equal to each other.
+    """
+
+    agreeing: tuple[int, ...]
+    differing: tuple[int, ...]
+    missing: tuple[int, ...]
+
+
+class GetDigest(ScrubRequest, Message, frozen=True, tag=194):
+    """Asks a replica for its digest at a checkpoint entry. The reply is `DigestResponse` or `NoGroup`."""
+
+    replica_id: UInt
+    index: UInt
+
+
+class DigestResponse(Message, frozen=True, tag=195):
+    """The digest, which is empty if the replica has not computed it yet."""
+
+    digest: tuple[int, ...]
+
+
+class ReportComparison(ScrubRequest, Message, frozen=True, tag=196):
+    """Tells a replica that it has `diverged` from a majority, or that its group is `inconsistent` without one.
+
+    With neither flag, a majority agrees with the replica. The reply is `Done` or `NoGroup`.
+    """
+
+    replica_id: UInt
+    diverged: bool
+    inconsistent: bool

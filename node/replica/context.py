@@ -1,0 +1,120 @@
+"""The interface between replicas and the store that steps them.
+
+Replicas and their managers depend on the base classes here, and never on the store or its dispatcher. These are base
+classes and not protocols, because mypyc compiles a call through a base class to a direct C call.
+"""
+
+from typing import TYPE_CHECKING, Any
+
+from mypy_extensions import mypyc_attr
+
+from argosy.node.base.codec import Dispatchable
+from argosy.node.base.config import NodeSettings
+from argosy.node.base.coroutine import Coro, DoneCallback
+from argosy.node.protocol.events import NodeIdentity, StateStorePort
+from argosy.node.protocol.messages import NotLeader
+from argosy.node.protocol.state_machine import Request
+from argosy.node.raft.messages import RaftMessage
+from argosy.node.replica.reply_budget import ReplyBudget
+
+if TYPE_CHECKING:
+    from argosy.node.replica.lifecycle import ReplicaManager
+    from argosy.node.replica.log_writes import LogWriteBatcher
+    from argosy.node.replica.replica import Replica
+    from argosy.node.replica.snapshots import SnapshotManager
+    from argosy.node.replica.timers import ReplicaTimers
+
+
+@mypyc_attr(allow_interpreted_subclasses=True)  # The simulator subclasses the store.
+class StoreContext:
+    """The state and operations that all replicas of a node share.
+
+    A replica cannot step the store, see connections, or reach the dispatcher's queues through this class. Add a member
+    only if it serves each replica. Pass a collaborator that only a manager needs to that manager's constructor.
+    """
+
+    # The managers that a replica calls while it handles a `Ready`. They are here so that each of 10,000 replicas does
+    # not need four more references. The subclass creates them, because they take the context as an argument.
+    log_batcher: "LogWriteBatcher"  # Collects the step's log write.
+    replicas: "ReplicaManager"  # Finds, splits, merges and destroys replicas.
+    snapshots: "SnapshotManager"  # Sends and installs snapshots.
+    timers: "ReplicaTimers"  # Schedules Raft deadlines and the timeouts of parked requests.
+
+    def __init__(self, identity: NodeIdentity, settings: NodeSettings, state: StateStorePort, now: float) -> None:
+        self.identity = identity  # The ids of the cluster and the node, and the node's incarnation.
+        self.settings = settings  # The node's configuration.
+        self.state = state  # The applied data of all replicas.
+        self.now = now  # The time of the current step, in seconds of the node's clock.
+        self.steps = 0  # The number of the current step.
+        self.keys_scanned = 0  # The number of keys that queries have scanned in this step. Each read adds its own.
+        self.reply_budget = ReplyBudget()  # The unsent reply bytes. While its total is 0, reads skip `rejects_read`.
+
+    # -- scheduling ------------------------------------------------------------------------------------------------
+
+    def schedule(self, replica: "Replica") -> None:
+        """Update a replica's clock, and have it handle its `Ready` before this step ends."""
+        raise NotImplementedError
+
+    def schedule_if_ready(self, replica: "Replica") -> None:
+        """Schedule a replica that has received an acknowledgement, if its Raft core now has work."""
+        raise NotImplementedError
+
+    def schedule_apply(self, replica: "Replica") -> None:
+        """Have a replica apply its committed entries after this step's log write has been handed to the disk."""
+        raise NotImplementedError
+
+    def mark_changed(self, group_id: int) -> None:
+        """Record that a group's replica was removed, so that the next node heartbeat reports the change."""
+        raise NotImplementedError
+
+    def start_task(self, coroutine: Coro[Any], done: DoneCallback | None = None) -> None:
+        """Run a coroutine in the background. It never runs while a replica handles a `Ready`."""
+        raise NotImplementedError
+
+    # -- messages --------------------------------------------------------------------------------------------------
+
+    def send_raft(self, replica: "Replica", target: int, message: RaftMessage) -> None:
+        """Send a Raft message to another replica of the group when this step ends."""
+        raise NotImplementedError
+
+    def reply(self, request: Request, reply: Dispatchable) -> None:
+        """Answer a request."""
+        raise NotImplementedError
+
+    def redirect(self, group_id: int, node: int) -> NotLeader:
+        """Return the reply that names `node` as the likely leader, with its address if that is known."""
+        raise NotImplementedError
+
+    def is_partitioned(self) -> bool:
+        """Return whether this node cannot reach a majority of the placement driver's members."""
+        raise NotImplementedError
+
+    # -- flow control ----------------------------------------------------------------------------------------------
+
+    def reject_read_if_over_budget(self, request: Request) -> bool:
+        """Answer a query with `OVERLOADED` if its connection has no room for rows. Returns whether it did."""
+        raise NotImplementedError
+
+    def try_defer(self, request: Request) -> bool:
+        """Defer a long query because this step's scan budget is spent. Returns False if the query must run now."""
+        raise NotImplementedError
+
+    def dispatch_to_replica(self, request: Request) -> None:
+        """Dispatch a request to its replica again after it was parked."""
+        raise NotImplementedError
+
+
+class PeerConnections:
+    """The connections to other nodes, as the managers of replicas use them."""
+
+    def __init__(self) -> None:
+        # The connection to each connected node. Only the subclass changes it.
+        self.connection_by_node: dict[int, int] = {}
+
+    def send_support(self, node: int, body: bytes, now: float) -> None:
+        """Send an encoded liveness message to a node when this step ends."""
+        raise NotImplementedError
+
+    def send_snapshot_chunk(self, node: int, payload: Any) -> bool:
+        """Send a snapshot chunk to a node when this step ends. Returns False if the node is not connected."""
+        raise NotImplementedError

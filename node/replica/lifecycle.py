@@ -1,0 +1,434 @@
+"""The replicas of a node: how they come and go.
+
+Owns recovery at start, right sides of splits and their end in a merge, uninitialised replicas, tombstones and
+compaction. Does not own the cycle of a group, nor snapshots (snapshots.py).
+A replica id is never used twice: what a tombstone covers creates nothing (traps 9). Read next: node/replica/replica.py.
+"""
+
+from collections.abc import Callable
+from dataclasses import replace
+from math import inf
+
+from argosy.node.base.config import (
+    LIVE_FOLLOWER_RETENTION_FACTOR,
+    LOG_RETAINED_BYTES,
+    NODE_RETENTION_FACTOR,
+    SMALL_LOG_BYTES,
+    NodeSettings,
+)
+from argosy.node.base.coroutine import Coro, Sleep
+from argosy.node.base.errors import RECOVERY_ADVICE, DiskError
+from argosy.node.protocol.events import GroupRecord, LogStorePort, RecoveredLog, StateStorePort, StoreHooks
+from argosy.node.protocol.replica_state import (
+    decode_quarantine,
+    decode_replica_state,
+    decode_tombstone,
+    encode_quarantine,
+    encode_replica_state,
+    encode_tombstone,
+)
+from argosy.node.protocol.state_machine import StartGroup, StateMachine, StopGroup
+from argosy.node.raft.config import RaftSettings
+from argosy.node.raft.core import Raft
+from argosy.node.raft.membership import EMPTY_CONFIGURATION, all_members, decode_configuration
+from argosy.node.raft.messages import Campaign, Compact, Configuration, Entry, EntryId, HardState, Role
+from argosy.node.replica.context import StoreContext
+from argosy.node.replica.liveness import ReplicaLiveness
+from argosy.node.replica.replica import Replica
+from argosy.node.storage.disk.space import DiskSpaceMonitor, disk_monitor_of
+
+QUIESCE_AFTER_SECONDS = 0.2  # until a group with nothing to do sleeps: to wake it costs nothing
+FOLLOWER_APPLY_BATCH_MAX = 10  # that a follower applies together
+INITIAL_ENTRY_ID = EntryId(1, 1)  # where the log of a new group begins: what it holds at first is not in its log
+SPLIT_CAMPAIGN_HEARTBEATS = 1.5
+PD_ELECTION_SPREAD_SECONDS = 0.1  # of group 0's elections: all others wait for it
+
+
+class ReplicaManager:
+    """The replicas of one node by group.
+
+    1. `gone` maps a group to the replica id below which nothing is created any more.
+    2. `_unmarked` are logs whose group's mark was not durable when the node died: what they promised, and hold, is
+       taken up by the replica that is made again (traps 1). A right side is made again by its split, which the first
+       steps apply, before the left could be given a snapshot from after it.
+    3. A log is forgotten only after the tombstone is durable, and until that is durable too its group is not made again
+       (`_going`: group -> the record of the journal that forgets it, 0 before there is one): a new replica's mark
+       beside the log of the old one would not belong together.
+    4. `quarantined` maps a group to the id of its damaged replica here (node/storage/integrity/repair.py). That replica takes no part in
+       its group, as if its node were down, and the group gets no other replica here until `drop` confirms that the
+       remaining members have removed it. Its log stays in the journal until then.
+    """
+
+    def __init__(
+        self,
+        store: StoreContext,
+        log_store: LogStorePort,
+        state: StateStorePort,
+        assembly: StoreHooks,
+        liveness: ReplicaLiveness,
+        rng: Callable[[], float],
+    ) -> None:
+        self._store = store
+        self._log_store = log_store
+        self._state = state
+        self._assembly = assembly
+        self._liveness = liveness
+        self._rng = rng
+        self._settings = raft_settings(store.settings)
+        self._pd_settings = replace(
+            self._settings, election_spread_seconds=PD_ELECTION_SPREAD_SECONDS, campaigns_per_second_max=inf
+        )
+        self.by_group: dict[int, Replica] = {}
+        self.tombstones: dict[int, int] = {}
+        self.quarantined: dict[int, int] = {}
+        # the commit index of each log at the start, if a split is to be replayed
+        self._replay_targets: dict[int, int] = {}
+        self._disk_monitors: tuple[DiskSpaceMonitor, ...] = ()
+        self._destroying: dict[int, int] = {}
+        self._logs_without_state: dict[int, RecoveredLog] = {}
+        # The groups of which much more is kept than the state needs: for nodes that do not run, and for such that do.
+        # First those that were cut longest ago.
+        self._lagging: dict[bool, dict[int, None]] = {False: {}, True: {}}
+
+    def contains(self, replica: Replica) -> bool:
+        """Whether this replica is still here; it may have been removed, and even made anew, since somebody took it."""
+        return self.by_group.get(replica.group_id) is replica
+
+    # -- coming ----------------------------------------------------------------------------------------------------
+
+    def recover(self) -> None:
+        """Every replica as the disk holds it."""
+        logs = self._log_store.recover()
+        logs_without_state: dict[int, RecoveredLog] = {}
+        for group_id, (applied, replica_state) in sorted(self._state.replica_states().items()):
+            tombstone = decode_tombstone(replica_state)
+            if tombstone:
+                self.tombstones[group_id] = tombstone
+                has_log = logs.pop(group_id, None) is not None
+                if decode_quarantine(replica_state):
+                    self.quarantined[group_id] = decode_quarantine(replica_state)
+                elif has_log:
+                    self._destroying[group_id] = self._store.log_batcher.delete_log(group_id)
+                continue
+            log = logs.pop(group_id, RecoveredLog())
+            if applied == 0 and log.base == INITIAL_ENTRY_ID:
+                logs_without_state[group_id] = log  # its split made it whole, and only the mark of that was lost
+            else:
+                self._load_replica(group_id, applied, replica_state, log)
+        self._logs_without_state = logs | logs_without_state
+        if any(log.base == INITIAL_ENTRY_ID for log in self._logs_without_state.values()):
+            self._replay_targets = {group_id: log.hard_state[2] for group_id, log in self._logs_without_state.items()}
+            self._replay_targets.update((group_id, replica.raft.commit) for group_id, replica in self.by_group.items())
+        if not self.quarantined:
+            self._state.discard_corrupt_files()
+        self._destroy_merged_replicas()
+        self._disk_monitors = tuple(
+            each for each in map(disk_monitor_of, (self._log_store, self._state)) if each is not None
+        )
+        for monitor in self._disk_monitors:
+            monitor.node = self._store.identity.node
+
+    @property
+    def disk_monitors(self) -> tuple[DiskSpaceMonitor, ...]:
+        """The free space monitors of the log store and the state store. Empty before `recover`, or without a disk."""
+        return self._disk_monitors
+
+    def write_stall_reason(self) -> str:
+        """Why this node takes no writes, for want of room; empty if it does."""
+        return next(filter(None, (monitor.write_stall_reason() for monitor in self._disk_monitors)), "")
+
+    def _destroy_merged_replicas(self) -> None:
+        """A merge that was durable when the node died ends the right side here, if its tombstone was not."""
+        widest: StateMachine | None = None
+        for replica, machine in sorted(initialized_replicas(self.by_group), key=lambda pair: pair[1].span()):
+            if widest is not None and widest.has_absorbed(machine):
+                self._destroy(replica, replica.replica_id, None)
+            elif widest is None or machine.span()[1] > widest.span()[1]:
+                widest = machine
+
+    def _load_replica(self, group_id: int, applied: int, replica_state: bytes, log: RecoveredLog) -> None:
+        """A replica whose mark is durable begins again."""
+        replica_id, configuration, machine_state, start = decode_replica_state(replica_state)
+        base, entries, reset_log = reconcile_log(group_id, applied, start, log)
+        hard_state = HardState(*log.hard_state)
+        behind = hard_state.term < base.term  # as of a right side that has had no leader
+        if behind:
+            hard_state = HardState(base.term, 0, hard_state.commit)
+        log = RecoveredLog(hard_state, base, entries)
+        replica = self._create_replica(
+            group_id, replica_id, configuration, log, applied, machine_state if configuration.voters else None
+        )
+        if reset_log:
+            self._store.log_batcher.persist(
+                replica, GroupRecord(group_id, hard_state=hard_state, base=(base.index, base.term)), ()
+            )
+        elif behind:
+            self._store.log_batcher.persist(replica, GroupRecord(group_id, hard_state=hard_state), ())
+
+    def _create_replica(
+        self,
+        group_id: int,
+        replica_id: int,
+        configuration: Configuration,
+        log: RecoveredLog,
+        applied: int,
+        machine_state: bytes | None,
+    ) -> Replica:
+        """A replica begins with this log, applied so far; without the mark of a machine it waits for a snapshot."""
+        store = self._store
+        raft = Raft(
+            replica_id, configuration, HardState(*log.hard_state), EntryId(*log.base), log.entries, applied,
+            self._settings if group_id else self._pd_settings, self._rng, store.now, self._liveness.table,
+        )  # fmt: skip
+        state_machine = (
+            None if machine_state is None else self._assembly.create_machine(group_id, machine_state, self._state)
+        )
+        replica = Replica(store, group_id, replica_id, raft, state_machine)
+        previous = self.by_group.get(group_id)
+        if previous is not None:  # uninitialised: its place in the books of support is this one's
+            replica.indexed_configuration = previous.indexed_configuration
+        self.by_group[group_id] = replica
+        store.schedule(replica)
+        store.timers.reschedule(replica)  # the only voter elects itself in the first step
+        return replica
+
+    def apply_split(self, parent: Replica, effect: StartGroup) -> None:
+        """The right side of a split, at its first index; its mark is durable no later than the left's (in order)."""
+        group_id = effect.group_id
+        configuration = decode_configuration(effect.configuration)
+        node = self._store.identity.node
+        replica_id = next((each.replica_id for each in all_members(configuration) if each.node == node), 0)
+        existing = self.by_group.get(group_id)
+        if (
+            not replica_id
+            or self.tombstones.get(group_id, 0) > replica_id
+            or group_id in self._destroying
+            or group_id in self.quarantined
+            or (existing is not None and existing.machine is not None)
+        ):
+            return
+        log = self._logs_without_state.pop(group_id, RecoveredLog())  # a first start has none
+        term, vote, commit = log.hard_state
+        if existing is not None:  # uninitialised: what it has promised stands
+            term, vote = existing.raft.term, existing.raft.vote
+        hard_state = HardState(term, vote, max(commit, INITIAL_ENTRY_ID.index))
+        entries = log.entries if log.base == INITIAL_ENTRY_ID else []
+        self._state.commit_batch(
+            group_id,
+            INITIAL_ENTRY_ID.index,
+            encode_replica_state(replica_id, configuration, effect.machine_state, INITIAL_ENTRY_ID),
+        )
+        initial_log = RecoveredLog(hard_state, INITIAL_ENTRY_ID, entries)
+        replica = self._create_replica(
+            group_id, replica_id, configuration, initial_log, INITIAL_ENTRY_ID.index, effect.machine_state
+        )
+        if log.base != INITIAL_ENTRY_ID:
+            base = (INITIAL_ENTRY_ID.index, INITIAL_ENTRY_ID.term)
+            self._store.log_batcher.persist(replica, GroupRecord(group_id, hard_state=hard_state, base=base), ())
+            # In the same record: whoever has the right side's log also knows that its split is committed.
+            left = parent.raft
+            self._store.log_batcher.persist(
+                parent, GroupRecord(parent.group_id, hard_state=(left.term, left.vote, left.commit)), ()
+            )
+        if parent.raft.role == Role.LEADER:
+            self._store.start_task(self._campaign(replica))
+
+    def _campaign(self, replica: Replica) -> Coro[None]:
+        """The left's leader stands for the right too, once the others have heard that the split is committed."""
+        yield Sleep(SPLIT_CAMPAIGN_HEARTBEATS * self._store.settings.heartbeat_seconds)
+        if self.contains(replica):
+            self._store.schedule(replica)
+            replica.raft.step(Campaign())
+
+    def get_or_create(self, group_id: int, replica_id: int) -> Replica | None:
+        """The group that a Raft message is for; a replica that is named for the first time is created, empty."""
+        replica = self.by_group.get(group_id)
+        if replica is not None:
+            return replica if replica.replica_id == replica_id and not replica.restoring else None
+        if (
+            self.tombstones.get(group_id, 0) > replica_id
+            or group_id in self._destroying
+            or group_id in self.quarantined
+        ):
+            return None
+        log = self._logs_without_state.get(group_id, RecoveredLog())
+        if log.base != (0, 0):
+            self._quarantine_orphan(group_id, replica_id)
+            return None  # a right side: its split is about to be applied again, and makes it what it was
+        self._logs_without_state.pop(group_id, None)
+        term, vote, _ = log.hard_state
+        self._state.commit_batch(group_id, 0, encode_replica_state(replica_id, EMPTY_CONFIGURATION, b""))
+        return self._create_replica(group_id, replica_id, EMPTY_CONFIGURATION, RecoveredLog((term, vote, 0)), 0, None)
+
+    def _quarantine_orphan(self, group_id: int, replica_id: int) -> None:
+        """Quarantine the right side of a split if all logs have been replayed and none has made it again.
+
+        Its left side was quarantined before the split was durable. It has acknowledged entries, so it must not start
+        again empty under the same id, which is known only from the messages for it.
+        """
+        for each in self.by_group.values():
+            if each.machine is not None and each.raft.applied < self._replay_targets.get(each.group_id, 0):
+                return
+        del self._logs_without_state[group_id]
+        self.tombstones[group_id], self.quarantined[group_id] = replica_id + 1, replica_id
+        self._state.destroy_group(group_id, encode_quarantine(replica_id), None)
+
+    def is_removed(self, group_id: int, replica_id: int) -> bool:
+        """Whether that replica was here, and is no more or is about to go."""
+        replica = self.by_group.get(group_id)
+        return (self.tombstones.get(group_id, 0) if replica is None else replica.replica_id) > replica_id
+
+    # -- going -----------------------------------------------------------------------------------------------------
+
+    def remove(self, group_id: int, replica_id: int) -> None:
+        """This replica is removed: its rows go, a tombstone stays."""
+        replica = self.by_group.get(group_id)
+        if 0 < self.quarantined.get(group_id, 0) <= replica_id:
+            self._end_quarantine(group_id, replica_id)
+        elif replica is not None and replica.replica_id <= replica_id:
+            self._destroy(replica, replica_id, None if replica.machine is None else replica.machine.span())
+
+    def _end_quarantine(self, group_id: int, replica_id: int) -> None:
+        """End a quarantine: a sound quorum has removed the replica, so its log and its old rows are not needed."""
+        del self.quarantined[group_id]
+        self.tombstones[group_id], self._destroying[group_id] = replica_id + 1, 0
+        self._state.destroy_group(group_id, encode_tombstone(replica_id + 1), None)
+        if not self.quarantined:
+            self._state.discard_corrupt_files()
+
+    def apply_merge(self, parent: Replica, effect: StopGroup) -> None:
+        """A merge: the parent has the rows now, so they stay; its mark is sealed before the tombstone (in order).
+
+        Why the replica is here, and whole, is said in ranges/state/merge.py.
+        """
+        replica = self.by_group.get(effect.group_id)
+        assert (
+            replica is not None and replica.machine is not None and replica.machine.frozen_merge_id == effect.merge_id
+        ), (
+            f"group {parent.group_id} takes over {effect.group_id}, which has not stopped here for merge {effect.merge_id}"
+        )
+        self._destroy(replica, replica.replica_id, None)
+
+    def _destroy(self, replica: Replica, replica_id: int, span: tuple[bytes, bytes] | None) -> None:
+        self._state.destroy_group(replica.group_id, self.detach(replica, replica_id), span)
+
+    def detach(self, replica: Replica, replica_id: int) -> bytes:
+        """It is here no more, as far as memory goes; the tombstone that is to become durable."""
+        group_id = replica.group_id
+        replica.stop()
+        del self.by_group[group_id]
+        self._store.mark_changed(group_id)
+        self.tombstones[group_id] = replica_id + 1
+        self._destroying[group_id] = 0
+        self._clear_lagging(group_id)
+        self._liveness.on_replica_removed(replica)
+        return encode_tombstone(replica_id + 1)
+
+    def on_log_synced(self, sequence: int) -> None:
+        """The journal holds all records up to this one: what they forget is forgotten."""
+        if self._destroying:
+            for group_id in [group_id for group_id, record in self._destroying.items() if 0 < record <= sequence]:
+                del self._destroying[group_id]
+
+    def on_state_flushed(self, group_id: int, index: int) -> None:
+        """The state holds a group durably up to here: its log may be cut, but for what followers still need."""
+        replica = self.by_group.get(group_id)
+        if index == 0 and group_id in self._destroying:  # the tombstone is durable, so the log may go after it
+            self._destroying[group_id] = self._store.log_batcher.delete_log(group_id)
+        if replica is None or index <= replica.flushed_index:
+            return
+        replica.flushed_index = index
+        self._compact_log(replica)
+        for lagging in self._lagging.values():
+            if len(lagging) > 1:  # there may be more of them by now, and nobody writes to this one any more
+                self._compact_log(self.by_group[next(iter(lagging))])
+
+    def on_quiesced(self, replica: Replica) -> None:
+        """A group sleeps: who lagged may have caught up long after the last write."""
+        leader_state = replica.raft.leader_state
+        if replica.raft.log.entries and (
+            leader_state is None or all(each.match >= replica.flushed_index for each in leader_state.followers)
+        ):
+            self._compact_log(replica)
+
+    def _compact_log(self, replica: Replica) -> None:
+        """Forget what the state holds durably, but for what followers still need: the more groups in which some lag,
+        the less of each."""
+        group_id, raft, index = replica.group_id, replica.raft, replica.flushed_index
+        compact_index = index
+        leader_state = raft.leader_state
+        self._clear_lagging(group_id)
+        if leader_state is not None:
+            compact_index = min([index, *[each.match for each in leader_state.followers]])
+            if compact_index < index:
+                store = self._store
+                is_live = any(
+                    raft.support.is_supported_by(each.member.node, store.now)
+                    for each in leader_state.followers
+                    if each.match < index
+                )
+                lagging = self._lagging[is_live]
+                factor = min(
+                    LIVE_FOLLOWER_RETENTION_FACTOR if is_live else 1, NODE_RETENTION_FACTOR / (len(lagging) + 1)
+                )
+                within = raft.log.count_within_bytes(index, int(factor * LOG_RETAINED_BYTES))
+                compact_index = max(
+                    compact_index, index - min(int(factor * store.settings.log_retained_entries), within)
+                )
+                if index - compact_index > raft.log.count_within_bytes(index, SMALL_LOG_BYTES):
+                    lagging[group_id] = None
+        if compact_index > raft.log.offset:
+            raft.step(Compact(compact_index))
+            self._log_store.compact(group_id, raft.log.offset)
+
+    def _clear_lagging(self, group_id: int) -> None:
+        for groups in self._lagging.values():
+            groups.pop(group_id, None)
+
+
+def reconcile_log(group_id: int, applied: int, start: EntryId, log: RecoveredLog) -> tuple[EntryId, list[Entry], bool]:
+    """(base, entries, whether the log begins anew) of a group whose state ends at `applied`, with the base `start`.
+
+    The state is ahead of the journal only where its rows came without a log: then the log begins anew there. The
+    journal may even hold another entry at that place, if the node died before it could note the new base.
+    Raises `DiskError` where they do not belong together.
+    """
+    base, entries = EntryId(*log.base), log.entries
+    reset_log = applied == start.index and _term_at(log, applied) != start.term
+    if base.index > applied or (applied > base.index + len(entries) and not reset_log):
+        raise DiskError(
+            f"the journal and the state of this directory do not belong together: of group {group_id} the state "
+            f"ends at {applied}, and the journal holds {base.index} to {base.index + len(entries)}; {RECOVERY_ADVICE}"
+        )
+    return (start, [], True) if reset_log else (base, entries, False)
+
+
+def _term_at(log: RecoveredLog, index: int) -> int | None:
+    """The term of the entry at an index of a recovered log; None if it does not hold it."""
+    base, term = log.base
+    if index == base:
+        return term
+    return log.entries[index - base - 1].term if base < index <= base + len(log.entries) else None
+
+
+def initialized_replicas(replicas: dict[int, Replica]) -> list[tuple[Replica, StateMachine]]:
+    """Every replica that is not waiting for its first snapshot."""
+    return [(each, each.machine) for each in replicas.values() if each.machine is not None]
+
+
+def raft_settings(settings: NodeSettings) -> RaftSettings:
+    """The core's part of a node's settings."""
+    return RaftSettings(
+        heartbeat_seconds=settings.heartbeat_seconds,
+        election_seconds_min=settings.election_seconds_min,
+        entries_per_append_max=settings.entries_per_append_max,
+        apply_batch_entries_max=FOLLOWER_APPLY_BATCH_MAX,
+        support=settings.leases,
+        support_seconds=settings.support_seconds,
+        idle_seconds=QUIESCE_AFTER_SECONDS,
+    )
+
+
+def initial_replica_state(configuration: Configuration, machine_state: bytes) -> bytes:
+    """The mark of a group at the start of a cluster: replica 1 at `FIRST`."""
+    return encode_replica_state(1, configuration, machine_state, INITIAL_ENTRY_ID)

@@ -1,0 +1,50 @@
+"""A file that occupies disk space so that the space can be released when the disk is full.
+
+Refusing writes early does not protect a node from other programs that fill its disk. Releasing the ballast gives the
+node enough space to restart, to serve reads, and to commit deletes.
+"""
+
+import os
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from argosy.node.base.files import preallocate, sync_file
+
+BALLAST_FILE: Final = "ballast"
+GROWTH_BYTES_MAX: Final = 4 << 20  # per call, because some systems allocate by writing zeros
+
+
+class Ballast:
+    """The ballast file in one folder. It holds no data, so errors are ignored and it need not survive a crash."""
+
+    def __init__(self, directory: Path) -> None:
+        self._path = directory / BALLAST_FILE
+
+    def size(self) -> int:
+        """Return the number of bytes that `release` would free."""
+        try:
+            return self._path.stat().st_size
+        except OSError:
+            return 0
+
+    def grow(self, count: int) -> None:
+        """Occupy up to `count` more bytes."""
+        with suppress(OSError):
+            fd = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600)
+            try:
+                preallocate(fd, min(count, GROWTH_BYTES_MAX))
+            finally:
+                os.close(fd)
+
+    def release(self) -> bool:
+        """Return the space to the file system. Returns False if the ballast held none."""
+        if not self.size():
+            return False
+        with suppress(OSError):
+            fd = os.open(self._path, os.O_WRONLY | os.O_TRUNC | os.O_CLOEXEC)
+            try:
+                sync_file(fd)  # A journaling file system reuses the blocks only after the truncation is durable.
+            finally:
+                os.close(fd)
+        return not self.size()

@@ -1,0 +1,265 @@
+"""Room on a node's disk: how much is left, and whether a write that was refused for want of it may be tried again.
+
+Owns the watch (`Space`), the only look at free bytes, and the judgement of a refused commit (`Guard`). Does not own
+what a node does without room: it refuses writes (node/admission/disk.py), gives leadership away (node/replica/leader_drain.py),
+and its journal and writer wait (node/storage/log/store.py, node/storage/state/writer_process.py).
+
+Why a refused commit may be tried again. LMDB first writes a transaction's pages, into places that the last durable
+tree does not use; then it syncs; then it writes the page that makes them count. What fails before the sync has
+changed nothing that counts, and was taken back as a whole. That it failed before: a write-back error is told once to
+every open descriptor of the file (fsync(2), Linux 4.13), so if ours, opened beforehand, hears of none, all that was
+ever synced stands. If it hears of one, or cannot be asked, the first error is final (traps 23).
+"""
+
+import errno
+import os
+import sys
+from collections import deque
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, NamedTuple, Protocol
+
+from argosy.node.base.clock import Clock, ClockPort
+from argosy.node.base.config import DISK_SPACE_POLL_SECONDS, FREE_BYTES_MIN
+from argosy.node.base.files import preallocate, sync_data
+from argosy.node.protocol.requests import CommandRequest
+from argosy.node.storage.disk.ballast import Ballast
+
+SMALL_DISK_RESERVE_DIVISOR = 8  # of a small disk, one part in so many is kept free
+LOG_RESERVE_DIVISOR = 4  # The journal needs less: it keeps only entries that the state has not committed.
+RESUME_DIVISOR = 8  # Writes resume only when this fraction of the reserve is available on top of it.
+BALLAST_BYTES_MIN = 1 << 20
+BALLAST_FILE_DIVISOR = 4  # The ballast grows with the LMDB file, up to half of the reserve.
+UNLIMITED_BYTES = 1 << 60
+PAGE_BYTES = 4096
+REUSE_LAG_COMMITS = 5  # A freed page is reusable after this many commits, allowing for the node's own reader.
+PROBE_BYTES = 1 << 20
+DISK_FULL_ERRNOS = frozenset((errno.ENOSPC, errno.EDQUOT, errno.EFBIG))
+DISK_FULL_ADVICE = (
+    "make room there, or delete data and wait for the retention period (--retention-seconds, one hour by default); "
+    "writes then resume automatically"
+)
+
+MeasureDisk = Callable[[], tuple[int, int]]  # (bytes free, bytes in all)
+
+
+class LmdbUsage(NamedTuple):
+    """The use of one LMDB file as of its last commit. Sizes are in bytes."""
+
+    transaction_id: int = 0  # LMDB's transaction number
+    high_water: int = 0  # The end of the last page that was ever allocated.
+    reusable: int = 0  # The part of the file that holds no data.
+    uncommitted: int = 0  # An upper estimate of the space that the next commits need.
+
+
+class LmdbOwner(Protocol):
+    """The owner of an LMDB file, as `Space` sees it."""
+
+    def usage(self) -> LmdbUsage:
+        """Return the current use of the file."""
+        ...
+
+    def commit_soon(self) -> None:
+        """Commit pending rows without waiting for more."""
+        ...
+
+
+class DiskSpaceMonitor:
+    """The disk space that is available to the journal or to the state.
+
+    An LMDB file never shrinks, so its reusable pages count as available. A *reserve* of that space is closed to new
+    data, so that deletes and garbage collection can still commit.
+
+    1. `short` asks the disk at most once every SPACE_LOOK_SECONDS.
+    2. `refused` is what a write was told last; while it is not empty, there is no room, whatever the disk says.
+    3. `free`, `write_room`, `delete_room` and `uncommitted` are the results of the last `look`, as in `DiskReport`.
+    """
+
+    def __init__(
+        self, path: Path, clock: ClockPort | None = None, measure: MeasureDisk | None = None, owner: LmdbOwner | None = None,
+        reserve_divisor: int = 1,
+    ) -> None:  # fmt: skip
+        """Watch the disk of the folder `path`. Without a `store`, there are neither reusable pages nor a ballast."""
+        self._path = path
+        self._clock = clock or Clock()
+        self._measure = measure
+        self._owner = owner
+        self._reserve_divisor = reserve_divisor
+        self._ballast = None if owner is None else Ballast(path)
+        self._ballast_missing = 0
+        self._fragments = FragmentationEstimator()
+        self._next_check_at = float("-inf")
+        self._low_space_reason = ""
+        self._reserve = self._available = 0
+        self.free = self.write_headroom = self.delete_headroom = self.uncommitted = 0
+        self.node = 0
+        self.full_nodes: set[int] = set()  # The nodes that are known to take no writes.
+        self.write_error = ""
+
+    def now(self) -> float:
+        """Seconds of the clock that retries are counted by."""
+        return self._clock.now()
+
+    def write_stall_reason(self) -> str:
+        """Why no commands can be taken, and what to do; empty while there is room."""
+        if self._clock.now() >= self._next_check_at:
+            self.refresh()
+        reason = self.write_error or self._low_space_reason
+        return f"node {self.node} takes no writes: {reason}" if reason else ""
+
+    def refresh(self) -> None:
+        """Measure the disk and the LMDB file."""
+        self._next_check_at = self._clock.now() + DISK_SPACE_POLL_SECONDS
+        self.free, total = _free_and_total(self._path, self._measure)
+        usage = LmdbUsage() if self._owner is None else self._owner.usage()
+        self._reserve = reserve = _reserve_bytes(total) // self._reserve_divisor
+        self._available = self.free + usage.reusable
+        self.uncommitted = usage.uncommitted
+        usable = self._available - self._fragments.estimate_unusable(usage, self.free, reserve)
+        needed = reserve + (reserve // RESUME_DIVISOR if self._low_space_reason else 0)
+        self.write_headroom = usable - reserve
+        self._low_space_reason = (
+            f"{_almost_full_message(self._path, usable, needed)}; {DISK_FULL_ADVICE}" if usable < needed else ""
+        )
+        ballast = 0 if self._ballast is None else self._ballast.size()
+        wanted = min(reserve // 2, max(BALLAST_BYTES_MIN, usage.high_water // BALLAST_FILE_DIVISOR))
+        self._ballast_missing = wanted - ballast
+        self.delete_headroom = self._available + ballast - wanted // 2  # The rest is kept for garbage collection.
+
+    def commit_soon(self) -> None:
+        """Have the store commit its pending rows."""
+        if self._owner is not None:
+            self._owner.commit_soon()
+
+    def adjust_ballast(self) -> None:
+        """Release the ballast if the next commit may need its space, or grow it if the disk has space to spare.
+
+        It is kept for as long as possible, because the program that has filled the disk may take that space too.
+        """
+        spare = self.free - self.uncommitted - 2 * self._reserve * self._reserve_divisor
+        if self.uncommitted > self._available:
+            self.release_ballast()
+        elif self._ballast is not None and 0 < self._ballast_missing <= spare:
+            self._ballast.grow(self._ballast_missing)
+
+    def release_ballast(self) -> bool:
+        """Release the ballast, from any thread. Returns False if there was none."""
+        return self._ballast is not None and self._ballast.release()
+
+    def can_spare(self, count: int) -> bool:
+        """Return whether `count` bytes are a small part of the free space above the reserve. Safe in any thread."""
+        free, total = _free_and_total(self._path, self._measure)
+        return count <= (free - _reserve_bytes(total)) // 16
+
+
+class FragmentationEstimator:
+    """An estimate of the free pages of an LMDB file that new data cannot use.
+
+    A large value needs consecutive pages, and LMDB extends the file if its free pages are scattered. So when the file
+    grows into the reserve although free pages were reusable, those pages stop counting. They count again when much more
+    has been freed, which joins the gaps.
+    """
+
+    def __init__(self) -> None:
+        self._recent: deque[LmdbUsage] = deque(maxlen=REUSE_LAG_COMMITS)
+        self._unusable = 0
+
+    def estimate_unusable(self, usage: LmdbUsage, free: int, reserve: int) -> int:
+        """Take a new measurement into account, and return the estimate in bytes."""
+        recent = self._recent
+        if free >= reserve or usage.reusable > self._unusable + reserve:
+            self._unusable = 0
+        if not recent or recent[-1].transaction_id != usage.transaction_id:
+            if free < reserve and len(recent) == REUSE_LAG_COMMITS and usage.high_water > recent[-1].high_water:
+                self._unusable = min([each.reusable for each in recent])
+            recent.append(usage)
+        self._unusable = min(self._unusable, usage.reusable)
+        return self._unusable
+
+
+def low_space_reason(path: Path) -> str:
+    """Return the error text for a disk with too little space for a new node, or an empty string."""
+    free, total = _free_and_total(path, None)
+    return _almost_full_message(path, free, _reserve_bytes(total)) if free < _reserve_bytes(total) else ""
+
+
+def _reserve_bytes(total: int) -> int:
+    return min(FREE_BYTES_MIN, total // SMALL_DISK_RESERVE_DIVISOR)
+
+
+def _almost_full_message(path: Path, available: int, needed: int) -> str:
+    return f"the disk of {path} is almost full ({_format_mib(available)} MiB left, at least {_format_mib(needed)} MiB are needed)"
+
+
+def _free_and_total(path: Path, measure: MeasureDisk | None) -> tuple[int, int]:
+    """Return the free and the total bytes of a disk. A disk that reports no size is not full until a write fails."""
+    try:
+        free, total = measure() if measure else _measure_disk(path)
+    except OSError:
+        return UNLIMITED_BYTES, UNLIMITED_BYTES
+    return (free, total) if total else (UNLIMITED_BYTES, UNLIMITED_BYTES)
+
+
+def _format_mib(count: int) -> str:
+    return f"{count / (1 << 20):.1f}"
+
+
+def _measure_disk(path: Path) -> tuple[int, int]:
+    stats = os.statvfs(path)
+    return stats.f_bavail * stats.f_frsize, stats.f_blocks * stats.f_frsize
+
+
+def disk_monitor_of(component: object) -> DiskSpaceMonitor | None:
+    """The room under a journal or a state; None where there is no disk."""
+    return getattr(component, "space", None)
+
+
+def command_rejection_reason(state: object, group_id: int, message: CommandRequest) -> str:
+    """Why a leader does not take a command; empty where there is no disk, or room enough.
+
+    Group 0 is small, and everybody waits for what it does. A message that `ends` something lets others go on, readers
+    too, and brings next to nothing. A message that `only_deletes` leads to free space.
+    """
+    monitor = disk_monitor_of(state)
+    reason = monitor.write_stall_reason() if monitor is not None and group_id else ""
+    return "" if not reason or message.allowed_when_disk_full or message.only_deletes else reason
+
+
+class DiskFullGuard:
+    """Watches one environment's file from before the first write to it."""
+
+    def __init__(self, file: Path) -> None:
+        """Raises `OSError`."""
+        self._fd = os.open(file, os.O_RDWR | os.O_CLOEXEC)
+
+    def is_retryable(self, error: Exception) -> bool:
+        """Whether a failed transaction met a full disk and changed nothing: then it may be tried again."""
+        code = getattr(error, "code", None) or getattr(error, "errno", None)
+        # LMDB takes a write that came to an end half way, as the first one on a full disk does, for EIO.
+        full = code in DISK_FULL_ERRNOS or (code == errno.EIO and self._cannot_grow())
+        return full and self._synced_data_is_intact()
+
+    def _cannot_grow(self) -> bool:
+        try:
+            preallocate(self._fd, PROBE_BYTES)
+        except OSError as error:
+            return error.errno in DISK_FULL_ERRNOS
+        return False
+
+    def _synced_data_is_intact(self) -> bool:
+        if sys.platform != "linux":
+            return False
+        try:
+            sync_data(self._fd)
+        except OSError:
+            return False
+        return True
+
+    def close(self) -> None:
+        """Let go of the file."""
+        os.close(self._fd)
+
+
+def disk_full_message(component: str, path: str | Path, error: Any) -> str:
+    """What people are told of a write that waits for room."""
+    return f"the disk of the {component} {path} is full ({error}); make room there and it goes on by itself"

@@ -1,0 +1,46 @@
+"""The marker file that makes the next start inspect a state store in full.
+
+A node that finds corruption writes the marker and stops. The file also lists the replicas that a comparison found to
+differ from their majority, because no local check can see that.
+"""
+
+from collections.abc import Iterable
+from contextlib import suppress
+from pathlib import Path
+
+from argosy.node.base.codec import decode_plain, encode_plain
+from argosy.node.base.errors import Malformed
+from argosy.node.storage.disk.data_dir import sync_directory, write_atomic
+
+MARKER_FILE = "suspect"
+
+
+def mark_suspect(path: Path, diverged: Iterable[tuple[int, int]] = ()) -> None:
+    """Mark the state store in `path`, and add (group, replica id) pairs to the diverged replicas.
+
+    A failure is ignored: without the marker, the same checks find the same damage again.
+    """
+    with suppress(OSError):
+        write_atomic(path, MARKER_FILE, encode_plain(sorted({*diverged_replicas(path), *diverged})))
+
+
+def is_suspect(path: Path) -> bool:
+    """Return whether the state store in `path` is marked."""
+    return (path / MARKER_FILE).exists()
+
+
+def diverged_replicas(path: Path) -> list[tuple[int, int]]:
+    """Return the (group, replica id) pairs in the marker."""
+    try:
+        return [
+            (int(group_id), int(replica_id)) for group_id, replica_id in decode_plain((path / MARKER_FILE).read_bytes())
+        ]
+    except (OSError, Malformed, TypeError, ValueError):
+        return []
+
+
+def clear_suspect_marker(path: Path) -> None:
+    """Remove the marker, if there is one."""
+    if is_suspect(path):
+        (path / MARKER_FILE).unlink()
+        sync_directory(path)

@@ -1,0 +1,97 @@
+"""Verifies the stored rows of a running node against their checksums and digests, one segment at a time."""
+
+import errno
+from bisect import bisect_right
+from collections.abc import Iterator
+from pathlib import Path
+
+from argosy.node.storage.disk.integrity import ID_KEY
+from argosy.node.storage.disk.lmdb_btree import KEYS_END, TreeReader
+from argosy.node.storage.disk.lmdb_pages import CorruptPageError
+from argosy.node.storage.state.digests import (
+    KEY_PREFIX,
+    Digest,
+    DigestSegment,
+    check_digest,
+    compute_digest,
+    decode_digest,
+)
+from argosy.node.storage.state.format import (
+    DIGESTS_TREE,
+    FORMAT_KEY,
+    METADATA_TREE,
+    ROWS_TREE,
+    corruption_error,
+    decode_row,
+)
+
+
+class StateVerifier:
+    """A checked view of the newest commit of a state environment, used as a context manager.
+
+    The caller must hold a read transaction if a writer runs (see node/storage/disk/lmdb_btree.py). Damage raises `CorruptionError`, and
+    so does a read that the disk refuses.
+    """
+
+    def __init__(self, path: str | Path, fd: int) -> None:
+        """`descriptor` is the open data file of the environment in `path`."""
+        self._path = path
+        try:
+            self._reader = TreeReader(fd)
+        except (CorruptPageError, OSError) as error:
+            raise corruption_error(path, error) from error
+
+    def __enter__(self) -> "StateVerifier":
+        return self
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        if isinstance(error, CorruptPageError) or (isinstance(error, OSError) and error.errno == errno.EIO):
+            raise corruption_error(self._path, error) from error
+
+    def metadata_records(self) -> dict[bytes, bytes]:
+        """Return the stored value of every key in the `marks` tree, after checking all of them."""
+        root = self._reader.tree(METADATA_TREE)
+        records = dict(self._reader.rows(root, b"", KEYS_END))
+        if len(records) != root.entries:
+            raise CorruptPageError(f"{len(records)} of {root.entries} replica state records are there")
+        for key, stored in records.items():
+            if key not in (ID_KEY, FORMAT_KEY):
+                decode_row(key, stored, self._path)
+        return records
+
+    def metadata_value(self, key: bytes) -> bytes:
+        """Return the value of one record in the `marks` tree, or empty bytes if there is none."""
+        for _, stored in self._reader.rows(self._reader.tree(METADATA_TREE), key, key + b"\x00"):
+            return decode_row(key, stored, self._path)
+        return b""
+
+    def segments(self, key: bytes) -> Iterator[DigestSegment]:
+        """Yield the segment that contains a key, and all that follow it."""
+        reader, target = self._reader, KEY_PREFIX + key
+        current: tuple[bytes, Digest] | None = None
+        for page in reader.leaves(reader.tree(DIGESTS_TREE), target, KEYS_END):
+            for slot in range(max(bisect_right(page.keys, target) - 1, 0), len(page.keys)):
+                start, digest = decode_digest(page.keys[slot], reader.value(page, slot), self._path)
+                if start > key:
+                    if current is None:
+                        raise CorruptPageError(f"no digest covers the key {key!r}")
+                    yield DigestSegment(current[0], start, current[1])
+                current = start, digest
+        if current is None:
+            raise CorruptPageError("the digests are missing")
+        yield DigestSegment(current[0], KEYS_END, current[1])
+
+    def verify_segment(self, segment: DigestSegment) -> list[tuple[bytes, bytes]]:
+        """Check a segment, and return its keys and stored values."""
+        rows = list(self._reader.rows(self._reader.tree(ROWS_TREE), segment.start, segment.end))
+        check_digest(segment, compute_digest(rows, self._path), self._path)
+        return rows
+
+    def rows(self, first: bytes, last: bytes) -> Iterator[tuple[bytes, bytes]]:
+        """Yield the keys and stored values with `first <= key < last`. Each segment is checked before it is used."""
+        for segment in self.segments(first):
+            for row in self.verify_segment(segment):
+                if first <= row[0] < last:
+                    yield row
+            if segment.end >= last:
+                return

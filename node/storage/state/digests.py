@@ -1,0 +1,235 @@
+"""Digests of the stored rows, which make a missing or stale row detectable.
+
+A row's checksum shows that the row is intact, but says nothing about a row that is no longer there. The key space is
+therefore divided into segments of at most a few hundred rows, and the `digests` tree holds a `Digest` of each one
+under its first key. The writer adjusts a digest by the rows that it adds and removes, in the same transaction. It
+never recomputes one from the stored rows without comparing first, so later writes cannot hide damage.
+
+Segments are independent of ranges, and each node has its own. Splitting or merging a range changes no digest.
+"""
+
+from collections.abc import Iterable, Iterator
+from itertools import islice
+from pathlib import Path
+from struct import Struct
+from typing import Any, Final, NamedTuple
+from zlib import crc32
+
+from argosy.node.storage.disk.lmdb_btree import KEYS_END
+from argosy.node.storage.state.format import (
+    CHECKSUM_BYTES,
+    CRC_RESIDUE,
+    StateTrees,
+    checksum_error,
+    corruption_error,
+    decode_row,
+    encode_row,
+)
+
+# Verifying a segment of this size takes about a millisecond. A single row may be larger.
+SEGMENT_ROWS_MAX: Final = 256
+SEGMENT_BYTES_MAX: Final = 256 << 10
+CLEAR_BATCH_ROWS: Final = 1024
+KEY_PREFIX: Final = b"s"  # LMDB has no empty key, and the first segment starts at the empty key.
+START_BYTES_MAX: Final = 511 - len(KEY_PREFIX)
+
+_DIGEST_STRUCT: Final = Struct(">QQQQ")
+
+
+class Digest(NamedTuple):
+    """The number of some rows, their size in bytes, the sum of their checksums, and the sum of their keys' checksums.
+
+    The last sum tells a damaged value from a damaged key, and so attributes the damage to one key.
+    """
+
+    rows: int
+    size: int
+    checksums: int
+    keys: int
+
+    def plus(self, other: "Digest") -> "Digest":
+        """Return the digest of both sets of rows."""
+        return Digest(
+            self.rows + other.rows, self.size + other.size, self.checksums + other.checksums, self.keys + other.keys
+        )
+
+
+EMPTY_DIGEST: Final = Digest(0, 0, 0, 0)
+
+
+class DigestSegment(NamedTuple):
+    """The keys with `start <= key < end`, and the digest that their rows must have."""
+
+    start: bytes
+    end: bytes
+    digest: Digest
+
+
+def compute_digest(rows: Iterable[tuple[bytes, bytes]], path: str | Path) -> Digest:
+    """Compute the digest of stored rows. Raises `CorruptionError` if one has a wrong checksum."""
+    count = size = checksums = keys = 0
+    for key, stored in rows:
+        key_checksum = crc32(key)
+        if crc32(stored, key_checksum) != CRC_RESIDUE:
+            raise checksum_error(path, key)
+        count += 1
+        size += len(key) + len(stored)
+        checksums += int.from_bytes(stored[-CHECKSUM_BYTES:], "little")
+        keys += key_checksum
+    return Digest(count, size, checksums, keys)
+
+
+def check_digest(segment: DigestSegment, actual: Digest, path: str | Path) -> None:
+    """Raise `CorruptionError` unless the rows found in a segment are the ones that were written."""
+    if actual != segment.digest:
+        raise corruption_error(
+            path,
+            f"the rows from key {segment.start!r} on do not match their digest "
+            f"({actual.rows} found, {segment.digest.rows} written)",
+        )
+
+
+def encode_digest(start: bytes, digest: Digest) -> tuple[bytes, bytes]:
+    """Return the key and value of a segment's record."""
+    key = KEY_PREFIX + start
+    return key, encode_row(key, 0, _DIGEST_STRUCT.pack(*digest))
+
+
+def decode_digest(key: bytes, stored: bytes, path: str | Path) -> tuple[bytes, Digest]:
+    """Return the start and digest of a segment's record. Raises `CorruptionError`."""
+    value = decode_row(key, stored, path)
+    if len(value) != _DIGEST_STRUCT.size or not key.startswith(KEY_PREFIX):
+        raise corruption_error(path, f"the record {key!r} is not a digest")
+    return key[len(KEY_PREFIX) :], Digest(*_DIGEST_STRUCT.unpack(value))
+
+
+def split_into_segments(
+    start: bytes, rows: Iterable[tuple[bytes, bytes]], path: str | Path
+) -> Iterator[tuple[bytes, Digest]]:
+    """Divide ascending rows into half-full segments, and yield the start and digest of each. There is at least one."""
+    run: list[tuple[bytes, bytes]] = []
+    size = 0
+    for row in rows:
+        if (2 * len(run) >= SEGMENT_ROWS_MAX or 2 * size >= SEGMENT_BYTES_MAX) and len(row[0]) <= START_BYTES_MAX:
+            yield start, compute_digest(run, path)
+            start, run, size = row[0], [], 0
+        run.append(row)
+        size += len(row[1])
+    yield start, compute_digest(run, path)
+
+
+class DigestingRowWriter:
+    """Changes rows and their digests together, within one LMDB transaction. Methods raise `CorruptionError`."""
+
+    def __init__(self, trees: StateTrees, transaction: Any) -> None:
+        self._path = trees.path
+        self._rows = transaction.cursor(db=trees.rows)
+        self._digests = transaction.cursor(db=trees.digests)
+
+    def write(self, changes: Iterable[tuple[bytes, bytes | None]]) -> int:
+        """Store rows, and delete those whose value is None. Keys must ascend. Returns the number of rows replaced."""
+        replace, pop, from_bytes = self._rows.replace, self._rows.pop, int.from_bytes
+        segment: DigestSegment | None = None
+        end = b""
+        count = size = checksums = keys = replaced = 0
+        for key, stored in changes:
+            if key >= end:
+                if segment is not None:
+                    self._update(segment, Digest(count, size, checksums, keys))
+                segment = self._find_segment(key)
+                _, end, (count, size, checksums, keys) = segment
+            key_checksum = crc32(key)
+            if stored is None:
+                old = pop(key)
+            else:
+                old = replace(key, stored)
+                count += 1
+                size += len(key) + len(stored)
+                checksums += from_bytes(stored[-CHECKSUM_BYTES:], "little")
+                keys += key_checksum
+            if old is not None:
+                # It may be another key's row, whose loss would go unnoticed.
+                if crc32(old, key_checksum) != CRC_RESIDUE:
+                    raise checksum_error(self._path, key)
+                replaced += 1
+                count -= 1
+                size -= len(key) + len(old)
+                checksums -= from_bytes(old[-CHECKSUM_BYTES:], "little")
+                keys -= key_checksum
+        if segment is not None:
+            self._update(segment, Digest(count, size, checksums, keys))
+        return replaced
+
+    def clear(self, first: bytes, last: bytes) -> None:
+        """Delete every row with `first <= key < last`."""
+        while self._rows.set_range(first):
+            keys = [key for key in islice(self._rows.iternext(values=False), CLEAR_BATCH_ROWS) if key < last]
+            if self.write([(key, None) for key in keys]) != len(keys):
+                raise corruption_error(self._path, f"the rows from key {first!r} on are out of order")
+            if len(keys) < CLEAR_BATCH_ROWS:
+                return
+
+    def span_digest(self, first: bytes, last: bytes) -> Digest:
+        """Return the digest of the rows with `first <= key < last`. Only the segments at the two ends are read."""
+        total = EMPTY_DIGEST
+        while first < last:
+            segment = self._find_segment(first)
+            if first == segment.start and segment.end <= last:
+                total = total.plus(segment.digest)
+            else:
+                rows = list(self._segment_rows(segment))
+                check_digest(segment, compute_digest(rows, self._path), self._path)
+                total = total.plus(compute_digest([row for row in rows if first <= row[0] < last], self._path))
+            first = segment.end
+        return total
+
+    def _find_segment(self, key: bytes) -> DigestSegment:
+        """Find the segment that contains a key."""
+        cursor, end = self._digests, KEYS_END
+        following = cursor.set_range((KEY_PREFIX + key)[:511])
+        if following and cursor.key() <= KEY_PREFIX + key:
+            following = cursor.next()
+        if following:
+            end, _ = decode_digest(cursor.key(), cursor.value(), self._path)
+        if not (cursor.prev() if following else cursor.last()):
+            raise corruption_error(self._path, f"no digest covers the key {key!r}")
+        start, digest = decode_digest(cursor.key(), cursor.value(), self._path)
+        if not start <= key < end:
+            raise corruption_error(self._path, f"the digests near the key {key!r} are out of order")
+        return DigestSegment(start, end, digest)
+
+    def _segment_rows(self, segment: DigestSegment) -> Iterator[tuple[bytes, bytes]]:
+        if self._rows.set_range(segment.start):
+            for row in self._rows.iternext():
+                if row[0] >= segment.end:
+                    return
+                yield row
+
+    def _update(self, segment: DigestSegment, digest: Digest) -> None:
+        """Store a segment's new digest, splitting a segment that grew too large and merging one that became small."""
+        if min(digest) < 0:
+            raise corruption_error(self._path, f"there are rows from key {segment.start!r} on that were never written")
+        if digest.rows > SEGMENT_ROWS_MAX or (digest.size > SEGMENT_BYTES_MAX and digest.rows > 1):
+            parts, actual = (
+                list(split_into_segments(segment.start, self._segment_rows(segment), self._path)),
+                EMPTY_DIGEST,
+            )
+            for start, part in parts:
+                actual = actual.plus(part)
+                self._digests.put(*encode_digest(start, part))
+            check_digest(DigestSegment(segment.start, segment.end, digest), actual, self._path)
+        elif not (digest.rows < segment.digest.rows and segment.start and self._merge_left(segment.start, digest)):
+            self._digests.put(*encode_digest(segment.start, digest))
+
+    def _merge_left(self, start: bytes, digest: Digest) -> bool:
+        """Add a segment to the one before it, if it is empty or both are small. Returns whether it did."""
+        cursor = self._digests
+        if not (cursor.set_key(KEY_PREFIX + start) and cursor.prev()):
+            raise corruption_error(self._path, f"no digest covers the keys before {start!r}")
+        left, before = decode_digest(cursor.key(), cursor.value(), self._path)
+        both = before.plus(digest)
+        if digest.rows and (2 * both.rows > SEGMENT_ROWS_MAX or 2 * both.size > SEGMENT_BYTES_MAX):
+            return False
+        cursor.put(*encode_digest(left, both))
+        cursor.pop(KEY_PREFIX + start)
+        return True

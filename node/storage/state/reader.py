@@ -1,0 +1,335 @@
+"""Reading the applied rows of a node: the overlay above, the disk's rows below.
+
+Owns `Reading`, the reading half of `View`, and its one read transaction. Does not own writing, nor when rows move
+from above to below (node/storage/state/store.py). Iterators are used up within the step that made them. Read next: node/storage/state/store.py.
+"""
+
+from collections.abc import Iterator
+from itertools import chain, islice
+from pathlib import Path
+from typing import Any, Final
+from zlib import crc32
+
+from mypy_extensions import mypyc_attr
+
+from argosy.node.base.errors import CorruptionError, DiskError
+from argosy.node.base.spans import Span, SpanSet
+from argosy.node.storage.disk.lmdb_btree import KEYS_END
+from argosy.node.storage.disk.suspect_marker import mark_suspect
+from argosy.node.storage.integrity.verify import StateVerifier
+from argosy.node.storage.state.format import (
+    CRC_RESIDUE,
+    LMDB_READ_ERRORS,
+    StateTrees,
+    checksum_error,
+    corruption_error,
+    decode_row,
+)
+from argosy.node.storage.state.memtable import SUFFIX_END, MemtableStack
+
+_ABSENT: Any = object()
+REVERSE_STEP_ROWS_MAX = 8  # of one head that a descending scan steps over; where there are more, it goes on by a seek
+LARGE_ROW_BYTES: Final = 4 << 10  # A larger row is checked as a neighbour only once per read transaction.
+LARGE_ROWS_MAX: Final = 4096
+SEEK_CACHE_MAX: Final = 32_768  # about 5 MiB with short keys
+CORRUPTION_ERRORS: Final = (CorruptionError, *LMDB_READ_ERRORS)
+FULL_SPAN: Final = (b"", KEYS_END)
+
+
+@mypyc_attr(allow_interpreted_subclasses=True, weakrefs=True)
+class StateReader(MemtableStack):
+    """An overlay over a disk.
+
+    1. A read looks at the generations from the newest to the oldest, then at the disk; a deletion shadows.
+    2. There is one read transaction, begun by the first read and given up at each commit of the writer (traps 25).
+    3. No answer comes from a segment (node/storage/state/digests.py) that has not been verified since the start. Damage that
+       happened while the node was stopped is therefore never served, not even as a missing row.
+    4. Every read checks the rows that it returns, and the two rows on either side of where it landed. If these are
+       intact and in order, no altered key can have hidden a row between them.
+    5. After the first damage, every read of the disk raises.
+    """
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._path = Path()
+        self._trees: StateTrees | None = None
+        self._failure = ""
+        self._transaction: Any = None
+        self._cursor: Any = None
+        self._data_fd = -1  # of the data file
+        self._verified = SpanSet()
+        self._all_verified = False
+        self._verifier: StateVerifier | None = None  # It keeps branch pages for as long as the read transaction lasts.
+        self._large_rows: set[bytes] = set()
+        self._seek_cache: dict[bytes, bytes] = {}  # where checked seeks of this read transaction landed, by target
+        self.is_corrupt = False
+
+    def _begin_read(self) -> Any:
+        if self._failure:
+            raise DiskError(self._failure)
+        assert self._trees is not None, "the state is open"
+        self._transaction = self._trees.environment.begin(db=self._trees.rows)
+        self._cursor = self._transaction.cursor()
+        return self._cursor
+
+    def _end_read(self) -> None:
+        if self._transaction is not None:
+            self._transaction.abort()
+            self._transaction = self._cursor = None
+            self._large_rows.clear()
+            self._seek_cache.clear()
+            self._verifier = None
+
+    # -- integrity ------------------------------------------------------------------------------------------------
+
+    def _on_corruption(self, error: BaseException) -> CorruptionError:
+        """Refuse all further reads, have the next start inspect the store, and return the error to raise."""
+        found = error if isinstance(error, CorruptionError) else corruption_error(self._path, error)
+        self.is_corrupt, self._failure = True, str(found)
+        self._end_read()
+        mark_suspect(self._path)
+        return found
+
+    def _verify_segments(self, first: bytes, last: bytes, count: int) -> tuple[bytes, int]:
+        """Verify up to `count` segments of a span. Returns the end of the last one, and their rows within the span."""
+        if self._transaction is None:
+            self._begin_read()
+        end, rows = first, 0
+        self._verifier = self._verifier or StateVerifier(self._path, self._data_fd)
+        with self._verifier as verifier:
+            for segment in islice(verifier.segments(first), count):
+                rows += sum([first <= key < last for key, _ in verifier.verify_segment(segment)])
+                self._verified.add(segment.start, segment.end)
+                end = segment.end
+                if end >= last:
+                    break
+        self._all_verified = self._verified.containing(b"") == FULL_SPAN
+        if self._all_verified:
+            self._verifier = None
+        return end, rows
+
+    def _ensure_verified(self, first: bytes, last: bytes) -> Span:
+        """Verify the keys from `first` through `last` unless that was done. Returns the verified span around them."""
+        while not self._all_verified:
+            span = self._verified.containing(first)
+            if span is not None and (span[1] > last or span[1] == KEYS_END):
+                return span
+            self._verify_segments(first if span is None else span[1], KEYS_END, 1)
+        return FULL_SPAN
+
+    def _seek(self, cursor: Any, target: bytes) -> bytes | None:
+        """Move to the first row at or after `target` and return its key, or None. The row before it is checked."""
+        if not self._all_verified:
+            self._ensure_verified(target, target)
+        key: bytes | None = cursor.key() if cursor.set_range(target) else None
+        if key is not None and self._seek_cache.get(target) == key:
+            return key
+        if cursor.last() if key is None else cursor.prev():
+            before = cursor.key()
+            self._check_row(cursor, before)
+            if before >= target:
+                raise corruption_error(self._path, f"the rows before the key {target!r} are out of order")
+            cursor.next()
+        else:
+            cursor.first()
+        if key is not None and key < target:
+            raise corruption_error(self._path, f"the rows after the key {target!r} are out of order")
+        if key is not None and len(self._seek_cache) < SEEK_CACHE_MAX:
+            self._seek_cache[target] = key
+        return key
+
+    def _check_row(self, cursor: Any, key: bytes) -> None:
+        """Check the row under a cursor, whose value is not needed."""
+        if key not in self._large_rows:
+            stored = cursor.value()
+            if crc32(stored, crc32(key)) != CRC_RESIDUE:
+                raise checksum_error(self._path, key)
+            if len(stored) > LARGE_ROW_BYTES and len(self._large_rows) < LARGE_ROWS_MAX:
+                self._large_rows.add(key)
+
+    # -- reads ----------------------------------------------------------------------------------------------------
+
+    def get(self, prefix: bytes, suffix: bytes) -> bytes | None:
+        """The value of one row, or None."""
+        key = prefix + suffix
+        for memtable in self._memtables:
+            found = memtable.rows.get(key, _ABSENT)
+            if found is not _ABSENT:
+                value: bytes | None = found
+                return value
+        try:
+            cursor = self._cursor or self._begin_read()
+            found_key = self._seek(cursor, key)
+            if found_key == key:
+                return decode_row(key, cursor.value(), self._path)
+            if found_key is not None:
+                self._check_row(cursor, found_key)
+            return None
+        except CORRUPTION_ERRORS as error:
+            raise self._on_corruption(error) from None
+
+    def rows(self, prefix: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
+        """(tail, value) of every row of this head whose tail is at or after `start`, tails ascending."""
+        active = self._active
+        if prefix in active.suffixes:
+            bound = active.first_suffix_below.get(prefix)
+            if bound is not None and start < bound:
+                return self._active_rows_first(prefix, start, bound)
+            return self.merge_rows(prefix, start, self._disk_rows(prefix, start))
+        if len(self._memtables) > 1 and any(prefix in memtable.suffixes for memtable in self._memtables):
+            found = self.merge_rows(prefix, start, self._disk_rows(prefix, start))
+            first = next(found, None)
+        else:
+            first = self._first_disk_row(prefix, start)
+            found = self._disk_rows_after(prefix, first[0]) if first is not None else iter(())
+        if not start:
+            self._last_lookup = (prefix, SUFFIX_END if first is None else first[0])
+        return iter(()) if first is None else chain((first,), found)
+
+    def first_row(self, prefix: bytes) -> tuple[bytes, bytes] | None:
+        """The first row of this head, or None."""
+        for memtable in self._memtables:
+            suffixes = memtable.suffixes.get(prefix)
+            if suffixes is None:
+                continue
+            suffix = suffixes if isinstance(suffixes, bytes) else suffixes[-1]
+            value = memtable.rows[prefix + suffix]
+            if value is None or suffix >= memtable.first_suffix_below.get(prefix, b""):
+                return next(self.rows(prefix), None)
+            found: tuple[bytes, bytes] | None = (suffix, value)
+            break
+        else:
+            found = self._first_disk_row(prefix, b"")
+        self._last_lookup = (prefix, SUFFIX_END if found is None else found[0])
+        return found
+
+    def _active_rows_first(self, prefix: bytes, start: bytes, bound: bytes) -> Iterator[tuple[bytes, bytes]]:
+        """The rows of a head from `start` on, below whose newest generation nothing lies before the tail `bound`."""
+        for suffix, value in self._active.prefix_rows(prefix, start):
+            if suffix >= bound:
+                break
+            if value is not None:
+                yield suffix, value
+        if bound is not SUFFIX_END:
+            yield from self.merge_rows(prefix, bound, self._disk_rows(prefix, bound))
+
+    def _first_disk_row(self, prefix: bytes, start: bytes) -> tuple[bytes, bytes] | None:
+        """The first row of a head on disk whose tail is at or after `start`: most callers want no more."""
+        try:
+            cursor = self._cursor or self._begin_read()
+            key = self._seek(cursor, prefix + start)
+            if not self._all_verified:
+                self._ensure_verified(prefix + start, min(key or KEYS_END, prefix + SUFFIX_END))
+            if key is None:
+                return None
+            if key.startswith(prefix):
+                return key[len(prefix) :], decode_row(key, cursor.value(), self._path)
+            self._check_row(cursor, key)
+            return None
+        except CORRUPTION_ERRORS as error:
+            raise self._on_corruption(error) from None
+
+    def _disk_rows_after(self, prefix: bytes, suffix: bytes) -> Iterator[tuple[bytes, bytes]]:
+        """The rows that follow the one with this tail."""
+        for _, following, value in self._scan_disk_forward(prefix + suffix + b"\x00", prefix + SUFFIX_END):
+            yield following, value
+
+    def _disk_rows(self, prefix: bytes, start: bytes) -> Iterator[tuple[bytes, bytes]]:
+        first = self._first_disk_row(prefix, start)
+        if first is not None:
+            yield first
+            yield from self._disk_rows_after(prefix, first[0])
+
+    def scan(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[tuple[bytes, bytes, bytes]]:
+        """(head, tail, value) with first <= head < last; heads descend if `reverse`, tails always ascend."""
+        return self._scan_reverse(start, end) if reverse else self._scan_forward(start, end)
+
+    def _scan_forward(self, first: bytes, last: bytes) -> Iterator[tuple[bytes, bytes, bytes]]:
+        disk = self._scan_disk_forward(first, last)
+        row = next(disk, None)
+        for prefix in self.prefixes(first, last):
+            while row is not None and row[0] < prefix:
+                yield row
+                row = next(disk, None)
+            below: Iterator[tuple[bytes, bytes]] = iter(())
+            if row is not None and row[0] == prefix:
+                below = self._disk_rows(prefix, b"")
+            for suffix, value in self.merge_rows(prefix, b"", below):
+                yield prefix, suffix, value
+            while row is not None and row[0] == prefix:
+                row = next(disk, None)
+        if row is not None:
+            yield row
+            yield from disk
+
+    def _scan_disk_forward(self, first: bytes, last: bytes) -> Iterator[tuple[bytes, bytes, bytes]]:
+        try:
+            if self._transaction is None:
+                self._begin_read()
+            cursor = self._transaction.cursor()
+            if self._seek(cursor, first) is not None:
+                bound = min(last, self._ensure_verified(first, first)[1])
+                for key, stored in cursor.iternext():
+                    value = decode_row(key, stored, self._path)
+                    if key >= bound:
+                        bound = min(last, self._ensure_verified(first, min(key, last))[1])
+                        if key >= last:
+                            return
+                    size = len(key) - stored[0]
+                    yield key[:size], key[size:], value
+            self._ensure_verified(first, last)
+        except CORRUPTION_ERRORS as error:
+            raise self._on_corruption(error) from None
+
+    def _scan_reverse(self, first: bytes, last: bytes) -> Iterator[tuple[bytes, bytes, bytes]]:
+        disk = self._scan_disk_reverse(first, last)
+        found = next(disk, None)
+        for prefix in self.prefixes_descending(first, last):
+            while found is not None and found[0] > prefix:
+                yield from ((found[0], suffix, value) for suffix, value in found[1])
+                found = next(disk, None)
+            below: Iterator[tuple[bytes, bytes]] = iter(())
+            if found is not None and found[0] == prefix:
+                below = found[1]
+                found = next(disk, None)
+            for suffix, value in self.merge_rows(prefix, b"", below):
+                yield prefix, suffix, value
+        while found is not None:
+            yield from ((found[0], suffix, value) for suffix, value in found[1])
+            found = next(disk, None)
+
+    def _scan_disk_reverse(self, first: bytes, last: bytes) -> Iterator[tuple[bytes, Iterator[tuple[bytes, bytes]]]]:
+        """(head, its rows with tails ascending), heads descending."""
+        try:
+            if self._transaction is None:
+                self._begin_read()
+            cursor = self._transaction.cursor()
+            following = self._seek(cursor, last)
+            if following is not None:
+                self._check_row(cursor, following)
+            prefix: bytes | None = None
+            rows: list[tuple[bytes, bytes]] = []
+            covered = self._ensure_verified(last, last)[0]
+            for key, stored in cursor.iterprev() if (cursor.last() if following is None else cursor.prev()) else ():
+                value = decode_row(key, stored, self._path)
+                if key < covered:
+                    covered = self._ensure_verified(max(key, first), last)[0]
+                size = len(key) - stored[0]
+                row_prefix = key[:size]
+                if row_prefix != prefix:
+                    if prefix is not None:
+                        yield prefix, reversed(rows)
+                    prefix, rows = row_prefix, []
+                    if row_prefix < first:
+                        return
+                if len(rows) == REVERSE_STEP_ROWS_MAX:
+                    yield row_prefix, self._disk_rows(row_prefix, b"")
+                    self._seek(cursor, row_prefix)  # the next one is what stands before its first row
+                    prefix = None
+                    continue
+                rows.append((key[size:], value))
+            self._ensure_verified(first, last)
+            if prefix is not None:
+                yield prefix, reversed(rows)
+        except CORRUPTION_ERRORS as error:
+            raise self._on_corruption(error) from None

@@ -1,0 +1,234 @@
+"""What stands between the state and its writer process: frames kept until acknowledged, never blocking.
+
+Owns the child process, its pipes, and sending again after its death. Does not own what a frame means
+(node/storage/state/writer_process.py) or what an acknowledgement allows (node/storage/state/store.py). Read next: node/storage/state/store.py.
+"""
+
+import fcntl
+import os
+import select
+import sys
+from collections import deque
+from pathlib import Path
+from typing import Any
+
+from mypy_extensions import mypyc_attr
+
+from argosy.node.base.child_process import INTERPRETER_ADVICE, private_descriptor, private_pipe, start_child, stop_child
+from argosy.node.base.clock import Clock
+from argosy.node.base.errors import DiskError
+from argosy.node.storage.disk.lmdb_environment import STATE_MAP_DIVISOR, map_size
+from argosy.node.storage.disk.suspect_marker import mark_suspect
+from argosy.node.storage.state.writer_process import PipeFrameDecoder, WriterCommand, WriterResponse, encode_pipe_frame
+
+PIPE_BYTES = 1 << 20  # asked of the system, which may give less
+READ_BYTES = 1 << 16
+BUFFERS_PER_WRITE = 64
+START_TIMEOUT_SECONDS = 20.0  # until a new writer reports that it runs; opening the environment is not counted
+RESTARTS_MAX = 3  # of the writer, while frames are kept and none is acknowledged, nor refused for want of room
+
+
+@mypyc_attr(allow_interpreted_subclasses=True)
+class WriterClient:
+    """The pipe to one writer at a time.
+
+    1. A frame is kept until a commit with its sequence, or a later one, is acknowledged.
+    2. A new writer first says which sequence its environment holds; what is kept above that is sent again, so each
+       frame is committed exactly once, in order.
+    3. `lock` is held by us and by each writer that we start: who gets it knows that no writer is left.
+    """
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        lock = os.open(path / "writer.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        self._lock = os.fdopen(private_descriptor(lock), "rb", buffering=0)
+        # Waits only for a writer whose node was killed; it ends when its pipe does, after one commit at most.
+        fcntl.flock(self._lock, fcntl.LOCK_EX)
+        self._unacked: deque[tuple[int, bytes]] = deque()
+        self._outgoing: deque[bytes | memoryview] = deque()
+        self._hello_received = False
+        self._crash_count = 0
+        self.unacked_bytes = 0
+        self._clock = Clock()
+        self._ever_started = False
+        # The node must map as much as the writer does, or it could not read what the writer appends.
+        self.map_bytes = map_size(path, STATE_MAP_DIVISOR)
+        try:
+            self._start()
+        except BaseException:
+            self._lock.close()
+            raise
+
+    def _start(self) -> None:
+        self._hello_received = False
+        self._outgoing.clear()
+        self._decoder = PipeFrameDecoder()
+        self._started = False
+        self._start_deadline = self._clock.now() + START_TIMEOUT_SECONDS
+        commands, self._write_fd = private_pipe()
+        self._read_fd, responses = private_pipe()
+        self._command_pipe, self._response_pipe = (
+            os.fdopen(self._write_fd, "wb", buffering=0),
+            os.fdopen(self._read_fd, "rb", buffering=0),
+        )
+        try:
+            arguments = [str(each) for each in (self._path, os.getpid(), self.map_bytes, commands, responses)]
+            self._child = start_child(
+                "argosy.node.storage.state.writer_process", arguments, (self._lock.fileno(), commands, responses)
+            )
+        except BaseException:
+            self._command_pipe.close()
+            self._response_pipe.close()
+            raise
+        finally:
+            os.close(commands)
+            os.close(responses)
+        self._blocking = True
+        self._set_blocking(False)
+        if hasattr(fcntl, "F_SETPIPE_SZ"):
+            try:
+                fcntl.fcntl(self._write_fd, fcntl.F_SETPIPE_SZ, PIPE_BYTES)
+            except OSError:
+                pass  # the limit of this user's pipes is reached: the usual size does, only slower
+
+    @property
+    def pid(self) -> int:
+        """The writer's process id."""
+        return self._child.pid
+
+    def filenos(self) -> tuple[int, int]:
+        """What to watch: readable, and writable while `wants_write`. They change when a writer is started again."""
+        return self._read_fd, self._write_fd
+
+    def wants_write(self) -> bool:
+        """Whether bytes wait for room in the pipe."""
+        return bool(self._outgoing)
+
+    def push(self, sequence: int, data: bytes) -> None:
+        """Queue a frame; `pump` writes it."""
+        self._unacked.append((sequence, data))
+        self.unacked_bytes += len(data)
+        if self._hello_received:
+            self._outgoing.append(data)
+
+    def request_retry(self) -> None:
+        """Have the writer try again what it had no room for."""
+        if self._hello_received:
+            self._outgoing.append(encode_pipe_frame((WriterCommand.RETRY,)))
+
+    def poll(self, wait: bool = False) -> list[tuple[Any, ...]]:
+        """Write and read what goes without blocking; with `wait`, write all and wait until the writer says something.
+
+        Returns its answers; starts a dead writer again. Raises `DiskError` when writers die again and again.
+        """
+        responses: list[tuple[Any, ...]] = []
+        if not self._started:
+            self._await_start(wait)
+        self._set_blocking(wait)
+        alive = self._write()
+        while alive:
+            try:
+                received = os.read(self._read_fd, READ_BYTES)
+            except BlockingIOError:
+                break
+            alive = received != b""
+            for response in self._decoder.feed(received):
+                if response[0] == WriterResponse.STARTED:
+                    self._started = self._ever_started = True
+                else:
+                    self._on_response(response)
+                    responses.append(response)
+            if responses:
+                self._set_blocking(False)
+        if not alive and not (responses and responses[-1][0] == WriterResponse.FAILED):
+            self._restart()
+        if self._outgoing:
+            self._write()
+        return responses
+
+    def _await_start(self, wait: bool) -> None:
+        """Raise `DiskError` if a new writer is still silent at its deadline. With `wait`, block until that is known."""
+        remaining = self._start_deadline - self._clock.now()
+        if remaining > 0 and not wait:
+            return
+        poll = select.poll()
+        poll.register(self._read_fd, select.POLLIN)
+        if not poll.poll(1000 * max(remaining, 0.0)):
+            raise DiskError(self._start_failure_message(f"did not respond within {START_TIMEOUT_SECONDS:g} s"))
+
+    def _start_failure_message(self, outcome: str) -> str:
+        command = f"{sys.executable} -m argosy.node.storage.state.writer_process"
+        return f"the writer process of {self._path} did not start: `{command}` {outcome}. {INTERPRETER_ADVICE}"
+
+    def _set_blocking(self, blocking: bool) -> None:
+        if blocking != self._blocking:
+            self._blocking = blocking
+            os.set_blocking(self._write_fd, blocking)
+            os.set_blocking(self._read_fd, blocking)
+
+    def _on_response(self, response: tuple[Any, ...]) -> None:
+        if response[0] == WriterResponse.HELLO:
+            self._acknowledge(response[1])
+            if not self._unacked:
+                self._crash_count = 0  # nothing that was sent killed the last one
+            self._outgoing = deque(data for _, data in self._unacked)
+            self._hello_received = True
+        elif response[0] == WriterResponse.COMMITTED:
+            self._crash_count = 0
+            self._acknowledge(response[1])
+        elif response[0] == WriterResponse.DISK_FULL:
+            self._crash_count = 0  # what was sent did not kill it, and for long there may be no commit to say so
+
+    def _acknowledge(self, sequence: int) -> None:
+        unacked = self._unacked
+        while unacked and unacked[0][0] <= sequence:
+            self.unacked_bytes -= len(unacked.popleft()[1])
+
+    def _write(self) -> bool:
+        """False if the writer is gone."""
+        outgoing = self._outgoing
+        while outgoing:
+            buffers = [outgoing[position] for position in range(min(len(outgoing), BUFFERS_PER_WRITE))]
+            try:
+                written = os.writev(self._write_fd, buffers)
+            except BlockingIOError:
+                return True
+            except BrokenPipeError:
+                return False
+            while written:
+                first = outgoing.popleft()
+                if written < len(first):
+                    outgoing.appendleft(memoryview(first)[written:])
+                    break
+                written -= len(first)
+        return True
+
+    def _restart(self) -> None:
+        self._stop_writer()
+        if not self._ever_started:
+            raise DiskError(self._start_failure_message(f"ended with status {self._child.returncode}"))
+        self._crash_count += 1
+        if self._crash_count > RESTARTS_MAX:
+            mark_suspect(self._path)  # A damaged page can crash LMDB.
+            raise DiskError(
+                f"the writer process of {self._path} died {self._crash_count} times in a row, the last time with status "
+                f"{self._child.returncode}: see its messages on the node's standard error"
+            )
+        self._start()
+
+    def _stop_writer(self) -> None:
+        self._command_pipe.close()
+        if not self._started:
+            stop_child(self._child)  # It has received no orders, and it may never notice the end of the pipe.
+        self._child.wait()
+        self._response_pipe.close()
+
+    def close(self) -> None:
+        """End the writer and wait for it; what it has not acknowledged is not sent again."""
+        self._stop_writer()
+        self._lock.close()
+
+    def close_in_child(self) -> None:
+        """In a forked child: let go of the descriptors, so that the writer's pipe ends when the node does."""
+        for each in (self._command_pipe, self._response_pipe, self._lock):
+            each.close()

@@ -1,0 +1,384 @@
+"""The writer process of a node (`python -m argosy.node.storage.state.writer_process`): the only writer of the state environment.
+
+Owns the frames of the pipe, and commits: rows, the applied indexes that they bring about and the last frame's
+sequence in one synced transaction (traps 4, 22). Does not own the form on disk (node/storage/state/format.py), the overlay or what
+is sent again after a death (node/storage/state/store.py, node/storage/state/writer_client.py). A first error is told and ends the process (traps 23); a
+full disk that has changed nothing is told, and tried again when the node says so. Read next: node/storage/state/writer_client.py.
+"""
+
+import gc
+import os
+import signal
+import sys
+from collections import deque
+from collections.abc import Callable, Iterable, Sequence
+from enum import IntEnum
+from functools import partial
+from pathlib import Path
+from typing import Any
+from zlib import crc32
+
+import lmdb
+
+from argosy.node.base.child_process import exit_with_parent
+from argosy.node.base.codec import encode, typed_decoder
+from argosy.node.base.errors import CorruptionError, DiskError, Malformed, UpgradeNeeded
+from argosy.node.storage.disk.integrity import check_environment, ensure_environment_id, write_environment_id
+from argosy.node.storage.disk.lmdb_environment import convert_format, describe_error
+from argosy.node.storage.disk.space import DiskFullGuard, disk_full_message
+from argosy.node.storage.integrity.verify import StateVerifier
+from argosy.node.storage.state.digests import EMPTY_DIGEST, DigestingRowWriter, encode_digest
+from argosy.node.storage.state.format import (
+    FORMAT_KEY,
+    STATE_FORMAT,
+    TREES,
+    StateTrees,
+    applied_index_key,
+    corruption_error,
+    encode_row,
+    replica_state_key,
+)
+
+ROWS_PER_COMMIT = 100_000
+COMMIT_DUE_SECONDS = 3.0  # from the first row gathered until the writer asks for the commit
+READ_BYTES = 1 << 20
+FRAME_HEADER_BYTES = 4
+_decode_frame = typed_decoder(tuple[Any, ...])
+_decode_columns = typed_decoder(tuple[bytes, tuple[bytes, ...], tuple[bytes, ...]])
+
+
+class WriterCommand(IntEnum):
+    """What the node asks; every order but CHUNK and AGAIN has a sequence in its second place."""
+
+    ROWS = 1  # sequence, groups, indexes, marks, lengths of tails, keys, values
+    COMMIT = 2  # sequence
+    RESTORE = 3  # sequence, group, index, mark, first, last, gone groups, number of chunks that follow
+    CHUNK = 4  # bytes
+    DESTROY = 5  # sequence, group, tombstone, span or None
+    RETRY = 6  # try what was refused, if anything was
+    DIGEST = 7  # sequence of the commit before it, group, index, first, last
+
+
+class WriterResponse(IntEnum):
+    """What the writer says."""
+
+    HELLO = 1  # sequence that the environment holds
+    COMMITTED = 2  # sequence
+    COMMIT_DUE = 3  # rows have waited long enough
+    FAILED = 4  # text, and the place of the error's class in FAILURES
+    DISK_FULL = 5  # text: a commit was refused and waits for AGAIN, and everything after it
+    STARTED = 6  # The process runs. This precedes HELLO, which may take long for a large environment.
+    DIGEST = 7  # group, index, digest
+
+
+ERROR_TYPES = (CorruptionError, UpgradeNeeded, DiskError)
+
+
+# -- frames and chunks ---------------------------------------------------------------------------------------------
+
+
+def encode_pipe_frame(fields: tuple[Any, ...]) -> bytes:
+    """The bytes of a frame: its length, then the fields."""
+    body = encode(fields)
+    return len(body).to_bytes(FRAME_HEADER_BYTES, "big") + body
+
+
+class PipeFrameDecoder:
+    """Cuts a stream of bytes into frames."""
+
+    def __init__(self) -> None:
+        self._buffer = bytearray()
+
+    def feed(self, received: bytes) -> list[tuple[Any, ...]]:
+        """The frames that are whole now."""
+        buffer = self._buffer
+        buffer += received
+        frames = []
+        offset = 0
+        while len(buffer) - offset >= FRAME_HEADER_BYTES:
+            begin = offset + FRAME_HEADER_BYTES
+            end = begin + int.from_bytes(buffer[offset:begin], "big")
+            if end > len(buffer):
+                break
+            frames.append(_decode_frame(bytes(buffer[begin:end])))
+            offset = end
+        del buffer[:offset]
+        return frames
+
+
+def encode_chunk(lengths: bytes, keys: Sequence[bytes], values: Sequence[bytes]) -> bytes:
+    """Rows of a snapshot as they travel: checksum, then the columns."""
+    body = encode((lengths, keys, values))
+    return crc32(body).to_bytes(4, "big") + body
+
+
+def decode_chunk(chunk: bytes, first: bytes, last: bytes) -> tuple[bytes, tuple[bytes, ...], tuple[bytes, ...]]:
+    """The columns of `encode_chunk`. Raises `Malformed` if the checksum or the span is wrong."""
+    body = chunk[4:]
+    if crc32(body) != int.from_bytes(chunk[:4], "big"):
+        raise Malformed(f"a snapshot chunk of {len(chunk)} bytes has a wrong checksum")
+    lengths, keys, values = _decode_columns(body)
+    if not len(lengths) == len(keys) == len(values):
+        raise Malformed("a snapshot chunk has columns of different lengths")
+    if keys and not (first <= min(keys) and max(keys) < last):
+        raise Malformed("a snapshot chunk has rows outside of its span")
+    return lengths, keys, values
+
+
+# -- commits -------------------------------------------------------------------------------------------------------
+
+
+def _encode_uint64(value: int) -> bytes:
+    return value.to_bytes(8, "big")
+
+
+class StateCommitter:
+    """Gathers rows and commits them.
+
+    1. The rows of one frame, and the marks in it, are in one transaction with the frame's sequence.
+    2. Every commit is synced; the first error is raised and nothing is committed afterwards.
+    3. A commit for which there was no room is kept in `_refused`, what comes after it in `_backlog`: order stays.
+    """
+
+    def __init__(self, path: str | Path, map_bytes: int = 0) -> None:
+        expected_id = check_environment(Path(path), check_leaves=False)
+        if expected_id:
+            with open(Path(path) / "data.mdb", "rb") as file, StateVerifier(path, file.fileno()) as verifier:
+                verifier.metadata_records()
+        self._trees = StateTrees(path, readonly=False, map_bytes=map_bytes)
+        self._environment = self._trees.environment
+        flags = self._environment.flags()
+        assert flags["sync"] and flags["metasync"] and not flags["writemap"], (
+            "commits of the state are synced (traps 22)"
+        )
+        self._rows: dict[bytes, bytes | None] = {}
+        self._indexes: dict[int, int] = {}
+        self._replica_states: dict[int, bytes] = {}
+        self._buffered_sequence = 0  # sequence of the last frame gathered, 0: nothing waits
+        self._restoring: list[Any] = []
+        self._blocked_commit: Callable[[], list[tuple[Any, ...]]] | None = None
+        self._backlog: deque[tuple[Any, ...]] = deque()
+        self._guard = DiskFullGuard(Path(path) / "data.mdb")
+        self.sequence = self._trees.sequence
+        try:
+            if self._trees.is_new:
+                with self._environment.begin(write=True) as transaction:
+                    transaction.put(FORMAT_KEY, STATE_FORMAT, db=self._trees.metadata)
+                    transaction.put(*encode_digest(b"", EMPTY_DIGEST), db=self._trees.digests)
+            environment_id = ensure_environment_id(Path(path), expected_id, self._environment, self._trees.metadata)
+            if not expected_id:
+                write_environment_id(Path(path), environment_id)
+        except (lmdb.Error, OSError) as error:
+            raise DiskError(f"the state environment {path} cannot be made: {error}") from error
+
+    @property
+    def has_uncommitted(self) -> bool:
+        """Whether something is gathered and not yet committed."""
+        return self._buffered_sequence > 0
+
+    def close(self) -> None:
+        """Close the environment; what is gathered is dropped."""
+        self._environment.close()
+        self._guard.close()
+
+    def handle(self, command: tuple[Any, ...]) -> list[tuple[Any, ...]]:
+        """Carry one order out, or keep it while there is no room; the answers. Raises `DiskError` or `Malformed`: end.
+
+        Its values are kept until they are committed.
+        """
+        is_retry = command[0] == WriterCommand.RETRY
+        if self._blocked_commit is None:
+            return [] if is_retry else self._execute(command)
+        if not is_retry:
+            self._backlog.append(command)
+            return []
+        action, self._blocked_commit = self._blocked_commit, None
+        responses = self._commit(action)
+        while self._backlog and self._blocked_commit is None:
+            responses += self._execute(self._backlog.popleft())
+        return responses
+
+    def _execute(self, command: tuple[Any, ...]) -> list[tuple[Any, ...]]:
+        return self._HANDLERS[command[0]](self, *command[1:])
+
+    def _commit(self, action: Callable[[], list[tuple[Any, ...]]]) -> list[tuple[Any, ...]]:
+        """Commit by `act`, which changes nothing here unless it succeeds."""
+        path = self._environment.path()
+        try:
+            return action()
+        except (lmdb.CorruptedError, lmdb.PageNotFoundError) as error:
+            raise corruption_error(path, error) from error
+        except (lmdb.Error, OSError) as error:
+            if not self._guard.is_retryable(error):
+                raise DiskError(f"the state environment {path} refused a commit: {describe_error(error)}") from error
+            self._blocked_commit = action
+            return [(WriterResponse.DISK_FULL, disk_full_message("state", path, error))]
+
+    def _on_rows(
+        self, sequence: int, group_ids: Sequence[int], indexes: Sequence[int], replica_states: Sequence[bytes | None],
+        lengths: bytes, keys: Sequence[bytes], values: Sequence[bytes | None],
+    ) -> list[tuple[Any, ...]]:  # fmt: skip
+        columns = zip(keys, lengths, values, strict=True)
+        self._rows.update(
+            (key, None if value is None else encode_row(key, length, value)) for key, length, value in columns
+        )
+        self._indexes.update(zip(group_ids, indexes, strict=True))
+        self._replica_states.update(
+            (group_id, replica_state)
+            for group_id, replica_state in zip(group_ids, replica_states, strict=True)
+            if replica_state is not None
+        )
+        self._buffered_sequence = sequence
+        return self._on_commit(sequence) if len(self._rows) >= ROWS_PER_COMMIT else []
+
+    def _on_commit(self, sequence: int) -> list[tuple[Any, ...]]:
+        return self._commit(partial(self._commit_rows, sequence))
+
+    def _commit_rows(self, sequence: int) -> list[tuple[Any, ...]]:
+        with self._environment.begin(write=True) as transaction:
+            self._put_rows(transaction)
+            self._put_metadata(transaction, sequence, self._indexes, self._replica_states)
+        self._rows, self._indexes, self._replica_states, self._buffered_sequence = {}, {}, {}, 0
+        return self._finish_commit(sequence)
+
+    def _put_rows(self, transaction: Any) -> None:
+        rows = self._rows
+        DigestingRowWriter(self._trees, transaction).write([(key, rows[key]) for key in sorted(rows)])
+
+    def _put_metadata(
+        self,
+        transaction: Any,
+        sequence: int,
+        indexes: dict[int, int],
+        replica_states: dict[int, bytes],
+    ) -> None:
+        table = self._trees.metadata
+        for group_id, index in indexes.items():
+            key = applied_index_key(group_id)
+            transaction.put(key, encode_row(key, 0, _encode_uint64(index)), db=table)
+        for group_id, replica_state in replica_states.items():
+            key = replica_state_key(group_id)
+            transaction.put(key, encode_row(key, 0, replica_state), db=table)
+        transaction.put(b"s", encode_row(b"s", 0, _encode_uint64(sequence)), db=table)
+
+    def _finish_commit(self, sequence: int) -> list[tuple[Any, ...]]:
+        assert sequence > self.sequence, "sequences rise from commit to commit"
+        self.sequence = sequence
+        return [(WriterResponse.COMMITTED, sequence)]
+
+    def _on_restore(self, *fields: Any) -> list[tuple[Any, ...]]:
+        assert not self._restoring, "one restore at a time"
+        assert not self.has_uncommitted, "the node closes the generation before a restore"
+        self._restoring = [fields, []]
+        return self._commit(self._restore) if fields[-1] == 0 else []
+
+    def _on_chunk(self, chunk: bytes) -> list[tuple[Any, ...]]:
+        fields, chunks = self._restoring
+        chunks.append(chunk)
+        return self._commit(self._restore) if len(chunks) == fields[-1] else []
+
+    def _restore(self) -> list[tuple[Any, ...]]:
+        (sequence, group_id, index, replica_state, first, last, tombstones, _), chunks = self._restoring
+        with self._environment.begin(write=True) as transaction:
+            writer = DigestingRowWriter(self._trees, transaction)
+            writer.clear(first, last)
+            for chunk in chunks:
+                lengths, keys, values = decode_chunk(chunk, first, last)
+                columns = zip(keys, lengths, values, strict=True)
+                writer.write(sorted((key, encode_row(key, length, value)) for key, length, value in columns))
+            replica_states = dict(tombstones)
+            self._put_metadata(
+                transaction,
+                sequence,
+                {group_id: index, **dict.fromkeys(replica_states, 0)},
+                {group_id: replica_state, **replica_states},
+            )
+        self._restoring = []
+        return self._finish_commit(sequence)
+
+    def _on_destroy(self, *fields: Any) -> list[tuple[Any, ...]]:
+        assert not self.has_uncommitted, "the node closes the generation before it forgets a group"
+        return self._commit(partial(self._destroy, *fields))
+
+    def _destroy(
+        self, sequence: int, group_id: int, tombstone: bytes, span: tuple[bytes, bytes] | None
+    ) -> list[tuple[Any, ...]]:
+        with self._environment.begin(write=True) as transaction:
+            if span is not None:
+                DigestingRowWriter(self._trees, transaction).clear(*span)
+            self._put_metadata(transaction, sequence, {group_id: 0}, {group_id: tombstone})
+        return self._finish_commit(sequence)
+
+    def _on_digest(self, sequence: int, group_id: int, index: int, first: bytes, last: bytes) -> list[tuple[Any, ...]]:
+        assert not self.has_uncommitted, "the node closes the generation before it asks for a digest"
+        try:
+            with self._environment.begin() as transaction:
+                return [
+                    (
+                        WriterResponse.DIGEST,
+                        group_id,
+                        index,
+                        tuple(DigestingRowWriter(self._trees, transaction).span_digest(first, last)),
+                    )
+                ]
+        except lmdb.Error as error:
+            raise corruption_error(self._trees.path, error) from error
+
+    _HANDLERS: dict[int, Callable[..., list[tuple[Any, ...]]]] = {  # noqa: RUF012 - never changed
+        WriterCommand.ROWS: _on_rows,
+        WriterCommand.COMMIT: _on_commit,
+        WriterCommand.RESTORE: _on_restore,
+        WriterCommand.CHUNK: _on_chunk,
+        WriterCommand.DESTROY: _on_destroy,
+        WriterCommand.DIGEST: _on_digest,
+    }
+
+
+# -- the process ---------------------------------------------------------------------------------------------------
+
+
+def _send_responses(pipe: int, responses: Iterable[tuple[Any, ...]]) -> None:
+    for response in responses:
+        os.write(pipe, encode_pipe_frame(response))
+
+
+def _serve(committer: StateCommitter, commands: int, responses: int) -> None:
+    """Carry orders out until the pipe ends. A timer asks for the commit of what has waited long enough."""
+    decoder = PipeFrameDecoder()
+    armed = False
+    signal.signal(signal.SIGALRM, lambda *_: _send_responses(responses, [(WriterResponse.COMMIT_DUE,)]))
+    while received := os.read(commands, READ_BYTES):
+        for command in decoder.feed(received):
+            _send_responses(responses, committer.handle(command))
+            if committer.has_uncommitted != armed:
+                armed = committer.has_uncommitted
+                signal.setitimer(signal.ITIMER_REAL, COMMIT_DUE_SECONDS if armed else 0)
+
+
+def main(arguments: Sequence[str]) -> int:
+    """Serve a node. Returns the exit status.
+
+    The arguments are the environment's path, the node's process id, the map size, and the descriptors of the two pipes.
+    """
+    path = arguments[0]
+    parent, map_bytes, commands, responses = map(int, arguments[1:])
+    exit_with_parent(parent)
+    gc.disable()  # no cycles here, and rows by the hundred thousand
+    try:
+        _send_responses(responses, [(WriterResponse.STARTED,)])
+        convert_format(Path(path), TREES)
+        committer = StateCommitter(path, map_bytes)
+        _send_responses(responses, [(WriterResponse.HELLO, committer.sequence)])
+        _serve(committer, commands, responses)
+        committer.close()
+    except BrokenPipeError:
+        return 1  # the node is gone
+    except (DiskError, Malformed) as error:
+        kind = ERROR_TYPES.index(type(error) if type(error) in ERROR_TYPES else DiskError)
+        _send_responses(responses, [(WriterResponse.FAILED, str(error), kind)])
+        return 1
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

@@ -1,0 +1,204 @@
+"""Certificates of a cluster, for `--tls-dir`: an authority of its own, and what it says of nodes and clients.
+
+Owns the form that node/transport/tls.py asks for, and what can be read off a certificate. Whoever holds `ca.key` can make
+nodes: it stays off the nodes. Does not own when they are made (argosy/cli/cert.py).
+"""
+
+import os
+from dataclasses import dataclass
+from pathlib import Path
+
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import Encoding
+from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
+
+from argosy.node.base.clock import days_from_now, days_until
+from argosy.node.base.errors import NodeError
+from argosy.node.storage.disk.data_dir import write_atomic
+
+
+@dataclass(frozen=True, slots=True)
+class CertificateInfo:
+    """What a certificate says: the date of its end is in UTC, `fingerprint` begins its SHA-256."""
+
+    file: str
+    purpose: str
+    expires: str
+    days_left: int
+    fingerprint: str
+
+
+def read_certificates(directory: str | Path, pattern: str = "*.crt") -> list[CertificateInfo]:
+    """The certificates in a folder, by file name. Raises `NodeError` if one cannot be read, or there is none."""
+    files = sorted(Path(directory).glob(pattern))
+    if not files:
+        raise NodeError(f"{directory} holds no certificates ({pattern})")
+    return [_describe(file.name, certificate) for file in files for certificate in _load_certificates(file)]
+
+
+def parse_peer_certificate(der: bytes) -> CertificateInfo:
+    """The certificate that a node has shown on a link."""
+    return _describe("node.crt", x509.load_der_x509_certificate(der))
+
+
+def _describe(file: str, certificate: x509.Certificate) -> CertificateInfo:
+    expires, fingerprint = certificate.not_valid_after_utc, certificate.fingerprint(hashes.SHA256()).hex()[:16]
+    return CertificateInfo(file, _purpose(certificate), f"{expires:%Y-%m-%d}", days_until(expires), fingerprint)
+
+
+def _load_certificates(file: Path) -> list[x509.Certificate]:
+    try:
+        return x509.load_pem_x509_certificates(file.read_bytes())
+    except (OSError, ValueError) as error:
+        raise NodeError(f"{file} is not a certificate: {error}") from error
+
+
+def _purpose(certificate: x509.Certificate) -> str:
+    extensions = certificate.extensions
+    try:
+        if extensions.get_extension_for_class(x509.BasicConstraints).value.ca:
+            return "signing"
+    except x509.ExtensionNotFound:
+        pass
+    try:
+        usages = extensions.get_extension_for_class(x509.ExtendedKeyUsage).value
+    except x509.ExtensionNotFound:
+        return "nothing here"
+    if ExtendedKeyUsageOID.SERVER_AUTH in usages:
+        return "a node"
+    return "a client" if ExtendedKeyUsageOID.CLIENT_AUTH in usages else "nothing here"
+
+
+def create_ca(directory: str | Path, days: int = 3650) -> None:
+    """Write `ca.crt` and `ca.key` into a folder, made if missing. Raises `NodeError` if they are there.
+
+    Each has a name of its own: who trusts two looks for a certificate's authority by name.
+    """
+    directory = _ensure_directory(directory)
+    key = ec.generate_private_key(ec.SECP256R1())
+    name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, f"argosy authority {os.urandom(8).hex()}")])
+    builder = (
+        _certificate_builder(name, name, key, days)
+        .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
+        .add_extension(_key_usage(is_ca=True), critical=True)
+        .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(key.public_key()), critical=False)
+    )
+    _write_new_file(directory / "ca.key", _encode_key(key))
+    _write_new_file(directory / "ca.crt", builder.sign(key, hashes.SHA256()).public_bytes(Encoding.PEM))
+
+
+def create_certificate(
+    ca_directory: str | Path, directory: str | Path, name: str = "node", is_node: bool = True, days: int = 3650
+) -> bool:
+    """Write `<name>.crt`, `<name>.key` and a copy of `ca.crt` into a folder, signed by the authority in another.
+
+    Only with `node` may its holder serve, and be a node. False if there was a key, which stays: only its certificate
+    is another one, at once. Raises `NodeError`.
+    """
+    ca_directory = Path(ca_directory)
+    try:
+        issuer = x509.load_pem_x509_certificate((ca_directory / "ca.crt").read_bytes())
+        issuer_key = _load_key(ca_directory / "ca.key")
+    except (OSError, ValueError, NodeError) as error:
+        raise NodeError(f"{ca_directory} holds no authority: {error}") from error
+    directory = _ensure_directory(directory)
+    trusted = directory / "ca.crt"
+    if trusted.exists() and issuer not in _load_certificates(trusted):
+        raise NodeError(f"{trusted} is that of another authority: name another folder, or add this one's to it")
+    key_file = directory / f"{name}.key"
+    is_new_key = not key_file.exists()
+    key = ec.generate_private_key(ec.SECP256R1()) if is_new_key else _load_key(key_file)
+    usages = [ExtendedKeyUsageOID.CLIENT_AUTH] + [ExtendedKeyUsageOID.SERVER_AUTH] * is_node
+    subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
+    builder = (
+        _certificate_builder(subject, issuer.subject, key, days)
+        .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
+        .add_extension(_key_usage(is_ca=False), critical=True)
+        .add_extension(x509.ExtendedKeyUsage(usages), critical=False)
+        .add_extension(_authority_key_identifier(issuer, issuer_key), critical=False)
+    )
+    if is_new_key:
+        _write_new_file(key_file, _encode_key(key))
+    try:
+        write_atomic(
+            directory, f"{name}.crt", builder.sign(issuer_key, hashes.SHA256()).public_bytes(Encoding.PEM), 0o644
+        )
+    except OSError as error:
+        raise NodeError(f"{directory / name}.crt cannot be written: {error.strerror}") from error
+    if not trusted.exists():
+        _write_new_file(trusted, issuer.public_bytes(Encoding.PEM))
+    return is_new_key
+
+
+def _key_usage(is_ca: bool) -> x509.KeyUsage:
+    """Return the key usage of an authority, which RFC 5280 requires, or that of a TLS 1.3 peer."""
+    return x509.KeyUsage(
+        digital_signature=not is_ca,
+        content_commitment=False,
+        key_encipherment=False,
+        data_encipherment=False,
+        key_agreement=False,
+        key_cert_sign=is_ca,
+        crl_sign=is_ca,
+        encipher_only=False,
+        decipher_only=False,
+    )
+
+
+def _authority_key_identifier(issuer: x509.Certificate, key: ec.EllipticCurvePrivateKey) -> x509.AuthorityKeyIdentifier:
+    """Return the issuer's own key identifier, which verifiers compare, or derive one if the issuer has none."""
+    try:
+        identifier = issuer.extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value
+    except x509.ExtensionNotFound:
+        return x509.AuthorityKeyIdentifier.from_issuer_public_key(key.public_key())
+    return x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(identifier)
+
+
+def _load_key(file: Path) -> ec.EllipticCurvePrivateKey:
+    try:
+        key = serialization.load_pem_private_key(file.read_bytes(), None)
+    except (OSError, TypeError, ValueError) as error:
+        raise NodeError(f"{file} is not a key that can be used: {error}") from error
+    if not isinstance(key, ec.EllipticCurvePrivateKey):
+        raise NodeError(f"{file} is a key of another kind: name another folder")
+    return key
+
+
+def _certificate_builder(
+    subject: x509.Name, issuer: x509.Name, key: ec.EllipticCurvePrivateKey, days: int
+) -> x509.CertificateBuilder:
+    return (
+        x509.CertificateBuilder()
+        .subject_name(subject)
+        .issuer_name(issuer)
+        .public_key(key.public_key())
+        .serial_number(x509.random_serial_number())
+        .not_valid_before(days_from_now(-1))
+        .not_valid_after(days_from_now(days))
+        .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
+    )
+
+
+def _encode_key(key: ec.EllipticCurvePrivateKey) -> bytes:
+    return key.private_bytes(Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+
+
+def _ensure_directory(directory: str | Path) -> Path:
+    try:
+        Path(directory).mkdir(mode=0o700, parents=True, exist_ok=True)
+    except OSError as error:
+        raise NodeError(f"{directory} cannot be made: {error.strerror}") from error
+    return Path(directory)
+
+
+def _write_new_file(path: Path, data: bytes) -> None:
+    try:
+        descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+        with os.fdopen(descriptor, "wb") as file:
+            file.write(data)
+    except FileExistsError:
+        raise NodeError(f"{path} is there already; it is not overwritten") from None
+    except OSError as error:
+        raise NodeError(f"{path} cannot be written: {error.strerror}") from error

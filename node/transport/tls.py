@@ -1,0 +1,203 @@
+"""TLS for links: contexts from a folder, and a pipe that turns plain bytes into TLS bytes without a socket.
+
+Owns what counts as proof: both sides show a certificate of the cluster's own authority (`ca.crt`); a node's is good
+for serving and for dialling, a client's for dialling only, so a client can never stand for a node. Names in
+certificates are not compared with addresses: membership is what is proved. Does not own sockets (node/transport/transport.py).
+"""
+
+import logging
+import ssl
+from collections.abc import Iterable
+from contextlib import suppress
+from os import PathLike
+from pathlib import Path
+
+from argosy.node.base.errors import Malformed, NodeError
+
+READ_BYTES_MAX = 256 << 10  # one read of decrypted bytes
+_DIFFERENT_CA_MESSAGE = "the other side has another authority than our certificate: `argosy cert show` tells them apart"
+_ALERT_MESSAGES = {  # what OpenSSL calls the other side's refusals that a person can act on
+    "SSLV3_ALERT_CERTIFICATE_EXPIRED": "our certificate has ended: make a new one with `argosy cert`",
+    "TLSV1_ALERT_DECRYPT_ERROR": _DIFFERENT_CA_MESSAGE,
+    "TLSV1_ALERT_UNKNOWN_CA": _DIFFERENT_CA_MESSAGE,
+}
+
+
+class NotANodeCertificate(NodeError):
+    """A node was given a certificate that does not allow serving, such as that of a client."""
+
+
+class TlsContexts:
+    """The two contexts of one process, from `ca.crt`, `<name>.crt` and `<name>.key` of a folder. Raises `NodeError`.
+
+    Each link that is made asks for one, and so takes files that were renewed.
+
+    1. Files that cannot be used change nothing; they are tried again when they have changed.
+    2. If the process `serves` as a node, a certificate that is not a node's cannot be used.
+    """
+
+    def __init__(self, directory: str | PathLike[str], name: str = "node", is_node: bool = False) -> None:
+        directory = Path(directory).absolute()  # its program may change the working directory
+        self._paths = [directory / "ca.crt", directory / f"{name}.crt", directory / f"{name}.key"]
+        self._is_node = is_node
+        self._signature = file_signature(self._paths)
+        self._load()
+
+    def _load(self) -> None:
+        contexts = _load_contexts(self._paths)
+        if self._is_node:
+            _require_node_certificate(self._paths[1])
+        self._server_context, self._client_context = contexts
+
+    @property
+    def server_context(self) -> ssl.SSLContext:
+        """For a link that somebody else has dialled."""
+        self._reload_if_changed()
+        return self._server_context
+
+    @property
+    def client_context(self) -> ssl.SSLContext:
+        """For a link that we have dialled."""
+        self._reload_if_changed()
+        return self._client_context
+
+    def _reload_if_changed(self) -> None:
+        signature = file_signature(self._paths)
+        if signature != self._signature:
+            self._signature = signature
+            try:
+                self._load()
+            except NotANodeCertificate as error:
+                logging.getLogger("argosy").warning("this node keeps its previous certificate: %s", error)
+            except NodeError:
+                pass  # maybe only some of them are written yet: the others change the stamp
+
+
+class ProbeTlsContexts(TlsContexts):
+    """A context without a certificate that trusts no authority. Its handshakes fail, but show that a peer uses TLS."""
+
+    def __init__(self) -> None:
+        self._paths = []
+        self._signature = ()
+        self._is_node = False
+        self._server_context = self._client_context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        self._client_context.check_hostname = False
+
+
+def file_signature(paths: Iterable[Path]) -> tuple[tuple[int, int], ...]:
+    """Another one if a file is, or who may read it: the numbers and times of those that are there."""
+    signature = []
+    for path in paths:
+        with suppress(OSError):
+            status = path.stat()
+            signature.append((status.st_ino, status.st_ctime_ns))
+    return tuple(signature)
+
+
+def _require_node_certificate(path: Path) -> None:
+    from cryptography import x509
+    from cryptography.hazmat.primitives.serialization import Encoding
+
+    try:
+        der = x509.load_pem_x509_certificate(path.read_bytes()).public_bytes(Encoding.DER)
+    except (OSError, ValueError) as error:
+        raise NodeError(f"{path} is not a certificate: {error}") from error
+    if not _allows_serving(der):
+        raise NotANodeCertificate(
+            f"{path} is not a node certificate: it lacks the serverAuth usage, as client certificates do. "
+            "Create one with `argosy cert node FOLDER --authority CA_FOLDER`"
+        )
+
+
+def _allows_serving(certificate: bytes) -> bool:
+    """Return whether a certificate in DER is that of a node."""
+    from cryptography import x509  # takes a tenth of a second to import, and most processes never need it
+
+    try:
+        usage = x509.load_der_x509_certificate(certificate).extensions.get_extension_for_class(x509.ExtendedKeyUsage)
+    except (x509.ExtensionNotFound, ValueError):
+        return False
+    return x509.oid.ExtendedKeyUsageOID.SERVER_AUTH in usage.value
+
+
+def _load_contexts(paths: list[Path]) -> tuple[ssl.SSLContext, ssl.SSLContext]:
+    try:
+        for path in paths:
+            if not path.is_file():
+                raise NodeError(f"TLS needs {path}, which is not there")
+        return _create_context(ssl.PROTOCOL_TLS_SERVER, *paths), _create_context(ssl.PROTOCOL_TLS_CLIENT, *paths)
+    except (ssl.SSLError, OSError) as error:
+        raise NodeError(f"TLS files in {paths[0].parent} cannot be used: {error}") from error
+
+
+def _create_context(protocol: int, ca_file: Path, certificate: Path, key: Path) -> ssl.SSLContext:
+    context = ssl.SSLContext(protocol)
+    context.minimum_version = ssl.TLSVersion.TLSv1_3
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_REQUIRED
+    context.load_verify_locations(ca_file)
+    context.load_cert_chain(certificate, key)
+    if protocol == ssl.PROTOCOL_TLS_SERVER:
+        context.num_tickets = 0  # a link is never resumed
+    return context
+
+
+class TlsPipe:
+    """One side of a TLS connection over memory.
+
+    1. Nothing plain passes before the handshake is done.
+    2. `outgoing` is to be sent after every `receive` and `send`.
+    """
+
+    __slots__ = ("_incoming", "_outgoing", "_ssl_object", "established")
+
+    def __init__(self, context: ssl.SSLContext, server_side: bool) -> None:
+        self._incoming = ssl.MemoryBIO()
+        self._outgoing = ssl.MemoryBIO()
+        self._ssl_object = context.wrap_bio(self._incoming, self._outgoing, server_side=server_side)
+        self.established = False
+
+    def receive(self, received: bytes | memoryview) -> bytes:
+        """The plain bytes that these TLS bytes complete. Raises `Malformed`: no TLS, or no proof."""
+        self._incoming.write(received)
+        try:
+            if not self.established:
+                self._ssl_object.do_handshake()
+                self.established = True
+            return self._read()
+        except ssl.SSLWantReadError:
+            return b""
+        except ssl.SSLCertVerificationError as error:
+            raise Malformed(
+                f"TLS: the other side's certificate does not hold here, `argosy cert show` tells more of both: "
+                f"{error.verify_message}"
+            ) from error
+        except ssl.SSLError as error:
+            reason: str | None = getattr(error, "reason", None)  # OpenSSL does not name each end of a handshake
+            raise Malformed(f"TLS: {_ALERT_MESSAGES.get(reason or '', reason or error)}") from error
+
+    def _read(self) -> bytes:
+        parts = []
+        try:
+            while part := self._ssl_object.read(READ_BYTES_MAX):
+                parts.append(part)
+        except (ssl.SSLWantReadError, ssl.SSLZeroReturnError):
+            pass
+        return parts[0] if len(parts) == 1 else b"".join(parts)
+
+    def send(self, plaintext: bytes) -> None:
+        """Encrypt; the bytes are in `outgoing` then."""
+        self._ssl_object.write(plaintext)
+
+    def outgoing(self) -> bytes:
+        """What is to be sent now."""
+        return self._outgoing.read() if self._outgoing.pending else b""
+
+    def peer_certificate(self) -> bytes | None:
+        """The other side's certificate, in DER."""
+        return self._ssl_object.getpeercert(binary_form=True)
+
+    def peer_is_node(self) -> bool:
+        """Whether the other side's certificate may serve: that of a node."""
+        der = self.peer_certificate()
+        return der is not None and _allows_serving(der)

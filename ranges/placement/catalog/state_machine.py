@@ -1,0 +1,470 @@
+"""The catalog: group 0's machine, a `argosy.node.protocol.state_machine.Machine` over plain rows.
+
+Owns what commands of the control plane change and how its queries are answered. The rows are in rows.py, the map of
+ranges in routes.py, nodes' states in nodes.py, merges in merges.py, what only a leader knows in memory.py, what the
+policy looks at in picture.py, what nodes report in reports.py.
+A report is a query: liveness and load cost no log entry. What it tells anew waits until a command has taken it.
+Does not own what is decided (policy.py) nor how it is carried out (driver.py). Read next: ranges/placement/controller/controller.py.
+"""
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import Any
+
+from argosy.node.base.codec import decode
+from argosy.node.base.config import PD_GROUP_ID
+from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send, Sleep
+from argosy.node.protocol.messages import Done, DropReplica, Refused
+from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, StateMachine, StateView, Wait
+from argosy.node.raft.membership import EMPTY_CONFIGURATION, all_members
+from argosy.node.raft.messages import Configuration
+from argosy.ranges.placement.catalog.heartbeats import new_descriptors, propose_update, record_range_stats
+from argosy.ranges.placement.catalog.leader_state import CatalogLeaderState
+from argosy.ranges.placement.catalog.timestamp_oracle import STALENESS_SECONDS_MAX, GetStaleTimestamp
+from argosy.ranges.placement.metadata.format import CATALOG_END, CATALOG_START, CatalogStorage, NodeRecord
+from argosy.ranges.placement.metadata.merges import BeginMerge, EndMerge, MergeTracker
+from argosy.ranges.placement.metadata.node_states import is_superseded, with_incarnation, with_state
+from argosy.ranges.placement.metadata.range_index import RangeEntry, RangeIndex
+from argosy.ranges.placement.metadata.unsafe_recovery import (
+    UnsafeRecoverCluster,
+    apply_recovery,
+    recovered_node_records,
+)
+from argosy.ranges.placement.protocol.config import EXTEND_TIMEOUT_SECONDS, POLL_SECONDS, WINDOW_TIMESTAMPS_MAX
+from argosy.ranges.placement.protocol.decommission import GetDrainProgress, NodeRemoved, NodeSuperseded
+from argosy.ranges.placement.protocol.messages import (
+    AllocateGroup,
+    AllocateGroupResponse,
+    ExtendWindow,
+    GetClusterStatus,
+    GetRoutes,
+    GetTimestamps,
+    JoinCluster,
+    JoinResponse,
+    ListNodes,
+    ListRanges,
+    NodeHeartbeat,
+    NodeHeartbeatResponse,
+    PutDescriptors,
+    PutNode,
+    SetNodeState,
+    SetSettings,
+    TimestampsResponse,
+)
+from argosy.ranges.placement.scheduler.cluster_view import ClusterView
+from argosy.ranges.placement.scheduler.health import (
+    cluster_status,
+    drain_progress,
+    list_nodes,
+    list_ranges,
+    lookup_routes,
+)
+from argosy.ranges.placement.scheduler.range_info import RangeStats
+
+WINDOW_TOKEN = ("window",)  # the token of ticks that wait for the window to be extended
+# (catalog, term): runs while this replica leads in the term
+RunController = Callable[["ClusterCatalog", int], Coro[None]]
+
+
+class ClusterCatalog:
+    """Nodes, ranges, ids, rules and the ceiling of ticks.
+
+    1. What `nodes`, `routes`, `merges`, `ids` and `rules` hold is what the rows hold.
+    2. `memory` is there exactly while this replica leads; no reply of `apply` depends on it.
+    3. `picture` knows every range that `routes` knows, and group 0.
+    """
+
+    def __init__(
+        self, view: StateView, machine_state: bytes = b"", run_controller: RunController | None = None, node: int = 0
+    ) -> None:
+        self._storage = CatalogStorage(view)
+        self._run_controller = run_controller
+        self._node = node
+        self._configuration: Configuration = EMPTY_CONFIGURATION
+        self.frozen_merge_id, self.membership_locked, self.state_version = 0, False, 0  # nothing of it ever moves
+        # that a snapshot may be; that old versions are kept
+        self.max_staleness_seconds = self.retention_seconds = STALENESS_SECONDS_MAX
+        self.is_connected: Callable[[int], bool] = lambda node: True  # whether the own node has a link to another
+        self.leader_state: CatalogLeaderState | None = None
+        self.inherited_silence: dict[int, float] = {}  # nodes, and for how many seconds, as the last leader said
+        self.now = 0.0
+        self.restore(machine_state)
+
+    # -- Machine ---------------------------------------------------------------------------------------------------
+
+    def encode_state(self) -> bytes:
+        """Empty: all that is durable is in rows."""
+        return b""
+
+    def span(self) -> tuple[bytes, bytes]:
+        """The heads of group 0, which stand before every range's."""
+        return CATALOG_START, CATALOG_END
+
+    def span_of_state(self, machine_state: bytes) -> tuple[bytes, bytes]:
+        """The same, whatever the mark."""
+        return self.span()
+
+    def has_absorbed(self, other: StateMachine) -> bool:
+        """Nothing is merged into group 0."""
+        return False
+
+    def restore(self, machine_state: bytes) -> None:
+        """Read everything again."""
+        self.nodes: dict[int, NodeRecord] = {row.node: row for row in self._storage.nodes()}
+        self.next_ids = self._storage.next_ids()
+        self.settings = self._storage.settings()
+        self.range_index = RangeIndex()
+        self.merges = MergeTracker(self._storage)
+        self.cluster_view = ClusterView(self.settings)
+        for entry in self._storage.ranges():
+            self.range_index.load(entry)
+            self._update_placement(entry)
+            self._update_neighbors(entry)
+        self._update_pd_placement()
+
+    @property
+    def configuration(self) -> Configuration:
+        """Group 0's members: its descriptor. The host sets it at start and where a change is applied."""
+        return self._configuration
+
+    @configuration.setter
+    def configuration(self, configuration: Configuration) -> None:
+        self._configuration = configuration
+        self._update_pd_placement()
+        if self.leader_state is not None:
+            self.leader_state.find_removed_replicas(PD_GROUP_ID, self.is_removed)
+
+    def admit(self, request: Request, now: float) -> Proposal | Answer | Wait:
+        """Every command that is well-formed goes into the log; what it finds there decides."""
+        self.now = now
+        if type(request.message) not in _COMMANDS or type(request.message) is UnsafeRecoverCluster:
+            return Answer(Refused(f"group 0 knows no command {type(request.message).__name__}"))
+        return Proposal(b"")
+
+    def apply(self, body: bytes, request: Request | None) -> ApplyResult:
+        """Act on one command."""
+        message = request.message if request is not None else decode(body)
+        return _COMMANDS[type(message)](self, message)
+
+    def read(self, request: Request, now: float) -> Answer | Wait:
+        """Answer one query."""
+        self.now = now
+        query = _QUERIES.get(type(request.message))
+        if query is None:
+            return Answer(Refused(f"group 0 knows no query {type(request.message).__name__}"))
+        return query(self, request.message)
+
+    def on_become_leader(self, term: int) -> None:
+        """Memory begins: the window above the ceiling of all others (O1)."""
+        self.leader_state = CatalogLeaderState(term, self._storage.upper_bound(), self.inherited_silence)
+        self.cluster_view.update_stats(PD_GROUP_ID, RangeStats(term, self._node, 0, 0))
+
+    def on_step_down(self) -> None:
+        """Leadership is over."""
+        self.leader_state = None
+        self.cluster_view.reset_leader_state()
+
+    def background_tasks(self, now: float) -> Sequence[Coro[Any]]:
+        """The driver, once; and the window's extension whenever it runs low."""
+        leader_state = self.leader_state
+        if leader_state is None:
+            return ()
+        self.now = now
+        leader_state.step(now)
+        flows: list[Coro[Any]] = []
+        if leader_state.window.is_low and not leader_state.extending:
+            leader_state.extending = True
+            flows.append(self._keep_window_extended(leader_state))
+        if self._run_controller is not None and not leader_state.controller_started:
+            leader_state.controller_started = True
+            flows.append(self._run_controller(self, leader_state.term))
+        return flows
+
+    # -- for the driver --------------------------------------------------------------------------------------------
+
+    def is_leader_in(self, term: int) -> bool:
+        """Whether this replica still leads in that term."""
+        return self.leader_state is not None and self.leader_state.term == term
+
+    def refresh_view(self) -> ClusterView:
+        """The picture, with the nodes as they are now."""
+        assert self.leader_state is not None, "only the leader knows who is alive"
+        # The lack of a link shows that a node has ended, unless its reports still arrive through a third node.
+        running = {node for pair in self.leader_state.connectivity.broken_links(self.now) for node in pair}
+        nodes = {
+            node: self.leader_state.node_view(row, self.now, node in running or self.is_connected(node))
+            for node, row in self.nodes.items()
+        }
+        self.cluster_view.update_nodes(nodes, self.now)
+        self.cluster_view.quarantined = self._quarantined_members(self.leader_state)
+        self.cluster_view.inconsistent = {
+            group_id for groups in self.leader_state.inconsistent.values() for group_id in groups
+        }
+        return self.cluster_view
+
+    def _quarantined_members(self, leader_state: CatalogLeaderState) -> dict[int, set[int]]:
+        """Map each group to the nodes on which one of its current members is damaged."""
+        found: dict[int, set[int]] = {}
+        for node, replicas in sorted(leader_state.quarantined.items()):
+            for group_id, replica_id in replicas:
+                placement = self.cluster_view.placement(group_id)
+                if (
+                    placement is not None
+                    and node in placement.nodes
+                    and not self.is_removed(group_id, node, replica_id)
+                ):
+                    found.setdefault(group_id, set()).add(node)
+        return found
+
+    def is_removed(self, group_id: int, node: int, replica_id: int) -> bool:
+        """The catalog knows for certain that this replica is no member of the group any more.
+
+        A replica id that the known descriptor had not handed out yet may be a newer member: not removed.
+        """
+        if group_id == PD_GROUP_ID:
+            now = {(member.node, member.replica_id) for member in all_members(self._configuration)}
+            return replica_id < self._configuration.next_replica_id and (node, replica_id) not in now
+        if (entry := self.range_index.get(group_id)) is None:
+            return group_id in self.merges.merged
+        now = {(each.node, each.replica_id) for each in entry.descriptor.replicas}
+        return replica_id < entry.next_replica_id and (node, replica_id) not in now
+
+    # -- commands --------------------------------------------------------------------------------------------------
+
+    def _apply_join(self, message: JoinCluster) -> ApplyResult:
+        node = self._storage.node_for_token(message.token)
+        if node is None:
+            node = self.next_ids.node
+            self.next_ids = replace(self.next_ids, node=node + 1)
+            self._storage.put_next_ids(self.next_ids)
+            self._storage.put_token(message.token, node)
+        known = self.nodes.get(node, NodeRecord(node, 0, "up", message.address, message.labels))
+        self._put_node(replace(known, address=message.address, labels=message.labels))
+        return ApplyResult(JoinResponse(self._storage.cluster_id(), node, self._pd_addresses()))
+
+    def _apply_put_node(self, message: PutNode) -> ApplyResult:
+        return self._update_node(with_incarnation(self.nodes.get(message.node), message))
+
+    def _apply_set_node_state(self, message: SetNodeState) -> ApplyResult:
+        has_replicas = message.node in {
+            each.node for each in all_members(self.configuration)
+        } or self.range_index.has_replica_on(message.node)
+        return self._update_node(with_state(self.nodes.get(message.node), message, has_replicas))
+
+    def _update_node(self, row: NodeRecord | Refused) -> ApplyResult:
+        if isinstance(row, Refused):
+            return ApplyResult(row)
+        self._put_node(row)
+        return ApplyResult(Done())
+
+    def _apply_set_settings(self, message: SetSettings) -> ApplyResult:
+        self.settings = message.settings
+        self._storage.put_settings(message.settings)
+        self.cluster_view.update_settings(message.settings)
+        return ApplyResult(Done())
+
+    def _apply_allocate_group(self, _: AllocateGroup) -> ApplyResult:
+        group_id = self.next_ids.group_id
+        self.next_ids = replace(self.next_ids, group_id=group_id + 1)
+        self._storage.put_next_ids(self.next_ids)
+        return ApplyResult(AllocateGroupResponse(group_id))
+
+    def _apply_begin_merge(self, message: BeginMerge) -> ApplyResult:
+        self.next_ids, reply = self.merges.begin(message, self.range_index, self.next_ids)
+        return ApplyResult(reply)
+
+    def _apply_end_merge(self, message: EndMerge) -> ApplyResult:
+        merge = self.merges.end(message)
+        if merge is not None and self.leader_state is not None:
+            self.leader_state.find_removed_replicas(merge.right, self.is_removed)
+        return ApplyResult(Done())
+
+    def _apply_extend_window(self, message: ExtendWindow) -> ApplyResult:
+        upper_bound = self._storage.upper_bound()
+        if message.upper_bound > upper_bound + WINDOW_TIMESTAMPS_MAX:
+            return ApplyResult(Refused(f"one command extends the ceiling by {WINDOW_TIMESTAMPS_MAX} ticks at most"))
+        if message.upper_bound > upper_bound:
+            self._storage.put_upper_bound(message.upper_bound)
+            if self.leader_state is not None:
+                self.leader_state.window.raise_upper_bound(message.upper_bound)
+        return ApplyResult(Done(), wake_tokens=(WINDOW_TOKEN,))
+
+    def _apply_recovery(self, message: UnsafeRecoverCluster) -> ApplyResult:
+        self.next_ids = apply_recovery(message, self._storage, self.merges)
+        for row in recovered_node_records(message, self.nodes):
+            self._put_node(row)
+        return ApplyResult(Done())
+
+    def _apply_put_descriptors(self, message: PutDescriptors) -> ApplyResult:
+        rows = [RangeEntry(*pair) for pair in zip(message.descriptors, message.next_replica_ids, strict=True)]
+        for entry in sorted(rows, key=lambda entry: (entry.descriptor.range_version, entry.descriptor.start)):
+            self._put_descriptor(entry)
+        return ApplyResult(Done())
+
+    def _put_descriptor(self, entry: RangeEntry) -> None:
+        update = self.range_index.update(entry)
+        if update is None:
+            return
+        for each in update.removed:
+            self._storage.delete_range(each)
+            self.cluster_view.remove(
+                each.descriptor.group_id
+            ) if each.descriptor.group_id != entry.descriptor.group_id else None
+        for each in update.written:
+            self._storage.put_range(each)
+            self._update_placement(each)
+        for each in update.written:  # two of them may be neighbours
+            self._update_neighbors(each)
+        if self.leader_state is not None:
+            for group_id in sorted({each.descriptor.group_id for each in (*update.removed, *update.written)}):
+                self.leader_state.find_removed_replicas(group_id, self.is_removed)
+
+    def _put_node(self, row: NodeRecord) -> None:
+        self.nodes[row.node] = row
+        self._storage.put_node(row)
+        if self.leader_state is not None:
+            self.leader_state.on_node_changed(row)
+
+    def _update_placement(self, entry: RangeEntry) -> None:
+        replicas = entry.descriptor.replicas
+        voters = [each.node for each in replicas if each.is_voter]
+        self.cluster_view.set_members(
+            entry.descriptor.group_id, voters, [each.node for each in replicas if not each.is_voter]
+        )
+
+    def _update_neighbors(self, entry: RangeEntry) -> None:
+        """Tell the picture who this range's neighbours are now."""
+        for right in (entry, next(self.range_index.iter_from(entry.descriptor.end), None)):
+            left = None if right is None else self.range_index.left_neighbor(right)
+            if right is not None:
+                self.cluster_view.set_left_neighbor(
+                    right.descriptor.group_id, 0 if left is None else left.descriptor.group_id
+                )
+
+    def _update_pd_placement(self) -> None:
+        configuration = self._configuration
+        voters = sorted({member.node for member in configuration.voters + configuration.outgoing})
+        self.cluster_view.set_members(PD_GROUP_ID, voters, [member.node for member in configuration.learners])
+
+    # -- queries ---------------------------------------------------------------------------------------------------
+
+    def _get_timestamps(self, message: GetTimestamps) -> Answer | Wait:
+        """O1, O2: in one step with the host's check of the lease. An empty window is being extended by a duty."""
+        assert self.leader_state is not None, "only a leader is asked"
+        first = self.leader_state.allocate_timestamps(message.count, self.now)
+        return Wait(WINDOW_TOKEN) if first is None else Answer(TimestampsResponse(first))
+
+    def allocate_timestamp(self, now: float) -> int | None:
+        """One for this very node (O2: it looks at the lease in the same step). None while the window is short: who
+        asks for ticks has it extended."""
+        leader_state = self.leader_state
+        return None if leader_state is None or leader_state.window.is_low else leader_state.allocate_timestamps(1, now)
+
+    def _get_stale_timestamp(self, message: GetStaleTimestamp) -> Answer:
+        assert self.leader_state is not None, "only a leader is asked"
+        return Answer(
+            self.leader_state.timestamp_samples.respond(
+                self.now, message.seconds, self.leader_state.window.next, self.max_staleness_seconds
+            )
+        )
+
+    def _get_routes(self, message: GetRoutes) -> Answer:
+        return Answer(lookup_routes(self.cluster_view, self.range_index, self.nodes, message, self._pd_addresses()))
+
+    def _list_nodes(self, _: ListNodes) -> Answer:
+        return Answer(list_nodes(self.refresh_view(), self.nodes))
+
+    def _list_ranges(self, message: ListRanges) -> Answer:
+        return Answer(list_ranges(self.cluster_view, self.range_index, message))
+
+    def _cluster_status(self, _: GetClusterStatus) -> Answer:
+        assert self.leader_state is not None, "only a leader is asked"
+        replaced = tuple([(group_id, node) for group_id, node, _ in self.leader_state.replaced])
+        broken = self.leader_state.connectivity.broken_links(self.now)
+        return Answer(
+            cluster_status(self.refresh_view(), self.merges.pending.values(), self.retention_seconds, broken).replace(
+                replaced=replaced
+            )
+        )
+
+    def _get_drain_progress(self, message: GetDrainProgress) -> Answer:
+        row = self.nodes.get(message.node)
+        return Answer(
+            Refused(f"there is no node {message.node}") if row is None else drain_progress(self.cluster_view, row)
+        )
+
+    def _handle_heartbeat(self, heartbeat: NodeHeartbeat) -> Answer | Wait:
+        leader_state = self.leader_state
+        assert leader_state is not None, "only a leader is asked"
+        known = self.nodes.get(heartbeat.node)
+        if known is None:
+            return Answer(Refused(f"node {heartbeat.node} is not of this cluster"))
+        if known.state == "removed" or is_superseded(known, heartbeat):
+            return Answer(NodeRemoved() if known.state == "removed" else NodeSuperseded(known.address))
+        leader_state.record_heartbeat(heartbeat.node, self.now, heartbeat.write_stall_reason)
+        leader_state.connectivity.record(heartbeat, self.now)
+        if (known.incarnation, known.address) != (heartbeat.incarnation, heartbeat.address):
+            note = PutNode(heartbeat.node, heartbeat.incarnation, heartbeat.address, heartbeat.labels)
+            return Wait(("life", heartbeat.node), propose_update(note))
+        if leader_state.accept_heartbeat(heartbeat):
+            changes = new_descriptors(self.range_index, heartbeat)
+            if changes.descriptors:
+                return Wait(("report", heartbeat.node), propose_update(changes))
+            record_range_stats(heartbeat, self.range_index, self.cluster_view, self.now)
+            leader_state.record_replicas(heartbeat, self.is_removed)
+            leader_state.record_damage(heartbeat, self.is_removed)
+        is_current = (
+            heartbeat.pd_term == leader_state.term and heartbeat.address_version == leader_state.address_version
+        )
+        active_rows = [row for row in self.nodes.values() if row.state != "removed"]
+        addresses = () if is_current else tuple(sorted((row.node, row.address) for row in active_rows))
+        drops, silent = leader_state.pending_drops(heartbeat.node), leader_state.suspect_nodes(active_rows, self.now)
+        drops += tuple(
+            [DropReplica(*each) for each in heartbeat.quarantined if self.is_removed(each[0], heartbeat.node, each[1])]
+        )
+        return Answer(
+            NodeHeartbeatResponse(
+                leader_state.term, leader_state.address_version, addresses, self._pd_addresses(), drops, silent
+            )
+        )
+
+    def _pd_addresses(self) -> tuple[tuple[int, str], ...]:
+        nodes = sorted({member.node for member in self._configuration.voters})
+        return tuple((node, self.nodes[node].address) for node in nodes if node in self.nodes)
+
+    # -- flows -----------------------------------------------------------------------------------------------------
+
+    def _keep_window_extended(self, leader_state: CatalogLeaderState) -> Coro[None]:
+        """Propose higher ceilings until the window is not low any more, while this leadership lasts."""
+        while self.leader_state is leader_state and leader_state.window.is_low:
+            reply = yield Send(
+                LOCAL_NODE, PD_GROUP_ID, 0, ExtendWindow(leader_state.window.next_upper_bound), EXTEND_TIMEOUT_SECONDS
+            )
+            if type(reply) is not Done:
+                yield Sleep(POLL_SECONDS)
+        leader_state.extending = False
+
+
+_COMMANDS: dict[type, Callable[[ClusterCatalog, Any], ApplyResult]] = {
+    JoinCluster: ClusterCatalog._apply_join,
+    PutNode: ClusterCatalog._apply_put_node,
+    SetNodeState: ClusterCatalog._apply_set_node_state,
+    SetSettings: ClusterCatalog._apply_set_settings,
+    AllocateGroup: ClusterCatalog._apply_allocate_group,
+    BeginMerge: ClusterCatalog._apply_begin_merge,
+    EndMerge: ClusterCatalog._apply_end_merge,
+    ExtendWindow: ClusterCatalog._apply_extend_window,
+    PutDescriptors: ClusterCatalog._apply_put_descriptors,
+    UnsafeRecoverCluster: ClusterCatalog._apply_recovery,
+}
+
+_QUERIES: dict[type, Callable[[ClusterCatalog, Any], Answer | Wait]] = {
+    GetTimestamps: ClusterCatalog._get_timestamps,
+    GetStaleTimestamp: ClusterCatalog._get_stale_timestamp,
+    GetRoutes: ClusterCatalog._get_routes,
+    NodeHeartbeat: ClusterCatalog._handle_heartbeat,
+    ListNodes: ClusterCatalog._list_nodes,
+    ListRanges: ClusterCatalog._list_ranges,
+    GetClusterStatus: ClusterCatalog._cluster_status,
+    GetDrainProgress: ClusterCatalog._get_drain_progress,
+}

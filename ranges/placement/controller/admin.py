@@ -1,0 +1,81 @@
+"""Orders of people, checked: split here, merge there, move that replica, lead from there.
+
+Owns the checks of an order against the catalog. Does not own the steps (driver.py). Read next:
+ranges/placement/controller/controller.py.
+"""
+
+from argosy.node.protocol.messages import Refused
+from argosy.ranges.base.keys import is_valid_key
+from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
+from argosy.ranges.placement.metadata.merges import AdminMerge
+from argosy.ranges.placement.protocol.messages import AdminSplit, MoveLeader, MoveReplica
+from argosy.ranges.placement.scheduler.health import alive_nodes
+from argosy.ranges.placement.scheduler.operators import ChangeReplicas, MergeRanges, Operator, SplitBySize
+
+AdminRequest = AdminSplit | AdminMerge | MoveReplica | MoveLeader
+
+
+def to_operator(catalog: ClusterCatalog, request: AdminRequest) -> Operator | Refused | None:
+    """The move that an order asks for, None if nothing is left to do, or why it cannot be."""
+    match request:
+        case AdminSplit(key):
+            return _split_operator(catalog, key)
+        case AdminMerge(key):
+            return _merge_operator(catalog, key)
+        case MoveReplica(group_id, source, target):
+            return _move_replica_operator(catalog, group_id, source, target)
+        case MoveLeader(group_id, node):
+            return _move_leader_operator(catalog, group_id, node)
+
+
+def _split_operator(catalog: ClusterCatalog, key: bytes) -> Operator | Refused | None:
+    entry = next(catalog.range_index.iter_from(key), None)
+    if not is_valid_key(key) or entry is None or not entry.descriptor.start <= key:
+        return Refused(f"{key!r} is not a key that a range holds")
+    if entry.descriptor.start == key:
+        return None
+    return SplitBySize(entry.descriptor.group_id, key)
+
+
+def _merge_operator(catalog: ClusterCatalog, key: bytes) -> Operator | Refused:
+    entry = next(catalog.range_index.iter_from(key), None) if is_valid_key(key) else None
+    if entry is None or entry.descriptor.start != key:
+        return Refused(f"no range begins at {key!r}")
+    left = catalog.range_index.left_neighbor(entry)
+    if left is None:
+        return Refused(f"the range that begins at {key!r} is the first one: nothing lies to its left")
+    holders = {replica.node for each in (entry, left) for replica in each.descriptor.replicas}
+    return _refuse_if_suspect(catalog, holders) or MergeRanges(entry.descriptor.group_id, left.descriptor.group_id)
+
+
+def _move_replica_operator(
+    catalog: ClusterCatalog, group_id: int, source: int, target: int
+) -> Operator | Refused | None:
+    placement = catalog.cluster_view.placement(group_id)
+    if placement is None:
+        return Refused(f"there is no group {group_id}")
+    row = catalog.nodes.get(target)
+    if row is None or row.state != "up":
+        return Refused(f"node {target} takes no replicas: it is unknown, draining, leaving or removed")
+    if source not in placement.voters:
+        return None if target in placement.voters else Refused(f"group {group_id} has no voter on node {source}")
+    if target in placement.voters:
+        return Refused(f"group {group_id} has a voter on node {target} already")
+    return _refuse_if_suspect(catalog, {target}) or ChangeReplicas(
+        group_id, tuple(sorted({*placement.voters, target} - {source}))
+    )
+
+
+def _move_leader_operator(catalog: ClusterCatalog, group_id: int, node: int) -> Operator | Refused | None:
+    placement = catalog.cluster_view.placement(group_id)
+    if placement is None or node not in placement.voters:
+        return Refused(f"group {group_id} has no voter on node {node}")
+    if catalog.nodes[node].state == "draining":
+        return Refused(f"node {node} is draining: it leads nothing")
+    return None if placement.set_leader == node else _refuse_if_suspect(catalog, {node}) or MoveLeader(group_id, node)
+
+
+def _refuse_if_suspect(catalog: ClusterCatalog, needed: set[int]) -> Refused | None:
+    """A refusal if one of these nodes does not answer: a leader that tries to hand over to it takes no writes."""
+    suspects = needed - alive_nodes(catalog.refresh_view())
+    return Refused(f"node {min(suspects)} is silent, and needed for this: start it first") if suspects else None

@@ -1,0 +1,219 @@
+"""What people are told: nodes, ranges, and whether all is well.
+
+Owns the reading of a picture for people. Decides nothing. Read next: ranges/placement/scheduler/policy.py.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Set
+from itertools import chain, islice
+
+from argosy.node.base.config import PD_GROUP_ID
+from argosy.ranges.placement.metadata.format import NodeRecord, PendingMerge
+from argosy.ranges.placement.metadata.range_index import RangeIndex
+from argosy.ranges.placement.protocol.config import NODE_HEARTBEAT_SECONDS, SUSPECT_SECONDS
+from argosy.ranges.placement.protocol.decommission import DrainProgressResponse
+from argosy.ranges.placement.protocol.messages import (
+    ClusterStatusResponse,
+    GetRoutes,
+    ListNodesResponse,
+    ListRanges,
+    ListRangesResponse,
+    NodeStatus,
+    RangeStatus,
+    RoutesResponse,
+)
+from argosy.ranges.placement.scheduler.cluster_view import ClusterView, NodeView
+from argosy.ranges.placement.scheduler.operators import SplitByLoad, SplitBySize
+from argosy.ranges.placement.scheduler.placement_index import Placement
+from argosy.ranges.placement.scheduler.projection import desired_voter_count, is_dead
+
+
+def actual_placements(cluster_view: ClusterView) -> list[tuple[Placement, set[int]]]:
+    """How groups are placed in truth, and which: an order that is under way has moved nothing yet."""
+    apart = {*cluster_view.target_placements, *cluster_view.quarantined}
+    found = [(placement, members - apart) for placement, members in cluster_view.groups_by_placement.items()]
+    found += [
+        (actual, {group_id})
+        for group_id in sorted(apart)
+        if (actual := cluster_view.effective_placement(group_id)) is not None
+    ]
+    return [(placement, members) for placement, members in found if members]
+
+
+def list_nodes(cluster_view: ClusterView, rows: Mapping[int, NodeRecord]) -> ListNodesResponse:
+    """Every node, with what it holds and leads."""
+    replicas: Counter[int] = Counter()
+    leaders: Counter[int] = Counter()
+    for placement, members in actual_placements(cluster_view):
+        for node in placement.nodes:
+            replicas[node] += len(members)
+        leaders[placement.set_leader] += len(members)
+    return ListNodesResponse(
+        tuple(
+            NodeStatus(
+                node,
+                row.address,
+                row.labels,
+                row.incarnation,
+                row.state,
+                int(effective_silence(cluster_view.nodes[node]) * 1000),
+                is_dead(cluster_view.nodes[node], cluster_view),
+                replicas[node],
+                leaders[node],
+                cluster_view.nodes[node].write_stall_reason,
+            )
+            for node, row in sorted(rows.items())
+        )
+    )
+
+
+def list_ranges(cluster_view: ClusterView, range_index: RangeIndex, request: ListRanges) -> ListRangesResponse:
+    """Ranges in key order from a key on."""
+    found: list[RangeStatus] = []
+    for entry in range_index.iter_from(request.key):
+        descriptor = entry.descriptor
+        if len(found) == request.count:
+            return ListRangesResponse(tuple(found), descriptor.start)
+        stats = cluster_view.stats(descriptor.group_id)
+        found.append(RangeStatus(descriptor, stats.leader, stats.size, stats.load))
+    return ListRangesResponse(tuple(found), None)
+
+
+def drain_progress(cluster_view: ClusterView, row: NodeRecord | NodeView) -> DrainProgressResponse:
+    """What is on a node in truth: an order that is under way has moved nothing yet."""
+    replicas = size = leaders = leaderless = 0
+    settled = [
+        cluster_view.groups_by_placement[placement] - cluster_view.target_placements.keys()
+        for placement in cluster_view.index.by_node.get(row.node, ())
+    ]
+    for group_id in chain(*settled, cluster_view.target_placements):
+        actual = cluster_view.placement(group_id)
+        if actual is None or row.node not in actual.nodes:
+            continue
+        replicas += 1
+        size += cluster_view.stats(group_id).size
+        leaders += actual.set_leader == row.node
+        leaderless += actual.set_leader == 0
+    return DrainProgressResponse(row.state, replicas, size, leaders, leaderless)
+
+
+def alive_nodes(cluster_view: ClusterView) -> set[int]:
+    """Who can be counted on: not who has been silent for some seconds."""
+    views = [
+        view for view in cluster_view.nodes.values() if view.state != "removed" and not is_dead(view, cluster_view)
+    ]
+    return {view.node for view in views if effective_silence(view) <= SUSPECT_SECONDS}
+
+
+def effective_silence(view: NodeView) -> float:
+    """For how many seconds a node has been silent; without a link to it, for too long to count on it."""
+    return view.silent_seconds if view.connected else max(view.silent_seconds, SUSPECT_SECONDS + NODE_HEARTBEAT_SECONDS)
+
+
+def spare_voters(placements: Iterable[Placement], alive: Set[int]) -> int:
+    """How many of those alive may die, whichever they are, before a group stops; less than 0 if one has."""
+    return min((placement.spare_voters(alive) for placement in placements), default=0)
+
+
+def fault_tolerance(cluster_view: ClusterView) -> int:
+    """How many more nodes may die now, whichever they are, before some group stops."""
+    return max(
+        0, spare_voters((placement for placement, _ in actual_placements(cluster_view)), alive_nodes(cluster_view))
+    )
+
+
+def _fault_tolerance_with_links(cluster_view: ClusterView, broken_links: Iterable[tuple[int, int]]) -> int:
+    """Return `failures`, given that the two ends of a broken link may not both count towards a quorum."""
+    alive, placements = alive_nodes(cluster_view), [placement for placement, _ in actual_placements(cluster_view)]
+    for one, other in broken_links:
+        if one in alive and any(one in placement.voters and other in placement.voters for placement in placements):
+            alive.discard(other)
+    return max(0, spare_voters(placements, alive))
+
+
+def cluster_status(
+    cluster_view: ClusterView,
+    merges: Iterable[PendingMerge],
+    retention_seconds: float,
+    broken_links: tuple[tuple[int, int], ...] = (),
+) -> ClusterStatusResponse:
+    """Counts over all placements; `failures` is that of the weakest range.
+
+    Who has been silent for some seconds cannot be counted on: people hear of it long before the policy replaces it.
+    """
+    alive = alive_nodes(cluster_view)
+    under_replicated = unavailable = leaderless = 0
+    decommissioning = [
+        cluster_view.nodes[node] for node in sorted(cluster_view.nodes) if cluster_view.nodes[node].state == "leaving"
+    ]
+    for placement, members in actual_placements(cluster_view):
+        live = sum(node in alive for node in placement.voters)
+        wanted = desired_voter_count(cluster_view.settings.replicas, cluster_view.node_count, len(placement.voters))
+        under_replicated += len(members) if live < wanted else 0
+        unavailable += len(members) if placement.spare_voters(alive) < 0 else 0
+        leaderless += _count_leaderless(placement, members, alive)
+    silent = tuple(
+        sorted(node for node, view in cluster_view.nodes.items() if view.state != "removed" and node not in alive)
+    )
+    full = tuple(
+        view.write_stall_reason
+        for _, view in sorted(cluster_view.nodes.items())
+        if view.write_stall_reason and view.node in alive
+    )
+    damaged = cluster_view.quarantined or cluster_view.inconsistent
+    splits = [
+        operator for operator in cluster_view.operators.values() if isinstance(operator, SplitBySize | SplitByLoad)
+    ]
+    return ClusterStatusResponse(
+        healthy=not (silent or full or under_replicated or unavailable or leaderless or broken_links or damaged),
+        fault_tolerance=_fault_tolerance_with_links(cluster_view, broken_links),
+        nodes=len(alive) + len(silent),
+        ranges=len(cluster_view) - 1,
+        suspect_nodes=silent,
+        draining=tuple(sorted(node for node, view in cluster_view.nodes.items() if view.state == "draining")),
+        decommissioning=tuple((view.node, drain_progress(cluster_view, view).replicas) for view in decommissioning),
+        write_stall_reasons=full,
+        under_replicated=under_replicated,
+        unavailable=unavailable,
+        leaderless=leaderless,
+        active_operators=len(cluster_view.operator_costs),
+        splitting=tuple(sorted((operator.group_id, isinstance(operator, SplitByLoad)) for operator in splits)),
+        merging=tuple(sorted((merge.left, merge.right) for merge in merges)),
+        retention_seconds=retention_seconds,
+        settings=cluster_view.settings,
+        quarantined=tuple(
+            sorted((group_id, node) for group_id, nodes in cluster_view.quarantined.items() for node in nodes)
+        ),
+        inconsistent=tuple(sorted(cluster_view.inconsistent)),
+        broken_links=broken_links,
+    )
+
+
+def _count_leaderless(placement: Placement, members: set[int], alive: set[int]) -> int:
+    """Ranges whose leader is dead or unknown; group 0 leads, else nobody would ask."""
+    return 0 if placement.set_leader in alive else len(members - {PD_GROUP_ID})
+
+
+def lookup_routes(
+    cluster_view: ClusterView,
+    range_index: RangeIndex,
+    rows: Mapping[int, NodeRecord],
+    message: GetRoutes,
+    pd_nodes: tuple[tuple[int, str], ...],
+) -> RoutesResponse:
+    """The ranges from a key on, with who leads them and where their nodes are."""
+    found = tuple(entry.descriptor for entry in islice(range_index.iter_from(message.key), message.count))
+    nodes = sorted({replica.node for descriptor in found for replica in descriptor.replicas})
+    addresses = tuple((node, rows[node].address) for node in nodes if node in rows)
+    leaders = tuple(cluster_view.stats(each.group_id).leader for each in found)
+    return RoutesResponse(found, addresses, leaders, pd_nodes)
+
+
+def format_node_state(node: NodeStatus) -> str:
+    """A node's state for people: silent, dead or without room, too."""
+    if node.state == "removed":
+        return "removed"
+    if node.dead or node.silent_milliseconds > SUSPECT_SECONDS * 1000:
+        silence = "dead" if node.dead else "silent"
+        return silence if node.state == "up" else f"{node.state}, {silence}"
+    return f"{node.state}, no writes" if node.write_stall_reason else node.state

@@ -1,0 +1,119 @@
+"""Arithmetic, functions and casts for `Type.EXACT_REAL`, the type of decimal literals.
+
+A value is a `Decimal` of at most 38 digits, like a NUMERIC. It differs from a NUMERIC in two ways, because it stands in
+for a REAL: a result that is too small becomes zero instead of an error, and it is converted to text as a REAL is.
+Values are normalized only when they are cast, which keeps each operator to one call into the `decimal` module.
+"""
+
+from collections.abc import Callable
+from decimal import (
+    ROUND_CEILING,
+    ROUND_DOWN,
+    ROUND_FLOOR,
+    ROUND_HALF_UP,
+    Context,
+    Decimal,
+    DecimalException,
+    Overflow,
+)
+from functools import partial
+from typing import Any
+
+from argosy.sql.base import values
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import Type
+from argosy.sql.base.values import NUMERIC_DIGITS_MAX, NUMERIC_PLACES_MAX, check_real, normalize_numeric
+from argosy.sql.functions import scalar
+from argosy.sql.functions.scalar import Signature
+
+# The exponent limits keep every value, including a subnormal one, within the range of NUMERIC.
+EXACT_CONTEXT = Context(
+    prec=NUMERIC_DIGITS_MAX,
+    rounding=ROUND_HALF_UP,
+    Emin=NUMERIC_DIGITS_MAX - 1 - NUMERIC_PLACES_MAX,
+    Emax=NUMERIC_PLACES_MAX,
+)
+
+
+def from_literal(text: str) -> Decimal:
+    """Return the value of a decimal literal. Raises 22003 if it is too large for REAL."""
+    check_real(float(text))
+    return normalize_numeric(EXACT_CONTEXT.plus(Decimal(text)))
+
+
+def from_number(value: int | float) -> Decimal:
+    """Convert an integer exactly, and a float to the shortest decimal that denotes it."""
+    return Decimal(repr(value) if isinstance(value, float) else value)
+
+
+def to_real(value: Decimal) -> float:
+    """Return the nearest float; zero has no sign. Raises 22003 if the value is too large."""
+    return check_real(float(value) + 0.0)
+
+
+CASTS: dict[Type, Callable[[Any], Any]] = {
+    **values.CASTS,
+    Type.NUMERIC: normalize_numeric,
+    Type.REAL: to_real,
+    Type.TEXT: lambda value: repr(to_real(value)),
+}
+
+
+def _checked_operator(operation: Callable[[Any, Any], Decimal]) -> Callable[[Any, Any], Decimal]:
+    def calculate(left: Any, right: Any) -> Decimal:
+        try:
+            return operation(left, right)
+        except Overflow:
+            raise SqlError("22003", "the result is too large for REAL") from None
+        except DecimalException:
+            raise SqlError("22012", "division by zero", hint="x / NULLIF(y, 0) is NULL there") from None
+
+    return calculate
+
+
+ARITHMETIC = {
+    "+": _checked_operator(EXACT_CONTEXT.add),
+    "-": _checked_operator(EXACT_CONTEXT.subtract),
+    "*": _checked_operator(EXACT_CONTEXT.multiply),
+    "/": _checked_operator(EXACT_CONTEXT.divide),
+    "%": _checked_operator(values.decimal_remainder),
+}
+
+
+def _real_function(name: str, *arguments: Decimal) -> Decimal:
+    """Compute a function with floats, which also raises its errors for arguments outside of its domain."""
+    (signature,) = scalar.FUNCTIONS[name]
+    return from_number(signature.compute(*map(to_real, arguments)))
+
+
+def _power(base: Decimal, exponent: Decimal) -> Decimal:
+    """Raise to a power: in decimal for a whole exponent, and with the precision of REAL for any other."""
+    if base and exponent == exponent.to_integral_value():
+        return _decimal_power(base, exponent)
+    return _real_function("power", base, exponent)
+
+
+_decimal_power = _checked_operator(EXACT_CONTEXT.power)
+
+
+def _sqrt(value: Decimal) -> Decimal:
+    return EXACT_CONTEXT.sqrt(value) if value > 0 else _real_function("sqrt", value)
+
+
+_EXACT = Type.EXACT_REAL
+FUNCTIONS: dict[str, list[Signature]] = {
+    "abs": [Signature((_EXACT,), _EXACT, Decimal.copy_abs)],
+    "sign": [Signature((_EXACT,), Type.INTEGER, scalar.sign)],
+    "round": [Signature((_EXACT, *places), _EXACT, scalar.round_half_away) for places in ((), (Type.INTEGER,))],
+    "sqrt": [Signature((_EXACT,), _EXACT, _sqrt)],
+    **{name: [Signature((_EXACT, _EXACT), _EXACT, _power)] for name in ("power", "pow")},
+    **{
+        name: [Signature((_EXACT,), _EXACT, partial(Decimal.to_integral_value, rounding=rounding))]
+        for name, rounding in (
+            ("floor", ROUND_FLOOR),
+            ("ceil", ROUND_CEILING),
+            ("ceiling", ROUND_CEILING),
+            ("trunc", ROUND_DOWN),
+        )
+    },
+}

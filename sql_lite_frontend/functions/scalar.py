@@ -1,0 +1,237 @@
+"""Functions by name: which types they take, what type they give, and what computes them.
+
+Owns the scalar functions, all of which are NULL for a NULL argument. Those that treat NULL otherwise (COALESCE,
+NULLIF, …) are forms of the binder. Does not own aggregates (sql_lite_frontend/functions/aggregate.py) nor operators
+(sql_lite_frontend/base/values.py). Read next: sql_lite_frontend/planner/binder.py.
+"""
+
+import math
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Decimal
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.types import TEMPORAL_TYPES, Type
+from argosy.sql.base.values import (
+    DECIMAL_CONTEXT,
+    NUMERIC_PLACES_MAX,
+    check_integer,
+    check_real,
+    fit_numeric,
+    normalize_numeric,
+)
+from argosy.sql.functions import date_time
+
+TEXT_BYTES_MAX = 1 << 20  # of a text that a function makes longer
+ROUND_PLACES_MAX = 300
+
+INT, NUM, REAL, TEXT, BLOB = Type.INTEGER, Type.NUMERIC, Type.REAL, Type.TEXT, Type.BLOB
+
+
+@dataclass(frozen=True, slots=True)
+class Signature:
+    """One way to call a function."""
+
+    argument_types: tuple[Type, ...]
+    return_type: Type
+    compute: Callable[..., Any]
+
+
+def _substr(text: Any, start: int, length: int | None = None) -> Any:
+    """From the `start`th letter, counted from 1, or from the end if negative, as SQLite does."""
+    size = len(text)
+    first = start - 1 if start > 0 else (size + start if start < 0 else -1)
+    if length is None:
+        return text[max(first, 0) :]
+    first, last = (first, first + length) if length >= 0 else (first + length, first)
+    return text[max(first, 0) : max(last, 0)]
+
+
+def round_half_away(value: Any, places: int = 0) -> Any:
+    """Half away from zero."""
+    if abs(places) > ROUND_PLACES_MAX:
+        raise SqlError("22003", f"ROUND to at most {ROUND_PLACES_MAX} places")
+    exact = value if isinstance(value, Decimal) else Decimal(repr(value))
+    if exact.as_tuple().exponent >= -places and places >= 0:  # type: ignore[operator]
+        return value
+    result = exact.quantize(Decimal(1).scaleb(-places), rounding=ROUND_HALF_UP, context=WIDE_CONTEXT)
+    return normalize_numeric(result) if isinstance(value, Decimal) else check_real(float(result))
+
+
+WIDE_CONTEXT = DECIMAL_CONTEXT.copy()
+WIDE_CONTEXT.prec = NUMERIC_PLACES_MAX + 1
+
+
+def sign(value: Any) -> int:
+    """Return -1, 0 or 1."""
+    return int(value > 0) - int(value < 0)
+
+
+def _check_length(count: int) -> None:
+    """Raises 22003 for a text that would be too long."""
+    if count > TEXT_BYTES_MAX:
+        raise SqlError("22003", f"a function makes a text of at most {TEXT_BYTES_MAX} letters")
+
+
+def check_text_length(text: str) -> str:
+    """The text, if it is not too long. Raises 22003."""
+    _check_length(len(text))
+    return text
+
+
+def _replace(text: str, old: str, new: str) -> str:
+    if not old:
+        return text
+    _check_length(len(text) + text.count(old) * max(0, len(new) - len(old)))
+    return text.replace(old, new)
+
+
+def _checked_math(function: Callable[..., float]) -> Callable[..., float]:
+    def calculate(*values: float) -> float:
+        try:
+            return check_real(function(*values))
+        except (ValueError, OverflowError):
+            shown = ", ".join(map(repr, values))
+            raise SqlError("22003", f"{function.__name__} of {shown} is no REAL") from None
+
+    return calculate
+
+
+def _power(base: float, exponent: float) -> float:
+    try:
+        result = base**exponent
+    except (OverflowError, ZeroDivisionError):
+        raise SqlError("22003", "the result is too large for REAL") from None
+    if isinstance(result, complex):
+        raise SqlError("22003", "a root of a number below zero")
+    return check_real(result)
+
+
+def _rounding_signatures(rounding: str, round_float: Callable[[float], int]) -> list[Signature]:
+    return [
+        Signature((INT,), INT, lambda value: value),
+        Signature((NUM,), NUM, lambda value: normalize_numeric(value.to_integral_value(rounding))),
+        Signature((REAL,), REAL, lambda value: float(round_float(value))),
+    ]
+
+
+def _trim_signatures(strip: Callable[..., str]) -> list[Signature]:
+    return [
+        Signature((TEXT,), TEXT, lambda text: strip(text, " ")),
+        Signature((TEXT, TEXT), TEXT, lambda text, chars: strip(text, chars)),
+    ]
+
+
+def _left(text: str, count: int) -> str:
+    """So many letters; below zero all but so many."""
+    return text[:count]
+
+
+def _right(text: str, count: int) -> str:
+    return text[-count:] if count else ""
+
+
+def _repeat(text: str, count: int) -> str:
+    _check_length(len(text) * count)
+    return text * count
+
+
+def _make_pad(left: bool) -> Callable[..., str]:
+    def pad(text: str, length: int, fill: str = " ") -> str:
+        missing = length - len(text)
+        if missing <= 0 or not fill:
+            return text[: max(0, length)]
+        _check_length(length)
+        more = (fill * (missing // len(fill) + 1))[:missing]
+        return more + text if left else text + more
+
+    return pad
+
+
+def _chr(code: int) -> str:
+    if not 0 < code < 0x110000 or 0xD800 <= code < 0xE000:
+        raise SqlError("22003", f"{code} is no letter's number")
+    return chr(code)
+
+
+def _concat(*texts: Any) -> Any:
+    return check_text_length("".join(texts))
+
+
+FUNCTIONS: dict[str, list[Signature]] = {
+    "abs": [
+        Signature((INT,), INT, lambda value: check_integer(abs(value))),
+        Signature((NUM,), NUM, Decimal.copy_abs),  # abs would round it
+        Signature((REAL,), REAL, abs),
+    ],
+    "sign": [Signature((each,), INT, sign) for each in (INT, NUM, REAL)],
+    "round": [
+        Signature((INT,), INT, lambda value: value),
+        Signature((NUM,), NUM, round_half_away),
+        Signature((NUM, INT), NUM, round_half_away),
+        Signature((REAL,), REAL, round_half_away),
+        Signature((REAL, INT), REAL, round_half_away),
+    ],
+    "fit": [Signature((NUM, INT, INT), NUM, fit_numeric)],
+    "floor": _rounding_signatures(ROUND_FLOOR, math.floor),
+    "ceil": _rounding_signatures(ROUND_CEILING, math.ceil),
+    "trunc": _rounding_signatures(ROUND_DOWN, math.trunc),
+    "pi": [Signature((), REAL, lambda: math.pi)],
+    "ln": [Signature((REAL,), REAL, _checked_math(math.log))],
+    "atan2": [Signature((REAL, REAL), REAL, _checked_math(math.atan2))],
+    "power": [Signature((REAL, REAL), REAL, _power)],
+    "length": [Signature((TEXT,), INT, len), Signature((BLOB,), INT, len)],
+    "octet_length": [Signature((BLOB,), INT, len), Signature((TEXT,), INT, lambda text: len(text.encode("utf-8")))],
+    "lower": [Signature((TEXT,), TEXT, str.lower)],
+    "upper": [Signature((TEXT,), TEXT, str.upper)],
+    "substr": [Signature((each, INT, *more), each, _substr) for each in (TEXT, BLOB) for more in ((), (INT,))],
+    "trim": _trim_signatures(str.strip),
+    "ltrim": _trim_signatures(str.lstrip),
+    "rtrim": _trim_signatures(str.rstrip),
+    "replace": [Signature((TEXT, TEXT, TEXT), TEXT, _replace)],
+    "instr": [Signature((each, each), INT, lambda text, part: text.find(part) + 1) for each in (TEXT, BLOB)],
+    "left": [Signature((TEXT, INT), TEXT, _left)],
+    "right": [Signature((TEXT, INT), TEXT, _right)],
+    "reverse": [Signature((TEXT,), TEXT, lambda text: text[::-1])],
+    "repeat": [Signature((TEXT, INT), TEXT, _repeat)],
+    "lpad": [Signature((TEXT, INT, *more), TEXT, _make_pad(True)) for more in ((), (TEXT,))],
+    "rpad": [Signature((TEXT, INT, *more), TEXT, _make_pad(False)) for more in ((), (TEXT,))],
+    "starts_with": [Signature((TEXT, TEXT), Type.BOOLEAN, str.startswith)],
+    "ascii": [Signature((TEXT,), INT, lambda text: ord(text[0]) if text else 0)],
+    "chr": [Signature((INT,), TEXT, _chr)],
+    "date_part": [Signature((TEXT, each), INT, date_time.date_part) for each in TEMPORAL_TYPES],
+    "date_trunc": [Signature((TEXT, each), Type.TIMESTAMP, date_time.date_trunc) for each in TEMPORAL_TYPES],
+    "later": [Signature((each, INT, TEXT), Type.TIMESTAMP, date_time.add_interval) for each in TEMPORAL_TYPES],
+    "strftime": [Signature((TEXT, each), TEXT, date_time.strftime) for each in TEMPORAL_TYPES],
+    "hex": [Signature((BLOB,), TEXT, lambda value: value.hex().upper())],
+}
+FUNCTIONS |= {
+    name: [Signature((REAL,), REAL, _checked_math(getattr(math, name)))]
+    for name in ("sqrt", "exp", "log10", "sin", "cos", "tan", "asin", "acos", "atan", "radians", "degrees")
+}
+FUNCTIONS["strpos"] = FUNCTIONS["instr"]
+FUNCTIONS["ceiling"] = FUNCTIONS["ceil"]
+FUNCTIONS["pow"] = FUNCTIONS["power"]
+FUNCTIONS["substring"] = FUNCTIONS["substr"]
+FUNCTIONS["char_length"] = [FUNCTIONS["length"][0]]
+
+CONCAT = {TEXT: _concat, BLOB: lambda left, right: left + right}
+
+_IMPLICIT_CASTS = {
+    INT: (INT, Type.EXACT_REAL, NUM, REAL),
+    Type.EXACT_REAL: (Type.EXACT_REAL, REAL),
+    NUM: (NUM, REAL),
+    REAL: (REAL,),
+}
+
+
+def resolve_overload(signatures: Sequence[Signature], types: Sequence[Type]) -> Signature | None:
+    """Return the first signature that takes such arguments; NULL fits all, and numbers become wider."""
+    for signature in signatures:
+        if len(signature.argument_types) == len(types) and all(
+            actual is Type.NULL or expected in _IMPLICIT_CASTS.get(actual, (actual,))
+            for actual, expected in zip(types, signature.argument_types, strict=True)
+        ):
+            return signature
+    return None

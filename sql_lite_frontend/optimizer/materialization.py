@@ -1,0 +1,94 @@
+"""Keeping: a table that a subquery would read anew for each row around it is read once.
+
+Owns keep_tables. Read next: sql_lite_frontend/executor/materialize.py.
+"""
+
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import Any
+
+from argosy.sql.expression import nodes
+from argosy.sql.expression.nodes import Expression, Parameter, conjoin, split_conjuncts
+from argosy.sql.optimizer.visitor import equality_operands, map_children
+from argosy.sql.planner import plan
+
+OuterParams = frozenset[int]  # of the parameters that a row around the subquery gives
+
+
+def materialize_scans(root: Any) -> Any:
+    """In a subquery for many rows, a scan whose span is the same for all of them keeps its rows.
+
+    Where the rows around give the span, they are read by a key, and where there is one row around, they are read once.
+    """
+    return _materialize(root, frozenset())
+
+
+def _materialize(node: Any, outer_params: OuterParams) -> Any:
+    match node:
+        case plan.Scan() if (
+            outer_params and not node.is_point and not _is_correlated(_span_expressions(node.span), outer_params)
+        ):
+            return _materialize_scan(node, outer_params)
+        case plan.Join() if node.lookup:
+            return replace(node, left=_materialize(node.left, outer_params))
+        case plan.Apply():
+            source = _materialize(node.source, outer_params)
+            once = not outer_params and _is_one_row(source)  # one row here is another one for each row further out
+            inner_params = outer_params if once else outer_params | frozenset(node.positions)
+            return replace(node, source=source, query=_materialize(node.query, inner_params))
+    return map_children(node, lambda each: _materialize(each, outer_params))
+
+
+def _materialize_scan(scan: plan.Scan, outer_params: OuterParams) -> Any:
+    uncorrelated: list[Expression] = []
+    pairs: list[tuple[Expression, Expression]] = []
+    residual: list[Expression] = []
+    for part in split_conjuncts(scan.condition):
+        pair = _correlated_equality(part, outer_params)
+        if not _is_correlated((part,), outer_params):
+            uncorrelated.append(part)
+        elif pair is not None:
+            pairs.append(pair)
+        else:
+            residual.append(part)
+    keys, values = (tuple(each) for each in zip(*pairs, strict=True)) if pairs else ((), ())
+    original_condition = conjoin(
+        *(part for part in split_conjuncts(scan.original_condition) if not _is_correlated((part,), outer_params))
+    )
+    materialized = plan.Materialize(
+        replace(scan, condition=conjoin(*uncorrelated), original_condition=original_condition),
+        keys,
+        values,
+        scan.condition,
+    )
+    return plan.with_filter(materialized, conjoin(*residual))
+
+
+def _correlated_equality(part: Expression, outer_params: OuterParams) -> tuple[Expression, Expression] | None:
+    """Of `key = value`: the key is the table's alone, the value has nothing of it."""
+    for key, value in equality_operands(part):
+        if (
+            nodes.referenced_fields(key)
+            and not _is_correlated((key,), outer_params)
+            and not nodes.referenced_fields(value)
+        ):
+            return key, value
+    return None
+
+
+def _span_expressions(span: plan.Span) -> Iterable[Expression]:
+    ends = (each.value for each in (span.low, span.high) if each is not None)
+    return (*(value for values in span.equal for value in values), *ends)
+
+
+def _is_correlated(expressions: Iterable[Expression], outer_params: OuterParams) -> bool:
+    parts = (part for each in expressions for part in nodes.walk(each))
+    return any(isinstance(part, Parameter) and part.position in outer_params for part in parts)
+
+
+def _is_one_row(node: Any) -> bool:
+    while isinstance(node, plan.Filter | plan.Project | plan.Apply):
+        node = node.source
+    if isinstance(node, plan.Scan):
+        return node.is_point and node.span.is_single
+    return isinstance(node, plan.Values) and len(node.rows) == 1

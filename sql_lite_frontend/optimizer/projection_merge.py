@@ -1,0 +1,39 @@
+"""Projections: one over another that only picks columns is one.
+
+Owns merge_projections. Read next: sql_lite_frontend/optimizer/filter_pushdown.py.
+"""
+
+from dataclasses import replace
+from typing import Any
+
+from argosy.sql.expression import nodes
+from argosy.sql.expression.nodes import Constant, Expression, Field, Parameter
+from argosy.sql.optimizer.visitor import transform_up
+from argosy.sql.planner import plan
+
+
+def merge_projections(root: Any) -> Any:
+    """What a query of FROM picks is picked by the query around it; so rules see the scan."""
+    return transform_up(root, _merge)
+
+
+def _merge(node: Any) -> Any:
+    if not isinstance(node, plan.Project) or not isinstance(node.source, plan.Project):
+        return node
+    mapping = trivial_outputs(node.source)
+    if len(mapping) < len(node.source.fields):
+        return node
+    return replace(
+        node,
+        source=node.source.source,
+        expressions=tuple(nodes.substitute(each, mapping.get) for each in node.expressions),
+    )
+
+
+def trivial_outputs(node: plan.Project) -> dict[Expression, Expression]:
+    """Of a projection's fields those that stand for what costs nothing to have twice."""
+    return {
+        field: each
+        for field, each in zip(node.fields, node.expressions, strict=True)
+        if isinstance(each, Field | Constant | Parameter)
+    }

@@ -1,0 +1,408 @@
+"""Expressions of sqlglot as ours, and what both parts of the parser use: names, places, refusals.
+
+Owns which operators exist and how a literal becomes a value. Does not own functions by name
+(sql_lite_frontend/functions/scalar.py), nor which modules see sqlglot (tests/tidy/owners.py).
+Read next: sql_lite_frontend/planner/binder.py.
+"""
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from decimal import Decimal, InvalidOperation
+from typing import Any
+
+from argosy.sql.base.errors import FEATURE_NAMES, UNSUPPORTED_HINTS, SqlError
+from argosy.sql.base.limits import EXPRESSION_DEPTH_MAX, EXPRESSION_NODES_MAX, NAME_BYTES_MAX, PARAMETERS_MAX
+from argosy.sql.base.types import TYPES_BY_NAME, Type
+from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, NUMERIC_DIGITS_MAX
+from argosy.sql.functions.aggregate import AGGREGATES
+from argosy.sql.functions.exact import from_literal
+from argosy.sql.parser import ast
+
+try:
+    from sqlglot import exp as exp  # for the other parts of the parser, too
+except ImportError as error:
+    raise ImportError("SQL needs sqlglot: pip install 'argosy[sql]'") from error
+
+COMPARISONS = {exp.EQ: "=", exp.NEQ: "<>", exp.LT: "<", exp.LTE: "<=", exp.GT: ">", exp.GTE: ">="}
+ARITHMETIC = {exp.Add: "+", exp.Sub: "-", exp.Mul: "*", exp.Div: "/", exp.Mod: "%", exp.DPipe: "||"}
+BINARY_OPERATORS = COMPARISONS | ARITHMETIC
+# no functions, but a tree.Call
+OPERATOR_NAMES = ("neg", "is_null", "is_true", "is_false", "distinct_from", "like", "ilike")
+IGNORED_ARGS = ("typed", "safe", "big_int")  # what sqlglot notes for itself
+
+
+def location_of(parsed: Any) -> int:
+    """Where a node stands: its own place, or the first inside it; -1 if there is none."""
+    starts = [each.meta["start"] for each in parsed.walk() if "start" in each.meta]
+    return min(starts, default=-1)
+
+
+def unsupported(parsed: Any, feature: str) -> SqlError:
+    """The error of what is not supported."""
+    return SqlError(
+        "0A000",
+        f"{FEATURE_NAMES.get(feature, feature)} is not supported",
+        location_of(parsed),
+        UNSUPPORTED_HINTS.get(feature, ""),
+    )
+
+
+def node_name(parsed: Any) -> str:
+    """What sqlglot calls it."""
+    return type(parsed).__name__.upper()
+
+
+def check_args(parsed: Any, context: str, *allowed: str) -> None:
+    """Refuse any part of a node that is there and not understood."""
+    for name, value in parsed.args.items():
+        if value and name not in allowed and name not in IGNORED_ARGS:
+            culprit = value if isinstance(value, exp.Expression) and location_of(value) >= 0 else parsed
+            word = value if isinstance(value, str) else name.strip("_").replace("_", " ")
+            raise unsupported(culprit, f"{word.upper()} in {context}")
+
+
+def parse_identifier(parsed: Any) -> str:
+    """A name: as it is in quotes, else in small letters."""
+    if parsed is None:
+        raise SqlError("42601", "a name is missing")
+    if not isinstance(parsed, exp.Identifier):
+        raise unsupported(parsed, f"{type(parsed).__name__} instead of a name")
+    name = str(parsed.this) if parsed.args.get("quoted") else str(parsed.this).lower()
+    if not name or len(name.encode("utf-8")) > NAME_BYTES_MAX:
+        raise SqlError("54000", f"a name has 1 to {NAME_BYTES_MAX} bytes", location_of(parsed))
+    return name
+
+
+def parse_table_name(parsed: Any) -> ast.TableName:
+    """A plain table, with an alias or without."""
+    if not isinstance(parsed, exp.Table):
+        raise unsupported(parsed, f"{node_name(parsed)} instead of a table's name")
+    check_args(parsed, "a table", "this", "alias")
+    if not isinstance(parsed.this, exp.Identifier):
+        raise unsupported(parsed, f"{node_name(parsed.this)} instead of a table's name")
+    name = parse_identifier(parsed.this)
+    alias = parsed.args.get("alias")
+    if alias is not None:
+        check_args(alias, "an alias", "this")
+    return ast.TableName(name, name if alias is None else parse_identifier(alias.this), location_of(parsed))
+
+
+class ExpressionParser:
+    """Takes the expressions of one statement, in the order of the text, in which it counts their `?`.
+
+    `query` takes a query in an expression. `parameters`: all that have been taken.
+    """
+
+    def __init__(self, parse_query: Callable[[Any], ast.Query]) -> None:
+        self._parse_query = parse_query
+        self._depth = self._max_depth = self._node_count = 0
+        self.parameters: list[ast.Parameter] = []
+
+    def parse_optional(self, parsed: Any | None) -> Any | None:
+        """The expression of a WHERE or HAVING, if it is there."""
+        return None if parsed is None else self.parse(parsed.this)
+
+    def parse(self, parsed: Any) -> Any:
+        """One expression. Raises 54001 where it is too deep."""
+        self._depth += 1
+        self._max_depth = max(self._max_depth, self._depth)
+        if self._depth > EXPRESSION_DEPTH_MAX:
+            raise SqlError("54001", f"an expression more than {EXPRESSION_DEPTH_MAX} deep", location_of(parsed))
+        self._count_nodes(1)
+        try:
+            return self._parse_node(parsed)
+        finally:
+            self._depth -= 1
+
+    @contextmanager
+    def measure(self) -> Iterator[Callable[[], tuple[int, int]]]:
+        """Gives what is taken meanwhile its size: how many expressions, and how deep."""
+        before, deepest, self._max_depth = self._node_count, self._max_depth, self._depth
+        yield lambda: (self._node_count - before, self._max_depth - self._depth)
+        self._max_depth = max(deepest, self._max_depth)
+
+    def count_reuse(self, size: tuple[int, int], location: int) -> None:
+        """What has this size will stand here once more. Raises 54001."""
+        nodes, depth = size
+        self._count_nodes(nodes)
+        if self._depth + depth > EXPRESSION_DEPTH_MAX:
+            raise SqlError("54001", f"an expression more than {EXPRESSION_DEPTH_MAX} deep", location)
+        self._max_depth = max(self._max_depth, self._depth + depth)
+
+    def _count_nodes(self, nodes: int) -> None:
+        self._node_count += nodes
+        if self._node_count > EXPRESSION_NODES_MAX:
+            raise SqlError(
+                "54001", f"a statement has at most {EXPRESSION_NODES_MAX} expressions, repeated ones counted again"
+            )
+
+    def _parse_repeated(self, parsed: Any, times: int) -> Any:
+        """What will stand in several places; so nested BETWEENs double each time."""
+        before = self._node_count
+        made = self.parse(parsed)
+        self._count_nodes((self._node_count - before) * (times - 1))
+        return made
+
+    def _parse_node(self, parsed: Any) -> Any:
+        kind = type(parsed)
+        if kind in (exp.Add, exp.Sub) and isinstance(parsed.expression, exp.Interval):
+            return self._interval_arithmetic(parsed, parsed.expression)
+        if kind in BINARY_OPERATORS:
+            check_args(parsed, BINARY_OPERATORS[kind], "this", "expression")
+            left, right = self.parse(parsed.this), self.parse(parsed.expression)
+            return ast.Call(BINARY_OPERATORS[kind], (left, right), location_of(parsed))
+        if kind is exp.Paren:
+            return self.parse(parsed.this)
+        if kind in (exp.And, exp.Or):
+            return self._boolean_chain(parsed)
+        method = _HANDLERS.get(kind)
+        if method is None:
+            raise unsupported(parsed, kind.__name__.upper())
+        return method(self, parsed)
+
+    def _interval_arithmetic(self, parsed: Any, interval: Any) -> ast.Call:
+        """time + INTERVAL '2 hours', or minus that."""
+        check_args(interval, "INTERVAL", "this", "unit")
+        time, count, unit = self.parse(parsed.this), self.parse(interval.this), interval.args.get("unit")
+        if not isinstance(unit, exp.Var):  # DAY TO HOUR is none
+            raise SqlError(
+                "42601", "INTERVAL is one number and one unit", location_of(interval), "INTERVAL '90 minutes'"
+            )
+        if isinstance(count, ast.Constant) and count.type is Type.TEXT:
+            count = ast.Cast(count, Type.INTEGER, count.location)
+        if isinstance(parsed, exp.Sub):
+            count = ast.Call("neg", (count,), location_of(parsed))
+        name = ast.Constant(str(unit.name).lower().removesuffix("s"), Type.TEXT, location_of(parsed))
+        return ast.Call("later", (time, count, name), location_of(parsed))
+
+    def _boolean_chain(self, parsed: Any) -> ast.Call:
+        """a AND b AND c, which sqlglot hangs one into the other, as one call."""
+        kind, parts = type(parsed), []
+        node = parsed
+        while type(node) is kind:
+            parts.append(node.expression)
+            node = node.this
+        parts.append(node)
+        made = tuple(self.parse(each) for each in reversed(parts))
+        return ast.Call("and" if kind is exp.And else "or", made, -1)
+
+    def _literal(self, parsed: Any) -> ast.Constant:
+        text, location = str(parsed.this), location_of(parsed)
+        if parsed.is_string:
+            return ast.Constant(text, Type.TEXT, location)
+        if text.isascii() and text.isdigit():
+            if len(text) <= 19 and int(text) <= INTEGER_MAX:
+                return ast.Constant(int(text), Type.INTEGER, location)
+            if len(text) > NUMERIC_DIGITS_MAX:
+                raise SqlError("22003", f"a number of {len(text)} digits", location)
+            return ast.Constant(Decimal(text), Type.NUMERIC, location)
+        try:
+            return ast.Constant(from_literal(text), Type.EXACT_REAL, location)
+        except (InvalidOperation, ValueError):
+            raise SqlError("42601", f"{text[:40]!r} is no number", location) from None
+
+    def _hex(self, parsed: Any) -> ast.Constant:
+        try:
+            return ast.Constant(bytes.fromhex(str(parsed.this)), Type.BLOB, location_of(parsed))
+        except ValueError:
+            raise SqlError("42601", "x'…' holds pairs of hexadecimal digits", location_of(parsed)) from None
+
+    def _boolean(self, parsed: Any) -> ast.Constant:
+        return ast.Constant(bool(parsed.this), Type.BOOLEAN, location_of(parsed))
+
+    def _null(self, parsed: Any) -> ast.Constant:
+        return ast.Constant(None, Type.NULL, location_of(parsed))
+
+    def _column(self, parsed: Any) -> Any:
+        check_args(parsed, "a column's name", "this", "table")
+        table = parsed.args.get("table")
+        name = "" if table is None else parse_identifier(table)
+        if isinstance(parsed.this, exp.Star):
+            check_args(parsed.this, "*")
+            return ast.Star(name, location_of(parsed))
+        return ast.Column(name, parse_identifier(parsed.this), location_of(parsed))
+
+    def _star(self, parsed: Any) -> ast.Star:
+        check_args(parsed, "*")
+        return ast.Star("", location_of(parsed))
+
+    def _parameter(self, parsed: Any) -> ast.Parameter:
+        name, known = parsed.args.get("this"), self.parameters
+        if known and (name is None) is isinstance(known[0].name, str):
+            raise SqlError("42601", "? and :name in one statement", location_of(parsed))
+        if len(known) == PARAMETERS_MAX:
+            raise SqlError("54000", f"a statement has at most {PARAMETERS_MAX} parameters", location_of(parsed))
+        known.append(ast.Parameter(len(known) if name is None else str(name), location_of(parsed)))
+        return known[-1]
+
+    def _not(self, parsed: Any) -> ast.Call:
+        return ast.Call("not", (self.parse(parsed.this),), location_of(parsed))
+
+    def _neg(self, parsed: Any) -> Any:
+        inner = self.parse(parsed.this)
+        if isinstance(inner, ast.Constant) and inner.type is Type.EXACT_REAL:
+            return replace(inner, value=inner.value.copy_negate())  # Unary minus would round to 28 digits.
+        if isinstance(inner, ast.Constant) and inner.type is Type.INTEGER and inner.value != INTEGER_MIN:
+            return replace(inner, value=-inner.value)
+        if isinstance(inner, ast.Constant) and inner.value == INTEGER_MAX + 1:
+            return ast.Constant(INTEGER_MIN, Type.INTEGER, inner.location)
+        return ast.Call("neg", (inner,), location_of(parsed))
+
+    def _is(self, parsed: Any) -> ast.Call:
+        other = parsed.expression
+        names = {exp.Null: "is_null", exp.Boolean: "is_true" if other.this else "is_false"}
+        if type(other) not in names:
+            raise SqlError(
+                "42601", "IS takes NULL, TRUE or FALSE", location_of(parsed), "IS NOT DISTINCT FROM compares"
+            )
+        return ast.Call(names[type(other)], (self.parse(parsed.this),), location_of(parsed))
+
+    def _distinct_from(self, parsed: Any) -> ast.Call:
+        made = ast.Call("distinct_from", (self.parse(parsed.this), self.parse(parsed.expression)), location_of(parsed))
+        return ast.Call("not", (made,), made.location) if isinstance(parsed, exp.NullSafeEQ) else made
+
+    def _scalar_subquery(self, parsed: Any) -> ast.Subquery:
+        return ast.Subquery("scalar", self._parse_query(parsed), None, location_of(parsed))
+
+    def _exists(self, parsed: Any) -> ast.Subquery:
+        check_args(parsed, "EXISTS", "this")
+        return ast.Subquery("exists", self._parse_query(parsed.this), None, location_of(parsed))
+
+    def _in(self, parsed: Any) -> ast.Call | ast.Subquery:
+        check_args(parsed, "IN", "this", "expressions", "query")
+        query = parsed.args.get("query")
+        if len(parsed.expressions) == 1 and isinstance(parsed.expressions[0], exp.Query | exp.Values):
+            (query,) = parsed.expressions
+        if query is not None:
+            test = self.parse(parsed.this)
+            return ast.Subquery("in", self._parse_query(query), test, location_of(parsed))
+        items = tuple(self.parse(each) for each in (parsed.this, *parsed.expressions))
+        return ast.Call("in", items, location_of(parsed))
+
+    def _between(self, parsed: Any) -> ast.Call:
+        check_args(parsed, "BETWEEN", "this", "low", "high")
+        operand = self._parse_repeated(parsed.this, 2)
+        low = ast.Call(">=", (operand, self.parse(parsed.args["low"])), location_of(parsed))
+        high = ast.Call("<=", (operand, self.parse(parsed.args["high"])), location_of(parsed))
+        return ast.Call("and", (low, high), location_of(parsed))
+
+    def _like(self, parsed: Any) -> ast.Call:
+        check_args(parsed, "LIKE", "this", "expression")
+        name = "ilike" if isinstance(parsed, exp.ILike) else "like"
+        return ast.Call(name, (self.parse(parsed.this), self.parse(parsed.expression)), location_of(parsed))
+
+    def _escape(self, parsed: Any) -> ast.Call:
+        if not isinstance(parsed.this, exp.Like | exp.ILike):
+            raise unsupported(parsed, "ESCAPE without LIKE")
+        made = self._like(parsed.this)
+        return replace(made, arguments=(*made.arguments, self.parse(parsed.expression)))
+
+    def _case(self, parsed: Any) -> ast.Call:
+        check_args(parsed, "CASE", "this", "ifs", "default")
+        base = None if parsed.this is None else self._parse_repeated(parsed.this, len(parsed.args["ifs"]))
+        parts: list[Any] = []
+        for each in parsed.args["ifs"]:
+            condition = self.parse(each.this)
+            parts.append(condition if base is None else ast.Call("=", (base, condition), location_of(each)))
+            parts.append(self.parse(each.args["true"]))
+        default = parsed.args.get("default")
+        parts.append(ast.Constant(None, Type.NULL) if default is None else self.parse(default))
+        return ast.Call("case", tuple(parts), location_of(parsed))
+
+    def _cast(self, parsed: Any) -> ast.Cast | ast.Call:
+        check_args(parsed, "CAST", "this", "to")
+        location = location_of(parsed)
+        kind, *sizes = self.parse_type(parsed.args["to"], location)
+        made = ast.Cast(self.parse(parsed.this), kind, location, bytea="bytea" in parsed.args["to"].meta)
+        return (
+            ast.Call("fit", (made, *(ast.Constant(each, Type.INTEGER, location) for each in sizes)), location)
+            if sizes[0]
+            else made
+        )
+
+    def _filter(self, parsed: Any) -> ast.Call:
+        """f(x) FILTER (WHERE c) is f of x where c is true, else of NULL, which no aggregate counts."""
+        made = self.parse(parsed.this)
+        if not isinstance(made, ast.Call) or made.name not in AGGREGATES or not made.arguments:
+            raise SqlError("42601", "FILTER stands behind an aggregate", location_of(parsed))
+        check_args(parsed.expression, "FILTER", "this")
+        first, *rest = made.arguments
+        value = (
+            ast.Constant(1, Type.INTEGER, made.location) if isinstance(first, ast.Star) and not first.table else first
+        )
+        condition = self.parse(parsed.expression.this)
+        some = ast.Call("case", (condition, value, ast.Constant(None, Type.NULL)), made.location)
+        return replace(made, arguments=(some, *rest))
+
+    def _extract(self, parsed: Any) -> ast.Call:
+        name = ast.Constant(str(parsed.this.name).lower(), Type.TEXT, location_of(parsed))
+        return ast.Call("date_part", (name, self.parse(parsed.expression)), location_of(parsed))
+
+    def _call(self, parsed: Any) -> ast.Call:
+        check_args(parsed, "a call", "this", "expressions")
+        arguments, distinct = list(parsed.expressions), False
+        if str(parsed.this).lower() == "position" and len(arguments) == 1 and isinstance(arguments[0], exp.In):
+            check_args(arguments[0], "POSITION", "this", "field")
+            part, text = self.parse(arguments[0].this), self.parse(arguments[0].args.get("field"))
+            return ast.Call("instr", (text, part), location_of(parsed))
+        if len(arguments) == 1 and isinstance(arguments[0], exp.Distinct):
+            check_args(arguments[0], "DISTINCT", "expressions")
+            arguments, distinct = list(arguments[0].expressions), True
+        name = str(parsed.this).lower()
+        if name in OPERATOR_NAMES:
+            raise SqlError("42883", f"no function {name}", location_of(parsed))
+        return ast.Call(name, tuple(self.parse(each) for each in arguments), location_of(parsed), distinct)
+
+    def parse_type(self, parsed: Any, location: int) -> tuple[Type, int, int]:
+        """A type, and the digits and scale of a NUMERIC. Raises 0A000."""
+        name = parsed.this.name if hasattr(parsed.this, "name") else str(parsed.this)
+        kind = TYPES_BY_NAME.get(name)
+        check_args(parsed, "a type", "this", "expressions", "nested" if not parsed.args.get("nested") else "")
+        sizes = [str(each.this) for each in parsed.expressions]
+        if kind is None or (sizes and kind is not Type.NUMERIC):
+            hint = (
+                "TEXT, BLOB and INTEGER have one size"
+                if kind
+                else "there are " + ", ".join(sorted(set(map(str, TYPES_BY_NAME.values()))))
+            )
+            title = name + f"({', '.join(sizes)})" * bool(sizes)
+            raise SqlError("0A000", f"type {title[:40]} is not supported", location, hint)
+        if not sizes:
+            return kind, 0, 0
+        if not all(each.isdigit() for each in sizes) or len(sizes) > 2:
+            raise SqlError("42601", "NUMERIC(digits, scale)", location)
+        digits, scale = int(sizes[0]), int(sizes[1]) if len(sizes) == 2 else 0
+        if not 1 <= digits <= NUMERIC_DIGITS_MAX or scale > digits:
+            raise SqlError(
+                "42601", f"NUMERIC has 1 to {NUMERIC_DIGITS_MAX} digits, and no more behind the point", location
+            )
+        return kind, digits, scale
+
+
+_HANDLERS: dict[type, Any] = {
+    exp.Literal: ExpressionParser._literal,
+    exp.HexString: ExpressionParser._hex,
+    exp.Boolean: ExpressionParser._boolean,
+    exp.Null: ExpressionParser._null,
+    exp.Column: ExpressionParser._column,
+    exp.Star: ExpressionParser._star,
+    exp.Placeholder: ExpressionParser._parameter,
+    exp.Not: ExpressionParser._not,
+    exp.Neg: ExpressionParser._neg,
+    exp.Is: ExpressionParser._is,
+    exp.NullSafeEQ: ExpressionParser._distinct_from,
+    exp.NullSafeNEQ: ExpressionParser._distinct_from,
+    exp.In: ExpressionParser._in,
+    exp.Subquery: ExpressionParser._scalar_subquery,
+    exp.Exists: ExpressionParser._exists,
+    exp.Between: ExpressionParser._between,
+    exp.Like: ExpressionParser._like,
+    exp.ILike: ExpressionParser._like,
+    exp.Escape: ExpressionParser._escape,
+    exp.Case: ExpressionParser._case,
+    exp.Cast: ExpressionParser._cast,
+    exp.Anonymous: ExpressionParser._call,
+    exp.Filter: ExpressionParser._filter,
+    exp.Extract: ExpressionParser._extract,
+}

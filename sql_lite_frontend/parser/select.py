@@ -1,0 +1,285 @@
+"""Queries of sqlglot as ours: SELECT, VALUES, what UNION and its kin make of them, and names of WITH.
+
+Owns what may stand in a query, and that a name of WITH stands for its query wherever it is used; each use counts as
+if the query were written there. Does not own expressions (sql_lite_frontend/parser/expression.py) nor other statements
+(sql_lite_frontend/parser/parser.py). Read next: sql_lite_frontend/parser/expression.py.
+"""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import COLUMNS_MAX, JOINS_MAX, QUERIES_MAX, QUERY_DEPTH_MAX
+from argosy.sql.parser import ast
+from argosy.sql.parser.expression import (
+    ExpressionParser,
+    check_args,
+    exp,
+    location_of,
+    node_name,
+    parse_identifier,
+    parse_table_name,
+    unsupported,
+)
+
+SET_OPERATORS: dict[type, str] = {exp.Union: "union", exp.Intersect: "intersect", exp.Except: "except"}
+TRAILING_CLAUSES = ("order", "limit", "offset")
+
+
+@dataclass(frozen=True, slots=True)
+class Cte:
+    """A query that WITH names, and what it costs to write it out once more: its queries, their depth, its terms."""
+
+    query: ast.Query
+    columns: tuple[str, ...]
+    query_count: int
+    depth: int
+    expression_size: tuple[int, int]
+
+
+class QueryParser:
+    """Takes the queries of one statement, and all expressions in it by its `terms`."""
+
+    def __init__(self) -> None:
+        self.expressions = ExpressionParser(self.parse)
+        self._ctes: dict[str, Cte] = {}
+        self._count = self._depth = self._max_depth = 0
+
+    # -- a query ------------------------------------------------------------------------------------------------------
+
+    def parse(self, parsed: Any) -> ast.Query:
+        """A query, whatever it begins with."""
+        self._count_queries(1, 1, location_of(parsed))
+        self._depth += 1
+        try:
+            with self.cte_scope(parsed):
+                return self._parse_node(parsed)
+        finally:
+            self._depth -= 1
+
+    def _count_queries(self, count: int, depth: int, location: int) -> None:
+        """So many more queries, so deep inside each other. Raises 54000 or 54001."""
+        self._count += count
+        if self._count > QUERIES_MAX:
+            raise SqlError(
+                "54000", f"a statement has at most {QUERIES_MAX} queries, those of WITH at each use", location
+            )
+        if self._depth + depth > QUERY_DEPTH_MAX:
+            raise SqlError("54001", f"queries more than {QUERY_DEPTH_MAX} deep inside each other", location)
+        self._max_depth = max(self._max_depth, self._depth + depth)
+
+    def _parse_node(self, parsed: Any) -> ast.Query:
+        match parsed:
+            case exp.Select():
+                return self._select(parsed)
+            case exp.Values():
+                check_args(parsed, "VALUES", "expressions", "with_", *TRAILING_CLAUSES)
+                return ast.Values(self.parse_rows(parsed), *self._trailing_clauses(parsed), location_of(parsed))
+            case exp.SetOperation():
+                return self._set_operation(parsed)
+            case exp.Subquery():
+                check_args(parsed, "brackets around a query", "this", "with_", *TRAILING_CLAUSES)
+                inner = self.parse(parsed.this)
+                if not any(parsed.args.get(name) for name in TRAILING_CLAUSES):
+                    return inner
+                return ast.SetOperation("union", True, (inner,), *self._trailing_clauses(parsed), location_of(parsed))
+        raise unsupported(parsed, f"{node_name(parsed)} as a query")
+
+    def parse_rows(self, parsed: Any) -> tuple[tuple[Any, ...], ...]:
+        """What VALUES lists."""
+        return tuple(
+            tuple(
+                self.expressions.parse(cell)
+                for cell in (row.expressions if isinstance(row, exp.Tuple) else (row.this,))
+            )
+            for row in parsed.expressions
+        )
+
+    def _set_operation(self, parsed: Any) -> ast.SetOperation:
+        """a UNION b UNION c, which sqlglot hangs one into the other, as one of three parts."""
+        kind, distinct = type(parsed), bool(parsed.args.get("distinct"))
+        operator = SET_OPERATORS[kind]
+        parts = []
+        node = parsed
+        while type(node) is kind and bool(node.args.get("distinct")) is distinct:
+            trailing = TRAILING_CLAUSES if node is parsed else ()
+            check_args(
+                node, operator.upper(), "this", "expression", "distinct", *trailing, "with_" if node is parsed else ""
+            )
+            parts.append(node.expression)
+            node = node.this
+        parts.append(node)
+        if len(parts) > QUERIES_MAX:
+            raise SqlError("54000", f"a statement has at most {QUERIES_MAX} queries", location_of(parts[0]))
+        for each in parts:
+            if any(each.args.get(name) for name in TRAILING_CLAUSES) and not isinstance(each, exp.Subquery):
+                raise SqlError(
+                    "42601", f"ORDER BY or LIMIT inside of {operator.upper()}", location_of(each), "use brackets"
+                )
+        made = tuple(self.parse(each) for each in reversed(parts))
+        return ast.SetOperation(operator, not distinct, made, *self._trailing_clauses(parsed), location_of(parsed))
+
+    def _trailing_clauses(self, parsed: Any) -> tuple[tuple[ast.OrderByItem, ...], Any | None, Any | None]:
+        return (
+            self._order_by(parsed.args.get("order")),
+            self._limit_or_offset(parsed.args.get("limit"), "LIMIT"),
+            self._limit_or_offset(parsed.args.get("offset"), "OFFSET"),
+        )
+
+    # -- WITH ---------------------------------------------------------------------------------------------------------
+
+    @contextmanager
+    def cte_scope(self, parsed: Any) -> Iterator[None]:
+        """While the statement is taken, the names of its WITH stand for their queries."""
+        outer_ctes = self._ctes
+        found = parsed.args.get("with_")
+        if found is not None:
+            self._ctes = dict(outer_ctes)
+            if found.args.get("recursive"):
+                raise unsupported(found, "WITH RECURSIVE")
+            check_args(found, "WITH", "expressions")
+            taken: set[str] = set()
+            for each in found.expressions:
+                name = parse_identifier(each.args["alias"].this)
+                if name in taken:
+                    raise SqlError("42701", f"WITH names {name} twice", location_of(each))
+                taken.add(name)
+                self._ctes[name] = self._define_cte(each)
+        try:
+            yield
+        finally:
+            self._ctes = outer_ctes
+
+    def _define_cte(self, parsed: Any) -> Cte:
+        check_args(parsed, "WITH", "this", "alias")
+        if not isinstance(parsed.this, exp.Query | exp.Values):
+            raise unsupported(parsed, f"{node_name(parsed.this)} in WITH")
+        _, columns = _parse_alias(parsed)
+        before, max_depth = self._count, self._max_depth
+        self._max_depth = self._depth
+        with self.expressions.measure() as size:
+            query = self.parse(parsed.this)
+            cost = size()
+        depth, self._max_depth = self._max_depth - self._depth, max(max_depth, self._max_depth)
+        count, self._count = self._count - before, before  # only what is used will be carried out
+        return Cte(query, columns, count, depth, cost)
+
+    def _expand_cte(self, cte: Cte, alias: str, location: int) -> ast.DerivedTable:
+        self._count_queries(cte.query_count, cte.depth, location)
+        self.expressions.count_reuse(cte.expression_size, location)
+        return ast.DerivedTable(cte.query, alias, cte.columns, True, location)
+
+    # -- SELECT -------------------------------------------------------------------------------------------------------
+
+    def _select(self, parsed: Any) -> ast.Select:
+        check_args(
+            parsed, "SELECT", "expressions", "from_", "joins", "where", "group", "having", "distinct", "with_", *TRAILING_CLAUSES
+        )  # fmt: skip
+        distinct = parsed.args.get("distinct")
+        if distinct is not None:
+            check_args(distinct, "DISTINCT")
+        source = parsed.args.get("from_")
+        joins = parsed.args.get("joins") or ()
+        if len(joins) > JOINS_MAX:
+            raise SqlError("54000", f"a query has at most {JOINS_MAX} joins", location_of(joins[JOINS_MAX]))
+        if not parsed.expressions:
+            raise SqlError("42601", "SELECT of nothing", location_of(parsed))
+        expressions = self.expressions
+        outputs = self.parse_select_list(parsed.expressions)
+        first = None if source is None else self._from_item(source.this)
+        joined = tuple(self._join(each) for each in joins)
+        where = expressions.parse_optional(parsed.args.get("where"))
+        group = self._group_by(parsed.args.get("group"))
+        having = expressions.parse_optional(parsed.args.get("having"))
+        return ast.Select(
+            outputs, first, joined, where, group, having, *self._trailing_clauses(parsed), distinct is not None
+        )
+
+    def parse_select_list(self, parsed: Any) -> tuple[ast.SelectItem, ...]:
+        """The columns of a result, with their names as far as given."""
+        excess = parsed[COLUMNS_MAX:]
+        if excess:
+            raise SqlError("54000", f"a result has at most {COLUMNS_MAX} columns", location_of(excess[0]))
+        return tuple(self._select_item(each) for each in parsed)
+
+    def _select_item(self, parsed: Any) -> ast.SelectItem:
+        if isinstance(parsed, exp.Alias):
+            check_args(parsed, "an alias", "this", "alias")
+            return ast.SelectItem(self.expressions.parse(parsed.this), parse_identifier(parsed.args["alias"]))
+        return ast.SelectItem(self.expressions.parse(parsed), "")
+
+    def _from_item(self, parsed: Any) -> ast.TableName | ast.DerivedTable:
+        """What stands in FROM: a table, a name of WITH, or a query with an alias."""
+        if isinstance(parsed, exp.Table):
+            found = parse_table_name(parsed)
+            cte = self._ctes.get(found.name)
+            return found if cte is None else self._expand_cte(cte, found.alias, found.location)
+        if not isinstance(parsed, exp.Subquery | exp.Values):
+            raise unsupported(parsed, f"{node_name(parsed)} in FROM")
+        if isinstance(parsed.this, exp.Table):
+            raise unsupported(parsed, "a join in brackets")
+        location = location_of(parsed)
+        alias, columns = _parse_alias(parsed)
+        if isinstance(parsed, exp.Values):
+            check_args(parsed, "VALUES", "expressions", "alias")
+            self._count_queries(1, 1, location)
+            query: ast.Query = ast.Values(self.parse_rows(parsed), location=location)
+        else:
+            check_args(parsed, "a query in FROM", "this", "alias")
+            query = self.parse(parsed.this)
+        return ast.DerivedTable(query, alias or f"query {self._count}", columns, False, location)
+
+    def _join(self, parsed: Any) -> ast.Join:
+        check_args(parsed, "JOIN", "this", "side", "kind", "on", "using")
+        side, kind = (parsed.side or "").upper(), (parsed.kind or "").upper()
+        if side not in ("", "LEFT", "RIGHT") or kind not in ("", "INNER", "OUTER", "CROSS"):
+            raise unsupported(parsed, f"{side} {kind} JOIN".replace("  ", " ").strip())
+        condition = parsed.args.get("on")
+        using = tuple(
+            ast.Column("", parse_identifier(each.this if isinstance(each, exp.Column) else each), location_of(each))
+            for each in parsed.args.get("using") or ()
+        )
+        if side == "RIGHT" and using:
+            raise unsupported(parsed, "RIGHT JOIN with USING")
+        if (side or "using" in parsed.args) and condition is None and not using:
+            raise SqlError("42601", f"{side} JOIN without ON or USING".strip(), location_of(parsed))
+        table = self._from_item(parsed.this)
+        made = None if condition is None else self.expressions.parse(condition)
+        return ast.Join(side.lower() or "inner", table, made, using)
+
+    def _group_by(self, parsed: Any) -> tuple[Any, ...]:
+        if parsed is None:
+            return ()
+        check_args(parsed, "GROUP BY", "expressions")
+        return tuple(self.expressions.parse(each) for each in parsed.expressions)
+
+    def _order_by(self, parsed: Any) -> tuple[ast.OrderByItem, ...]:
+        if parsed is None:
+            return ()
+        check_args(parsed, "ORDER BY", "expressions")
+        items = []
+        for each in parsed.expressions:
+            check_args(each, "ORDER BY", "this", "desc", "nulls_first")
+            made = self.expressions.parse(each.this)
+            items.append(ast.OrderByItem(made, bool(each.args.get("desc")), bool(each.args["nulls_first"])))
+        return tuple(items)
+
+    def _limit_or_offset(self, parsed: Any, name: str) -> Any | None:
+        if parsed is None:
+            return None
+        if not isinstance(parsed, exp.Limit | exp.Offset):
+            raise unsupported(parsed, node_name(parsed))
+        check_args(parsed, name, "expression")
+        return self.expressions.parse(parsed.expression)
+
+
+def _parse_alias(parsed: Any) -> tuple[str, tuple[str, ...]]:
+    """The alias of a query in FROM or WITH, empty if it has none, and the names of its columns."""
+    alias = parsed.args.get("alias")
+    if alias is None:
+        return "", ()
+    check_args(alias, "an alias", "this", "columns")
+    columns = tuple(parse_identifier(each) for each in alias.args.get("columns") or ())
+    return ("" if alias.this is None else parse_identifier(alias.this)), columns

@@ -1,0 +1,263 @@
+"""From INSERT, UPDATE and DELETE to plans: whole new rows, with defaults, types and NOT NULL seen to.
+
+Owns which expression each column gets. Does not own keys and duplicates (sql_lite_frontend/executor/write_buffer.py).
+Read next: sql_lite_frontend/executor/write_buffer.py.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Any
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.values import fit_numeric
+from argosy.sql.expression import nodes
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
+from argosy.sql.parser import ast
+from argosy.sql.planner import plan, plan_writes
+from argosy.sql.planner.binder import Scope, assignment_cast, to_client_type
+from argosy.sql.planner.check_constraints import plan_checks
+from argosy.sql.planner.clauses import expand_stars, output_names
+from argosy.sql.planner.select import plan_query, table_scan
+from argosy.sql.planner.subquery import ClauseBinder, PlanContext, QueryPlan
+from argosy.sql.storage.catalog import Column, Index, Table
+from argosy.sql.storage.row_decoder import compile_decoder
+from argosy.sql.storage.row_encoding import row_layout
+
+EXCLUDED = "excluded"  # the name of the row that could not be inserted
+
+
+class DmlPlanner:
+    """Makes the plan of one statement that writes."""
+
+    def __init__(self, context: PlanContext) -> None:
+        self._context = context
+
+    def build(self, statement: ast.Insert | ast.Update | ast.Delete) -> QueryPlan:
+        """Raises SqlError with the place."""
+        match statement:
+            case ast.Insert():
+                root: Any = self._insert(statement)
+            case ast.Update():
+                root = self._update(statement)
+            case ast.Delete():
+                root = self._delete(statement)
+        return QueryPlan(root, () if root.returning is None else root.returning.names)
+
+    def _returning(
+        self, statement: ast.Insert | ast.Update | ast.Delete, scan: plan.Scan
+    ) -> plan_writes.Returning | None:
+        """What is given of each row of the table; names of columns are the columns of one row."""
+        if not statement.returning:
+            return None
+        scope = Scope()
+        scope.add_table(scan.alias, scan.fields)
+        clause = ClauseBinder(self._context, scope)
+        outputs = expand_stars(statement.returning, scope)
+        made = tuple(to_client_type(clause.bind(each.expression)) for each in outputs)
+        clause.reject_correlated("RETURNING", outputs[0].expression.location)
+        return plan_writes.Returning(scan.fields, made, output_names(outputs))
+
+    # -- insert ------------------------------------------------------------------------------------------------------
+
+    def _insert(self, statement: ast.Insert) -> plan_writes.Insert:
+        scan = table_scan(statement.table, self._context.tables)
+        table = scan.table
+        if statement.columns is None:
+            positions = []
+        else:
+            positions = [column_position(table, each) for each in statement.columns] or list(range(len(table.columns)))
+        if len(set(positions)) != len(positions):
+            assert statement.columns, "columns that are not named are different"
+            raise SqlError("42701", "INSERT names a column twice", statement.columns[0].location)
+        source = self._source(statement, table, positions)
+        conflict = self._on_conflict(statement.conflict, scan)
+        return plan_writes.Insert(table, source, plan_checks(table), conflict, self._returning(statement, scan))
+
+    def _source(self, statement: ast.Insert, table: Table, positions: list[int]) -> plan.Values | plan.Project:
+        if statement.query is None:
+            return self._values(statement, table, positions)
+        query = plan_query(self._context, statement.query, None)
+        _check_width(len(query.columns), len(positions), statement.table.location)
+        fields = query.root.fields
+        row = self._full_row(table, dict(zip(positions, fields, strict=True)), statement.table.location)
+        return plan.Project(query.root, row, _output_fields(row))
+
+    def _values(self, statement: ast.Insert, table: Table, positions: list[int]) -> plan.Values:
+        clause = ClauseBinder(self._context, Scope())
+        rows = []
+        for cells in statement.rows:
+            location = cells[0].location if cells else -1
+            _check_width(len(cells), len(positions), location)
+            rows.append(self._full_row(table, dict(zip(positions, map(clause.bind, cells), strict=True)), location))
+        return plan.Values(_output_fields(rows[0]), tuple(rows))
+
+    def _on_conflict(self, on_conflict: ast.OnConflict | None, scan: plan.Scan) -> plan_writes.OnConflict | None:
+        """ON CONFLICT. A name without a table is of the row that is there."""
+        if on_conflict is None:
+            return None
+        table, targets = scan.table, _conflict_targets(scan.table, on_conflict)
+        if on_conflict.assignments is None:
+            return plan_writes.OnConflict(targets)
+        scope = Scope()
+        other = [replace(each, table=EXCLUDED) for each in scan.fields]
+        scope.add_table(scan.alias, scan.fields)
+        scope.add_table(EXCLUDED, other)
+        scope.hidden = set(other)
+        clause = ClauseBinder(self._context, scope)
+        new = _bind_assignments(scan, on_conflict.assignments, clause)
+        condition = None if on_conflict.where is None else clause.bind_condition(on_conflict.where)
+        clause.reject_correlated("ON CONFLICT", on_conflict.location)
+        indexes = _affected_indexes(table, new)
+        old = old_column_positions(table, indexes)
+        made = (
+            *(scan.fields[position] for position in old),
+            *(new.get(i, field) for i, field in enumerate(scan.fields)),
+        )
+        update = plan_writes.OnConflictUpdate(
+            tuple(scope.fields), condition, made, old, tuple(new), indexes, plan_checks(table, new)
+        )
+        return plan_writes.OnConflict(targets, update)
+
+    def _full_row(self, table: Table, values: Mapping[int, Expression], location: int) -> tuple[Expression, ...]:
+        return tuple(
+            coerce_to_column(column, values[position], location)
+            if position in values
+            else enforce_not_null(column, column_default(column))
+            for position, column in enumerate(table.columns)
+        )
+
+    # -- update and delete ---------------------------------------------------------------------------------------------
+
+    def _target_rows(self, statement: ast.Update | ast.Delete) -> tuple[plan.Scan, Scope, Any]:
+        """The scan of the table, and the rows that the condition finds."""
+        scan, scope = table_scan(statement.table, self._context.tables), Scope()
+        scope.add_table(scan.alias, scan.fields)
+        if statement.where is None:
+            return scan, scope, scan
+        clause = ClauseBinder(self._context, scope)
+        condition = clause.bind_condition(statement.where)
+        return scan, scope, plan.Filter(clause.attach_applies(scan), condition)
+
+    def _project_old_and_new(
+        self, scan: plan.Scan, source: Any, old_positions: Sequence[int], row: tuple[Expression, ...]
+    ) -> plan.Project:
+        made = (*(scan.fields[position] for position in old_positions), *row)
+        return plan.Project(source, made, _output_fields(made))
+
+    def _update(self, statement: ast.Update) -> plan_writes.Update:
+        scan, scope, source = self._target_rows(statement)
+        clause = ClauseBinder(self._context, scope)
+        new = _bind_assignments(scan, statement.assignments, clause)
+        row = tuple(new.get(position, field) for position, field in enumerate(scan.fields))
+        indexes = _affected_indexes(scan.table, new)
+        old = old_column_positions(scan.table, indexes)
+        made = self._project_old_and_new(scan, clause.attach_applies(source), old, row)
+        return plan_writes.Update(
+            scan.table, made, old, indexes, plan_checks(scan.table, new), self._returning(statement, scan)
+        )
+
+    def _delete(self, statement: ast.Delete) -> plan_writes.Delete:
+        scan, _, source = self._target_rows(statement)
+        returning = self._returning(statement, scan)
+        old = old_column_positions(scan.table, scan.table.indexes)
+        if returning is not None:
+            used = nodes.referenced_fields(*returning.expressions)
+            old = tuple(dict.fromkeys((*old, *(each.position for each in used))))
+            returning = replace(returning, fields=tuple(scan.fields[position] for position in old))
+        return plan_writes.Delete(scan.table, self._project_old_and_new(scan, source, old, ()), old, returning)
+
+
+def _bind_assignments(
+    scan: plan.Scan, assignments: Sequence[tuple[ast.Column, Any]], clause: ClauseBinder
+) -> dict[int, Expression]:
+    """What SET says, by the places of the columns. Raises 42701 and others."""
+    new = dict[int, Expression]()
+    for column, node in assignments:
+        if column.table not in ("", scan.alias):
+            raise SqlError("42P01", f"SET changes columns of {scan.alias}, not of {column.table}", column.location)
+        position = column_position(scan.table, column)
+        if position in new:
+            raise SqlError("42701", f"SET names {column.name} twice", column.location)
+        new[position] = coerce_to_column(scan.table.columns[position], clause.bind(node), column.location)
+    return new
+
+
+def _affected_indexes(table: Table, assigned: Mapping[int, Expression]) -> tuple[Index, ...]:
+    """The indexes whose entries change with these columns."""
+    return tuple(each for each in table.indexes if not assigned.keys().isdisjoint(each.entry_columns))
+
+
+def _conflict_targets(table: Table, on_conflict: ast.OnConflict) -> tuple[Index, ...]:
+    """The keys that ON CONFLICT means. Raises 42P10, 42703 and 42601."""
+    if not on_conflict.target:
+        if on_conflict.assignments is None:
+            return table.unique_indexes
+        message = "ON CONFLICT DO UPDATE without the columns of a key"
+        raise SqlError(
+            "42601", message, on_conflict.location, f"ON CONFLICT ({table.column_names(table.primary_key)}) DO UPDATE"
+        )
+    wanted = {column_position(table, each) for each in on_conflict.target}
+    found = tuple(each for each in table.unique_indexes if set(each.columns) == wanted and not each.building)
+    if not found:
+        keys = dict.fromkeys(each.columns for each in table.unique_indexes)
+        message = f"({table.column_names(sorted(wanted))}) is no unique key of table {table.name}"
+        hint = "there are: " + ", ".join(f"({table.column_names(each)})" for each in keys)
+        raise SqlError("42P10", message, on_conflict.target[0].location, hint[:200])
+    return found
+
+
+def old_column_positions(table: Table, indexes: Sequence[Index]) -> tuple[int, ...]:
+    """The places of what must be known of a row as it is: the primary key, then what entries of these indexes hold."""
+    return tuple(
+        dict.fromkeys((*table.primary_key, *(position for each in indexes for position in each.entry_columns)))
+    )
+
+
+def column_position(table: Table, column: ast.Column) -> int:
+    """Where a table has a column. Raises 42703."""
+    for position, each in enumerate(table.columns):
+        if each.name == column.name:
+            return position
+    raise SqlError("42703", f"table {table.name} has no column {column.name}", column.location)
+
+
+def coerce_to_column(column: Column, value: Expression, location: int) -> Expression:
+    """A value as the column takes it."""
+    made = assignment_cast(value, column.type, f"column {column.name}", location)
+    if column.digits:
+
+        def fit(number: Any, digits: int = column.digits, scale: int = column.scale) -> Any:
+            return fit_numeric(number, digits, scale)
+
+        made = Operation(f"fit_{column.digits}_{column.scale}", (made,), column.type, made.nullable, fit)
+    return enforce_not_null(column, made)
+
+
+def enforce_not_null(column: Column, value: Expression) -> Expression:
+    """The value, and an error instead of NULL where the column takes none."""
+    if not column.not_null or not value.nullable:
+        return value
+
+    def refuse(_: bool) -> None:
+        raise SqlError("23502", f"column {column.name} is NOT NULL")
+
+    failing = Operation("refuse_null", (Constant(True, value.type),), value.type, False, refuse)
+    return Operation("coalesce", (value, failing), value.type, False)
+
+
+def column_default(column: Column) -> Constant:
+    """The column's default, or NULL."""
+    if not column.default:
+        return Constant(None, column.type)
+    field = Field(column.name, column.type, True, position=0)
+    ((value,),) = compile_decoder(row_layout((column.type,)), (field,), None)([(b"", column.default)], ())
+    return Constant(value, column.type)
+
+
+def _output_fields(row: Sequence[Expression]) -> tuple[Field, ...]:
+    return tuple(Field(f"c{position}", each.type, each.nullable) for position, each in enumerate(row))
+
+
+def _check_width(actual: int, expected: int, location: int) -> None:
+    if actual != expected:
+        raise SqlError("21000", f"{actual} values for {expected} columns", location)

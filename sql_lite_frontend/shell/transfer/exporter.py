@@ -1,0 +1,103 @@
+"""`.export`: the rows of a query or a table into a file, in the form that its ending says.
+
+The rows go to a file beside it, which takes its name when all are there: there is never half a file under that name,
+and one that was there stays if anything fails. Does not own the forms (sql_lite_frontend/shell/console/formats.py).
+Read next: sql_lite_frontend/shell/console/formats.py.
+"""
+
+import os
+import re
+import shutil
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, TextIO
+
+from argosy.node.base.files import sync_file
+from argosy.sql.parser import ast
+from argosy.sql.session.result import Result
+from argosy.sql.shell.console.arguments import NAME_PATTERN, parse_name, quote_name, split_word
+from argosy.sql.shell.console.errors import ShellError
+from argosy.sql.shell.console.formats import (
+    Formatter,
+    Rows,
+    format_csv,
+    format_json_lines,
+    format_markdown,
+    format_row_count,
+)
+from argosy.sql.shell.console.progress import progress_bar
+
+if TYPE_CHECKING:
+    from argosy.sql.shell.shell import Shell
+
+USAGE = "[OVERWRITE] FILE TABLE|SELECT …"
+OVERWRITE = re.compile(r"^OVERWRITE\s+", re.IGNORECASE)
+FORMATTERS_BY_SUFFIX: dict[str, Formatter] = {
+    ".csv": format_csv,
+    ".tsv": partial(format_csv, delimiter="\t"),
+    ".jsonl": format_json_lines,
+    ".ndjson": format_json_lines,
+    ".json": format_json_lines,
+    ".md": format_markdown,
+}
+
+
+def export_rows(shell: "Shell", argument: str) -> None:
+    """Carry the command out. Raises ShellError, ArgosyError or OSError; then there is no new file."""
+    overwrite = OVERWRITE.match(argument)
+    file, source = split_word(argument[overwrite.end() :] if overwrite else argument)
+    if not source:
+        raise ShellError("what is to be exported, and where to?", f".export {USAGE}")
+    path = Path(file).expanduser()
+    formatter = FORMATTERS_BY_SUFFIX.get(path.suffix.lower())
+    if formatter is None:
+        raise ShellError(f"{path} ends with none of {', '.join(FORMATTERS_BY_SUFFIX)}")
+    if not path.parent.is_dir():
+        raise ShellError(f"there is no directory {path.parent}")
+    if path.exists() and not path.is_file():
+        raise ShellError(f"{path} is {'a directory' if path.is_dir() else 'no file'}")
+    if path.exists() and not overwrite:
+        raise ShellError(f"{path} is there already", f".export OVERWRITE {argument[:60]}")
+    text = f"SELECT * FROM {quote_name(parse_name(source))}" if NAME_PATTERN.fullmatch(source) else source
+    if not isinstance(shell.engine.parse(text).statement, ast.Query):
+        raise ShellError("only the rows of a table or a query can be exported")
+    result = shell.run(shell.session.execute(text))
+    if duplicates := [each for each in result.columns if result.columns.count(each) > 1]:
+        raise ShellError(f"two columns are called {duplicates[0]}", "SELECT … AS … names them apart")
+    with _atomic_write(path) as output:
+        count = _write(shell, output, formatter, result)
+    shell.screen.print_status(f"{format_row_count(count)} in {path}")
+
+
+def _write(shell: "Shell", output: TextIO, formatter: Formatter, result: Result) -> int:
+    count = 0
+    with progress_bar(shell.screen, "writing", None) as progress:
+
+        def counted() -> Iterator[Rows]:
+            nonlocal count
+            for rows in shell.batches(result):
+                count += len(rows)
+                progress.update(count, format_row_count(count))
+                yield rows
+
+        output.writelines(formatter(result.columns, counted(), False))
+    return count
+
+
+@contextmanager
+def _atomic_write(path: Path) -> Iterator[TextIO]:
+    """A file that takes this name once all is written; without that nothing is left of it."""
+    target = path.resolve()
+    temporary = target.with_name(f".{target.name}.{os.getpid()}")
+    try:
+        with temporary.open("x", encoding="utf-8", newline="") as output:
+            yield output
+            output.flush()
+            sync_file(output.fileno())
+        if target.exists():
+            shutil.copymode(target, temporary)
+        temporary.replace(target)
+    finally:
+        temporary.unlink(missing_ok=True)

@@ -1,0 +1,180 @@
+"""EXPLAIN: a plan as lines of text, sources below what uses them, further to the right.
+
+Owns the words for nodes and spans, and through which ranges of the cluster a span goes now. What an operator did, if
+it was carried out, is told by sql_lite_frontend/statements/analysis.py. Read next: sql_lite_frontend/optimizer/optimizer.py.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import EXPLAIN_RANGES_MAX, EXPLAIN_SPANS_MAX
+from argosy.sql.executor.scan import SpanEvaluator
+from argosy.sql.planner import plan, plan_writes
+from argosy.sql.storage.key_encoding import prefix_end
+from argosy.txn.client.database import KvDatabase
+
+Annotator = Callable[[Any], str]  # what is to be told of a node behind its line
+
+
+def format_plan(prepared: plan.PreparedPlan, annotate: Annotator) -> list[str]:
+    """The lines."""
+    lines = list(_format_tree(prepared.root, 0, annotate))
+    for each in prepared.init_plans:
+        lines += [f"{each.name}: {each.kind}, once", *_format_tree(each.query, 1, annotate)]
+    return lines
+
+
+def _format_tree(node: Any, depth: int, annotate: Annotator) -> Iterator[str]:
+    annotation = annotate(node)
+    yield "  " * depth + _format_node(node) + (f"  ({annotation})" if annotation else "")
+    for each in plan.children(node):
+        yield from _format_tree(each, depth + 1, annotate)
+
+
+def locate_scans(prepared: plan.PreparedPlan, database: KvDatabase, params: Sequence[Any]) -> Coro[dict[int, str]]:
+    """The ranges of each scan, by the node's identity; all of its table or index where rows or answers decide."""
+    found: dict[int, str] = {}
+    looked_up: set[int] = set()
+    waiting: list[Any] = [prepared.root, *(each.query for each in prepared.init_plans)]
+    while waiting:
+        node = waiting.pop()
+        waiting += plan.children(node)
+        if isinstance(node, plan.Join) and node.lookup:
+            looked_up.add(id(node.right))
+        if isinstance(node, plan.Scan):
+            some = "some of " if id(node) in looked_up else ""
+            try:
+                bounds = SpanEvaluator(node).bounds(params)
+            except (IndexError, SqlError):  # a parameter that nobody knows yet, or one that is wrong
+                some, bounds = "some of ", [(node.prefix, prefix_end(node.prefix))]
+            found[id(node)] = some + (yield from _describe_ranges(bounds, database))
+    return found
+
+
+def _describe_ranges(bounds: list[tuple[bytes, bytes]], database: KvDatabase) -> Coro[str]:
+    group_ids: dict[int, None] = {}
+    for start, end in bounds[:EXPLAIN_SPANS_MAX]:
+        group_ids.update(dict.fromkeys((yield from database.group_ids_for_span(start, end))))
+    more = "or more " if len(bounds) > EXPLAIN_SPANS_MAX else ""
+    if not group_ids:
+        return "no range"
+    if len(group_ids) == 1 and not more:
+        return f"range {next(iter(group_ids))}"
+    named = ", ".join(map(str, list(group_ids)[:EXPLAIN_RANGES_MAX])) + (
+        ", …" if len(group_ids) > EXPLAIN_RANGES_MAX else ""
+    )
+    return f"{len(group_ids)} {more}ranges: {named}"
+
+
+def _format_node(node: Any) -> str:
+    match node:
+        case plan.Scan():
+            return _format_scan(node)
+        case plan.Values():
+            return f"rows: {len(node.rows)}"
+        case plan.Filter():
+            return f"filter {node.condition}"
+        case plan.Join():
+            return _format_join(node)
+        case plan.GroupBy():
+            keys = f" by {_comma_list(node.keys)}" if node.keys else ""
+            return f"group{keys}: {_comma_list(map(_format_aggregate, node.aggregates))}"
+        case plan.Project():
+            return f"project {_comma_list(node.expressions)}"
+        case plan.Sort():
+            few = "" if node.limit_hint is None else f", keep {node.limit_hint}"
+            return "sort by " + ", ".join(_format_sort_key(key) for key in node.keys) + few
+        case plan.Limit():
+            offset = "" if node.offset is None else f" after {node.offset}"
+            return f"limit {'all' if node.limit is None else node.limit}{offset}"
+        case plan.Apply():
+            return f"{node.result_field}: {node.kind}, for each {_comma_list(node.arguments) or 'value from further outside'}"
+        case plan.Materialize():
+            pairs = [f"{key} = {value}" for key, value in zip(node.keys, node.values, strict=True)]
+            return f"keep rows{f' by {_comma_list(pairs)}' if pairs else ''}"
+        case plan.SetOperation():
+            return f"{node.operator}{' all' if node.all else ''}"
+        case plan_writes.Insert():
+            return f"insert {node.table.name}{_format_on_conflict(node)}{_format_returning(node)}"
+        case plan_writes.Update() | plan_writes.Delete():
+            return f"{type(node).__name__.lower()} {node.table.name}{_format_returning(node)}"
+    return type(node).__name__.lower()
+
+
+def _format_on_conflict(node: plan_writes.Insert) -> str:
+    conflict, table = node.conflict, node.table
+    if conflict is None:
+        return ""
+    keys = (table.column_names(each.columns) for each in conflict.targets)
+    said = f" on conflict {', '.join(f'({each})' for each in keys)} do "
+    update = conflict.update
+    if update is None:
+        return f"{said}nothing"
+    new = update.row[len(update.old_positions) :]
+    sets = ", ".join(f"{table.columns[position].name} = {new[position]}" for position in update.set_positions)
+    where = "" if update.condition is None else f" where {update.condition}"
+    return f"{said}update {sets}{where}"
+
+
+def _format_returning(node: plan_writes.Insert | plan_writes.Update | plan_writes.Delete) -> str:
+    return "" if node.returning is None else f" returning {_comma_list(node.returning.expressions)}"
+
+
+def _comma_list(parts: Any) -> str:
+    return ", ".join(map(str, parts))
+
+
+def _format_sort_key(key: plan.SortKey) -> str:
+    return f"{key.field}{' descending' if key.descending else ''}{'' if key.nulls_first else ', NULL last'}"
+
+
+def _format_aggregate(aggregate: plan.Aggregate) -> str:
+    inner = "*" if aggregate.argument is None else str(aggregate.argument)
+    separator = "" if aggregate.separator is None else f", {aggregate.separator!r}"
+    return f"{aggregate.name}({'distinct ' if aggregate.distinct else ''}{inner}{separator})"
+
+
+def _format_scan(scan: plan.Scan) -> str:
+    names = [scan.table.columns[position].name for position in scan.index.entry_columns]
+    said = [_format_equality(name, values) for name, values in zip(names, scan.span.equal, strict=False)]
+    following = names[len(scan.span.equal)] if len(scan.span.equal) < len(names) else ""
+    for end, sign in ((scan.span.low, ">"), (scan.span.high, "<")):
+        if end is not None:
+            said.append(f"{following} {sign}{'=' if end.inclusive else ''} {end.value}")
+    name = scan.table.name if scan.alias == scan.table.name else f"{scan.table.name} as {scan.alias}"
+    method = "get" if scan.is_point else "scan"
+    if not scan.index.is_primary:
+        name += f" by index {scan.index.name}{' alone' if scan.is_covering else ''}"
+    parts = [f"{method} {name}", f"[{' and '.join(said)}]" if said else "[all]"]
+    if scan.reverse:
+        parts.append("backwards")
+    if scan.limit_hint is not None:
+        parts.append(f"few: {scan.limit_hint}")
+    parts.append(f"columns {_comma_list(each.name for each in scan.fields) or 'none'}")
+    if scan.condition is not None:
+        parts.append(f"where {scan.condition}")
+    return " ".join(parts)
+
+
+def _format_equality(name: str, values: Any) -> str:
+    if plan.is_subquery_values(values[0]) and len(values) == 1:
+        return f"{name} in {values[0].arguments[0]}"
+    if len(values) > 1:
+        return f"{name} in ({_comma_list(values)})"
+    return f"{name} is null" if values[0] == plan.NULL else f"{name} = {values[0]}"
+
+
+def _format_join(join: plan.Join) -> str:
+    method = "lookup" if join.lookup else "hash" if join.left_keys else "nested"
+    keys = [f"{left} = {right}" for left, right in zip(join.left_keys, join.right_keys, strict=True)]
+    said = f" on {' and '.join(keys)}" if keys else ""
+    rest = "" if join.condition is None else f" where {join.condition}"
+    ways = (("; if few on the left, right", join.right_lookup), ("; if few on the right, left", join.left_lookup))
+    either = [f"{what} by {_index_label(scan)}" for what, scan in ways if scan is not None]
+    return f"{method} {'left ' if join.outer else ''}join{said}{rest}{''.join(either)}"
+
+
+def _index_label(scan: plan.Scan) -> str:
+    return "key" if scan.index.is_primary else f"index {scan.index.name}"

@@ -1,0 +1,194 @@
+"""Changes of the catalog: CREATE TABLE and DROP TABLE.
+
+Each writes a new version of the catalog, which no other change ever writes (sql_lite_frontend/storage/catalog.py). A dropped
+table's rows cannot be found any more from the commit on; they are removed afterwards, in portions, and a mark in the
+catalog says until then that they are there: whoever drops a table or an index next goes on where somebody stopped.
+Does not own CREATE INDEX and DROP INDEX. Read next: sql_lite_frontend/statements/index.py.
+"""
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+
+from argosy.node.base.coroutine import Coro
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import COLUMNS_MAX, INDEXES_MAX
+from argosy.sql.expression.compiler import compile_scalar
+from argosy.sql.parser import ast
+from argosy.sql.planner.binder import Binder, Scope, no_hook
+from argosy.sql.planner.check_constraints import add_check
+from argosy.sql.planner.dml import coerce_to_column
+from argosy.sql.storage.catalog import Column, Index, Schema, Table, encode_table
+from argosy.sql.storage.key_encoding import (
+    DROPPED_PREFIX,
+    NEXT_ID_KEY,
+    VERSION_KEY,
+    backfill_key,
+    dropped_key,
+    index_key,
+    prefix_end,
+    table_key,
+    table_prefix,
+)
+from argosy.sql.storage.row_encoding import row_layout
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
+
+FIRST_TABLE_ID = 16  # ids below are the catalog's own
+ID_BYTES = 8
+PURGE_BATCH_ROWS = 2_000  # rows, if one message brings as many
+
+Rng = Callable[[], float]
+ProgressCallback = Callable[[int, int | None], None]
+
+
+def create_table(statement: ast.CreateTable, schema: Schema, transaction: KvTransaction, rng: Rng) -> Coro[None]:
+    """Raises 42P07, 42P16 and others."""
+    name = statement.table.name
+    if (yield from schema.table(transaction, name)) is not None:
+        if statement.if_not_exists:
+            return
+        raise SqlError(
+            "42P07", f"table {name} is there already", statement.table.location, "CREATE TABLE IF NOT EXISTS"
+        )
+    columns, key = _build_columns(statement)
+    last = yield from transaction.get(NEXT_ID_KEY)
+    table_id = FIRST_TABLE_ID if last is None else int.from_bytes(last, "big")
+    transaction.put(NEXT_ID_KEY, (table_id + 1).to_bytes(ID_BYTES, "big"))
+    table = Table(table_id, name, columns, key)
+    for each in statement.indexes:
+        table = yield from add_index(table, each, transaction)
+    for check in statement.checks:
+        table = add_check(table, check)
+    put_table(table, transaction, rng)
+
+
+def drop_table(statement: ast.DropTable, schema: Schema, transaction: KvTransaction, rng: Rng) -> Coro[None]:
+    """Raises 42P01."""
+    name = statement.table.name
+    table = yield from schema.table(transaction, name)
+    if table is None:
+        if statement.if_exists:
+            return
+        raise SqlError("42P01", f"no table {name}", statement.table.location, "DROP TABLE IF EXISTS")
+    transaction.delete(table_key(name))
+    for each in table.indexes:
+        unregister_index(table, each, transaction)
+    mark_dropped(table_prefix(table.id), transaction)
+    _bump_catalog_version(transaction, rng)
+
+
+def add_index(table: Table, definition: ast.IndexDef, transaction: KvTransaction) -> Coro[Table]:
+    """The table with one index more. Raises 42P07, 42703, 42701 or 54000."""
+    if len(table.indexes) == INDEXES_MAX:
+        raise SqlError("54000", f"a table has at most {INDEXES_MAX} indexes", definition.location)
+    columns = column_positions([each.name for each in table.columns], definition.columns, definition.name or "UNIQUE")
+    own = [each.name for each in table.indexes]
+    name, count = definition.name, 0
+    while not name or name in own or (yield from transaction.get(index_key(name))) is not None:
+        if definition.name:
+            raise SqlError("42P07", f"index {name} is there already", definition.location, "CREATE INDEX IF NOT EXISTS")
+        name = table.constraint_name(columns, "key", count)
+        count += 1
+    rest = tuple(position for position in table.primary_key if position not in columns)
+    index = Index(table.next_index_id, name, columns, rest, definition.unique)
+    return replace(table, indexes=(*table.indexes, index), next_index_id=table.next_index_id + 1)
+
+
+def put_table(table: Table, transaction: KvTransaction, rng: Rng) -> None:
+    """A table's new descriptor."""
+    transaction.put(table_key(table.name), encode_table(table))
+    for each in table.indexes:
+        transaction.put(index_key(each.name), table.name.encode())
+    _bump_catalog_version(transaction, rng)
+
+
+def unregister_index(table: Table, index: Index, transaction: KvTransaction) -> None:
+    """An index has its name no more."""
+    transaction.delete(index_key(index.name))
+    if index.building:
+        transaction.delete(backfill_key(table.id, index.id))
+
+
+def mark_dropped(prefix: bytes, transaction: KvTransaction) -> None:
+    """What begins with this is to be removed afterwards."""
+    transaction.put(dropped_key(prefix), prefix)
+
+
+def _bump_catalog_version(transaction: KvTransaction, rng: Rng) -> None:
+    """64 bits by chance: also what was read under a change that was taken back is never taken for another one."""
+    value = int(rng() * 2**32) << 32 | int(rng() * 2**32)
+    transaction.put(VERSION_KEY, value.to_bytes(ID_BYTES, "big"))
+
+
+def _build_columns(statement: ast.CreateTable) -> tuple[tuple[Column, ...], tuple[int, ...]]:
+    location = statement.table.location
+    if len(statement.columns) > COLUMNS_MAX:
+        raise SqlError("54000", f"a table has at most {COLUMNS_MAX} columns", location)
+    names = [each.name for each in statement.columns]
+    for position, column in enumerate(statement.columns):
+        if column.name in names[:position]:
+            raise SqlError("42701", f"column {column.name} stands twice", column.location)
+    if not statement.primary_key:
+        raise SqlError("42P16", "a table without a PRIMARY KEY", location, "its rows lie in the order of that key")
+    key = column_positions(names, statement.primary_key, "the PRIMARY KEY")
+    return tuple(_build_column(each, position in key) for position, each in enumerate(statement.columns)), key
+
+
+def column_positions(names: Sequence[str], columns: Sequence[ast.Column], context: str) -> tuple[int, ...]:
+    """The places of these columns in a table that has these names. Raises 42703 or 42701."""
+    positions: list[int] = []
+    for each in columns:
+        if each.name not in names:
+            raise SqlError("42703", f"no column {each.name} for {context}", each.location)
+        if names.index(each.name) in positions:
+            raise SqlError("42701", f"column {each.name} stands twice in {context}", each.location)
+        positions.append(names.index(each.name))
+    return tuple(positions)
+
+
+def _build_column(definition: ast.ColumnDef, is_key: bool) -> Column:
+    plain = Column(
+        definition.name, definition.type, definition.not_null or is_key, b"", definition.digits, definition.scale
+    )
+    if definition.default is None:
+        return plain
+    binder = Binder(Scope(), (), {}, no_hook)
+    value = compile_scalar(coerce_to_column(plain, binder.bind(definition.default), definition.location))(())
+    default = b"" if value is None else row_layout((definition.type,)).encode((value,))
+    return Column(definition.name, definition.type, plain.not_null, default, definition.digits, definition.scale)
+
+
+def purge_dropped(database: KvDatabase, progress: ProgressCallback) -> Coro[None]:
+    """Remove what is left of all tables and indexes that were dropped; `progress` is told of how many rows.
+
+    What cannot be removed now is left to whoever drops something next.
+    """
+    try:
+        markers = yield from database.scan(DROPPED_PREFIX, prefix_end(DROPPED_PREFIX))
+        done = 0
+        for marker_key, prefix in markers:
+            start: bytes | None = prefix
+            while start is not None:
+                count, start = yield from database.run(_purge_batch(start, prefix, marker_key))
+                done += count
+                if start is not None:
+                    progress(done, None)
+    except (Aborted, OutcomeUnknown, Unavailable):
+        pass
+
+
+def _purge_batch(
+    start: bytes, prefix: bytes, marker_key: bytes
+) -> Callable[[KvTransaction], Coro[tuple[int, bytes | None]]]:
+    """A transaction that removes the next rows: how many, and where to go on, so that none walks over removed ones."""
+
+    def remove(transaction: KvTransaction) -> Coro[tuple[int, bytes | None]]:
+        page = yield from transaction.scan_page(start, prefix_end(prefix), PURGE_BATCH_ROWS)
+        for key, _ in page.rows:
+            transaction.delete(key)
+        if page.resume_key is None:
+            transaction.delete(marker_key)
+        return len(page.rows), page.resume_key
+
+    return remove

@@ -1,0 +1,94 @@
+"""The function of a scan: from stored rows to tuples of the wanted columns, for which the condition holds.
+
+Owns taking a row apart in generated code: first what the condition needs, then, if it holds, the rest.
+Does not own the bytes (sql_lite_frontend/storage/row_encoding.py). Read next: sql_lite_frontend/planner/plan.py.
+"""
+
+import ast
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from argosy.sql.expression import nodes
+from argosy.sql.expression.compiler import PARAMS_VAR, ROWS_VAR, CodeGenerator, call, load
+from argosy.sql.expression.nodes import Expression, Field
+from argosy.sql.storage.row_encoding import ROW_FORMAT, VALUE_DECODERS, RowLayout
+
+VALUE_VAR, NULLS_VAR, HEADER_VAR, OUT_VAR = "value", "nulls", "head", "out"
+KeyValues = list[tuple[bytes, bytes]]
+RowDecoder = Callable[[KeyValues, Sequence[Any]], list[tuple[Any, ...]]]
+
+
+def null_bitmap(header: bytes) -> int:
+    """The bits of the columns that are NULL."""
+    assert header[0] == ROW_FORMAT, f"a row of format {header[0]}, which this version does not know"
+    return int.from_bytes(header[1:], "little")
+
+
+def compile_decoder(layout: RowLayout, fields: Sequence[Field], condition: Expression | None) -> RowDecoder:
+    """(stored rows, parameters) -> tuples of these fields of a table."""
+    first = list(nodes.referenced_fields(condition))
+    wanted = first + [each for each in fields if each not in first]
+    positions = sorted({each.position for each in wanted})
+    struct, parts = layout.unpacker(positions)
+    codegen = CodeGenerator({each: load(f"c{each.position}") for each in wanted})
+
+    names: dict[int, str] = {0: HEADER_VAR}
+    names |= {part: f"p{part}" for pair in parts.values() for part in pair if part > 0}
+    unpack = ast.Assign(
+        [ast.Tuple([ast.Name(names[part], ast.Store()) for part in sorted(names)], ast.Store())],
+        call(codegen.add_global(struct.unpack_from), load(VALUE_VAR)),
+    )
+    no_nulls = ast.Compare(load(HEADER_VAR), [ast.Eq()], [ast.Constant(layout.no_nulls_header)])
+    nulls = _assign(
+        NULLS_VAR, ast.IfExp(no_nulls, ast.Constant(0), call(codegen.add_global(null_bitmap), load(HEADER_VAR)))
+    )
+    body: list[ast.stmt] = [unpack, nulls]
+
+    def read(some: Sequence[Field]) -> None:
+        body.extend(
+            _assign(f"c{each.position}", _decode_column(codegen, layout, each, parts[each.position], names))
+            for each in some
+        )
+
+    read(first)
+    if condition is not None:
+        test = ast.UnaryOp(ast.Not(), codegen.is_true(condition))
+        body.append(ast.If(test, [ast.Continue()], []))
+    read(wanted[len(first) :])
+    made = ast.Tuple([load(f"c{each.position}") for each in fields], ast.Load())
+    body.append(ast.Expr(call("append", made)))
+    target = ast.Tuple([ast.Name("key", ast.Store()), ast.Name(VALUE_VAR, ast.Store())], ast.Store())
+    return codegen.compile_function(
+        (ROWS_VAR, PARAMS_VAR),
+        [
+            _assign(OUT_VAR, ast.List([], ast.Load())),
+            _assign("append", ast.Attribute(load(OUT_VAR), "append", ast.Load())),
+            ast.For(target, load(ROWS_VAR), body, []),
+            ast.Return(load(OUT_VAR)),
+        ],
+    )
+
+
+def _assign(name: str, value: ast.expr) -> ast.Assign:
+    return ast.Assign([ast.Name(name, ast.Store())], value)
+
+
+def _decode_column(
+    codegen: CodeGenerator, layout: RowLayout, field: Field, part: tuple[int, int], names: dict[int, str]
+) -> ast.expr:
+    """A column's value from what was unpacked."""
+    end, start = part
+    if layout.is_variable_width(field.position):
+        data = ast.Constant(layout.data_offset)
+        lower = data if start < 0 else ast.BinOp(data, ast.Add(), load(names[start]))
+        upper = ast.BinOp(ast.Constant(layout.data_offset), ast.Add(), load(names[end]))
+        made: ast.expr = ast.Subscript(load(VALUE_VAR), ast.Slice(lower, upper), ast.Load())
+    else:
+        made = load(names[end])
+    decode = VALUE_DECODERS.get(field.type)
+    if decode is not None:
+        made = call(codegen.add_global(decode), made)
+    if not field.nullable:
+        return made
+    bit = ast.BinOp(load(NULLS_VAR), ast.BitAnd(), ast.Constant(1 << field.position))
+    return ast.IfExp(bit, ast.Constant(None), made)

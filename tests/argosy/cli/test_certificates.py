@@ -1,0 +1,115 @@
+"""The extensions of new certificates, authorities without them, and a client certificate given to a node."""
+
+import shutil
+import ssl
+
+import pytest
+from click.testing import CliRunner
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+
+import argosy
+from argosy.cli import main
+from argosy.cli.support.renewal import CertificateMonitor
+from argosy.node.base.errors import Malformed
+from argosy.node.transport.certificates import create_ca, create_certificate
+from argosy.node.transport.tls import TlsContexts, TlsPipe
+from tests.argosy.cli.test_cert_monitor import Log
+from tests.argosy.runtime.test_remote import address_of
+
+REFUSAL = "node.crt is not a node certificate"
+
+
+@pytest.fixture(autouse=True)
+def folders(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    create_ca("ca")
+    create_certificate("ca", "node")
+    create_certificate("ca", "client", "client", is_node=False)
+
+
+def read(path):
+    with open(path, "rb") as file:
+        return x509.load_pem_x509_certificate(file.read())
+
+
+def reissue(path, kept, *added):
+    """Sign a certificate again with only one of its extensions."""
+    old = read(path)
+    with open("ca/ca.key", "rb") as file:
+        key = serialization.load_pem_private_key(file.read(), None)
+    validity = (old.not_valid_before_utc, old.not_valid_after_utc)
+    builder = x509.CertificateBuilder(old.issuer, old.subject, old.public_key(), old.serial_number, *validity)
+    extension = old.extensions.get_extension_for_class(kept)
+    builder = builder.add_extension(extension.value, extension.critical)
+    for value in added:
+        builder = builder.add_extension(value, critical=False)
+    with open(path, "wb") as file:
+        file.write(builder.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM))
+
+
+def shake_hands(server, client, strict=False):
+    contexts = server.server_context, client.client_context
+    for context in contexts:
+        context.verify_flags |= ssl.VERIFY_X509_STRICT if strict else 0
+    serving, dialling = TlsPipe(contexts[0], server_side=True), TlsPipe(contexts[1], server_side=False)
+    for _ in range(3):
+        dialling.receive(serving.outgoing())
+        serving.receive(dialling.outgoing())
+    assert serving.established
+    assert dialling.established
+
+
+def test_new_certificates_pass_strict_verification():
+    authority = read("ca/ca.crt").extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value
+    for name in ("node", "client"):
+        named = read(f"{name}/{name}.crt").extensions.get_extension_for_class(x509.AuthorityKeyIdentifier).value
+        assert named.key_identifier == authority.digest
+        shake_hands(TlsContexts("node"), TlsContexts(name, name), strict=True)
+
+
+def test_an_authority_and_certificates_without_key_identifiers_work_beside_new_ones():
+    reissue("ca/ca.crt", x509.BasicConstraints)
+    for folder in ("old", "new"):
+        create_certificate("ca", folder)
+    reissue("old/node.crt", x509.ExtendedKeyUsage)
+    shake_hands(TlsContexts("old", is_node=True), TlsContexts("new"))
+    shake_hands(TlsContexts("new", is_node=True), TlsContexts("old"))
+    with pytest.raises(Malformed, match="Missing Authority Key Identifier"):
+        shake_hands(TlsContexts("old"), TlsContexts("old"), strict=True)
+
+
+def test_the_key_identifier_of_an_authority_is_copied_and_not_derived():
+    reissue("ca/ca.crt", x509.BasicConstraints, x509.SubjectKeyIdentifier(b"chosen by another tool"))
+    create_certificate("ca", "new")
+    shake_hands(TlsContexts("new"), TlsContexts("new"))
+
+
+def give_the_client_files_to_the_node():
+    for suffix in ("crt", "key"):
+        shutil.copy(f"client/client.{suffix}", f"node/node.{suffix}")
+
+
+def test_a_node_does_not_start_with_a_client_certificate(tmp_path):
+    give_the_client_files_to_the_node()
+    with pytest.raises(argosy.NodeError, match=REFUSAL), argosy.open("data", listen="127.0.0.1:0", tls_dir="node"):
+        pass
+    result = CliRunner().invoke(main, ["start", "--data", "data", "--listen", "127.0.0.1:0", "--tls-dir", "node"])
+    assert result.exit_code == 1
+    assert REFUSAL in result.output
+    assert "argosy cert node" in result.output
+    assert not (tmp_path / "data").exists()
+
+
+def test_a_running_node_keeps_its_certificate_when_it_is_replaced_by_a_client_certificate(caplog):
+    log = Log()
+    with argosy.open("data", listen="127.0.0.1:0", tls_dir="node") as node:
+        renewal = CertificateMonitor("node", log)
+        give_the_client_files_to_the_node()
+        renewal.poll()
+        with argosy.connect(address_of(node), tls_dir="client") as db:
+            db["key"] = b"value"
+    assert REFUSAL in caplog.text
+    (line,) = log
+    assert line.startswith("the new certificates are not taken")
+    assert REFUSAL in line

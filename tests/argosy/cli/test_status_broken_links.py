@@ -1,0 +1,22 @@
+"""Broken links in `argosy status`."""
+
+import json
+
+from click.testing import CliRunner
+
+from argosy.cli import main
+from argosy.cli.admin import AdminSession
+from argosy.ranges.placement.protocol.messages import ClusterSettings, ClusterStatusResponse
+
+
+def test_status_names_a_broken_link(monkeypatch):
+    found = ClusterStatusResponse(
+        False, 0, 3, 1, (), (), (), (), 0, 0, 0, 0, (), (), 3_600.0, ClusterSettings(), broken_links=((2, 3),)
+    )
+    monkeypatch.setattr(AdminSession, "request", lambda session, message: found)
+    result = CliRunner().invoke(main, ["status"])
+    assert result.exit_code == 1
+    assert result.output.splitlines()[2].startswith(
+        "broken link: nodes 2 and 3 are running but cannot reach each other"
+    )
+    assert json.loads(CliRunner().invoke(main, ["status", "--json"]).output)["broken_links"] == [{"nodes": [2, 3]}]

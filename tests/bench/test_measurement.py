@@ -1,0 +1,113 @@
+"""The parts of the bench that decide what its figures mean."""
+
+import os
+import subprocess
+import sys
+from types import SimpleNamespace
+
+import pytest
+
+from argosy.bench.harness.processes import child_pids, cpu_seconds, free_ports, resident_bytes
+from argosy.bench.harness.wire_client import RequestTemplate
+from argosy.bench.results import console
+from argosy.bench.results.statistics import RunResult, ratio_row, summary_row
+from argosy.bench.scenarios import policy
+from argosy.node.base.codec import encode
+from argosy.node.protocol.messages import NotLeader
+from argosy.ranges.base.keys import USER_SPACE
+from argosy.txn.protocol.replies import Committed, ReadResponse
+from argosy.txn.requests.put import Put
+from argosy.txn.requests.read import ReadRequest
+
+KEY, VALUE, ID = b"0123456789abcdef", b"x" * 100, bytes(range(16))
+
+
+def test_a_cut_put_is_what_the_codec_makes():
+    for born in (0, 7 << 16, 1 << 60):
+        told = RequestTemplate.put(100).commit_ts_bytes(encode(Committed(born)))
+        assert RequestTemplate.put(100).render(ID, told, KEY, VALUE) == encode(Put(ID, born, USER_SPACE + KEY, VALUE))
+
+
+def test_a_cut_get_is_what_the_codec_makes():
+    assert RequestTemplate.get(100).render(b"", b"", KEY, b"") == encode(ReadRequest((USER_SPACE + KEY,), 0))
+
+
+def test_only_a_commit_is_taken_for_a_put():
+    cut = RequestTemplate.put(100)
+    assert cut.is_expected_reply(encode(Committed(1)), b"")
+    assert cut.is_expected_reply(encode(Committed(1 << 60)), b"")
+    assert not cut.is_expected_reply(encode(NotLeader(1, 2)), b"")
+
+
+def test_only_the_right_value_is_taken_for_a_get():
+    cut = RequestTemplate.get(100)
+    assert cut.is_expected_reply(encode(ReadResponse(1 << 60, (VALUE,))), VALUE)
+    assert not cut.is_expected_reply(encode(ReadResponse(1 << 60, (b"y" * 100,))), VALUE)
+    assert not cut.is_expected_reply(encode(ReadResponse(1 << 60, (None,))), VALUE)
+
+
+SHAPE = {"connections": 64, "inflight": 1}
+RUN = RunResult(1000, 0.5, list(range(1000)), [10.0, 20.0, 30.0], 0.75)
+
+
+def test_a_summary_has_the_medians():
+    slow = RunResult(1000, 1.0, [each * 2 for each in range(1000)], [20.0, 20.0, 20.0], 0.5)
+    row = summary_row("argosy", "put", SHAPE, [RUN, slow, RUN], leader=1)
+    assert (row["per_second"], row["per_second_min"], row["per_second_max"]) == (2000, 1000, 2000)
+    assert (row["p50_us"], row["p99_us"]) == (500, 990)
+    assert (row["cpu_us_per_request"], row["cpu_us_per_request_all"]) == ([10.0, 20.0, 30.0], 60.0)
+    assert row["generator_cpu_share"] == 0.75
+    assert row["runs"]["per_second"] == [2000, 1000, 2000]
+    assert row["leader"] == 1
+
+
+def test_a_ratio_is_ours_over_theirs():
+    ours = summary_row("argosy", "put", SHAPE, [RUN])
+    theirs = summary_row("etcd", "put", SHAPE, [RunResult(1000, 1.0, [100] * 1000, [60.0, 30.0, 30.0])])
+    assert ratio_row(ours, theirs)["per_second"] == 2.0
+    assert ratio_row(ours, theirs)["cpu_us_per_request_all"] == 0.5
+
+
+def test_runs_in_turns_are_divided_pair_by_pair():
+    fast, slow = RunResult(1000, 0.5, [100] * 1000, [10.0]), RunResult(1000, 2.0, [400] * 1000, [40.0])
+    row = ratio_row(
+        summary_row("argosy", "put", SHAPE, [fast, slow, fast]), summary_row("etcd", "put", SHAPE, [fast, slow, slow])
+    )
+    assert row["runs"]["per_second"] == [1.0, 1.0, 4.0]
+    assert (row["per_second"], row["per_second_min"], row["per_second_max"]) == (1.0, 1.0, 4.0)
+
+
+def test_the_kernel_counts_children_too():
+    code = "import subprocess, sys; subprocess.run([sys.executable, '-c', 'input()'])"
+    with subprocess.Popen([sys.executable, "-c", code], stdin=subprocess.PIPE) as process:
+        while not child_pids(process.pid):
+            pass  # until the child is there
+        assert cpu_seconds(process.pid) >= cpu_seconds(child_pids(process.pid)[0])
+        process.communicate(b"\n")
+    assert cpu_seconds(os.getpid()) > 0
+    assert resident_bytes(os.getpid()) > 1 << 20
+
+
+def test_free_ports_are_different():
+    assert len(set(free_ports(6))) == 6
+
+
+@pytest.mark.parametrize("mixed", [False, True])
+def test_the_policy_comes_to_rest_after_a_death_and_leaves_nothing_on_the_dead_node(mixed: bool):
+    before, after = policy.run(12, 300, mixed)
+    assert (before["ranges"], after["nodes"]) == (300, 12)
+    assert after["moves"] >= after["rounds"] // 10 > 0
+    least, most = after["replicas_per_node"]
+    assert 300 * 3 // 11 - 10 < least <= most < 300 * 3 // 11 + 10
+
+
+def test_progress_in_a_pipe_is_a_line_a_second(monkeypatch, capsys):
+    clock = SimpleNamespace(seconds=0.0)
+    monkeypatch.setattr(console, "time", SimpleNamespace(monotonic=lambda: clock.seconds))
+    with console.progress_reporter() as tell:
+        for done in range(12):
+            clock.seconds += 0.25
+            tell(f"idle: {done} of 9,999 splits")
+        tell("idle: nothing happens for 5 s")
+    told = [line.split(" s  ")[1] for line in capsys.readouterr().err.splitlines()]
+    assert told == [*(f"idle: {done} of 9,999 splits" for done in (0, 4, 8)), "idle: nothing happens for 5 s"]

@@ -1,0 +1,67 @@
+"""Sync and preallocation on a system that behaves like macOS."""
+
+import errno
+import fcntl
+import os
+from pathlib import Path
+
+import pytest
+
+from argosy.node.base.files import preallocate, sync_data, sync_file
+from argosy.node.storage.disk.data_dir import write_atomic
+from argosy.node.storage.log.wal import WriteAheadLog
+
+F_FULLFSYNC = 51
+
+
+class MacOs:
+    """Records syncs. `error` is the errno with which F_FULLFSYNC fails, or 0."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.calls: list[str] = []
+        self.error = 0
+        monkeypatch.setattr(fcntl, "F_FULLFSYNC", F_FULLFSYNC, raising=False)
+        monkeypatch.setattr(fcntl, "fcntl", self._fcntl)
+        monkeypatch.setattr(os, "fsync", lambda _: self.calls.append("fsync"))
+        monkeypatch.delattr(os, "fdatasync", raising=False)
+        monkeypatch.delattr(os, "posix_fallocate", raising=False)
+
+    def _fcntl(self, descriptor: int, command: int) -> None:
+        assert command == F_FULLFSYNC
+        if self.error:
+            raise OSError(self.error, os.strerror(self.error))
+        self.calls.append("full")
+
+
+@pytest.fixture
+def macos(monkeypatch):
+    return MacOs(monkeypatch)
+
+
+def test_the_write_ahead_log_and_the_identity_flush_the_drive_cache(macos, tmp_path: Path):
+    front = WriteAheadLog(tmp_path, b"i" * 16, 1 << 16, must_exist=False)
+    assert not list(front.read(0))
+    assert front.append(2, [b"record"])
+    front.close()
+    assert macos.calls == ["full"] * 2
+    write_atomic(tmp_path, "identity", b"content")
+    assert macos.calls == ["full"] * 4, "the file and its directory"
+
+
+@pytest.mark.parametrize("sync", [sync_file, sync_data])
+def test_fsync_replaces_an_unsupported_full_sync_but_not_a_failed_one(macos, sync):
+    macos.error = errno.ENOTSUP
+    sync(0)
+    assert macos.calls == ["fsync"]
+    macos.error = errno.EIO
+    with pytest.raises(OSError, match="Input/output"):
+        sync(0)
+    assert macos.calls == ["fsync"]
+
+
+def test_a_file_is_extended_without_posix_fallocate(macos, tmp_path: Path):
+    path, count = tmp_path / "file", (2 << 20) + 5
+    path.write_bytes(b"kept")
+    with path.open("r+b") as file:
+        preallocate(file.fileno(), count)
+    assert path.read_bytes() == b"kept" + bytes(count)

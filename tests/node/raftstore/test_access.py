@@ -1,0 +1,127 @@
+"""The requests that a connection with a client certificate may send."""
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import argosy
+import argosy.runtime.wiring  # defines every message
+from argosy.node.base import codec
+from argosy.node.base.codec import encode
+from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send
+from argosy.node.protocol.messages import DropReplica, Refused, TransferLeader
+from argosy.node.raftstore.access import CLIENT_TAGS
+from argosy.node.raftstore.proxy import ProxyRequest
+from argosy.node.transport.certificates import create_ca, create_certificate
+from argosy.ranges.placement.protocol.messages import (
+    ClusterSettings,
+    GetClusterStatus,
+    JoinCluster,
+    JoinResponse,
+    NodeHeartbeat,
+    PutNode,
+    SetNodeState,
+    SetSettings,
+)
+from argosy.runtime import remote
+
+CLIENT_REQUESTS = {
+    *(
+        "GetStaleTimestamp",
+        "GetTimestamps",
+        "GetRoutes",
+        "ReadRequest",
+        "ScanRequest",
+        "FollowerQuery",
+        "Put",
+        "OnePhaseCommit",
+        "CommitRequest",
+        "CommitChunk",
+    ),
+    *(
+        "RollbackKey",
+        "PutTxnRecord",
+        "CheckTxnStatus",
+        "QueryIntent",
+        "GetDrainProgress",
+        "ListNodes",
+        "ListRanges",
+        "GetClusterStatus",
+    ),
+    *("GetNodePlan", "AdminNodeOperation", "AdminMerge", "SetSettings", "AdminSplit", "MoveReplica", "MoveLeader"),
+    *("VerifyRows", "CompareReplicas"),
+}
+NODE_REQUESTS = {
+    *(
+        "JoinCluster",
+        "NodeHeartbeat",
+        "PutNode",
+        "SetNodeState",
+        "ExtendWindow",
+        "AllocateGroup",
+        "PutDescriptors",
+        "UnsafeRecoverCluster",
+    ),
+    *(
+        "Split",
+        "FindSizeSplitKey",
+        "FindLoadSplitKey",
+        "BeginMerge",
+        "EndMerge",
+        "PrepareMerge",
+        "CommitMerge",
+        "AbortMerge",
+        "RollbackMerge",
+        "UnsafeRecoverRange",
+    ),
+    *(
+        "Prewrite",
+        "Refresh",
+        "ResolveIntents",
+        "ScanIntents",
+        "FollowerReadIndex",
+        "RaiseMinStartTs",
+        "RaiseSafePoint",
+        "CollectGarbage",
+    ),
+    *("DiskReport", "FindGarbage", "GetDigest", "ReportComparison"),
+}
+JOIN = JoinCluster(bytes(16), "127.0.0.1:1")
+
+
+def test_every_request_is_assigned_to_clients_or_to_nodes() -> None:
+    """A new request belongs in `NODE_REQUESTS`, or else in `CLIENT_REQUESTS` and in node/raftstore/access.py."""
+    assert {codec.message_tags()[tag] for tag in CLIENT_TAGS} == CLIENT_REQUESTS
+    own = [each for each in codec._message_classes if not each.__module__.startswith("tests")]
+    assert {each.__name__ for each in own if hasattr(each, "kind")} == CLIENT_REQUESTS | NODE_REQUESTS | {
+        "ProxyRequest"
+    }
+
+
+def send(message: Any) -> Coro[Any]:
+    return (yield Send(LOCAL_NODE, 0, 0, message, 60.0))
+
+
+@pytest.mark.parametrize("name", ["client", "node"])
+def test_only_a_node_certificate_may_send_the_requests_of_nodes(tmp_path: Path, name: str) -> None:
+    create_ca(tmp_path / "authority")
+    create_certificate(tmp_path / "authority", tmp_path / "tls")
+    create_certificate(tmp_path / "authority", tmp_path / "tls", "client", is_node=False)
+    with argosy.open(tmp_path / "data", listen="127.0.0.1:0", tls_dir=tmp_path / "tls") as db:
+        address = db._runner.engine.transport._listener.address
+        with remote.open_connection(address, tmp_path / "tls", name) as (connection, calls):
+            calls.run(connection.admin_request(SetSettings(ClusterSettings(split_load=7)), 60.0))
+            if name == "node":
+                assert type(calls.run(connection.admin_request(JOIN, 60.0))) is JoinResponse
+                return
+            reserved = (JOIN, NodeHeartbeat(1, 9, "a:1", 0, 0), PutNode(1, 9, "a:1"), SetNodeState(1, "leaving"))
+            for message in (*reserved, DropReplica(1, 1), TransferLeader(1)):
+                for sent in (message, ProxyRequest(1, 0, 0, encode(message))):
+                    reply = calls.run(send(sent))
+                    assert type(reply) is Refused
+                    assert reply.reason.startswith(
+                        f"only a node may send {type(message).__name__}, and this connection"
+                    )
+            status = calls.run(connection.admin_request(GetClusterStatus(), 60.0))
+            assert (status.nodes, status.settings.split_load) == (1, 7)

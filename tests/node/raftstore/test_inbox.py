@@ -1,0 +1,46 @@
+import pytest
+
+from argosy.node.base.codec import encode
+from argosy.node.base.errors import Malformed
+from argosy.node.liveness.support import GetQuiesced
+from argosy.node.protocol.messages import Busy, Done
+from argosy.node.protocol.raft_codec import encode_raft_row
+from argosy.node.raft.messages import Heartbeat
+from argosy.node.raftstore.inbox import decode_raft_messages, decode_replies, decode_requests, decode_support_messages
+
+BODY = encode(Done())
+
+
+def test_requests_arrive_with_their_time_and_link():
+    (request,) = decode_requests(7, ((3, 1, 2, BODY),), 5.0)
+    assert (request.conn_id, request.request_id, request.group_id, request.range_version, request.message) == (
+        7,
+        3,
+        1,
+        2,
+        Done(),
+    )
+    assert (request.arrived_at, request.ts) == (5.0, 0)
+
+
+def test_replies_raft_and_support_arrive_decoded():
+    beat, question = Heartbeat(3, 4, 5), GetQuiesced(9)
+    assert decode_replies(((1, encode(Busy())),)) == [(1, Busy())]
+    assert decode_raft_messages((encode_raft_row(2, 1, 3, beat),)) == [(2, 1, 3, beat)]
+    assert decode_support_messages((encode(question),)) == [question]
+
+
+@pytest.mark.parametrize(
+    ("read", "payload"),
+    [
+        (lambda rows: decode_requests(1, rows, 0.0), ((1, 2, 3, b"\xff"),)),
+        (decode_replies, ((1, b"\xff"),)),
+        (decode_raft_messages, ((99, 2, 1, 3, 0, 0, 0, 0, ()),)),
+        (decode_raft_messages, ((5, 2, 1, 3, 0, 0, 0, 0, ()),)),
+        (decode_support_messages, (BODY,)),
+        (decode_support_messages, (b"\xff",)),
+    ],
+)
+def test_any_other_form_is_malformed_and_nothing_else(read, payload):
+    with pytest.raises(Malformed):
+        read(payload)

@@ -1,0 +1,107 @@
+"""The writer keeps the digests equal to the rows, and never hides damage."""
+
+from pathlib import Path
+from random import Random
+
+import pytest
+
+from argosy.node.base.errors import CorruptionError
+from argosy.node.storage.disk.lmdb_btree import KEYS_END
+from argosy.node.storage.integrity.inspection import open_data_file
+from argosy.node.storage.integrity.verify import StateVerifier
+from argosy.node.storage.state import digests
+from argosy.node.storage.state.digests import EMPTY_DIGEST, DigestingRowWriter, compute_digest, encode_digest
+from argosy.node.storage.state.format import StateTrees, encode_row
+from tests.node.support import corruption
+
+
+class Store:
+    """A state environment, and a dictionary with the same rows."""
+
+    def __init__(self, path: Path) -> None:
+        self.path, self.rows = path, {}
+        layout = StateTrees(path, readonly=False)
+        with layout.environment.begin(write=True) as transaction:
+            transaction.put(b"f", b"argosy state 4", db=layout.metadata)
+            transaction.put(*encode_digest(b"", EMPTY_DIGEST), db=layout.digests)
+        layout.environment.close()
+
+    def with_writer(self, act):
+        layout = StateTrees(self.path, readonly=False)
+        try:
+            with layout.environment.begin(write=True) as transaction:
+                return act(DigestingRowWriter(layout, transaction))
+        finally:
+            layout.environment.close()
+
+    def write(self, changes: dict[bytes, bytes | None]) -> None:
+        stored = {key: None if value is None else encode_row(key, 0, value) for key, value in changes.items()}
+        self.with_writer(lambda writer: writer.write(sorted(stored.items())))
+        self.rows = {key: value for key, value in (self.rows | stored).items() if value is not None}
+
+    def clear(self, first: bytes, last: bytes) -> None:
+        self.with_writer(lambda writer: writer.clear(first, last))
+        self.rows = {key: value for key, value in self.rows.items() if not first <= key < last}
+
+    def verified(self):
+        with open_data_file(self.path) as descriptor, StateVerifier(self.path, descriptor) as verifier:
+            return list(verifier.rows(b"", KEYS_END)), list(verifier.segments(b""))
+
+
+def key(number: int) -> bytes:
+    return b"k%04d" % number
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_digests_follow_any_history_of_writes(tmp_path, monkeypatch, seed):
+    monkeypatch.setattr(digests, "SEGMENT_ROWS_MAX", 8)
+    monkeypatch.setattr(digests, "SEGMENT_BYTES_MAX", 16_000)
+    monkeypatch.setattr(digests, "CLEAR_BATCH_ROWS", 5)
+    rng, store = Random(seed), Store(tmp_path)
+    for _ in range(25):
+        first, last = sorted(key(rng.randrange(900)) for _ in range(2))
+        if rng.random() < 0.2:
+            store.clear(first, last)
+        sizes = [rng.choice((None, None, 0, 30, 30, 30, 5000, 20_000)) for _ in range(rng.choice((1, 20, 300)))]
+        store.write({key(rng.randrange(900)): None if size is None else rng.randbytes(size) for size in sizes})
+        rows, segments = store.verified()
+        assert rows == sorted(store.rows.items())
+        assert all(each.digest.rows <= 8 for each in segments)
+        assert all(each.digest.rows for each in segments[1:])
+        wanted = compute_digest([row for row in rows if first <= row[0] < last], "")
+        assert store.with_writer(lambda writer, span=(first, last): writer.span_digest(*span)) == wanted
+    store.clear(b"", KEYS_END)
+    assert store.verified() == ([], [(b"", KEYS_END, EMPTY_DIGEST)])
+
+
+def test_keys_of_the_greatest_length_are_stored(tmp_path):
+    store = Store(tmp_path)
+    store.write({key(number).ljust(511, b"x"): b"" for number in range(600)})
+    store.write({key(300).ljust(511, b"x"): None})
+    assert store.verified()[0] == sorted(store.rows.items())
+
+
+@pytest.fixture
+def store(tmp_path):
+    made = Store(tmp_path)
+    made.write({key(number): b"value" for number in range(0, 400, 2)})
+    return made
+
+
+def test_a_lost_row_stays_detectable_after_more_writes(store):
+    corruption.lose_row(store.path, key(100))
+    store.write({key(101): b"new", key(102): None, key(104): b"changed"})
+    with pytest.raises(CorruptionError, match=r"do not match their digest \(199 found, 200 written\)"):
+        store.verified()
+
+
+def test_a_segment_with_a_lost_row_is_not_split(store):
+    corruption.lose_row(store.path, key(100))
+    with pytest.raises(CorruptionError, match="do not match their digest"):
+        store.write({key(number): b"more" for number in range(1, 400, 2)})
+
+
+def test_a_row_that_moved_into_a_span_is_not_cleared_with_it(store):
+    corruption.flip_key(store.path, key(100))
+    with pytest.raises(CorruptionError, match="k0101' has a wrong checksum"):
+        store.clear(key(101), key(102))

@@ -1,0 +1,101 @@
+"""Links on real loopback sockets under a clock that tests move: several ends, turned until something is so."""
+
+from collections.abc import Callable
+from typing import Any
+
+from argosy.node.protocol.events import Connected, Disconnected, Frame, Hello, PeerRole
+from argosy.node.protocol.raft_codec import encode_raft_row
+from argosy.node.raft.messages import Append, Entry, EntryId
+from argosy.node.transport.tls import TlsContexts
+from argosy.node.transport.transport import Transport
+
+ROUNDS_MAX = 2_000
+POLL_SECONDS = 0.01  # of one poll that finds nothing; nothing is decided by it
+
+
+def node_hello(node: int, incarnation: int = 1, cluster: bytes = b"c") -> Hello:
+    return Hello(PeerRole.NODE, cluster, node, incarnation, f"n{node}:1", ((1, "n1:1"),))
+
+
+def client_hello(cluster: bytes = b"") -> Hello:
+    return Hello(PeerRole.CLIENT, cluster, 0, 0, "", ())
+
+
+def raft_row(body: bytes) -> Any:
+    """An Append with one entry, as a row of a frame."""
+    return encode_raft_row(5, 1, 2, Append(7, EntryId(9, 6), (Entry(7, 0, body),), 8))
+
+
+class LoopbackEndpoint:
+    """One process's links, and all that they told."""
+
+    def __init__(self, hello: Hello, tls: TlsContexts | None = None, **options: Any) -> None:
+        self.hello = hello
+        self.logged: list[tuple[str, dict[str, Any]]] = []
+        self.transport = Transport(
+            lambda: self.hello, tls, log=lambda event, **fields: self.logged.append((event, fields)), **options
+        )
+        self.events: list[Any] = []
+
+    def listen(self) -> str:
+        return self.transport.listen("127.0.0.1:0")
+
+    def events_of(self, kind: type) -> list[Any]:
+        return [each for each in self.events if type(each) is kind]
+
+    def connections(self) -> dict[int, int]:
+        """Link -> node of those that stand."""
+        connections: dict[int, int] = {}
+        for event in self.events:
+            if type(event) is Connected:
+                connections[event.conn_id] = event.hello.node
+            elif type(event) is Disconnected:
+                connections.pop(event.conn_id, None)
+        return connections
+
+    def payloads(self, kind: int) -> list[Any]:
+        return [each.payload for each in self.events_of(Frame) if each.kind == kind]
+
+
+class LoopbackNetwork:
+    """Ends that are turned together."""
+
+    def __init__(self) -> None:
+        self.now = 100.0
+        self.endpoints: list[LoopbackEndpoint] = []
+
+    def add_endpoint(self, hello: Hello, tls: TlsContexts | None = None, **options: Any) -> LoopbackEndpoint:
+        endpoint = LoopbackEndpoint(hello, tls, **options)
+        self.endpoints.append(endpoint)
+        return endpoint
+
+    def pair(self) -> tuple[LoopbackEndpoint, LoopbackEndpoint, int, int]:
+        """Node 1 with a client: (node, client, link at the node, link at the client)."""
+        node, client = self.add_endpoint(node_hello(1)), self.add_endpoint(client_hello())
+        number = client.transport.dial(1, node.listen(), self.now)
+        self.run_until(lambda: node.connections() and client.connections())
+        return node, client, next(iter(node.connections())), number
+
+    def poll(self, seconds: float = 0.0) -> None:
+        for endpoint in self.endpoints:
+            endpoint.transport.flush(self.now)
+            endpoint.events += endpoint.transport.poll(self.now, seconds)
+
+    def run_until(self, condition: Callable[[], object]) -> None:
+        for _ in range(ROUNDS_MAX):
+            if condition():
+                return
+            self.poll(POLL_SECONDS)
+        raise AssertionError("it did not come about")
+
+    def run_until_idle(self) -> None:
+        """Turn until nothing more happens."""
+        quiet = 0
+        while quiet < 5:
+            before = sum(len(endpoint.events) for endpoint in self.endpoints)
+            self.poll(POLL_SECONDS / 5)
+            quiet = quiet + 1 if sum(len(endpoint.events) for endpoint in self.endpoints) == before else 0
+
+    def close(self) -> None:
+        for endpoint in self.endpoints:
+            endpoint.transport.close()

@@ -1,0 +1,47 @@
+"""What the tests of the state apply to it, and how they wait for what follows."""
+
+import select
+from typing import Any
+
+from argosy.node.protocol.events import DiskFailed
+from argosy.node.storage.state.store import StateStore
+
+FULL_SPAN = (b"", b"\xff")
+
+
+def wait_for(state: StateStore, kind: type, count: int = 1) -> list[Any]:
+    """Pump when the descriptors say so, as a driver does, until so many events of a kind have come."""
+    events = state.pump()
+    while sum(isinstance(event, kind) for event in events) < count:
+        assert not any(isinstance(event, DiskFailed) for event in events), events
+        writable = [state.write_fileno()] if state.wants_write() else []
+        select.select(state.filenos(), writable, [])
+        events += state.pump()
+    return events
+
+
+def no_inline_export(*_: object) -> None:
+    """In place of `copy_small`: whatever is dumped counts as large, and a child copies it."""
+
+
+def scan_all(state: StateStore) -> list[tuple[bytes, bytes, bytes]]:
+    rows = list(state.scan(*FULL_SPAN))
+    by_prefix: dict[bytes, list[tuple[bytes, bytes, bytes]]] = {}
+    for row in state.scan(*FULL_SPAN, reverse=True):
+        by_prefix.setdefault(row[0], []).append(row)
+    assert [row for _, prefix_rows in sorted(by_prefix.items()) for row in prefix_rows] == rows
+    assert list(by_prefix) == sorted(by_prefix, reverse=True)
+    return rows
+
+
+def apply_entry(state: StateStore, index: int, replica_state: bytes | None = None, group_id: int = 1) -> None:
+    """The batch of one entry: it replaces one row, adds one, and removes one."""
+    state.put(b"last", b"\1", b"%d" % index)
+    state.put(b"all", b"%3d" % index, b"%d" % index)
+    state.delete(b"all", b"%3d" % (index - 3))
+    state.commit_batch(group_id, index, replica_state)
+
+
+def expected_rows(index: int) -> list[tuple[bytes, bytes, bytes]]:
+    kept = range(max(index - 2, 1), index + 1)
+    return [(b"all", b"%3d" % each, b"%d" % each) for each in kept] + [(b"last", b"\1", b"%d" % index)] * (index > 0)

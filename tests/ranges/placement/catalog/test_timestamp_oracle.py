@@ -1,0 +1,36 @@
+from argosy.ranges.base.keys import TIMESTAMP_STEP
+from argosy.ranges.placement.catalog.oracle import TimestampWindow
+from argosy.ranges.placement.protocol.config import WINDOW_TIMESTAMPS
+
+
+def test_ticks_follow_each_other_without_a_gap() -> None:
+    window = TimestampWindow(5)
+    window.raise_upper_bound(100)
+    assert window.allocate(3) == 5 * TIMESTAMP_STEP
+    assert window.allocate(1) == 8 * TIMESTAMP_STEP
+
+
+def test_no_tick_at_or_above_the_ceiling_is_handed_out() -> None:
+    window = TimestampWindow(5)
+    assert window.allocate(1) is None
+    window.raise_upper_bound(7)
+    assert window.allocate(3) is None
+    assert window.allocate(2) == 5 * TIMESTAMP_STEP
+    assert window.allocate(1) is None
+
+
+def test_a_lower_ceiling_takes_nothing_back() -> None:
+    window = TimestampWindow(5)
+    window.raise_upper_bound(10)
+    window.raise_upper_bound(6)
+    assert window.allocate(5) == 5 * TIMESTAMP_STEP
+
+
+def test_the_window_is_low_well_before_it_is_used_up() -> None:
+    window = TimestampWindow(1)
+    assert window.is_low
+    window.raise_upper_bound(window.next_upper_bound)
+    assert not window.is_low
+    window.allocate(WINDOW_TIMESTAMPS // 2 + 1)
+    assert window.is_low
+    assert window.next_upper_bound == window.next + WINDOW_TIMESTAMPS

@@ -1,0 +1,120 @@
+"""A toy cluster for tests of the policy: a picture, and moves that succeed at once."""
+
+from collections import Counter
+
+from argosy.node.base.config import PD_GROUP_ID
+from argosy.ranges.placement.protocol.messages import ClusterSettings, MoveLeader
+from argosy.ranges.placement.scheduler.cluster_view import ClusterView, NodeView
+from argosy.ranges.placement.scheduler.operators import ChangeReplicas, MergeRanges, Operator
+from argosy.ranges.placement.scheduler.policy import schedule
+from argosy.ranges.placement.scheduler.range_info import RangeStats
+
+
+class SchedulerHarness:
+    """Nodes and ranges; `step` decides once and carries every move out."""
+
+    def __init__(self, nodes: int = 0, settings: ClusterSettings | None = None, hosts: tuple[str, ...] = ()) -> None:
+        self.cluster_view = ClusterView(settings or ClusterSettings())
+        self.terms: Counter[int] = Counter()
+        self.next_group_id = 1
+        for node in range(1, nodes + 1):
+            self.set_node(node, hosts[node - 1] if hosts else "")
+
+    def set_node(
+        self, node: int, host: str = "", state: str = "up", silent_seconds: float = 0.0, write_stall_reason: str = ""
+    ) -> None:
+        self.cluster_view.update_nodes(
+            {**self.cluster_view.nodes, node: NodeView(node, host, state, silent_seconds, write_stall_reason)},
+            self.cluster_view.now,
+        )
+
+    def set_state(self, node: int, state: str) -> None:
+        self.set_node(node, self.cluster_view.nodes[node].host, state, self.cluster_view.nodes[node].silent_seconds)
+
+    def kill(self, node: int) -> None:
+        """Silent for longer than the grace; its leaders are elected elsewhere."""
+        self.set_node(node, self.cluster_view.nodes[node].host, self.cluster_view.nodes[node].state, 1e6)
+        for placement, groups in list(self.cluster_view.groups_by_placement.items()):
+            live = [each for each in placement.voters if self.is_live(each)]
+            if placement.set_leader == node and live:
+                for group_id in list(groups):
+                    self.set_leader(group_id, live[group_id % len(live)])
+
+    def is_live(self, node: int) -> bool:
+        return self.cluster_view.nodes[node].silent_seconds < 3
+
+    def add_ranges(self, count: int, *voters: int, leader: int = 0, size: int = 0) -> None:
+        for _ in range(count):
+            self.add_range(self.next_group_id, *voters, leader=leader, size=size)
+            self.next_group_id += 1
+
+    def add_range(
+        self, group_id: int, *voters: int, leader: int = 0, size: int = 0, learners: tuple[int, ...] = ()
+    ) -> None:
+        self.cluster_view.set_members(group_id, voters, learners)
+        self.set_leader(group_id, leader or voters[0], size)
+
+    def set_leader(self, group_id: int, node: int, size: int | None = None) -> None:
+        self.terms[group_id] += 1
+        size = self.cluster_view.stats(group_id).size if size is None else size
+        self.cluster_view.update_stats(group_id, RangeStats(self.terms[group_id], node, size, 0))
+
+    def step(self) -> tuple[Operator, ...]:
+        operators = schedule(self.cluster_view)
+        assert len({operator.group_id for operator in operators}) == len(operators), (
+            "one move for a group at a time (traps 15)"
+        )
+        for operator in operators:
+            self.execute(operator)
+        self.cluster_view.check()
+        return operators
+
+    def execute(self, operator: Operator) -> None:
+        placement = self.cluster_view.placement(operator.group_id)
+        assert placement is not None
+        if isinstance(operator, ChangeReplicas):
+            self.cluster_view.set_members(operator.group_id, operator.voters)
+            if placement.set_leader not in operator.voters:
+                live = [node for node in operator.voters if self.is_live(node)]
+                self.set_leader(operator.group_id, live[0])
+        elif isinstance(operator, MoveLeader):
+            assert operator.node in placement.voters, "only a voter may lead"
+            self.set_leader(operator.group_id, operator.node)
+        elif isinstance(operator, MergeRanges):
+            size = self.cluster_view.stats(operator.group_id).size + self.cluster_view.stats(operator.left).size
+            self.cluster_view.remove(operator.group_id)
+            self.set_leader(operator.left, self.cluster_view.stats(operator.left).leader, size)
+        else:
+            half = self.cluster_view.stats(operator.group_id).size // 2
+            self.set_leader(operator.group_id, placement.set_leader, half)
+            self.add_range(self.next_group_id, *placement.voters, leader=placement.set_leader, size=half)
+            self.next_group_id += 1
+
+    def run_until_stable(self, max_steps: int = 1000) -> list[Operator]:
+        done: list[Operator] = []
+        for _ in range(max_steps):
+            operators = self.step()
+            if not operators:
+                return done
+            done += operators
+        raise AssertionError(f"still moving after {max_steps} decisions: {operators}")
+
+    def replica_counts(self) -> Counter[int]:
+        counts: Counter[int] = Counter()
+        for placement, groups in self.cluster_view.groups_by_placement.items():
+            for node in placement.voters:
+                counts[node] += len(groups - {PD_GROUP_ID})
+        return counts
+
+    def leader_counts(self) -> Counter[int]:
+        counts: Counter[int] = Counter()
+        for placement, groups in self.cluster_view.groups_by_placement.items():
+            counts[placement.set_leader] += len(groups - {PD_GROUP_ID})
+        return counts
+
+    def partners(self) -> dict[int, set[int]]:
+        found: dict[int, set[int]] = {}
+        for placement in self.cluster_view.groups_by_placement:
+            for node in placement.voters:
+                found.setdefault(node, set()).update(set(placement.voters) - {node})
+        return found

@@ -1,0 +1,76 @@
+"""A cluster of the simulated world that has formed and spread, for tests that do one thing to it."""
+
+from collections.abc import Callable
+from random import Random
+from typing import Any
+
+from argosy.node.base.coroutine import Coro
+from argosy.ranges.base.keys import USER_SPACE
+from argosy.testing.faults.context import FaultContext
+from argosy.testing.runner.simulation import Simulation
+from argosy.testing.sim.cluster import SimNode
+from argosy.testing.sim.ways import LAN
+from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
+
+RANGE_ID = 1
+
+
+class ClusterHarness(Simulation):
+    """A cluster without a nemesis, for one caller."""
+
+    def __init__(self, seed: int = 1, nodes: int = 3) -> None:
+        super().__init__(seed, nodes=nodes, clients=0, ranges=1)
+        self.log_lines: list[str] = []
+        self.cluster.log = self.log_lines.append
+        self.world.network.link_model = LAN
+        self.admin_client.database.timeout = 10.0
+        self.bootstrap()
+        self.put(b"first", b"row")
+        assert self.world.run(60.0, self.is_fully_replicated), "every node becomes a voter of every group"
+        self.execute(self.admin_client.client.router.locate(USER_SPACE + b"first", 5.0))  # and the client hears of it
+
+    def execute(self, coroutine: Coro[Any], seconds: float = 60.0) -> Any:
+        return self._run_until_done("the answer", seconds, coroutine)
+
+    def put(self, key: bytes, value: bytes) -> None:
+        self.execute(self.admin_client.database.put(key, value))
+
+    def get(self, key: bytes) -> Any:
+        return self.execute(self.admin_client.database.get(key))
+
+    def is_fully_replicated(self) -> bool:
+        """Both groups have three voters, on nodes that live, and each of them knows."""
+        for group_id in (0, RANGE_ID):
+            running = [
+                (node.node, node.store.replicas.by_group.get(group_id)) for node in self.cluster.nodes if node.up
+            ]
+            held = {node: replica for node, replica in running if replica is not None and replica.machine is not None}
+            voters = [{member.node for member in replica.configuration.voters} for replica in held.values()]
+            if len(held) != 3 or any(each != set(held) for each in voters):
+                return False
+        return True
+
+    def inject(self, fault: Callable[[FaultContext], str], seed: int = 1) -> str:
+        """Carry a fault out now; what it says."""
+        return fault(FaultContext(self.cluster, Random(seed), lambda: False))
+
+    def leader(self, group_id: int = RANGE_ID) -> SimNode:
+        """The node that leads the range, or another group."""
+        return next(
+            node
+            for node in self.cluster.nodes
+            if node.up and (replica := node.store.replicas.by_group.get(group_id)) is not None and replica.leader_term
+        )
+
+    def expect_put_failure(self, key: bytes) -> Exception:
+        failures: list[Exception] = []
+
+        def attempt() -> Coro[None]:
+            try:
+                yield from self.admin_client.database.put(key, b"never")
+            except (Unavailable, OutcomeUnknown) as error:
+                failures.append(error)
+
+        self.execute(attempt())
+        assert failures, "the write was taken"
+        return failures[0]

@@ -1,0 +1,184 @@
+"""Partitions that drop packets: the length of the outage, the status report, and the absence of false alarms."""
+
+from collections.abc import Callable
+from functools import partial
+from itertools import combinations, pairwise
+
+import pytest
+
+from argosy.node.base.coroutine import Coro, Sleep
+from argosy.node.protocol.messages import Done
+from argosy.ranges.base.keys import USER_SPACE
+from argosy.ranges.placement.protocol.messages import ClusterStatusResponse, GetClusterStatus, MoveLeader
+from argosy.testing.formed import split_at
+from argosy.testing.runner.simulation import SimClient
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
+from tests.simulator.cluster_harness import ClusterHarness
+
+OUTAGE_SECONDS_MAX = 2.5
+PREFIXES = (b"a", b"m", b"t")  # of the ranges that nodes 1, 2 and 3 lead
+Ways = list[tuple[str, str]]
+
+
+def both(one: str, *others: str) -> Ways:
+    return [way for other in others for way in ((one, other), (other, one))]
+
+
+CUTS: dict[str, Ways] = {
+    "1 and 2": both("n1", "n2"),
+    "2 and 3": both("n2", "n3"),
+    "1 to 2": [("n1", "n2")],
+    "2 to 1": [("n2", "n1")],
+    "1 from its peers": both("n1", "n2", "n3"),
+    "2 from its peers": both("n2", "n1", "n3"),
+    "1 from all": both("n1", "n2", "n3", "client"),
+    "2 from all": both("n2", "n1", "n3", "client"),
+    "2 cannot send": [("n2", "n1"), ("n2", "n3")],
+    "2 cannot receive": [("n1", "n2"), ("n3", "n2")],
+    "the client and 1": both("client", "n1"),
+    "the client to 2": [("client", "n2")],
+    "2 to the client": [("n2", "client")],
+}
+
+
+class Probed(ClusterHarness):
+    """Three nodes that each lead one range; node 1 also leads the placement driver. Blocked links never close alone."""
+
+    def __init__(self, seed: int = 1, reports_loss: bool = True) -> None:
+        super().__init__(seed)
+        self.network = self.world.network
+        self.network.reports_loss, self.network.connection_timeout_seconds = reports_loss, (60.0, 60.0)
+        self.router = self.admin_client.client.router
+        for prefix in PREFIXES[1:]:
+            self.execute(split_at(self.router, prefix))
+        self.world.run(10.0)
+        self.execute(self._move_leader(0, 1))
+        for node, prefix in enumerate(PREFIXES, 1):
+            self.execute(self._move_leader(self.execute(self.router.locate(USER_SPACE + prefix, 5.0)).group_id, node))
+        self.world.run(2.0)
+        self.client = SimClient(self.world, "client", [node.address for node in self.cluster.nodes])
+        self.client.database = KvDatabase(self.client.client.router)
+        self.successes: dict[str, list[float]] = {}
+
+    def _move_leader(self, group: int, node: int) -> Coro[None]:
+        while self.leader(group).node != node:
+            reply = yield from self.router.call_pd(MoveLeader(group, node), 10.0)
+            yield Sleep(1.0 if type(reply) is Done else 0.5)
+
+    def probe(self, transactions: bool = True) -> None:
+        """Start a caller for each range's writes, its reads, and each pair's transactions."""
+        database = self.client.database
+        for prefix in PREFIXES:
+            self._repeat(f"put {prefix}", partial(database.put, prefix, b"value"))
+            self._repeat(f"get {prefix}", partial(database.get, prefix))
+        for left, right in combinations(PREFIXES, 2) if transactions else ():
+            self._repeat(f"commit {left + right}", partial(database.run, partial(_swap, left + right, right + left)))
+        self.world.run(1.0)
+
+    def _repeat(self, name: str, operation: Callable[[], Coro[object]]) -> None:
+        times = self.successes[name] = [self.world.now]
+
+        def loop() -> Coro[None]:
+            while True:
+                try:
+                    yield from operation()
+                    times.append(self.world.now)
+                except (Aborted, OutcomeUnknown, Unavailable):
+                    pass
+                yield Sleep(0.2)
+
+        self.client.spawn(loop())
+
+    def cut(self, ways: Ways, seconds: float) -> None:
+        number = self.network.block(ways)
+        self.world.run(seconds)
+        self.network.unblock(number)
+
+    def longest_outage(self) -> tuple[float, str]:
+        now = self.world.now
+        return max((end - start, name) for name, at in self.successes.items() for start, end in pairwise([*at, now]))
+
+    def status(self) -> ClusterStatusResponse:
+        return self.execute(self.router.call_pd(GetClusterStatus(), 10.0))
+
+
+def _swap(one: bytes, other: bytes, transaction: KvTransaction) -> Coro[None]:
+    first, second = yield from transaction.get_many((one, other))
+    transaction.put(one, second or b"1")
+    transaction.put(other, first or b"2")
+
+
+@pytest.mark.parametrize("cut", CUTS)
+def test_a_partition_causes_a_short_outage(cut: str) -> None:
+    probed = Probed()
+    probed.probe()
+    probed.cut(CUTS[cut], 4.0)
+    probed.world.run(1.5)
+    seconds, probe = probed.longest_outage()
+    assert seconds < OUTAGE_SECONDS_MAX, probe
+
+
+@pytest.mark.parametrize("cut", ["1 and 2", "1 to 2", "2 to 1", "2 from all", "the client and 1"])
+def test_heartbeats_alone_route_around_a_partition(cut: str) -> None:
+    """TCP reports nothing behind a proxy, and on systems other than Linux."""
+    probed = Probed(reports_loss=False)
+    probed.probe(transactions=False)
+    probed.cut(CUTS[cut], 4.0)
+    seconds, probe = probed.longest_outage()
+    assert seconds < OUTAGE_SECONDS_MAX, probe
+
+
+def test_a_flapping_link_causes_short_outages() -> None:
+    probed = Probed()
+    probed.probe(transactions=False)
+    for seconds in (0.4, 1.5, 0.8, 2.5):
+        probed.cut(CUTS["1 and 2"], seconds)
+        probed.world.run(seconds / 2)
+    seconds, probe = probed.longest_outage()
+    assert seconds < OUTAGE_SECONDS_MAX, probe
+
+
+def test_a_new_client_routes_around_a_node_that_it_cannot_dial() -> None:
+    probed = Probed()
+    probed.network.block(both("client", "n2"))
+    probed.probe(transactions=False)
+    probed.world.run(3.0)
+    seconds, probe = probed.longest_outage()
+    assert seconds < 1.0, probe
+
+
+@pytest.mark.parametrize(("cut", "link"), [("1 and 2", (1, 2)), ("2 and 3", (2, 3)), ("2 to 1", (1, 2))])
+def test_status_names_a_broken_link_until_it_is_repaired(cut: str, link: tuple[int, int]) -> None:
+    probed = Probed()
+    number = probed.network.block(CUTS[cut])
+    probed.world.run(5.0)
+    status = probed.status()
+    assert (status.healthy, status.broken_links, status.suspect_nodes, status.fault_tolerance) == (
+        False,
+        (link,),
+        (),
+        0,
+    )
+    probed.network.unblock(number)
+    probed.world.run(2.0)
+    status = probed.status()
+    assert (status.healthy, status.broken_links, status.fault_tolerance) == (True, (), 1)
+
+
+@pytest.mark.parametrize("fault", ["pause", "long pause", "kill", "paused client"])
+def test_a_stopped_process_is_not_taken_for_a_broken_link(fault: str) -> None:
+    probed = Probed()
+    probed.probe(transactions=False)
+    node, links = probed.cluster.nodes[1], probed.network.connection_ids()
+    if fault == "kill":
+        node.crash()
+        probed.world.call_later(4.0, node.restart)
+    else:
+        (probed.client if fault == "paused client" else node).pause(12.0 if fault == "long pause" else 4.0)
+    for _ in range(160 if fault == "long pause" else 80):
+        probed.world.run(0.1)
+        assert probed.status().broken_links == ()
+    if fault in ("pause", "paused client"):
+        assert set(links) <= set(probed.network.connection_ids()), "every connection has survived"

@@ -1,0 +1,139 @@
+"""Tables that a subquery reads for many rows around it: read once, unless they cannot be kept."""
+
+import re
+
+import pytest
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.executor import operators
+
+
+@pytest.fixture
+def tables(run):
+    """Five customers, and 3,000 orders of four of them."""
+    run("CREATE TABLE customers (id INTEGER PRIMARY KEY, least REAL)")
+    run("CREATE TABLE orders (id INTEGER PRIMARY KEY, customer INTEGER, price REAL, divisor INTEGER)")
+    run.execute_many("INSERT INTO customers VALUES (?, ?)", [(each, each * 100.0) for each in range(5)])
+    rows = [(each, None if each == 7 else each % 4, each / 2, each % 1000) for each in range(3_000)]
+    run.execute_many("INSERT INTO orders VALUES (?, ?, ?, ?)", rows)
+    return run
+
+
+def scanned(run, text):
+    """How many rows of orders a statement reads."""
+    lines = [line for (line,) in run(f"EXPLAIN ANALYZE {text}")]
+    (line,) = (line for line in lines if re.search("scan (orders|o) ?", line.strip()))
+    return int(re.search(r"rows ([\d,]+) in", line)[1].replace(",", ""))
+
+
+COUNTS = "SELECT id, (SELECT count(*) FROM orders AS o WHERE o.customer = c.id AND o.price >= c.least) FROM customers c"
+
+
+def test_a_table_is_read_once_for_all_rows_around(tables):
+    found = tables(COUNTS)
+    assert found == [
+        (c, sum(each % 4 == c and each / 2 >= c * 100 and each != 7 for each in range(3_000))) for c in range(5)
+    ]
+    assert scanned(tables, COUNTS) == 3_000
+    assert [line.strip().split(" columns")[0] for line in tables.plan(COUNTS)][-3:] == [
+        "filter (o.price >= outer c.least)",
+        "keep rows by o.customer = outer c.id",
+        "scan orders as o [all]",
+    ]
+
+
+def test_no_more_is_read_than_answers_need(tables):
+    some = "SELECT id FROM customers c WHERE id < 4 AND EXISTS (SELECT 1 FROM orders o WHERE o.customer = c.id)"
+    assert tables(some) == [(0,), (1,), (2,), (3,)]
+    assert scanned(tables, some) < 100
+    assert tables(some.replace("id < 4 AND", "NOT")) == [(4,)]
+
+
+def test_a_part_that_an_index_finds_is_kept_for_all_rows_around(tables):
+    text = "SELECT (SELECT sum(o.price) FROM orders o WHERE o.divisor < 3 AND o.customer = c.id) FROM customers c"
+    found = tables(text)
+    assert found == [(1_500.0,), (1_501.5,), (1_503.0,), (None,), (None,)]
+    tables("CREATE INDEX by_divisor ON orders (divisor)")
+    assert "keep rows by o.customer = outer c.id" in (line.strip() for line in tables.plan(text))
+    assert "scan orders as o by index by_divisor [divisor < 3]" in tables.plan(text)[-1]
+    assert tables(text) == found
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "SELECT (SELECT count(*) FROM orders o WHERE o.customer = c.id) FROM customers c WHERE c.id = 2",
+        "SELECT (SELECT max(o.price) FROM orders o WHERE o.id = c.id) FROM customers c",
+        "SELECT (SELECT max(o.price) FROM orders o WHERE o.id > c.id) FROM customers c",
+    ],
+)
+def test_nothing_is_kept_for_one_row_around_or_where_a_key_is_given(tables, text):
+    assert not any("keep rows" in line for line in tables.plan(text))
+
+
+def test_a_table_too_large_to_be_kept_is_read_anew(tables, monkeypatch):
+    found = tables(COUNTS)
+    late = (
+        "SELECT (SELECT o.id FROM orders o WHERE o.customer = c.id ORDER BY o.id LIMIT 1 OFFSET 700) FROM customers c"
+    )
+    for rows in (0, 1_100):
+        monkeypatch.setattr(operators, "OPERATOR_MEMORY_MAX", rows * operators.estimate_row_bytes((1, 1.0)))
+        assert tables(COUNTS) == found
+        assert tables(late) == [(2_800,), (2_801,), (2_802,), (2_807,), (None,)]
+
+
+def test_a_row_that_fails_does_so_only_for_whom_it_is_meant(tables):
+    """Every thousandth order has no divisor; all of these are of customer 0."""
+    text = (
+        "SELECT sum((SELECT count(o.id) FROM orders o WHERE o.customer = c.id AND 5 / o.divisor >= 0)) FROM customers c"
+    )
+    assert tables(f"{text} WHERE id > 0") == [(750 + 750 + 749,)]
+    with pytest.raises(SqlError) as caught:
+        tables(text)
+    assert caught.value.state == "22012"
+
+
+def test_rows_read_before_one_that_fails_are_not_counted_for_whom_they_are_not_meant(tables):
+    """The thousandth order comes with the sixth page, the first that some customers look for later."""
+    text = """
+        SELECT id FROM customers c WHERE EXISTS (
+            SELECT 1 FROM orders o
+            WHERE o.id > 0 AND o.price > c.least AND o.price < c.least + 5 AND 5 / o.divisor >= 0
+        )
+    """
+    assert "keep rows" in "".join(tables.plan(text))
+    assert tables(text) == [(each,) for each in range(5)]
+
+
+def test_subqueries_within_subqueries_share_what_needs_neither(tables):
+    text = """
+        SELECT id FROM customers c WHERE EXISTS (
+            SELECT 1 FROM customers d WHERE d.id = c.id + 1 AND (
+                SELECT count(*) FROM orders o WHERE o.customer = d.id AND o.id < c.least + 10
+            ) = 2
+        )
+    """
+    wanted = [
+        c
+        for c in range(4)
+        if sum(each % 4 == c + 1 and each != 7 and each < c * 100 + 10 for each in range(3_000)) == 2
+    ]
+    assert tables(text) == [(each,) for each in wanted]
+    assert scanned(tables, text) <= 3_000
+
+
+def test_one_row_around_a_subquery_is_another_one_for_each_row_further_out(tables):
+    text = """
+        SELECT id, (
+            SELECT (SELECT count(*) FROM orders o WHERE o.customer = d.id) FROM customers d WHERE d.id = c.id
+        ) FROM customers c
+    """
+    assert tables(text) == [(0, 750), (1, 750), (2, 750), (3, 749), (4, 0)]
+
+
+@pytest.mark.parametrize(
+    "joined", ["customers d JOIN orders o ON o.id = d.id", "orders o JOIN customers d ON o.id = d.id AND d.least < 999"]
+)
+def test_few_rows_of_a_join_have_the_columns_of_the_kept_ones(tables, joined):
+    text = f"SELECT id, (SELECT sum(o.price) FROM {joined} JOIN customers e ON e.id > 3 WHERE o.customer <= c.least)"
+    assert tables(f"{text} FROM customers c") == [(0, 2.0), (1, 5.0), (2, 5.0), (3, 5.0), (4, 5.0)]

@@ -1,0 +1,38 @@
+"""The files of tests/sql/scripts, and that their runner bites."""
+
+from pathlib import Path
+
+import pytest
+
+from argosy.sql.base.errors import SqlError
+from tests.sql.logictest.runner import hash_if_long, run_script
+
+FILES = sorted(Path(__file__).with_name("scripts").glob("*.test"))
+
+
+@pytest.mark.parametrize("batch_size", [None, 1, 2], indirect=True)
+@pytest.mark.parametrize("file", FILES, ids=lambda file: file.stem)
+def test_file(run, file, batch_size):
+    run_script(file.read_text(), run, SqlError)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "query I nosort\nSELECT 1\n----\n2\n",
+        "query I nosort\nSELECT 1\n----\n1\n1\n",
+        "statement error\nSELECT 1\n",
+        "statement error 42703\nSELECT 1 / 0\n",
+        "statement count 2\nDELETE FROM only\n",
+        "perform magic\n",
+    ],
+)
+def test_what_is_not_as_expected_is_told(run, text):
+    run("CREATE TABLE only (k INTEGER PRIMARY KEY)")
+    with pytest.raises(AssertionError, match="line 1"):
+        run_script(text, run, SqlError)
+
+
+def test_long_results_are_hashed():
+    assert hash_if_long(["1", "2"], 2) == ["1", "2"]
+    assert hash_if_long(["1", "2", "3"], 2) == ["3 values hashing to c0710d6b4f15dfa88f600b0e6b624077"]

@@ -1,0 +1,127 @@
+"""Bytes of keys sort as their values do; rows come back as they were stored."""
+
+import datetime as dt
+import struct
+from decimal import Decimal
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from argosy.ranges.base.config import KEY_BYTES_MAX
+from argosy.sql.base.types import Type
+from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
+from argosy.sql.executor.scan import truncate_bound
+from argosy.sql.expression.nodes import Field
+from argosy.sql.storage.key_encoding import (
+    PRIMARY_INDEX_ID,
+    encode_tuple,
+    encode_value,
+    index_prefix,
+    prefix_end,
+    table_key,
+)
+from argosy.sql.storage.row_decoder import compile_decoder
+from argosy.sql.storage.row_encoding import RowLayout
+
+integers = st.integers(INTEGER_MIN, INTEGER_MAX)
+reals = st.floats(allow_nan=False, allow_infinity=False)
+numerics = st.decimals(min_value=-(10**20), max_value=10**20, places=4) | st.decimals(
+    min_value=Decimal("-1e-9"), max_value=Decimal("1e-9"), allow_nan=False
+)
+texts = st.text(st.characters(exclude_categories=["Cs"])) | st.text("\x00\x01\x02ab")
+blobs = st.binary() | st.lists(st.sampled_from([0, 1, 2, 255])).map(bytes)
+STRATEGIES = {
+    Type.INTEGER: integers,
+    Type.REAL: reals,
+    Type.NUMERIC: numerics,
+    Type.TEXT: texts,
+    Type.BLOB: blobs,
+    Type.BOOLEAN: st.booleans(),
+    Type.DATE: st.dates(),
+    Type.TIMESTAMP: st.datetimes(),
+}
+
+
+def order(value):
+    """Text sorts by its bytes, which is the order of its code points."""
+    return value.encode() if isinstance(value, str) else value
+
+
+@pytest.mark.parametrize("kind", STRATEGIES)
+def test_order_of_bytes_is_order_of_values(kind):
+    values = st.none() | STRATEGIES[kind]
+
+    @settings(deadline=None)
+    @given(values, values)
+    def check(left, right):
+        one, other = encode_value(left), encode_value(right)
+        if left is None or right is None:
+            assert (one < other) == (left is None and right is not None)
+        elif left == right:
+            assert one == other
+        else:
+            assert (one < other) == (order(left) < order(right))
+
+    check()
+
+
+@given(st.lists(st.tuples(texts | blobs.map(lambda each: each.decode("latin-1")), integers), min_size=2, max_size=2))
+def test_tuples_sort_by_their_first_difference(pair):
+    one, other = (encode_tuple(each) for each in pair)
+    left, right = ((text.encode(), number) for text, number in pair)
+    assert (one < other) == (left < right)
+    assert (one == other) == (left == right)
+
+
+@given(texts, integers)
+def test_what_begins_with_a_tuple_is_one_span(text, number):
+    prefix = encode_tuple((text,))
+    assert prefix < encode_tuple((text, number)) < prefix_end(prefix)
+    assert not prefix < encode_tuple((text + "\x00", number)) < prefix_end(prefix)
+
+
+@given(st.binary(max_size=1_200), st.binary(max_size=1_200))
+def test_a_bound_that_is_too_long_is_moved_outwards(key, bound):
+    key, bound = b"\x20" + key, b"\x20" + bound
+    assert truncate_bound(bound, round_up=False) <= bound <= truncate_bound(bound, round_up=True)
+    for upwards in (True, False):
+        made = truncate_bound(bound, upwards)
+        assert len(made) + made.count(0) <= KEY_BYTES_MAX
+
+
+def test_tables_do_not_touch():
+    assert prefix_end(index_prefix(16, PRIMARY_INDEX_ID)) < index_prefix(17, PRIMARY_INDEX_ID)
+    assert prefix_end(index_prefix(255, PRIMARY_INDEX_ID)) < index_prefix(256, PRIMARY_INDEX_ID)
+    assert table_key("a") < index_prefix(1, 0)
+
+
+@settings(deadline=None)
+@given(st.data())
+def test_rows_come_back(data):
+    kinds = data.draw(st.lists(st.sampled_from(list(STRATEGIES)), min_size=1, max_size=20))
+    row = tuple(data.draw(st.none() | STRATEGIES[kind]) for kind in kinds)
+    fields = [Field(f"c{place}", kind, True, position=place) for place, kind in enumerate(kinds)]
+    wanted = data.draw(st.lists(st.sampled_from(fields), unique=True))
+    layout = RowLayout(kinds)
+    (found,) = compile_decoder(layout, wanted, None)([(b"", layout.encode(row))], ())
+    assert found == tuple(row[each.position] for each in wanted)
+    assert list(map(type, found)) == [type(row[each.position]) for each in wanted]
+
+
+def test_a_row_of_another_format_is_not_read():
+    layout = RowLayout([Type.INTEGER])
+    stored = b"\x02" + layout.encode((1,))[1:]
+    with pytest.raises(AssertionError, match="format 2"):
+        compile_decoder(layout, [Field("c", Type.INTEGER, True, position=0)], None)([(b"", stored)], ())
+
+
+def test_the_forms_are_fixed():
+    assert encode_tuple((None, False, True, 0, 1, -1, 256)) == bytes.fromhex("01 02 03 20 2101 1ffe 220100")
+    assert encode_value("a\x00\x01") == b"\x48a\x01\x02\x01\x03\x01\x01"
+    assert encode_value(Decimal("-1.50")) == b"\x40" + bytes(0xFF - each for each in b"\x80\x00\x03\x07\x01")
+    assert encode_value(-0.0) == encode_value(0.0) == b"\x38" + struct.pack(">Q", 1 << 63)
+    assert encode_value(dt.date(1970, 1, 2)) == encode_value(1)
+    assert RowLayout([Type.INTEGER, Type.TEXT, Type.NUMERIC]).encode((1, None, Decimal("2.5"))) == (
+        b"\x01\x02" + struct.pack("<qII", 1, 0, 3) + b"2.5"
+    )

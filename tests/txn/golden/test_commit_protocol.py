@@ -1,0 +1,15 @@
+"""The golden scripts of the commit protocol: anomalies by their names, rules by their numbers."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.golden import run_script, scripts
+from tests.txn.support.script_harness import ScriptHarness
+
+HERE = Path(__file__).parent
+
+
+@pytest.mark.parametrize("path", [*scripts(HERE / "anomalies"), *scripts(HERE / "rules")], ids=lambda path: path.stem)
+def test_script(path: Path, rewrite: bool) -> None:
+    run_script(path, ScriptHarness().verbs, rewrite)

@@ -1,0 +1,254 @@
+"""Random transactions over the world, what their callers saw, and whether one serial order explains it.
+
+A writer's value is its own name, so that what a reader saw names the writer. The order is by C (readers at their S),
+the state is what the ranges hold when all is settled. Read next: tests/txn/test_random_schedules.py.
+"""
+
+from dataclasses import dataclass, field
+from typing import Any
+
+from argosy.node.base.coroutine import Coro, Sleep
+from argosy.ranges.base.keys import VERSION_KIND, decode_key, version_commit_ts
+from argosy.ranges.routing.router import Router
+from argosy.ranges.state.mvcc import VERSION_TXN_ID
+from argosy.txn.client.committer import TxnIdGenerator
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
+from tests.txn.support.in_memory_cluster import FaultRates, HistoryView, InMemoryClient, InMemoryCluster
+
+KEYS = tuple(name.encode() for name in "abcdef")
+FOREVER = float("inf")
+
+
+@dataclass(eq=False)
+class Operation:
+    """What one caller does, and what he was told. `seen` is key -> the name of the writer, or "-"."""
+
+    name: str
+    reads: tuple[bytes, ...] = ()
+    spans: tuple[tuple[bytes, bytes], ...] = ()
+    writes: tuple[bytes, ...] = ()
+    deletes: bool = False
+    autocommit: bool = False
+    begin: float = 0.0
+    end: float = FOREVER
+    read_end: float | None = None
+    outcome: str = "nothing"
+    start_ts: int = 0
+    commit_ts: int = 0
+    observed: dict[bytes, str] = field(default_factory=dict)
+    snapshot_changed: bool = False
+    txn_id_prefix: bytes = b""
+
+    def observe(self, key: bytes, value: bytes | None) -> None:
+        name = "-" if value is None else value.decode()
+        self.snapshot_changed |= self.observed.setdefault(key, name) != name
+
+    def run(self, cluster: InMemoryCluster, database: KvDatabase) -> Coro[None]:
+        """Do it, and write down what was told."""
+        self.begin = cluster.now
+        try:
+            yield from (
+                self.run_autocommit(cluster, database) if self.autocommit else self.run_transaction(cluster, database)
+            )
+            self.outcome = "committed"
+        except Aborted:
+            self.outcome = "aborted"
+        except OutcomeUnknown:
+            self.outcome = "unknown"
+        except Unavailable:
+            self.outcome = "unavailable"
+        self.end = cluster.now
+
+    def run_autocommit(self, cluster: InMemoryCluster, database: KvDatabase) -> Coro[None]:
+        if self.reads:
+            value = yield from database.get(self.reads[0])
+            self.start_ts = database.router.latest_ts
+            self.observe(self.reads[0], value)
+            self.read_end = cluster.now
+        elif self.deletes:
+            self.commit_ts = yield from database.delete(self.writes[0])
+        else:
+            self.commit_ts = yield from database.put(self.writes[0], self.name.encode())
+
+    def run_transaction(self, cluster: InMemoryCluster, database: KvDatabase) -> Coro[None]:
+        transaction = database.begin()
+        for _ in range(2):
+            for key in self.reads:
+                self.observe(key, (yield from transaction.get(key)))
+            for start, end in self.spans:
+                rows = dict((yield from transaction.scan(start, end)))
+                for key in KEYS:
+                    if start <= key < end:
+                        self.observe(key, rows.get(key))
+            self.start_ts = transaction.start_ts
+            if cluster.rng.random() < 0.5:
+                break
+        self.read_end = cluster.now
+        for key in self.writes:
+            if self.deletes:
+                transaction.delete(key)
+            else:
+                transaction.put(key, self.name.encode())
+        self.commit_ts = yield from transaction.commit()
+
+
+def random_operation(cluster: InMemoryCluster, name: str, focus: str = "") -> Operation:
+    """Skews, read-modify-writes, phantoms, blind writes, snapshots, one-shots; of few sorts if there is a focus."""
+    rng = cluster.rng
+    kind = rng.randrange(10)
+    if focus == "shots" and rng.random() < 0.85:
+        kind = 9
+    elif focus == "ends":
+        kind = rng.choice((1, 5, 5, 6, 8, 8))
+    elif focus == "splits":
+        kind = rng.choice((1, 3, 5, 5, 9))
+
+    def some(min_count: int, max_count: int) -> tuple[bytes, ...]:
+        return tuple(sorted(rng.sample(KEYS[:4], rng.randint(min_count, max_count))))
+
+    deletes = rng.random() < 0.15
+    match kind:
+        case 0:
+            keys = some(1, 1)
+            return Operation(name, reads=keys, writes=keys, deletes=deletes)
+        case 1 | 2:
+            read, write = rng.sample(KEYS[:4], 2)
+            return Operation(name, reads=(read,), writes=(write,), deletes=deletes)
+        case 3:
+            keys = some(2, 3)
+            return Operation(name, reads=keys, writes=(rng.choice(keys),), deletes=deletes)
+        case 4:
+            return Operation(name, reads=some(1, 2), spans=((b"a", b"e"),))
+        case 5:
+            return Operation(name, writes=some(1, 4), deletes=deletes)
+        case 6:
+            keys = some(2, 3)
+            return Operation(name, reads=keys, writes=keys)
+        case 7:
+            return Operation(name, spans=((b"a", b"c"),), writes=some(1, 2), deletes=deletes)
+        case 8:
+            read = rng.choice(KEYS[:4])
+            return Operation(name, reads=(read,), writes=tuple(key for key in KEYS[:4] if key != read))
+        case _:
+            keys = some(1, 1)
+            if rng.random() < 0.4:
+                return Operation(name, reads=keys, autocommit=True)
+            return Operation(name, writes=keys, deletes=deletes, autocommit=True)
+
+
+def random_faults(cluster: InMemoryCluster, focus: str = "") -> FaultRates:
+    """Swarm testing: every schedule has rates of its own."""
+    pick = cluster.rng.choice
+    return FaultRates(
+        lost=pick((0.1, 0.2) if focus else (0.0, 0.02, 0.1, 0.2)),
+        late=pick((0.1, 0.3) if focus else (0.0, 0.02, 0.1, 0.2)),
+        elections=pick((0.0, 0.5, 2.0, 8.0)),
+        crashes=pick((1.0, 8.0) if focus == "ends" else (0.0, 0.2, 1.0)),
+        splits=pick((2.0, 8.0) if focus == "splits" else (0.0, 0.5, 2.0)),
+        collections=pick((0.0, 0.0, 0.5, 2.0)),
+        latency=pick((0.001, 0.01, 0.05)),
+    )
+
+
+LAYOUTS = ((), (b"\x10c",), (b"\x10b", b"\x10d"), (b"\x10b", b"\x10c", b"\x10d"))
+
+
+def run_schedule(seed: int, focus: str = "", operations: int = 8) -> tuple[InMemoryCluster, list[Operation]]:
+    """Run one schedule to its end: faults, then calm, until every operation has ended and every intent is settled."""
+    cluster = InMemoryCluster(seed)
+    liveness_timeout = cluster.rng.choice((0.02, 0.3, 3.0))
+    cluster = InMemoryCluster(seed, cluster.rng.choice(LAYOUTS), liveness_timeout=liveness_timeout)
+    cluster.faults = random_faults(cluster, focus)
+    cluster.schedule_faults()
+    clients = [cluster.add_client() for _ in range(3)]
+    done = [random_operation(cluster, f"T{number}", focus) for number in range(operations)]
+    spread = cluster.rng.choice((0.05, 0.5, 3.0))
+    for each in done:
+        start_operation(cluster, cluster.rng.choice(clients), each, cluster.rng.uniform(0.0, spread))
+    if cluster.rng.random() < 0.3:
+        victim = cluster.rng.choice(clients)
+        cluster.after(cluster.rng.uniform(0.0, spread), lambda: setattr(victim, "dead", True))
+    cluster.run(cluster.rng.choice((2.0, 6.0)))
+    cluster.stop_faults()
+    cluster.run(40.0)
+    reader = cluster.add_client()
+    cluster.run_until_done(KvDatabase(reader.client.router).scan(), reader)
+    cluster.run(30.0)
+    return cluster, done
+
+
+def start_operation(cluster: InMemoryCluster, client: InMemoryClient, operation: Operation, delay: float) -> None:
+    shared = client.client.router
+    router = Router(shared.range_cache, shared.rng, shared.now)  # its own, so that `told` is what this caller was told
+    database = KvDatabase(router, timeout=4.0)
+    names = TxnIdGenerator(cluster.rng.random)
+    database._txn_ids = database._committer._txn_ids = names
+    operation.txn_id_prefix = names.next()[:10]
+
+    def run() -> Coro[None]:
+        yield Sleep(delay)
+        yield from operation.run(cluster, database)
+
+    client.client.start_task(run())
+
+
+# -- the checker -----------------------------------------------------------------------------------------------------
+
+
+def all_versions(view: HistoryView) -> list[tuple[bytes, int, bytes, bool]]:
+    """(key, C, attempt, deleted) of every version, in no order that means anything."""
+    rows = []
+    for (head, tail), row in view.all_versions.items():
+        if tail[0] == VERSION_KIND:
+            rows.append((decode_key(head)[1:], version_commit_ts(tail), row[VERSION_TXN_ID], bool(row[0])))
+    return rows
+
+
+def find_violations(cluster: InMemoryCluster, operations: list[Operation]) -> list[str]:
+    """What is wrong with a history; empty if nothing is."""
+    errors: list[str] = []
+    rows = all_versions(cluster.view)
+    included: list[tuple[int, int, float, float, Operation]] = []
+    if any(tail == b"\x01" for _, tail in cluster.view.values):
+        errors.append("an intent was never settled")
+    for each in operations:
+        mine = [(key, commit_ts) for key, commit_ts, attempt, _ in rows if attempt[:10] == each.txn_id_prefix]
+        keys, commits = {key for key, _ in mine}, {commit_ts for _, commit_ts in mine}
+        if keys and keys != set(each.writes):
+            errors.append(f"{each.name} is visible in part: {keys} of {each.writes}")
+        if len(commits) > 1:
+            errors.append(f"{each.name} has several C: {commits}")
+        if each.outcome in ("aborted", "unavailable") and keys:
+            errors.append(f"{each.name} was told {each.outcome} and is visible")
+        if each.outcome == "committed" and each.writes and commits != {each.commit_ts}:
+            errors.append(f"{each.name} was told C={each.commit_ts} and stands at {commits}")
+        if each.snapshot_changed:
+            errors.append(f"{each.name} read a snapshot that moved")
+        if keys:
+            end = each.end if each.outcome == "committed" else FOREVER
+            included.append((max(commits), 1, each.begin, end, each))
+        elif each.read_end is not None and each.observed:
+            included.append((each.start_ts, 0, each.begin, each.read_end, each))
+    return errors or check_serial_order(included, rows)
+
+
+def check_serial_order(included: list[tuple[int, int, float, float, Operation]], rows: list[Any]) -> list[str]:
+    """Is the order by C a serial order that real time, all reads and the last state agree with?"""
+    included.sort(key=lambda row: row[:2])
+    state: dict[bytes, str] = {}
+    for place, (_, kind, begin, _, each) in enumerate(included):
+        for _, _, _, end, later in included[place + 1 :]:
+            if end < begin:
+                return [f"{later.name} ended before {each.name} began, and comes after it"]
+        for key, name in each.observed.items():
+            if state.get(key, "-") != name:
+                return [f"{each.name} saw {key!r}={name}, and {state.get(key, '-')} was there"]
+        if kind:
+            state.update(dict.fromkeys(each.writes, "-" if each.deletes else each.name))
+    newest = {key: (commit_ts, attempt, gone) for key, commit_ts, attempt, gone in sorted(rows)}
+    names = {each.txn_id_prefix: each.name for *_, each in included}
+    for key, (_, attempt, gone) in newest.items():
+        if state.get(key, "-") != ("-" if gone else names[attempt[:10]]):
+            return [f"{key!r} holds what {names[attempt[:10]]} wrote, and not {state.get(key)}"]
+    return []

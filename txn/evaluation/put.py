@@ -1,0 +1,130 @@
+"""What a one-shot put does where it lands (C2a): its checks, in their order.
+
+Apart from the messages that bring puts (txn/requests/put.py), since those are never compiled. Does not own rows
+(ranges/state/mvcc.py) nor leader memory (ranges/state/timestamp_cache.py). Read next: txn/requests/put.py.
+"""
+
+from collections import Counter
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
+from argosy.ranges.base.config import TXN_ID_BYTES
+from argosy.ranges.base.keys import TIMESTAMP_MAX, encode_key
+from argosy.ranges.state.mvcc import decode_intent
+from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
+from argosy.txn.evaluation.intents import locked_result
+from argosy.txn.protocol.replies import Committed, StartTsTooOld, TimestampPushed, TxnAborted
+
+
+def admit_put(
+    machine: RangeStateMachine,
+    request: Request,
+    created_ts: int,
+    key: bytes,
+    build_batch: Callable[[Sequence[Any]], tuple[bytes, Any]],
+) -> Proposal | Answer | Wait:
+    """F4 by `born`, C6, C_k; S and A are the request's tick."""
+    request_ts = request.ts
+    if created_ts <= machine.min_start_ts and machine.min_start_ts:
+        return Answer(StartTsTooOld(request_ts))
+    row, latest_ts = machine.mvcc.intent_and_latest(encode_key(key))
+    if row is not None:
+        return machine.wait_for_intent(decode_intent(key, row))
+    leader_state = machine.active_leader_state
+    commit_ts = leader_state.choose_commit_ts(key, request_ts, request_ts, latest_ts)
+    if not commit_ts:
+        return Answer(TimestampPushed())
+    leader_state.register_write(key, commit_ts)
+    return Proposal(pack_entry_header(request.range_version, commit_ts, request_ts), build_batch)
+
+
+def apply_put(
+    machine: RangeStateMachine,
+    txn_id: bytes,
+    created_ts: int,
+    key: bytes,
+    value: bytes | None,
+    commit_ts: int,
+    request_ts: int,
+) -> ApplyResult:
+    """A put that is alone in its entry."""
+    outcome = _evaluate_put(machine, txn_id, created_ts, key, value, commit_ts, None)
+    return (
+        ApplyResult(Committed(outcome) if outcome else StartTsTooOld(request_ts))
+        if isinstance(outcome, int)
+        else outcome
+    )
+
+
+def apply_puts(
+    machine: RangeStateMachine,
+    txn_ids: bytes,
+    created_timestamps: Sequence[int],
+    key_commit_ts: Sequence[int],
+    keys: Sequence[bytes],
+    values: Sequence[bytes | None],
+) -> ApplyResult:
+    """Each by itself. The reply holds for each the C at which it stands, 0 if it is too old, or why not."""
+    writers = _prefetch_writers(machine, created_timestamps, keys)
+    replies: list[Any] = []
+    waits: dict[int, Wait] = {}
+    for key, value, created_ts, chosen in zip(keys, values, created_timestamps, key_commit_ts, strict=True):
+        index = len(replies)
+        txn_id = txn_ids[index * TXN_ID_BYTES : (index + 1) * TXN_ID_BYTES]
+        outcome = _evaluate_put(machine, txn_id, created_ts, key, value, chosen, writers.get(key))
+        if isinstance(outcome, int):
+            replies.append(outcome)
+        else:
+            replies.append(outcome.reply)
+            if outcome.wait is not None:
+                waits[index] = outcome.wait
+    return ApplyResult(replies, batch_waits=waits)
+
+
+def _prefetch_writers(
+    machine: RangeStateMachine, created_timestamps: Sequence[int], keys: Sequence[bytes]
+) -> dict[bytes, dict[bytes, int]]:
+    """One look for all puts of a key: the more clients put it, the more versions has each to look through."""
+    if len(set(keys)) == len(keys):
+        return {}
+    repeated = {key for key, count in Counter(keys).items() if count > 1}
+    min_ts = min(
+        [created_ts for key, created_ts in zip(keys, created_timestamps, strict=True) if key in repeated], default=0
+    )
+    return {key: machine.mvcc.writers_since(encode_key(key), max(min_ts, machine.min_start_ts)) for key in repeated}
+
+
+def _evaluate_put(
+    machine: RangeStateMachine,
+    txn_id: bytes,
+    created_ts: int,
+    key: bytes,
+    value: bytes | None,
+    commit_ts: int,
+    writers: dict[bytes, int] | None,
+) -> int | ApplyResult:
+    """C2's checks in their order, where V is empty: the C at which the put stands, 0 if it is too old, or why not.
+
+    `writers` are the attempts whose versions were looked at already: all from `born` on.
+    """
+    if created_ts <= machine.min_start_ts and machine.min_start_ts:
+        return 0
+    mvcc, prefix = machine.mvcc, encode_key(key)
+    own_commit_ts, rolled_back, row, latest_ts = mvcc.check_write(
+        prefix, txn_id, created_ts if writers is None else TIMESTAMP_MAX + 1
+    )
+    if writers is not None:
+        own_commit_ts = writers.get(txn_id, 0)
+    if own_commit_ts:
+        return own_commit_ts
+    if rolled_back:
+        return ApplyResult(TxnAborted())
+    if row is not None:
+        return locked_result(machine, decode_intent(key, row))
+    if latest_ts >= commit_ts:
+        return ApplyResult(TimestampPushed())
+    mvcc.put_version(prefix, commit_ts, txn_id, value)
+    if writers is not None:
+        writers[txn_id] = commit_ts
+    return commit_ts

@@ -16,7 +16,6 @@ from typing import Any
 
 import click
 
-from argosy.bench.harness.cluster import BenchFailed
 from argosy.bench.harness.compiled_build import exec_compiled_build
 from argosy.bench.options import (
     NODES_MAX,
@@ -26,11 +25,12 @@ from argosy.bench.options import (
     reject_ignored_options,
     seed_option,
 )
+from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow
 from argosy.cli import StrictFloatRange
 from argosy.cli.support.streams import flushed_on_exit
 from argosy.node.base.child_process import PACKAGE_ROOT
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 from argosy.testing.workloads import WORKLOADS
 
 EXIT_INTERRUPTED = 130

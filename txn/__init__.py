@@ -29,7 +29,7 @@ may commit, C where it commits, T the time of a read. W is what it writes, V the
 or not. An id names one attempt, in all of its messages and in all copies of them. The primary is the first key of W.
 To settle an intent is to make it a version at C or to remove it. How long anybody is patient is in txn/protocol/config.py.
 
-The oracle (ranges/placement/catalog/oracle.py)
+The oracle (ranges/placement/catalog/timestamp_oracle.py)
 ---------------------------------------
 O1. Ticks are unique and rise. They come from a window in memory that consensus has reserved before the first tick
     of it is given away; who leads group 0 next starts above all windows.

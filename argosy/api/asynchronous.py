@@ -9,8 +9,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
 from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
 
-from argosy.api.arguments import BytesOrStr, as_bytes, as_keys, as_span
-from argosy.api.portions import chunk_rows
+from argosy.api.arguments import BytesOrStr, as_bytes, as_keys, as_span, chunk_rows
 from argosy.api.retry import RetryLoop
 from argosy.node.base.coroutine import Coro
 from argosy.txn.client.database import KvDatabase as Core

@@ -10,8 +10,7 @@ from contextlib import contextmanager
 from inspect import iscoroutine, isgeneratorfunction
 from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
 
-from argosy.api.arguments import BytesOrStr, as_bytes, as_keys, as_span
-from argosy.api.portions import chunk_rows
+from argosy.api.arguments import BytesOrStr, as_bytes, as_keys, as_span, chunk_rows
 from argosy.api.retry import RetryLoop
 from argosy.node.base.coroutine import Coro, Send
 from argosy.ranges.routing.router import Router

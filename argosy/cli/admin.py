@@ -19,10 +19,8 @@ from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.base.descriptor import format_replicas
 from argosy.ranges.base.keys import MIN_KEY, USER_SPACE, format_range_key, is_valid_key
-from argosy.ranges.placement.metadata.merges import AdminMerge
-from argosy.ranges.placement.protocol.messages import (
+from argosy.ranges.placement.protocol.admin import (
     AdminSplit,
-    ClusterSettings,
     ClusterStatusResponse,
     GetClusterStatus,
     ListNodes,
@@ -31,8 +29,9 @@ from argosy.ranges.placement.protocol.messages import (
     MoveReplica,
     NodeStatus,
     RangeStatus,
-    SetSettings,
 )
+from argosy.ranges.placement.protocol.merge import AdminMerge
+from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
 from argosy.ranges.placement.scheduler.health import format_node_state
 from argosy.runtime import remote
 from argosy.txn.protocol.config import RETENTION_SECONDS

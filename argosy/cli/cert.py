@@ -5,22 +5,19 @@ that `--help` is quick. Read next: node/transport/tls.py.
 """
 
 import sys
-from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
 import click
 
+from argosy.cli.support.cert_expiry import (
+    expiry_warnings,
+)
+
 if TYPE_CHECKING:
     from argosy.node.transport.certificates import CertificateInfo
 
+
 DEFAULT_VALIDITY_DAYS = 3650
-EXPIRY_WARNING_DAYS = 30  # before the end of a certificate `show` says so, with exit code 1
-RENEW_CERTIFICATE_HINT = "make a new one with `argosy cert`, into the same folder"
-RENEW_CA_HINT = (
-    "make a new authority in another folder, add its ca.crt to every ca.crt of nodes and clients, then renew their "
-    "certificates with it"
-)
-REMOVE_OLD_CA_HINT = "take it out of every ca.crt when all certificates are renewed with the newer one"
 
 days_option = click.option(
     "--days", default=DEFAULT_VALIDITY_DAYS, show_default=True, type=click.IntRange(1, 36_500), help="Until it ends."
@@ -111,19 +108,6 @@ def show(folder: str, as_json: bool) -> None:
     for text in warnings:
         click.echo(text, err=True)
     sys.exit(1 if warnings else 0)
-
-
-def expiry_warnings(certificates: "Iterable[CertificateInfo]") -> list[str]:
-    """A line for each certificate that has ended, or soon will."""
-    certificates = list(certificates)
-    has_valid_ca = any(each.purpose == "signing" and each.days_left >= EXPIRY_WARNING_DAYS for each in certificates)
-    ca_hint = REMOVE_OLD_CA_HINT if has_valid_ca else RENEW_CA_HINT
-    return [
-        f"{each.file} {'has ended' if each.days_left < 0 else f'ends in {each.days_left} days'}: "
-        f"{ca_hint if each.purpose == 'signing' else RENEW_CERTIFICATE_HINT}"
-        for each in certificates
-        if each.days_left < EXPIRY_WARNING_DAYS
-    ]
 
 
 def _certificate_json(certificate: "CertificateInfo") -> dict[str, Any]:

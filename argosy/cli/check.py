@@ -28,7 +28,7 @@ from argosy.node.storage.state.format import TREES, decode_replica_states
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import format_range_key
 from argosy.ranges.placement.controller.consistency_check import GroupCheckResult, check_group
-from argosy.ranges.placement.protocol.messages import GetClusterStatus, ListNodes
+from argosy.ranges.placement.protocol.admin import GetClusterStatus, ListNodes
 from argosy.ranges.placement.recovery.quarantine import affected_groups, stored_ranges
 from argosy.ranges.routing.router import Router
 from argosy.runtime import remote

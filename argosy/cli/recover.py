@@ -161,7 +161,7 @@ def _build_audit_record(node_change: Any, logs: Any) -> bytes:
 
 
 def _write_file(output: str, kind: str, payload: bytes, lines: list[str], fields: dict[str, Any]) -> None:
-    from argosy.node.storage.disk.data_dir import write_atomic
+    from argosy.node.base.files import write_atomic
 
     content = {"argosy": kind, **fields, "says": lines, "sealed": payload.hex()}
     path = Path(output)

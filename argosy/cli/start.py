@@ -15,8 +15,7 @@ import click
 import trio
 
 from argosy.cli.support.log import node_log
-from argosy.cli.support.monitors import MONITOR_INTERVAL_SECONDS, HealthMonitor
-from argosy.cli.support.reach import PeerMonitor
+from argosy.cli.support.monitors import MONITOR_INTERVAL_SECONDS, HealthMonitor, PeerMonitor
 from argosy.node.base.config import NodeSettings
 from argosy.node.base.errors import AddressError, NodeError
 from argosy.node.base.interrupts import defer_signals
@@ -29,7 +28,7 @@ from argosy.runtime.local_node import LocalNode, NodeOptions
 from argosy.txn.protocol.config import retention_for
 
 if TYPE_CHECKING:
-    from argosy.cli.support.renewal import CertificateMonitor
+    from argosy.cli.support.monitors import CertificateMonitor
 
 DISCOVERY_INTERVAL_SECONDS = 2.0  # between two looks for other nodes
 REPAIRS_MAX = 5  # The node ends if it finds corruption more often than this within the window.
@@ -64,7 +63,7 @@ def run(
 def _run_node(options: NodeOptions, seeds: list[str], log: Any) -> None:
     cert_monitor = None
     if options.tls_dir is not None:
-        from argosy.cli.support.renewal import CertificateMonitor
+        from argosy.cli.support.monitors import CertificateMonitor
 
         cert_monitor = CertificateMonitor(str(options.tls_dir), log)
     _raise_file_limit()

@@ -17,8 +17,9 @@ from argosy.node.base.clock import Clock, wall_time
 from argosy.node.base.config import NodeSettings
 from argosy.node.base.errors import AddressError, CorruptionError, DirectoryError, NodeError
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE, EventLoop
-from argosy.node.protocol.events import Hello, NodeIdentity, PeerRole
+from argosy.node.protocol.events import Hello, PeerRole
 from argosy.node.protocol.messages import Refused
+from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.raftstore.store import Store
 from argosy.node.storage.disk.data_dir import CLUSTER_ID_BYTES, DataDir, StoredIdentity, open_data_dir
 from argosy.node.storage.integrity.repair import open_state_store

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 import argosy.ranges.state.unsafe_recovery  # noqa: F401  (registers what a recovery puts at the end of a range's log)
 from argosy.node.base.config import PD_GROUP_ID, NodeSettings
 from argosy.node.base.coroutine import Coro, Spawn
-from argosy.node.protocol.events import LogStorePort, NodeIdentity, StateStorePort, StoreHooks
+from argosy.node.protocol.ports import LogStorePort, NodeIdentity, StateStorePort, StoreHooks
 from argosy.node.protocol.state_machine import StateMachine
 from argosy.node.raft.messages import Configuration, Member
 from argosy.node.raftstore.store import Store
@@ -18,15 +18,13 @@ from argosy.node.replica.lifecycle import initial_replica_state
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog, RunController
 from argosy.ranges.placement.controller.controller import OperatorController
-from argosy.ranges.placement.controller.heartbeat_sender import HeartbeatSender
-from argosy.ranges.placement.controller.holdings import LocalReplicas
+from argosy.ranges.placement.controller.heartbeat_sender import HeartbeatSender, LocalReplicas
 from argosy.ranges.placement.metadata.format import CatalogRow, bootstrap_rows
 from argosy.ranges.placement.protocol.config import MERGE_IDLE_SECONDS
 from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.router import Router
-from argosy.ranges.state.marks import RangeState
-from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.ranges.state.state_machine import RangeState, RangeStateMachine
 from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.safe_point import SafePointTracker

@@ -62,7 +62,7 @@ from contextlib import AbstractAsyncContextManager
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from argosy.runtime.entry import DatabaseContext
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 from argosy.testing.sync_cluster import SimulatedCluster, open_sync_cluster
 
 if TYPE_CHECKING:
@@ -83,7 +83,7 @@ def cluster(nodes: int = 3, seed: int = 0) -> "DatabaseContext[SimulatedCluster,
     """
 
     def asynchronous() -> "AbstractAsyncContextManager[AsyncSimulatedCluster]":
-        from argosy.testing.formed import ReadyCluster
+        from argosy.testing.controls import ReadyCluster
         from argosy.testing.trio_cluster import open_async_cluster
 
         return open_async_cluster(ReadyCluster(nodes, seed))

@@ -9,8 +9,7 @@ from contextlib import contextmanager
 
 from argosy.api.arguments import BytesOrStr, as_bytes
 from argosy.api.sync import Database
-from argosy.testing.controls import ClusterControls, require_positive
-from argosy.testing.formed import ReadyCluster, split_at
+from argosy.testing.controls import ClusterControls, ReadyCluster, require_positive, split_at
 
 
 class SimulatedCluster(ClusterControls):

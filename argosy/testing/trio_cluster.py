@@ -16,8 +16,14 @@ from argosy.api.arguments import BytesOrStr, as_bytes
 from argosy.api.asynchronous import AsyncDatabase
 from argosy.node.base.coroutine import Coro
 from argosy.runtime.trio_wait import TrioFuture, background_tasks
-from argosy.testing.controls import ClusterControls, require_positive
-from argosy.testing.formed import CALL_SECONDS_MAX, ReadyCluster, call_timeout_error, split_at
+from argosy.testing.controls import (
+    CALL_SECONDS_MAX,
+    ClusterControls,
+    ReadyCluster,
+    call_timeout_error,
+    require_positive,
+    split_at,
+)
 from argosy.testing.sim.world import SimWorld
 
 IDLE_POLL_SECONDS = 0.01  # real ones: how often to look whether a program that waits for the real world sleeps by now

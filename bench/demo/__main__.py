@@ -9,8 +9,10 @@ import argosy
 from argosy.bench.demo import accounts, airports
 from argosy.bench.demo.output import Printer
 from argosy.bench.demo.range_watcher import RangeWatcher
-from argosy.bench.harness.cluster import BenchFailed, ProcessCluster, wait_for
-from argosy.ranges.placement.protocol.messages import ClusterSettings, GetClusterStatus
+from argosy.bench.harness.cluster import ProcessCluster, wait_for
+from argosy.bench.results.errors import BenchFailed
+from argosy.ranges.placement.protocol.admin import GetClusterStatus
+from argosy.ranges.placement.protocol.messages import ClusterSettings
 
 NODES = 3
 RULES = ClusterSettings(replicas=3, split_bytes=512 << 10, dead_milliseconds=3_000)

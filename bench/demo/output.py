@@ -13,7 +13,7 @@ from rich.text import Text
 
 from argosy.cli.admin import range_cells
 from argosy.cli.support import output
-from argosy.ranges.placement.protocol.messages import RangeStatus
+from argosy.ranges.placement.protocol.admin import RangeStatus
 
 T = TypeVar("T")
 PROGRESS_SECONDS = 1.0

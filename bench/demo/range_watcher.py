@@ -6,9 +6,10 @@ Owns the chronicle. Does not own how it looks (bench/demo/output.py). Read next:
 import threading
 import time
 
-from argosy.bench.harness.cluster import BenchFailed, ProcessCluster
+from argosy.bench.harness.cluster import ProcessCluster
+from argosy.bench.results.errors import BenchFailed
 from argosy.node.base.errors import NodeError
-from argosy.ranges.placement.protocol.messages import RangeStatus
+from argosy.ranges.placement.protocol.admin import RangeStatus
 from argosy.txn.protocol.errors import Unavailable
 
 POLL_SECONDS = 0.5

@@ -16,20 +16,14 @@ from types import TracebackType
 from typing import Any, TypeVar
 
 from argosy.bench.harness.processes import free_ports, kill_and_clean_up
+from argosy.bench.results.errors import BenchFailed
 from argosy.cli.admin import AdminSession, list_ranges
 from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.node.base.errors import NodeError
 from argosy.node.protocol.messages import Done, Refused
 from argosy.ranges.base.keys import USER_SPACE
-from argosy.ranges.placement.protocol.messages import (
-    AdminSplit,
-    ClusterSettings,
-    GetClusterStatus,
-    ListNodes,
-    NodeStatus,
-    RangeStatus,
-    SetSettings,
-)
+from argosy.ranges.placement.protocol.admin import AdminSplit, GetClusterStatus, ListNodes, NodeStatus, RangeStatus
+from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
 from argosy.runtime import remote
 from argosy.txn.protocol.errors import Unavailable
 
@@ -44,10 +38,6 @@ STABLE_SECONDS = 5.0  # longer than a range rests between two moves
 SETTLE_SECONDS_MAX = 90.0
 RULES = ClusterSettings(replicas=3, split_bytes=1 << 40)  # the ranges of a measurement are those asked for, and stay so
 T = TypeVar("T")
-
-
-class BenchFailed(Exception):
-    """A measurement cannot be trusted; the text says why."""
 
 
 def wait_for(description: str, probe: Callable[[], T | None], timeout: float = START_SECONDS_MAX) -> T:

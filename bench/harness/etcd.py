@@ -13,8 +13,8 @@ import time
 from pathlib import Path
 from types import TracebackType
 
-from argosy.bench.harness.cluster import BenchFailed
 from argosy.bench.harness.processes import cpu_seconds, free_ports, kill_and_clean_up
+from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import RunResult
 
 MEMBERS = 3

@@ -11,7 +11,6 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from argosy.bench.harness.cluster import BenchFailed
 from argosy.bench.harness.load_generator import VALUE_BYTES, expected_value, key_numbers
 from argosy.bench.harness.wire_client import (
     OVERLOADED_BODY,
@@ -20,6 +19,7 @@ from argosy.bench.harness.wire_client import (
     WireConnection,
     is_retryable_reply,
 )
+from argosy.bench.results.errors import BenchFailed
 from argosy.bench.workloads.keys import numeric_key
 from argosy.node.base.codec import decode, encode
 

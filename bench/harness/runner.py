@@ -16,9 +16,10 @@ from typing import Any
 import trio
 from trio.lowlevel import enable_ki_protection
 
-from argosy.bench.harness.cluster import BenchFailed, ProcessCluster
+from argosy.bench.harness.cluster import ProcessCluster
 from argosy.bench.harness.processes import cpu_seconds, system_busy_seconds
 from argosy.bench.results.console import ProgressFn
+from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import RunResult
 from argosy.node.base.clock import Clock
 from argosy.node.base.coroutine import Coro

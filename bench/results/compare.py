@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from statistics import median
 
-from argosy.bench.harness.cluster import BenchFailed
+from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow, row_key
 
 RUNS_MIN = 3

@@ -14,12 +14,13 @@ from dataclasses import asdict, dataclass
 
 from argosy.bench.harness import etcd as peers
 from argosy.bench.harness import runner
-from argosy.bench.harness.cluster import RULES, BenchFailed, ProcessCluster, wait_for
+from argosy.bench.harness.cluster import RULES, ProcessCluster, wait_for
 from argosy.bench.results.console import ProgressFn
+from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow, RunResult, ratio_row, summary_row
 from argosy.bench.workloads.transfers import TransferWorkload, bank_split_keys
 from argosy.ranges.base.keys import USER_SPACE
-from argosy.ranges.placement.protocol.messages import MoveLeader, MoveReplica
+from argosy.ranges.placement.protocol.admin import MoveLeader, MoveReplica
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,30 +1,75 @@
 """`bench events`: latency over time while a range splits, a replica moves, a leader is killed, and a node joins.
 
 Owns the story and its rows. Reads and writes go on at a steady pace all the while, each verified as YCSB's are.
-Read next: bench/scenarios/timeline.py.
+Read next: bench/scenarios/events.py.
+
+Latency over time: samples put into buckets by when they were due, and what became of each event's span.
+
+Owns the arithmetic. Read next: bench/scenarios/events.py.
 """
 
 import random
 import time
 from collections import Counter
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from argosy.bench.harness import runner
-from argosy.bench.harness.cluster import BenchFailed, ProcessCluster, wait_for
+from argosy.bench.harness.cluster import ProcessCluster, wait_for
+from argosy.bench.harness.runner import Sample
 from argosy.bench.results.console import ProgressFn
-from argosy.bench.results.statistics import ResultRow
-from argosy.bench.scenarios import timeline
-from argosy.bench.scenarios.timeline import ClusterEvent
+from argosy.bench.results.errors import BenchFailed
+from argosy.bench.results.statistics import ResultRow, percentile
 from argosy.bench.workloads.distributions import uniform
 from argosy.bench.workloads.keys import KEY_SPACE_SIZE, numeric_key, split_keys
 from argosy.bench.workloads.ycsb import MIXES, RecordTracker, YcsbWorkload
 from argosy.node.base.coroutine import Coro
-from argosy.ranges.placement.protocol.messages import ClusterSettings, GetClusterStatus, MoveReplica, RangeStatus
+from argosy.ranges.placement.protocol.admin import GetClusterStatus, MoveReplica, RangeStatus
+from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.testing.checkers.history import Outcome
 from argosy.testing.workloads.base import OperationFields
+
+BUCKET_SECONDS = 0.1
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterEvent:
+    """Something that was done to the cluster, and the seconds from when it was ordered until it was complete."""
+
+    name: str
+    begin: float
+    end: float
+
+
+def latency_timeline(samples: Sequence[Sample], origin: float) -> list[dict[str, Any]]:
+    """For each tenth of a second with a request due in it: count, p50, p99 and max, in microseconds."""
+    found: dict[int, list[float]] = {}
+    for due, latency in samples:
+        found.setdefault(int((due - origin) / BUCKET_SECONDS), []).append(latency * 1e6)
+    return [{"at": round(index * BUCKET_SECONDS, 1), **latency_stats(found[index])} for index in sorted(found)]
+
+
+def latency_stats(latencies: Sequence[float]) -> dict[str, int]:
+    """Count, p50, p99 and max."""
+    ascending = sorted(latencies)
+    if not ascending:
+        return {"count": 0, "p50_us": 0, "p99_us": 0, "max_us": 0}
+    p50, p99 = percentile(ascending, 0.50), percentile(ascending, 0.99)
+    return {"count": len(ascending), "p50_us": round(p50), "p99_us": round(p99), "max_us": round(ascending[-1])}
+
+
+def latencies_by_event(
+    samples: Sequence[Sample], events: Sequence[ClusterEvent]
+) -> list[tuple[ClusterEvent, dict[str, int]]]:
+    """Each event and the latencies of what was due from its beginning to that of the next one."""
+    ends = [each.begin for each in events[1:]] + [float("inf")]
+    return [
+        (each, latency_stats([latency * 1e6 for due, latency in samples if each.begin <= due < end]))
+        for each, end in zip(events, ends, strict=True)
+    ]
+
 
 NODES = 4  # of which three hold each range, so that a replica can move
 RECORDS = 2_000
@@ -153,7 +198,7 @@ def _result_rows(
     shape_json = {"nodes": NODES, "ranges": params.ranges, "requests_per_second": params.per_second}
     origin = events[0].begin
     rows: list[ResultRow] = []
-    for event, stats in timeline.latencies_by_event(samples, events):
+    for event, stats in latencies_by_event(samples, events):
         figures: ResultRow = {"seconds": round(event.end - event.begin, 2), **stats}
         per_run = {name: [figures[name]] for name in ("seconds", "p50_us", "p99_us", "max_us")}
         rows.append(
@@ -165,4 +210,4 @@ def _result_rows(
     ]
     whole: ResultRow = {"peer": "argosy", "operation": "events", "shape": shape_json, "count": len(samples)}
     whole |= {"failed": [{"at": round(at - origin, 2), "outcome": outcome} for at, outcome in failed]}
-    return [*rows, whole | {"events": marks, "timeline": timeline.latency_timeline(samples, origin)}]
+    return [*rows, whole | {"events": marks, "timeline": latency_timeline(samples, origin)}]

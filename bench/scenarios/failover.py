@@ -12,7 +12,7 @@ from argosy.bench.harness.cluster import RULES, ProcessCluster, wait_for
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.statistics import ResultRow
 from argosy.ranges.base.keys import USER_SPACE
-from argosy.ranges.placement.protocol.messages import ListRanges
+from argosy.ranges.placement.protocol.admin import ListRanges
 
 NODES = 3
 SETTLE_SECONDS = 1.0  # between trials, so that promises run and leases stand

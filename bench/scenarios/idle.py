@@ -7,9 +7,10 @@ range, then a hundred, with a write each that is read back. Read next: bench/har
 import time
 
 import argosy
-from argosy.bench.harness.cluster import RULES, BenchFailed, ProcessCluster
+from argosy.bench.harness.cluster import RULES, ProcessCluster
 from argosy.bench.harness.processes import anonymous_bytes, cpu_seconds, resident_bytes
 from argosy.bench.results.console import ProgressFn
+from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow
 from argosy.bench.workloads.keys import split_keys
 

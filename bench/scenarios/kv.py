@@ -12,10 +12,11 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from argosy.bench.harness import etcd as peers
-from argosy.bench.harness.cluster import BenchFailed, ProcessCluster, wait_for
+from argosy.bench.harness.cluster import ProcessCluster, wait_for
 from argosy.bench.harness.processes import cpu_seconds, system_busy_seconds
 from argosy.bench.harness.wire_client import LoadRoute
 from argosy.bench.results.console import ProgressFn
+from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow, RunResult, ratio_row, summary_row
 from argosy.bench.workloads.keys import KEY_DIGITS, KEY_SPACE_SIZE, split_keys
 from argosy.ranges.base.keys import MAX_KEY, USER_SPACE

@@ -13,10 +13,11 @@ from collections.abc import Iterator
 from statistics import median
 from typing import Any
 
-from argosy.bench.harness.cluster import BenchFailed
+from argosy.bench.results.errors import BenchFailed
 from argosy.node.base.config import PD_GROUP_ID
+from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.config import COOLDOWN_SECONDS, SCHEDULE_INTERVAL_SECONDS
-from argosy.ranges.placement.protocol.messages import ClusterSettings, MoveLeader
+from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView, NodeView
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas, Operator
 from argosy.ranges.placement.scheduler.placement_index import Placement

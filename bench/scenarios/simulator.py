@@ -12,8 +12,8 @@ from collections.abc import Callable
 from random import Random
 from statistics import median
 
-from argosy.bench.harness.cluster import BenchFailed
 from argosy.bench.results.console import ProgressFn
+from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.testing.faults.schedule import generate_schedule

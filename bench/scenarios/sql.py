@@ -17,8 +17,8 @@ from pathlib import Path
 from typing import Any
 
 from argosy import dbapi
-from argosy.bench.harness.cluster import BenchFailed
 from argosy.bench.results.console import ProgressFn
+from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow, ratio_row
 from argosy.bench.scenarios.embedded import rate_row
 

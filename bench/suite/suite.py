@@ -12,12 +12,12 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
-from argosy.bench.harness.cluster import BenchFailed
 from argosy.bench.results.console import ProgressFn
+from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow
 from argosy.bench.suite import html
 from argosy.bench.suite.sections import SECTIONS, Section
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 
 RESULTS_FILE = "results.json"
 

@@ -9,7 +9,7 @@ from functools import partial
 from random import Random
 
 from argosy.node.base.coroutine import Coro
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 from argosy.testing.workloads.base import Workload
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction

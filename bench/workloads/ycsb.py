@@ -16,7 +16,7 @@ from random import Random
 from argosy.bench.workloads import keys
 from argosy.bench.workloads.distributions import KeyDistribution
 from argosy.node.base.coroutine import Coro
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 from argosy.testing.workloads.base import Workload
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction, Row

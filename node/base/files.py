@@ -8,6 +8,7 @@ cut. macOS also lacks `os.fdatasync` and `os.posix_fallocate`. The LMDB that py-
 import errno
 import fcntl
 import os
+from pathlib import Path
 from typing import Final
 
 UNSUPPORTED_ERRNOS: Final = frozenset((errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY))
@@ -57,3 +58,38 @@ def preallocate(descriptor: int, count: int) -> None:
     end = offset + count
     while offset < end:
         offset += os.pwrite(descriptor, bytes(min(ZERO_FILL_BYTES, end - offset)), offset)
+
+
+def make_directory(path: Path) -> None:
+    """Make it if it is missing. Raises OSError; where it is a link to nothing, it says so."""
+    try:
+        path.mkdir(mode=0o700, parents=True, exist_ok=True)
+    except FileExistsError as error:
+        link = Path(error.filename)
+        if link.exists():
+            raise
+        raise OSError(f"{link} is a link to {link.readlink()}, which is not there: is its disk mounted?") from error
+
+
+def write_atomic(directory: Path, name: str, content: bytes, mode: int = 0o600) -> None:
+    """The file has this content, or its old one, whenever we are killed (traps 38)."""
+    temporary = directory / f"{name}.new"
+    fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, mode)
+    try:
+        written = os.write(fd, content)
+        if written != len(content):
+            raise OSError(f"only {written} of {len(content)} bytes could be written")
+        sync_file(fd)
+    finally:
+        os.close(fd)
+    os.replace(temporary, directory / name)
+    sync_directory(directory)
+
+
+def sync_directory(directory: Path) -> None:
+    """Names in this folder that came or went are durable."""
+    fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        sync_file(fd)
+    finally:
+        os.close(fd)

@@ -17,15 +17,8 @@ from typing import Any, Protocol
 from argosy.node.base.clock import ClockPort
 from argosy.node.base.coroutine import Coro, DoneCallback, Send
 from argosy.node.base.errors import CorruptionError, NodeError
-from argosy.node.protocol.events import (
-    DiskFailed,
-    Effects,
-    LocalStorePort,
-    LogRecord,
-    LogStorePort,
-    LogSynced,
-    StateStorePort,
-)
+from argosy.node.protocol.events import DiskFailed, Effects, LogRecord, LogSynced
+from argosy.node.protocol.ports import LocalStorePort, LogStorePort, StateStorePort
 from argosy.node.transport.sockets import READ, WRITE
 from argosy.node.transport.transport import Transport
 

@@ -1,7 +1,7 @@
 """Elections: pre-vote, vote, and the campaign that a leader asks for (paper 5.2, 5.4.1; thesis 9.6, 3.10).
 
 Owns VoteRequest, VoteReply and TimeoutNow. Does not own who may not vote because of a promise
-(node/raft/lease.py, asked at the gate in node/raft/gate.py). Read next: node/raft/leader.py.
+(node/raft/lease.py, asked at the gate in node/raft/core.py). Read next: node/raft/leader.py.
 """
 
 from typing import TYPE_CHECKING

@@ -1,20 +1,49 @@
 """The Raft core of one replica: one door in (`step`), one value out (`ready`). Sans-IO.
 
 Owns the replica's state and the changes of it that several roles share. Each role's answers to messages have a
-file of their own; the chapter is node/raft/__init__.py. Read next: node/raft/gate.py, node/raft/follower.py.
+file of their own; the chapter is node/raft/__init__.py. Read next: node/raft/core.py, node/raft/follower.py.
+
+What a message meets before its own function: first the promise gate (P3), then the term gate (paper 5.1), once.
+
+Owns who may be heard at all. Does not own what a message does. Read next: node/raft/follower.py.
 """
 
 from collections.abc import Callable, Sequence
+from math import inf
 from typing import Any, Final
 
-from argosy.node.raft import candidate, follower, gate, leader, leader_tick, lease, orders, quiescence, sending
+from argosy.node.raft import candidate, follower, leader, leader_tick, lease, quiescence
 from argosy.node.raft import messages as m
 from argosy.node.raft.config import RaftSettings
-from argosy.node.raft.lease import FortifiedLeader, SupportTable
+from argosy.node.raft.leader import step_down
+from argosy.node.raft.lease import FortifiedLeader, SupportTable, is_fortifying
 from argosy.node.raft.log import RaftLog
 from argosy.node.raft.membership import decode_configuration, is_voter
-from argosy.node.raft.messages import Configuration, Entry, EntryId, EntryKind, HardState, RaftStatus, Ready, Role
+from argosy.node.raft.messages import (
+    Append,
+    AppendReject,
+    AppendReply,
+    Configuration,
+    Entry,
+    EntryId,
+    EntryKind,
+    HardState,
+    Heartbeat,
+    HeartbeatReply,
+    ProbeLeader,
+    Quiesce,
+    RaftMessage,
+    RaftStatus,
+    Ready,
+    Role,
+    SnapshotOffer,
+    SteppedDown,
+    TimeoutNow,
+    VoteReply,
+    VoteRequest,
+)
 from argosy.node.raft.progress import LeaderState
+from argosy.node.raft.quiescence import send_heartbeat
 
 _new_tuple: Final[Any] = tuple.__new__  # makes a HardState in half the time that its own constructor takes
 
@@ -123,7 +152,7 @@ class Raft:
 
     def receive(self, source: int, message: m.RaftMessage) -> None:
         """A message from another replica of this group: both gates, then its own function."""
-        if gate.accept_message(self, source, message):
+        if accept_message(self, source, message):
             MESSAGE_HANDLERS[type(message)](self, source, message)
 
     def persisted_to(self, term: int, index: int) -> None:
@@ -201,9 +230,9 @@ class Raft:
         """What a leader gathers until it is asked: Appends and leadership rounds go out once for many inputs."""
         reads = leader_state.reads
         if reads.waiting:
-            orders.start_read_round(self, leader_state)
+            leader.start_read_round(self, leader_state)
         if leader_state.needs_broadcast:
-            sending.broadcast_append(self, leader_state)
+            leader.broadcast_append(self, leader_state)
         if reads.confirmed:
             rounds = reads.take_ready(self.applied)
             if rounds:
@@ -340,11 +369,11 @@ class Raft:
 
 INPUT_HANDLERS: dict[type, Callable[[Raft, Any], str | None]] = {
     m.Tick: Raft.on_tick,
-    m.Propose: orders.on_propose,
-    m.Checkpoint: orders.on_checkpoint,
-    m.ChangeMembership: orders.on_change_membership,
-    m.ReadIndex: orders.on_read_index,
-    m.TransferLeadership: orders.on_transfer,
+    m.Propose: leader.on_propose,
+    m.Checkpoint: leader.on_checkpoint,
+    m.ChangeMembership: leader.on_change_membership,
+    m.ReadIndex: leader.on_read_index,
+    m.TransferLeadership: leader.on_transfer,
     m.SupportGranted: quiescence.on_support_granted,
     m.SupportWithdrawn: lease.on_support_withdrawn,
     m.SnapshotSent: leader.on_snapshot_sent,
@@ -369,3 +398,87 @@ MESSAGE_HANDLERS: dict[type, Callable[[Raft, int, Any], None]] = {
     m.SteppedDown: quiescence.on_stepped_down,
     m.ProbeLeader: quiescence.on_probe_leader,
 }
+
+_LEADER_MESSAGES = frozenset((Append, Heartbeat, SnapshotOffer, Quiesce))
+_REPLICATION_MESSAGES = _LEADER_MESSAGES | {AppendReply, AppendReject, HeartbeatReply}
+_TERM_EXEMPT_MESSAGES = (ProbeLeader, SteppedDown)  # they name the term that they are about, and change none
+
+
+def accept_message(raft: "Raft", source: int, message: RaftMessage) -> bool:
+    """Whether the message is to be acted on; afterwards its term is the replica's, pre-votes apart."""
+    kind = type(message)
+    if message.term == raft.term and raft.leader and kind in _REPLICATION_MESSAGES:
+        return True  # most are: neither gate is there for them
+    if kind in _LEADER_MESSAGES and _awaits_split(raft):
+        return False
+    if kind is VoteRequest or kind is VoteReply or kind is TimeoutNow:
+        if not _accept_election_message(raft, source, message):
+            return False
+        if kind is not TimeoutNow and message.pre_vote and (kind is VoteRequest or message.granted):  # type: ignore[union-attr]
+            return True  # a term that nobody has yet
+    elif kind in _TERM_EXEMPT_MESSAGES:
+        return True
+    if message.term > raft.term:
+        _advance_term(raft, message.term, kind in _LEADER_MESSAGES)
+    elif message.term < raft.term:
+        _reply_to_stale_term(raft, source, message)
+        return False
+    return True
+
+
+def _accept_election_message(raft: "Raft", source: int, message: RaftMessage) -> bool:
+    """The promise gate: while bound, votes for others do not exist, nor does the term of a rejection (P3, P6)."""
+    if type(message) is VoteReply:
+        return message.granted or not is_fortifying(raft, 0)
+    if raft.now < raft.grace_until:
+        return False
+    if type(message) is not VoteRequest or message.forced:
+        return True
+    if is_fortifying(raft, source):
+        leader_state = raft.leader_state
+        progress = leader_state.progress_of(source) if leader_state is not None else None
+        if leader_state is not None and progress is not None:
+            send_heartbeat(raft, leader_state, progress)  # it has not heard who leads
+        return False
+    if not _has_recent_leader(raft, source):
+        return True
+    if message.pre_vote:  # its term must be heard (traps 8)
+        raft.send(source, VoteReply(raft.term, False, pre_vote=True))
+    return False
+
+
+def _awaits_split(raft: "Raft") -> bool:
+    """A replica that was named to its node before it knows anything is, as a rule, the right side of a split that is
+    about to be applied here, which makes it whole. If it answered at once it would be sent a snapshot: so it hears
+    no leader until its first timer has run out."""
+    uninitialized = not raft.configuration.voters and not raft.leader
+    return uninitialized and raft.settings.uninitialized_waits and raft.now < raft.deadline < inf
+
+
+def _has_recent_leader(raft: "Raft", source: int) -> bool:
+    """Without node support: a leader heard within the shortest election timeout is not given up (thesis 4.2.3)."""
+    settings = raft.settings
+    if settings.support or not settings.check_quorum or raft.leader in (0, source):
+        return False
+    return (
+        raft.leader_state is not None
+        or raft.now < raft.deadline - raft.election_timeout + settings.election_seconds_min
+    )
+
+
+def _advance_term(raft: "Raft", term: int, from_leader: bool) -> None:
+    """A newer term: whatever this replica was, it is a follower now. A follower's timer goes on."""
+    leader_state = raft.leader_state
+    if leader_state is not None:
+        step_down(raft, has_successor=from_leader or leader_state.timeout_now_sent)
+    raft.set_term(term)
+    if raft.quiesced or raft.votes is not None:
+        raft.become_follower()
+
+
+def _reply_to_stale_term(raft: "Raft", source: int, message: RaftMessage) -> None:
+    """Let the sender of an older term know the newer one; whatever else it says is dropped."""
+    if type(message) is VoteRequest:
+        raft.send(source, VoteReply(raft.term, False, message.pre_vote))
+    elif type(message) in _LEADER_MESSAGES:
+        raft.send(source, HeartbeatReply(raft.term, 0))

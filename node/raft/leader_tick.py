@@ -1,19 +1,18 @@
 """What a leader checks of itself, at each heartbeat and at each tick while it sleeps.
 
 Owns check-quorum, the stalled disk, the transfer that does not end, the loss of support.
-Does not own what is sent (node/raft/sending.py). Read next: node/raft/quiescence.py.
+Does not own what is sent (node/raft/leader.py). Read next: node/raft/quiescence.py.
 """
 
 from math import inf
 from typing import TYPE_CHECKING
 
 from argosy.node.raft.candidate import campaign
-from argosy.node.raft.leader import step_down
+from argosy.node.raft.leader import broadcast_heartbeat, step_down
 from argosy.node.raft.lease import has_quorum_support, lease_until
 from argosy.node.raft.progress import LeaderState
 from argosy.node.raft.quiescence import maybe_quiesce
 from argosy.node.raft.quorum import quorum_value
-from argosy.node.raft.sending import broadcast_heartbeat
 
 if TYPE_CHECKING:
     from argosy.node.raft.core import Raft

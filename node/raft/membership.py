@@ -1,7 +1,7 @@
 """Configurations: their bytes, and how one becomes the next (paper section 6; thesis chapter 4).
 
 Owns the only truth about members (traps 12): what a change asks for, single step or joint, and its end.
-Does not own when a change may be appended (node/raft/orders.py). Read next: node/raft/quorum.py.
+Does not own when a change may be appended (node/raft/leader.py). Read next: node/raft/quorum.py.
 """
 
 import struct

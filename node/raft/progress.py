@@ -1,7 +1,7 @@
 """What only a leader knows: how far each follower is, and what the leadership itself waits for.
 
 Owns `Standing` (one follower, paper figure 2) and `Leadership` (one term's). Both exist on leaders alone.
-Does not own what is sent when (node/raft/sending.py). Read next: node/raft/read_index.py.
+Does not own what is sent when (node/raft/leader.py). Read next: node/raft/read_index.py.
 """
 
 from bisect import bisect_right
@@ -30,7 +30,7 @@ class Progress:
 
     1. match < next, always, also after a wrong hint (traps 10).
     2. `in_flight` holds the last index of each Append that is not answered, rising; empty unless streaming. A large one
-       that is not the first stands there several times (node/raft/sending.py:_in_flight_slots).
+       that is not the first stands there several times (node/raft/leader.py:_in_flight_slots).
     """
 
     __slots__ = (

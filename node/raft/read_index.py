@@ -1,7 +1,7 @@
 """ReadIndex (thesis 6.4): read tokens, and the leadership rounds that answer them.
 
 Owns the batching: at most one round is under way, and the tokens that come meanwhile share the next one.
-An answer belongs to one round (traps 5). Does not send (node/raft/sending.py). Read next: node/raft/lease.py.
+An answer belongs to one round (traps 5). Does not send (node/raft/leader.py). Read next: node/raft/lease.py.
 """
 
 

@@ -22,25 +22,22 @@ from argosy.node.protocol.events import (
     Effects,
     Frame,
     Hello,
-    LogStorePort,
     LogSynced,
-    NodeIdentity,
     PartialFrame,
     PeerRole,
     SendBacklog,
     SnapshotExported,
     SnapshotRestored,
     StateFlushed,
-    StateStorePort,
-    StoreHooks,
 )
 from argosy.node.protocol.messages import OVERLOADED, NotLeader
+from argosy.node.protocol.ports import LogStorePort, NodeIdentity, StateStorePort, StoreHooks
 from argosy.node.protocol.raft_codec import encode_raft_row
 from argosy.node.protocol.requests import QueryRequest
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.messages import RaftMessage, Tick
-from argosy.node.raftstore.delivery import handle_frame
 from argosy.node.raftstore.dispatcher import Dispatcher
+from argosy.node.raftstore.inbox import handle_frame
 from argosy.node.raftstore.local_reads import LOCAL_CONNECTION, LocalReader
 from argosy.node.raftstore.outbox import OVERLOADED_BODY, Outbox
 from argosy.node.raftstore.scrub import Scrubber

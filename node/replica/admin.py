@@ -1,7 +1,7 @@
 """The host's own messages to a group: change its members, hand its leadership over, say how far it is.
 
-Owns which of them are taken, and the reply to each. Does not own what the core does then (node/raft/orders.py), nor who
-gives orders (ranges/placement/). Read next: node/raft/orders.py.
+Owns which of them are taken, and the reply to each. Does not own what the core does then (node/raft/leader.py), nor who
+gives orders (ranges/placement/). Read next: node/raft/leader.py.
 """
 
 from typing import TYPE_CHECKING, Any, cast

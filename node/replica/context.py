@@ -11,8 +11,8 @@ from mypy_extensions import mypyc_attr
 from argosy.node.base.codec import Dispatchable
 from argosy.node.base.config import NodeSettings
 from argosy.node.base.coroutine import Coro, DoneCallback
-from argosy.node.protocol.events import NodeIdentity, StateStorePort
 from argosy.node.protocol.messages import NotLeader
+from argosy.node.protocol.ports import NodeIdentity, StateStorePort
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.messages import RaftMessage
 from argosy.node.replica.reply_budget import ReplyBudget

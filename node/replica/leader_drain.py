@@ -2,7 +2,7 @@
 
 Owns when a leader is told to hand on, and to whom. A group stays where it is if every disk is reported full. Reports
 can be late, so a group is handed on at most once in RELIEF_SECONDS. Does not own the room (node/storage/disk/space.py)
-nor the transfer (node/raft/orders.py). Read next: node/storage/disk/space.py.
+nor the transfer (node/raft/leader.py). Read next: node/storage/disk/space.py.
 """
 
 from collections.abc import Callable, Collection, Iterator, Sequence

@@ -18,7 +18,8 @@ from argosy.node.base.config import (
 )
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.errors import RECOVERY_ADVICE, DiskError
-from argosy.node.protocol.events import GroupRecord, LogStorePort, RecoveredLog, StateStorePort, StoreHooks
+from argosy.node.protocol.events import GroupRecord, RecoveredLog
+from argosy.node.protocol.ports import LogStorePort, StateStorePort, StoreHooks
 from argosy.node.protocol.replica_state import (
     decode_quarantine,
     decode_replica_state,

@@ -16,8 +16,9 @@ from argosy.node.base.config import (
     SNAPSHOT_POLL_SECONDS,
 )
 from argosy.node.base.coroutine import Coro, Send, Sleep
-from argosy.node.protocol.events import SnapshotExported, StateStorePort, StoreHooks
+from argosy.node.protocol.events import SnapshotExported
 from argosy.node.protocol.messages import GetProgress
+from argosy.node.protocol.ports import StateStorePort, StoreHooks
 from argosy.node.protocol.replica_state import decode_replica_state, encode_replica_state
 from argosy.node.protocol.state_machine import StateMachine
 from argosy.node.raft.messages import (

@@ -16,7 +16,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from argosy.node.base.clock import days_from_now, days_until
 from argosy.node.base.errors import NodeError
-from argosy.node.storage.disk.data_dir import write_atomic
+from argosy.node.base.files import write_atomic
 
 
 @dataclass(frozen=True, slots=True)

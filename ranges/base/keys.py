@@ -10,6 +10,7 @@ from typing import Final
 
 from argosy.node.base.terminal import escape_control_chars
 from argosy.ranges.base.config import KEY_BYTES_MAX
+from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 
 SYSTEM_SPACE: Final = b"\x01"
 USER_SPACE: Final = b"\x10"
@@ -37,11 +38,6 @@ INTENT_SUFFIX: Final = b"\x01"
 TXN_RECORD_SUFFIX: Final = b"\x02\x01"  # + id
 ROLLBACK_SUFFIX: Final = b"\x02\x02"  # + id
 VERSION_SUFFIX: Final = b"\x03"  # + the timestamp, inverted
-
-LOGICAL_BITS: Final = 16
-TIMESTAMP_STEP: Final = 1 << LOGICAL_BITS  # from one tick to the next
-LOGICAL_MAX: Final = TIMESTAMP_STEP - 1
-TIMESTAMP_MAX: Final = (1 << 64) - 1
 
 SHORT_KEY_BYTES_MAX: Final = KEY_BYTES_MAX // 2  # so short a key is within the limit, whatever its bytes
 
@@ -82,11 +78,6 @@ def version_suffix(commit_ts: int) -> bytes:
 def version_commit_ts(suffix: bytes) -> int:
     """The timestamp in a version's tail."""
     return TIMESTAMP_MAX - int.from_bytes(suffix[1:], "big")
-
-
-def next_timestamp(timestamp: int) -> int:
-    """One sub-step above, which is below every tick handed out later; 0 where the sub-steps are used up."""
-    return 0 if timestamp & LOGICAL_MAX == LOGICAL_MAX else timestamp + 1
 
 
 def format_key(key: bytes) -> str:

@@ -38,7 +38,7 @@ Why it is right
    (traps 15); the rows of both were durable where it was taken, before `Absorb` was sent. A snapshot with the
    shorter span leaves the right in place. (c) The node has no left replica any more,
    or got one from after a later split: the catalog, which knows the merge to be done, has the right dropped, unless
-   the left here is still to come to `Absorb` (ranges/placement/controller/holdings.py). A new left
+   the left here is still to come to `Absorb` (ranges/placement/controller/heartbeat_sender.py). A new left
    replica begins with the longer span: a member is added only by a leader that has applied `Absorb`, and whoever has
    that entry in its log was told with it of a commit index beyond `Absorb`; so it has applied `Absorb` when it leads,
    and sends no snapshot whose mark has another span than its own (node/replica/snapshots.py).

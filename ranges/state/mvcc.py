@@ -17,7 +17,6 @@ from argosy.ranges.base.keys import (
     INTENT_KIND,
     INTENT_SUFFIX,
     ROLLBACK_SUFFIX,
-    TIMESTAMP_MAX,
     TXN_RECORD_SUFFIX,
     VERSION_KIND,
     VERSION_SUFFIX,
@@ -28,6 +27,7 @@ from argosy.ranges.base.keys import (
     version_suffix,
 )
 from argosy.ranges.base.messages import Intent
+from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 
 _INTENT_HEADER: Final = Struct(">16sQQQBHI")  # id, S, age, C_k, flags, length of the primary, number of keys
 _KEY_LENGTH: Final = Struct(">H")

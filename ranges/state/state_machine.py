@@ -4,11 +4,15 @@ Owns the epoch gate (M1), the opening of a new leader (L2), the entry's stamp, `
 queries are open sets (`Command`, `Query`), most of them on floor 3. A split is a command whose apply calls
 `split`: the end moves, rows stay, the right side's mark comes back; a merge is two, which call `freeze` on the right
 and `absorb` on the left. The group sets `configuration`. Read next: ranges/state/merge.py, txn/requests/write.py.
+
+The mark of a range: the small durable part of its machine, in bytes.
+
+Owns the form. Does not own what its numbers mean (ranges/state/state_machine.py). Read next: ranges/state/state_machine.py.
 """
 
 from collections.abc import Callable, Hashable, Sequence
 from struct import Struct, unpack_from
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from argosy.node.base.codec import decode_trusted
 from argosy.node.base.coroutine import Coro, Sleep
@@ -32,11 +36,41 @@ from argosy.ranges.base.config import (
 from argosy.ranges.base.descriptor import RangeDescriptor, replica_descriptors
 from argosy.ranges.base.keys import encode_key
 from argosy.ranges.base.messages import EpochNotMatch, Intent, RangeNotReady
-from argosy.ranges.state.marks import RangeState, unpack_range_state
 from argosy.ranges.state.mvcc import MvccStorage
 from argosy.ranges.state.requests import AllowedWhileFrozen, RangeCommand, RangeQuery
 from argosy.ranges.state.split_finder import KeyedRequest, LoadSplitKeyFinder, SplitKeyFinder
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
+
+_RANGE_STATE_FORMAT = Struct(">QQQQQQQQHH")
+
+
+class RangeState(NamedTuple):
+    """What a range keeps beside its rows. `frozen`, `heir`, `ended` and `absorbed` are of merges; 0: of none."""
+
+    start: bytes
+    end: bytes
+    range_version: int = 1
+    min_start_ts: int = 0
+    safe_point: int = 0
+    size: int = 0
+    frozen_merge_id: int = 0
+    merge_target: int = 0
+    finished_merge_id: int = 0
+    committed_merge_id: int = 0
+
+    def pack(self) -> bytes:
+        """As it is stored."""
+        start, end, *numbers = self
+        return _RANGE_STATE_FORMAT.pack(*numbers, len(start), len(end)) + start + end
+
+
+def unpack_range_state(data: bytes) -> RangeState:
+    """A mark that was stored."""
+    *numbers, first, last = _RANGE_STATE_FORMAT.unpack_from(data)
+    keys = data[_RANGE_STATE_FORMAT.size :]
+    assert len(keys) == first + last, f"a range's mark is {len(data)} bytes long: expected another length"
+    return RangeState(keys[:first], keys[first:], *numbers)
+
 
 _ENTRY_HEADER: Final = Struct(">QQII")  # C, tick, the message's span version, number of further timestamps
 EMPTY_CONFIGURATION: Final = Configuration(0, 0, ())

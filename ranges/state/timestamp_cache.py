@@ -9,7 +9,7 @@ from bisect import bisect_left, bisect_right, insort
 from typing import Any
 
 from argosy.ranges.base.config import TS_CACHE_KEYS_MAX, TS_CACHE_SPANS_MAX
-from argosy.ranges.base.keys import LOGICAL_MAX
+from argosy.ranges.base.timestamp import LOGICAL_MAX
 
 
 class SpanTimestampCache:

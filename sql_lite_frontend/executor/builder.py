@@ -30,10 +30,9 @@ from argosy.sql.expression.compiler import ParamRows, Rows
 from argosy.sql.expression.nodes import Parameter, split_conjuncts, walk
 from argosy.sql.optimizer.optimizer import optimize
 from argosy.sql.parser import ast
-from argosy.sql.planner import plan, plan_writes
-from argosy.sql.planner.clauses import with_client_types
+from argosy.sql.planner import plan
 from argosy.sql.planner.dml import DmlPlanner
-from argosy.sql.planner.select import plan_query
+from argosy.sql.planner.select import plan_query, with_client_types
 from argosy.sql.planner.subquery import PlanContext, Tables
 from argosy.sql.storage.catalog import Schema, Table
 from argosy.txn.client.transaction import KvTransaction
@@ -143,7 +142,7 @@ def compile_bulk_plan(prepared: plan.PreparedPlan) -> Executable:
     return replace(made, bulk_batches=lambda param_rows: bulk_batches(bulk_rows(param_rows)))
 
 
-def _can_batch_upsert(table: Table, update: plan_writes.OnConflictUpdate) -> bool:
+def _can_batch_upsert(table: Table, update: plan.OnConflictUpdate) -> bool:
     """Is the same done for every row of parameters, and no key changed that another one of them may meet?"""
     keys = {position for each in table.unique_indexes for position in each.columns}
     parts = (part for each in (*update.row, *split_conjuncts(update.condition)) for part in walk(each))

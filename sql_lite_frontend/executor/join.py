@@ -11,8 +11,7 @@ from typing import Any
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.sql.base.limits import BATCH_ROWS, KEYS_MAX, LOOKUP_CACHE_SIZE, LOOKUP_KEYS, LOOKUP_ROWS, LOOKUP_SPANS
 from argosy.sql.executor.operators import Append, ExecutionContext, MemoryTracker, Operator, OperatorFactory
-from argosy.sql.executor.readings import ScanDecoder
-from argosy.sql.executor.scan import BatchPointGet, IndexLookup, InMemoryScan, MultiSpanScan
+from argosy.sql.executor.scan import BatchPointGet, IndexLookup, InMemoryScan, MultiSpanScan, ScanDecoder
 from argosy.sql.expression.compiler import BatchFunction, Rows, compile_filter, compile_projection
 from argosy.sql.planner import plan
 from argosy.sql.storage.index_entries import is_key_too_long

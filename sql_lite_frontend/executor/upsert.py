@@ -17,7 +17,7 @@ from argosy.sql.executor.operators import ExecutionContext
 from argosy.sql.executor.write_buffer import RowWriter, WriteBuffer, get_values
 from argosy.sql.expression.compiler import Rows, compile_filter, compile_projection
 from argosy.sql.expression.nodes import Field
-from argosy.sql.planner import plan_writes
+from argosy.sql.planner import plan
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.index_entries import IndexEncoder, entry_layout, tuple_getter
@@ -40,7 +40,7 @@ class ConflictingRow:
 class ConflictHandler:
     """The conflicts of one plan's rows; made once for a plan."""
 
-    def __init__(self, table: Table, conflict: plan_writes.OnConflict, writer: RowWriter) -> None:
+    def __init__(self, table: Table, conflict: plan.OnConflict, writer: RowWriter) -> None:
         self._writer = writer
         self._targets = [_ConflictTarget(table, each, writer) for each in conflict.targets]
         self._updater = None if conflict.update is None else _ConflictUpdater(table, conflict.update)
@@ -126,7 +126,7 @@ class _ConflictTarget:
 class _ConflictUpdater:
     """How rows that are in the way change."""
 
-    def __init__(self, table: Table, update: plan_writes.OnConflictUpdate) -> None:
+    def __init__(self, table: Table, update: plan.OnConflictUpdate) -> None:
         self._writer = RowWriter(update, table)
         self._project = compile_projection(update.row, update.fields)
         self._filter: Callable[[Rows, Sequence[Any]], Any] | None = None

@@ -12,7 +12,7 @@ from argosy.sql.executor.operators import ExecutionContext, MemoryTracker, Opera
 from argosy.sql.executor.upsert import ConflictHandler
 from argosy.sql.executor.write_buffer import RowWriter, WriteBuffer
 from argosy.sql.expression.compiler import BatchFunction, Rows, compile_projection
-from argosy.sql.planner import plan_writes
+from argosy.sql.planner import plan
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,7 +26,7 @@ class WriteResult:
 class WriteExecutor:
     """A plan that writes, with what it needs for every row; made once for a plan."""
 
-    def __init__(self, root: plan_writes.Insert | plan_writes.Update | plan_writes.Delete) -> None:
+    def __init__(self, root: plan.Insert | plan.Update | plan.Delete) -> None:
         writer = self._writer = RowWriter(root, root.table)
         self._table = root.table
         self._conflicts: ConflictHandler | None = None
@@ -35,13 +35,13 @@ class WriteExecutor:
             self._returning = compile_projection(root.returning.expressions, root.returning.fields)
         self._write_rows: Callable[[WriteBuffer, Rows], Rows]
         match root:
-            case plan_writes.Insert():
+            case plan.Insert():
                 self._write_rows = self._insert
                 if root.conflict is not None:
                     self._conflicts = ConflictHandler(root.table, root.conflict, writer)
-            case plan_writes.Update():
+            case plan.Update():
                 self._write_rows = writer.update
-            case plan_writes.Delete():
+            case plan.Delete():
                 self._write_rows = writer.delete
 
     def execute(self, source: Operator, execution: ExecutionContext) -> Coro[WriteResult]:

@@ -13,7 +13,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import KEY_BYTES_MAX, VALUE_BYTES_MAX
 from argosy.sql.base.errors import SqlError
 from argosy.sql.expression.compiler import Rows
-from argosy.sql.planner import plan_writes
+from argosy.sql.planner import plan
 from argosy.sql.planner.check_constraints import compile_checks
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.index_entries import IndexEncoder, format_stored_key, is_key_too_long, tuple_getter
@@ -104,12 +104,12 @@ class RowWriter:
 
     def __init__(
         self,
-        change: plan_writes.Insert | plan_writes.Update | plan_writes.Delete | plan_writes.OnConflictUpdate,
+        change: plan.Insert | plan.Update | plan.Delete | plan.OnConflictUpdate,
         table: Table,
     ) -> None:
-        old = () if isinstance(change, plan_writes.Insert) else change.old_positions
+        old = () if isinstance(change, plan.Insert) else change.old_positions
         self._old_width = len(old)
-        self.check = compile_checks(table, None if isinstance(change, plan_writes.Delete) else change.checks)
+        self.check = compile_checks(table, None if isinstance(change, plan.Delete) else change.checks)
         self._primary = table.primary_index
         self._key_width = len(table.primary_key)
         self._key_values = tuple_getter(table.primary_key)

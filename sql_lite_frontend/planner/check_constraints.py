@@ -18,7 +18,7 @@ from argosy.sql.expression.compiler import Rows, compile_filter
 from argosy.sql.expression.nodes import Expression, Field, Operation
 from argosy.sql.parser import ast
 from argosy.sql.parser.parser import parse
-from argosy.sql.planner import plan_writes
+from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Binder, Scope, no_hook
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.storage.catalog import Check, Table
@@ -54,7 +54,7 @@ def _parse_check(text: str) -> Any:
     return definition.condition
 
 
-def plan_checks(table: Table, changed: Container[int] | None = None) -> plan_writes.CheckConstraints | None:
+def plan_checks(table: Table, changed: Container[int] | None = None) -> plan.CheckConstraints | None:
     """What rows of this table are held to, or rows in which these columns change; None: to nothing."""
     fields = table_fields(table, table.name)
     conditions = [(each, _bind_check(table, fields, _parse_check(each.text))) for each in table.checks]
@@ -64,10 +64,10 @@ def plan_checks(table: Table, changed: Container[int] | None = None) -> plan_wri
             for each, condition in conditions
             if any(field.position in changed for field in nodes.referenced_fields(condition))
         ]
-    return plan_writes.CheckConstraints(fields, tuple(conditions)) if conditions else None
+    return plan.CheckConstraints(fields, tuple(conditions)) if conditions else None
 
 
-def compile_checks(table: Table, constraints: plan_writes.CheckConstraints | None) -> Callable[[Rows], None]:
+def compile_checks(table: Table, constraints: plan.CheckConstraints | None) -> Callable[[Rows], None]:
     """What raises 23514 if a row, whole as it is to be written, makes a constraint false."""
     if constraints is None:
         return lambda rows: None

@@ -13,11 +13,10 @@ from argosy.sql.base.values import fit_numeric
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.parser import ast
-from argosy.sql.planner import plan, plan_writes
+from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Scope, assignment_cast, to_client_type
 from argosy.sql.planner.check_constraints import plan_checks
-from argosy.sql.planner.clauses import expand_stars, output_names
-from argosy.sql.planner.select import plan_query, table_scan
+from argosy.sql.planner.select import expand_stars, output_names, plan_query, table_scan
 from argosy.sql.planner.subquery import ClauseBinder, PlanContext, QueryPlan
 from argosy.sql.storage.catalog import Column, Index, Table
 from argosy.sql.storage.row_decoder import compile_decoder
@@ -43,9 +42,7 @@ class DmlPlanner:
                 root = self._delete(statement)
         return QueryPlan(root, () if root.returning is None else root.returning.names)
 
-    def _returning(
-        self, statement: ast.Insert | ast.Update | ast.Delete, scan: plan.Scan
-    ) -> plan_writes.Returning | None:
+    def _returning(self, statement: ast.Insert | ast.Update | ast.Delete, scan: plan.Scan) -> plan.Returning | None:
         """What is given of each row of the table; names of columns are the columns of one row."""
         if not statement.returning:
             return None
@@ -55,11 +52,11 @@ class DmlPlanner:
         outputs = expand_stars(statement.returning, scope)
         made = tuple(to_client_type(clause.bind(each.expression)) for each in outputs)
         clause.reject_correlated("RETURNING", outputs[0].expression.location)
-        return plan_writes.Returning(scan.fields, made, output_names(outputs))
+        return plan.Returning(scan.fields, made, output_names(outputs))
 
     # -- insert ------------------------------------------------------------------------------------------------------
 
-    def _insert(self, statement: ast.Insert) -> plan_writes.Insert:
+    def _insert(self, statement: ast.Insert) -> plan.Insert:
         scan = table_scan(statement.table, self._context.tables)
         table = scan.table
         if statement.columns is None:
@@ -71,7 +68,7 @@ class DmlPlanner:
             raise SqlError("42701", "INSERT names a column twice", statement.columns[0].location)
         source = self._source(statement, table, positions)
         conflict = self._on_conflict(statement.conflict, scan)
-        return plan_writes.Insert(table, source, plan_checks(table), conflict, self._returning(statement, scan))
+        return plan.Insert(table, source, plan_checks(table), conflict, self._returning(statement, scan))
 
     def _source(self, statement: ast.Insert, table: Table, positions: list[int]) -> plan.Values | plan.Project:
         if statement.query is None:
@@ -91,13 +88,13 @@ class DmlPlanner:
             rows.append(self._full_row(table, dict(zip(positions, map(clause.bind, cells), strict=True)), location))
         return plan.Values(_output_fields(rows[0]), tuple(rows))
 
-    def _on_conflict(self, on_conflict: ast.OnConflict | None, scan: plan.Scan) -> plan_writes.OnConflict | None:
+    def _on_conflict(self, on_conflict: ast.OnConflict | None, scan: plan.Scan) -> plan.OnConflict | None:
         """ON CONFLICT. A name without a table is of the row that is there."""
         if on_conflict is None:
             return None
         table, targets = scan.table, _conflict_targets(scan.table, on_conflict)
         if on_conflict.assignments is None:
-            return plan_writes.OnConflict(targets)
+            return plan.OnConflict(targets)
         scope = Scope()
         other = [replace(each, table=EXCLUDED) for each in scan.fields]
         scope.add_table(scan.alias, scan.fields)
@@ -113,10 +110,10 @@ class DmlPlanner:
             *(scan.fields[position] for position in old),
             *(new.get(i, field) for i, field in enumerate(scan.fields)),
         )
-        update = plan_writes.OnConflictUpdate(
+        update = plan.OnConflictUpdate(
             tuple(scope.fields), condition, made, old, tuple(new), indexes, plan_checks(table, new)
         )
-        return plan_writes.OnConflict(targets, update)
+        return plan.OnConflict(targets, update)
 
     def _full_row(self, table: Table, values: Mapping[int, Expression], location: int) -> tuple[Expression, ...]:
         return tuple(
@@ -144,7 +141,7 @@ class DmlPlanner:
         made = (*(scan.fields[position] for position in old_positions), *row)
         return plan.Project(source, made, _output_fields(made))
 
-    def _update(self, statement: ast.Update) -> plan_writes.Update:
+    def _update(self, statement: ast.Update) -> plan.Update:
         scan, scope, source = self._target_rows(statement)
         clause = ClauseBinder(self._context, scope)
         new = _bind_assignments(scan, statement.assignments, clause)
@@ -152,11 +149,11 @@ class DmlPlanner:
         indexes = _affected_indexes(scan.table, new)
         old = old_column_positions(scan.table, indexes)
         made = self._project_old_and_new(scan, clause.attach_applies(source), old, row)
-        return plan_writes.Update(
+        return plan.Update(
             scan.table, made, old, indexes, plan_checks(scan.table, new), self._returning(statement, scan)
         )
 
-    def _delete(self, statement: ast.Delete) -> plan_writes.Delete:
+    def _delete(self, statement: ast.Delete) -> plan.Delete:
         scan, _, source = self._target_rows(statement)
         returning = self._returning(statement, scan)
         old = old_column_positions(scan.table, scan.table.indexes)
@@ -164,7 +161,7 @@ class DmlPlanner:
             used = nodes.referenced_fields(*returning.expressions)
             old = tuple(dict.fromkeys((*old, *(each.position for each in used))))
             returning = replace(returning, fields=tuple(scan.fields[position] for position in old))
-        return plan_writes.Delete(scan.table, self._project_old_and_new(scan, source, old, ()), old, returning)
+        return plan.Delete(scan.table, self._project_old_and_new(scan, source, old, ()), old, returning)
 
 
 def _bind_assignments(

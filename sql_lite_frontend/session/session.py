@@ -25,8 +25,7 @@ from argosy.sql.parser.parameters import CachedStatement, Parameters, ParameterS
 from argosy.sql.parser.parser import parse
 from argosy.sql.session.executemany import ParameterBatch, batch_parameters
 from argosy.sql.session.result import Result, translate_errors
-from argosy.sql.statements.analysis import Profiler, count_rows
-from argosy.sql.statements.explain import format_plan, locate_scans
+from argosy.sql.statements.explain import Profiler, count_rows, format_plan, locate_scans
 from argosy.sql.statements.index import Backfill, create_index, drop_index, run_backfill
 from argosy.sql.statements.show import SHOW_COLUMNS, execute_show
 from argosy.sql.statements.table import ProgressCallback, create_table, drop_table, purge_dropped

@@ -10,7 +10,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.descriptor import format_replicas
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SQL_SPACE, format_range_key
-from argosy.ranges.placement.protocol.messages import ListNodes, ListRanges, NodeStatus, RangeStatus
+from argosy.ranges.placement.protocol.admin import ListNodes, ListRanges, NodeStatus, RangeStatus
 from argosy.ranges.placement.scheduler.health import format_node_state
 from argosy.ranges.routing.router import Router
 from argosy.sql.base.errors import SqlError

@@ -15,7 +15,7 @@ from random import Random
 
 import click
 
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 from tests.chaos import history
 from tests.chaos.cluster import Cluster, RunFailed
 from tests.chaos.disks import create_disks

@@ -15,13 +15,8 @@ from argosy.node.base.child_process import child_environment
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import USER_SPACE
-from argosy.ranges.placement.protocol.messages import (
-    AdminSplit,
-    ClusterSettings,
-    GetClusterStatus,
-    MoveLeader,
-    SetSettings,
-)
+from argosy.ranges.placement.protocol.admin import AdminSplit, GetClusterStatus, MoveLeader
+from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
 from argosy.runtime import remote
 from tests.chaos import client, system
 from tests.chaos.disks import Disk

@@ -5,7 +5,7 @@ from itertools import islice
 import pytest
 from click.testing import CliRunner
 
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 from tests.chaos import history
 from tests.chaos.__main__ import judge, main, schedule
 from tests.chaos.client import final_reads

@@ -12,8 +12,8 @@ from unittest.mock import patch
 import argosy
 from argosy.bench.harness.cluster import wait_for
 from argosy.cli.admin import AdminSession
+from argosy.ranges.placement.protocol.admin import ClusterStatusResponse
 from argosy.ranges.placement.protocol.decommission import NodePlanResponse
-from argosy.ranges.placement.protocol.messages import ClusterStatusResponse
 from tests.compat.cluster import NODES, Cluster, cli
 from tests.compat.contract import Contract
 

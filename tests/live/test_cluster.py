@@ -10,7 +10,7 @@ from argosy.bench.harness.cluster import ProcessCluster, wait_for
 from argosy.bench.harness.processes import free_ports
 from argosy.cli import main
 from argosy.ranges.base.keys import USER_SPACE
-from argosy.ranges.placement.protocol.messages import ListRanges
+from argosy.ranges.placement.protocol.admin import ListRanges
 
 WRITERS = 4
 

@@ -9,7 +9,7 @@ import pytest
 
 from argosy.bench.harness.cluster import wait_for
 from argosy.bench.harness.processes import free_ports
-from argosy.ranges.placement.protocol.messages import ListNodes
+from argosy.ranges.placement.protocol.admin import ListNodes
 from argosy.runtime import remote
 
 SECONDS = 60.0

@@ -10,12 +10,8 @@ import argosy
 from argosy.bench.harness.cluster import ProcessCluster, wait_for
 from argosy.cli import main
 from argosy.node.storage.disk.data_dir import open_stopped_data_dir
-from argosy.ranges.placement.protocol.messages import (
-    ClusterSettings,
-    ClusterStatusResponse,
-    GetClusterStatus,
-    SetSettings,
-)
+from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus
+from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
 from argosy.runtime import remote
 from tests.live.test_cluster import Writer, wait_for_progress
 

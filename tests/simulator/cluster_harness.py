@@ -9,7 +9,7 @@ from argosy.ranges.base.keys import USER_SPACE
 from argosy.testing.faults.context import FaultContext
 from argosy.testing.runner.simulation import Simulation
 from argosy.testing.sim.cluster import SimNode
-from argosy.testing.sim.ways import LAN
+from argosy.testing.sim.network import LAN
 from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
 
 RANGE_ID = 1

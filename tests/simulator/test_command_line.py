@@ -5,7 +5,7 @@ import re
 import pytest
 from click.testing import CliRunner
 
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 from argosy.testing.faults.nemesis import FAULT_INJECTORS
 from argosy.testing.faults.schedule import generate_schedule
 from argosy.testing.runner.simulation import Simulation

@@ -31,7 +31,7 @@ from argosy.node.raftstore.inbox import decode_replies
 from argosy.node.raftstore.proxy import RequestRow, wrap_for_proxy
 from argosy.node.transport.frame import decode_payload
 from argosy.node.transport.heartbeat import HEARTBEAT_INTERVAL_SECONDS, RECEIVING, FailureDetector
-from argosy.ranges.base.keys import LOGICAL_BITS
+from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.placement.protocol.config import TIMESTAMPS_PER_REQUEST_MAX
 from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps, TimestampsResponse
 from argosy.ranges.routing.range_cache import RangeCache

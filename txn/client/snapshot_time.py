@@ -8,12 +8,8 @@ from math import inf
 from typing import SupportsFloat
 
 from argosy.node.base.coroutine import Coro
-from argosy.ranges.base.keys import LOGICAL_MAX, TIMESTAMP_MAX, TIMESTAMP_STEP
-from argosy.ranges.placement.catalog.timestamp_oracle import (
-    STALENESS_SECONDS_MAX,
-    GetStaleTimestamp,
-    StaleTimestampResponse,
-)
+from argosy.ranges.base.timestamp import LOGICAL_MAX, TIMESTAMP_MAX, TIMESTAMP_STEP
+from argosy.ranges.placement.protocol.messages import STALENESS_SECONDS_MAX, GetStaleTimestamp, StaleTimestampResponse
 from argosy.ranges.routing.router import Router
 from argosy.txn.protocol.errors import BadInput, Unavailable
 

@@ -3,6 +3,11 @@
 Owns what was read (V), what is to be written (W), their limits, and reads that see the attempt's own writes.
 Keys are the caller's, in one space. Everything that may wait is a flow. Does not own the way of a commit
 (txn/client/committer.py) nor trying again (txn/client/database.py). Read next: txn/client/committer.py.
+
+The way back to what an attempt was to write at some time.
+
+Owns what has changed since then, and not a copy of all: that would cost the more the more is written already.
+Read next: txn/client/transaction.py.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -21,7 +26,6 @@ from argosy.ranges.routing.range_cache import KeyRoute, key_before
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult, unit_size
 from argosy.txn.client.committer import CommitSet, TxnCommitter, coalesce_spans, read_error
 from argosy.txn.client.keyspace import Keyspace, check_value
-from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.protocol.config import (
     OPERATION_TIMEOUT_SECONDS,
     TRANSACTION_BYTES_MAX,
@@ -31,6 +35,36 @@ from argosy.txn.protocol.config import (
 from argosy.txn.protocol.errors import SNAPSHOT_TOO_OLD_MESSAGE, Aborted, BadInput, Unavailable
 from argosy.txn.protocol.replies import BelowSafePoint, ReadResponse, ScanResponse
 from argosy.txn.requests.read import ReadRequest, ScanRequest
+
+_ABSENT: Any = object()
+
+
+class Savepoint:
+    """The writes of an attempt at some time, and their size, if it is told of each key before that changes."""
+
+    __slots__ = ("_size", "_undo_log")
+
+    def __init__(self, size: int) -> None:
+        self._size = size
+        self._undo_log: dict[bytes, Any] = {}
+
+    def record(self, keys: Iterable[bytes], writes: Mapping[bytes, bytes | None]) -> None:
+        """These keys are about to be written."""
+        undo_log = self._undo_log
+        for key in keys:
+            if key not in undo_log:
+                undo_log[key] = writes.get(key, _ABSENT)
+
+    def restore(self, writes: Any) -> int:
+        """Make the writes what they were. Returns their size."""
+        for key, value in self._undo_log.items():
+            if value is _ABSENT:
+                writes.pop(key, None)
+            else:
+                writes[key] = value
+        self._undo_log.clear()
+        return self._size
+
 
 T = TypeVar("T")
 Row = tuple[bytes, bytes]

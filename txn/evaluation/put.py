@@ -10,7 +10,8 @@ from typing import Any
 
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.ranges.base.config import TXN_ID_BYTES
-from argosy.ranges.base.keys import TIMESTAMP_MAX, encode_key
+from argosy.ranges.base.keys import encode_key
+from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.mvcc import decode_intent
 from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
 from argosy.txn.evaluation.intents import locked_result

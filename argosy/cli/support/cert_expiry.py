@@ -4,13 +4,17 @@ Owns the look at them. A node's is seen in the handshake of a link to it, so it 
 its folder; its `ca.crt` is not seen. Does not own when an end is near (argosy/cli/cert.py). Read next: node/transport/tls.py.
 """
 
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from argosy.cli.cert import expiry_warnings
 from argosy.cli.support.output import format_ids
 from argosy.node.transport.certificates import CertificateInfo, parse_peer_certificate, read_certificates
 from argosy.runtime import remote
+
+if TYPE_CHECKING:
+    from argosy.node.transport.certificates import CertificateInfo
+
 
 PROBE_TIMEOUT_SECONDS = 2.0  # for all nodes together
 
@@ -54,3 +58,25 @@ def fetch_certificates(tls_dir: str, addresses: dict[int, str]) -> CertificateRe
         hello.node: parse_peer_certificate(certificate) for hello, certificate in peers if certificate is not None
     }
     return CertificateReport(client, {node: presented.get(node) for node in addresses})
+
+
+EXPIRY_WARNING_DAYS = 30  # before the end of a certificate `show` says so, with exit code 1
+RENEW_CERTIFICATE_HINT = "make a new one with `argosy cert`, into the same folder"
+RENEW_CA_HINT = (
+    "make a new authority in another folder, add its ca.crt to every ca.crt of nodes and clients, then renew their "
+    "certificates with it"
+)
+REMOVE_OLD_CA_HINT = "take it out of every ca.crt when all certificates are renewed with the newer one"
+
+
+def expiry_warnings(certificates: "Iterable[CertificateInfo]") -> list[str]:
+    """A line for each certificate that has ended, or soon will."""
+    certificates = list(certificates)
+    has_valid_ca = any(each.purpose == "signing" and each.days_left >= EXPIRY_WARNING_DAYS for each in certificates)
+    ca_hint = REMOVE_OLD_CA_HINT if has_valid_ca else RENEW_CA_HINT
+    return [
+        f"{each.file} {'has ended' if each.days_left < 0 else f'ends in {each.days_left} days'}: "
+        f"{ca_hint if each.purpose == 'signing' else RENEW_CERTIFICATE_HINT}"
+        for each in certificates
+        if each.days_left < EXPIRY_WARNING_DAYS
+    ]

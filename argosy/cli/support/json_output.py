@@ -6,8 +6,9 @@ The keys are a public interface. They are spelled out here so that renaming a me
 from typing import Any
 
 from argosy.ranges.base.keys import format_range_key
+from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, NodeStatus, RangeStatus
 from argosy.ranges.placement.protocol.decommission import NodePlanResponse
-from argosy.ranges.placement.protocol.messages import ClusterSettings, ClusterStatusResponse, NodeStatus, RangeStatus
+from argosy.ranges.placement.protocol.messages import ClusterSettings
 
 
 def status_json(status: ClusterStatusResponse) -> dict[str, Any]:

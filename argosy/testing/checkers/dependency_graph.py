@@ -14,8 +14,7 @@ from collections.abc import Iterable, Sequence
 from enum import Enum
 from typing import NamedTuple
 
-from argosy.testing.checkers.history import INFINITY, Operation
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import INFINITY, Operation, Violation
 
 CYCLE_SEARCH_EDGES_MAX = 500  # of one kind, when a circle through one of them is looked for
 

@@ -41,3 +41,7 @@ class Operation:
     def describe(self) -> str:
         """What was read and written."""
         return ""
+
+
+class Violation(Exception):
+    """A promise was broken; the text says which one, and shows the part of the history that breaks it."""

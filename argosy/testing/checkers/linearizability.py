@@ -9,16 +9,12 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from types import EllipsisType
 
-from argosy.testing.checkers.history import INFINITY, Operation, Outcome
+from argosy.testing.checkers.history import INFINITY, Operation, Outcome, Violation
 
 CONTEXT_OPS = 6  # calls of a key before and after the one that does not fit
 
 OpValue = bytes | EllipsisType | None  # `...`: nothing
 SearchState = tuple[int, int, int, bytes | None]
-
-
-class Violation(Exception):
-    """A promise was broken; the text says which one, and shows the part of the history that breaks it."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,8 +11,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from argosy.testing.checkers.dependency_graph import DependencyGraph, EdgeKind
-from argosy.testing.checkers.history import Operation, Outcome
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Operation, Outcome, Violation
 
 DISPLAYED_ITEMS_MAX = 4  # the last ones of a list
 

@@ -10,8 +10,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from itertools import accumulate, pairwise
 
-from argosy.testing.checkers.history import INFINITY, Operation, Outcome
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import INFINITY, Operation, Outcome, Violation
 
 
 @dataclass(frozen=True, slots=True)

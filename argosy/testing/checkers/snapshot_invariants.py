@@ -7,8 +7,7 @@ Owns `Look`, `Sums` and `Ring`. Each look is judged for itself. Does not own in 
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from argosy.testing.checkers.history import Operation, Outcome
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Operation, Outcome, Violation
 
 
 @dataclass(frozen=True, slots=True)

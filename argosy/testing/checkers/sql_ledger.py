@@ -9,8 +9,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from argosy.testing.checkers.history import Operation, Outcome
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Operation, Outcome, Violation
 from argosy.testing.checkers.sets_counters import SetAdd, SetChecker, SetRead
 
 TRANSFER_SET = b"the log"

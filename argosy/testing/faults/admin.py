@@ -12,15 +12,9 @@ from typing import Any
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import USER_SPACE
-from argosy.ranges.placement.metadata.merges import AdminMerge
+from argosy.ranges.placement.protocol.admin import AdminSplit, ListRanges, ListRangesResponse, MoveLeader, MoveReplica
 from argosy.ranges.placement.protocol.decommission import AdminNodeOperation
-from argosy.ranges.placement.protocol.messages import (
-    AdminSplit,
-    ListRanges,
-    ListRangesResponse,
-    MoveLeader,
-    MoveReplica,
-)
+from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.ranges.routing.router import Router
 from argosy.testing.faults.membership import MembershipAdmin
 from argosy.testing.sim.cluster import SimCluster

@@ -15,8 +15,8 @@ from argosy.testing.sim.network import (
     RPC_DELAY_SECONDS,
     RPC_DELAYED,
     SUPPORT_DROPPED,
+    Slowdown,
 )
-from argosy.testing.sim.ways import Slowdown
 
 BLOCKED_SECONDS = (0.3, 5.0)
 SUPPORT_EXPIRY_SECONDS = (0.7, 1.5)  # from a partition to a restart: when one of the two has lost the other's support

@@ -7,7 +7,7 @@ back (cluster.py, members.py). Read next: argosy/testing/sim/cluster.py.
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Gather, Send
 from argosy.node.protocol.messages import ChangeMembers, Done
 from argosy.node.raft.membership import all_members
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 from argosy.testing.faults.context import FaultContext
 from argosy.testing.faults.disk import SLOW_FACTOR
 from argosy.testing.faults.network import partition_pair

@@ -10,10 +10,10 @@ from argosy.node.raft.membership import all_members
 from argosy.node.raft.messages import Role
 from argosy.node.replica.replica import Replica
 from argosy.ranges.base.keys import INTENT_KIND, RECORD_KIND, USER_SPACE, version_commit_ts
-from argosy.ranges.placement.protocol.messages import ListRanges, ListRangesResponse
+from argosy.ranges.placement.protocol.admin import ListRanges, ListRangesResponse
 from argosy.ranges.routing.router import Router
 from argosy.ranges.state.state_machine import RangeStateMachine
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 from argosy.testing.invariants.queue_bounds import leaked_containers
 from argosy.testing.sim.cluster import SimNode
 from argosy.testing.sim.network import DROPPED

@@ -26,7 +26,7 @@ from argosy.node.raft.messages import (
     VoteRequest,
 )
 from argosy.node.raftstore.store import Store
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.cluster import SimCluster, SimNode
 from argosy.txn.protocol.replies import ReadResponse, ScanResponse
 

@@ -29,9 +29,10 @@ from argosy.node.raft.messages import VoteRequest
 from argosy.node.raftstore.inbox import decode_raft_messages, decode_support_messages
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.node.replica.lifecycle import initialized_replicas
-from argosy.ranges.base.keys import ROLLBACK_SUFFIX, encode_key, next_timestamp
+from argosy.ranges.base.keys import ROLLBACK_SUFFIX, encode_key
+from argosy.ranges.base.timestamp import next_timestamp
 from argosy.ranges.state.merge import AbortMerge, CommitMerge, MergeCommitted
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.cluster import SimCluster, SimNode
 from argosy.txn.protocol.replies import ReadConflict, ReadResponse, ScanResponse, TimestampPushed, TxnStatusResponse
 from argosy.txn.requests.put import Put

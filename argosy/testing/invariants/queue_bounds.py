@@ -24,7 +24,7 @@ from argosy.node.base.config import (
 from argosy.node.protocol.events import RecoveredLog
 from argosy.node.raftstore.outbox import WAITING_REQUESTS_MAX
 from argosy.ranges.base.config import TS_CACHE_KEYS_MAX
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 
 CONTAINERS = (list, dict, deque, set)
 IDLE_SIZE_MAX = 64  # in a container that may hold something: a cluster of a simulation has few nodes, groups and keys

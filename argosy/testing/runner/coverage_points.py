@@ -97,7 +97,7 @@ RAFT_PROBES = (
     CoverageProbe("raft: a leader hears no quorum", "argosy.node.raft.leader_tick:_lost_quorum", _result_is_true),
     CoverageProbe("raft: a leader's disk stalls", "argosy.node.raft.leader_tick:_is_disk_stalled", _result_is_true),
     CoverageProbe("raft: a leader lacks support (Z6)", "argosy.node.raft.leader_tick:_lost_support", _result_is_true),
-    CoverageProbe("raft: a leadership round, without a lease", "argosy.node.raft.orders:start_read_round"),
+    CoverageProbe("raft: a leadership round, without a lease", "argosy.node.raft.leader:start_read_round"),
     CoverageProbe("raft: a hand-over is heard (P5)", "argosy.node.raft.candidate:on_timeout_now"),
     CoverageProbe("raft: a hand-over fails", "argosy.node.raft.leader_tick:_transfer_timed_out", _result_is_true),
     CoverageProbe("raft: an Append is refused", "argosy.node.raft.leader:on_append_reject"),
@@ -139,7 +139,7 @@ NODE_PROBES = (
     CoverageProbe("node: a right side of a split begins", "argosy.node.replica.lifecycle:ReplicaManager.apply_split"),
     CoverageProbe("node: a replica is dropped", "argosy.node.replica.lifecycle:ReplicaManager.remove"),
     CoverageProbe(
-        "node: a node answers for a replica that has left", "argosy.node.raftstore.delivery:_reply_for_removed_replica"
+        "node: a node answers for a replica that has left", "argosy.node.raftstore.inbox:_reply_for_removed_replica"
     ),
     CoverageProbe(
         "node: a command is refused for want of room",

@@ -14,11 +14,12 @@ from argosy.node.base.config import ENTRIES_PER_APPEND_MAX, LOG_RETAINED_ENTRIES
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.drivers.gc_tuning import GEN0_THRESHOLD, GEN1_THRESHOLD, GEN2_THRESHOLD
 from argosy.node.protocol import raft_codec  # noqa: F401  (registers what Raft says with the codec)
-from argosy.node.protocol.events import Hello, NodeIdentity
+from argosy.node.protocol.events import Hello
+from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.raftstore.store import Store
-from argosy.ranges.placement.protocol.messages import AdminSplit
+from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.runtime.wiring import bootstrap_data, build_store
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 from argosy.testing.faults.admin import AdminOperations
 from argosy.testing.faults.membership import MembershipAdmin
 from argosy.testing.faults.nemesis import Nemesis
@@ -37,7 +38,7 @@ from argosy.testing.invariants.durability_leases import DurabilityLeaseChecker, 
 from argosy.testing.invariants.preconditions import PreconditionChecker
 from argosy.testing.invariants.queue_bounds import check_bounds
 from argosy.testing.sim.cluster import SimCluster, SimNode
-from argosy.testing.sim.ways import random_link_model
+from argosy.testing.sim.network import random_link_model
 from argosy.testing.sim.world import CLOCK_RATE_ERROR_WILD, SimProcess, SimWorld
 from argosy.testing.workloads import WORKLOADS, Workload
 from argosy.txn.client.client import Client

@@ -16,8 +16,7 @@ from typing import Any
 from argosy.node.base.codec import Message, decode
 from argosy.node.protocol.events import Frame, FrameKind
 from argosy.node.protocol.raft_codec import decode_raft_row
-from argosy.node.raft.line import TraceFormat
-from argosy.node.raft.messages import Role
+from argosy.node.raft.messages import Role, TraceFormat
 from argosy.ranges.base.config import TXN_ID_BYTES
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.testing.runner.simulation import Simulation

@@ -18,7 +18,7 @@ from argosy.node.storage.disk.space import DiskSpaceMonitor
 from argosy.node.storage.integrity.repair import classify_damage
 from argosy.node.storage.state.writer_process import COMMIT_DUE_SECONDS
 from argosy.ranges.placement.recovery.quarantine import affected_groups
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.disk import DISK_CAPACITY_BYTES, CorruptBytes, SimDisk
 from argosy.testing.sim.raft_safety import CheckedLogStore, CheckedStateStore, RaftSafetyChecker
 from argosy.testing.sim.world import SimProcess, SimWorld

@@ -25,7 +25,7 @@ from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.ranges.base.keys import INTENT_SUFFIX, VERSION_SUFFIX, decode_key, version_commit_ts
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.state.mvcc import VERSION_TXN_ID, VERSION_VALUE, decode_intent
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.state_store import RowMutation
 from argosy.txn.protocol.commit_request import CommitRequest
 from argosy.txn.protocol.replies import (

@@ -27,9 +27,8 @@ from argosy.node.protocol.replica_state import decode_replica_state, decode_tomb
 from argosy.node.raft.messages import Entry
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
 from argosy.ranges.base.keys import INTENT_SUFFIX, ROLLBACK_SUFFIX
-from argosy.ranges.state.marks import unpack_range_state
-from argosy.ranges.state.state_machine import RangeStateMachine
-from argosy.testing.checkers.linearizability import Violation
+from argosy.ranges.state.state_machine import RangeStateMachine, unpack_range_state
+from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.disk import CorruptBytes, DiskLatency, MemoryLogStore, ScheduleEvent, SimDisk
 from argosy.testing.sim.mvcc_model import MvccModel
 from argosy.testing.sim.state_store import MemoryStateStore, RowMutation

@@ -18,7 +18,7 @@ from typing import Any
 from argosy.node.protocol.events import LogRecord, LogSynced, RecoveredLog
 from argosy.node.storage.log.store import LogStore
 from argosy.node.storage.log.wal import PAGE_BYTES
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.disk import DiskLatency, ScheduleEvent, SimDisk
 from argosy.testing.sim.raft_safety import CheckedLogStore, RaftSafetyChecker
 from argosy.testing.sim.real_state_store import RealFileStats

@@ -22,7 +22,7 @@ from argosy.node.raftstore.scrub import DIGESTS_KEPT_MAX
 from argosy.node.storage.state.store import StateStore
 from argosy.node.storage.state.writer_client import WriterClient
 from argosy.node.storage.state.writer_process import FRAME_HEADER_BYTES, WriterCommand, WriterResponse, decode_chunk
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.disk import DiskLatency, DurableRow, ScheduleEvent, SimDisk
 from argosy.testing.sim.raft_safety import CheckedStateStore, RaftSafetyChecker
 from argosy.testing.sim.state_store import PREFIXES_END, SimWriteBatch

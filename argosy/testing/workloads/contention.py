@@ -10,8 +10,7 @@ from random import Random
 from typing import Any
 
 from argosy.node.base.coroutine import Coro, Gather, Sleep
-from argosy.testing.checkers.history import Outcome
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Outcome, Violation
 from argosy.testing.workloads.base import Workload
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction

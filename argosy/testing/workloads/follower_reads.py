@@ -9,8 +9,7 @@ from collections.abc import Callable
 from random import Random
 
 from argosy.node.base.coroutine import Coro
-from argosy.testing.checkers.history import Outcome
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Outcome, Violation
 from argosy.testing.checkers.serializability import TxnAttempt
 from argosy.testing.workloads.list_append import LISTS_END, ListAppendWorkload, to_scan_step
 from argosy.txn.client.database import KvDatabase

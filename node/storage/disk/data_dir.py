@@ -15,7 +15,7 @@ from mypy_extensions import mypyc_attr
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.errors import RECOVERY_ADVICE, DirectoryError, DirectoryInUse, Malformed
-from argosy.node.base.files import sync_file
+from argosy.node.base.files import make_directory, sync_directory, sync_file, write_atomic
 from argosy.node.base.fork import fork_registry
 from argosy.node.storage.disk.ballast import Ballast
 from argosy.node.storage.disk.space import DISK_FULL_ERRNOS, low_space_reason
@@ -206,17 +206,6 @@ def open_data_dir(path: str | Path) -> DataDir:
     return directory
 
 
-def make_directory(path: Path) -> None:
-    """Make it if it is missing. Raises OSError; where it is a link to nothing, it says so."""
-    try:
-        path.mkdir(mode=0o700, parents=True, exist_ok=True)
-    except FileExistsError as error:
-        link = Path(error.filename)
-        if link.exists():
-            raise
-        raise OSError(f"{link} is a link to {link.readlink()}, which is not there: is its disk mounted?") from error
-
-
 def open_stopped_data_dir(path: str | Path) -> DataDir:
     """Open the folder of a node that does not run, as it lies: nothing is made in it, and no life begins.
 
@@ -293,27 +282,3 @@ def _decode_identity(path: Path, body: bytes) -> tuple[int, StoredIdentity]:
         return version, StoredIdentity(*fields)
     except (Malformed, ValueError, TypeError) as error:
         raise DirectoryError(f"{path / 'identity'} is foreign: {error}") from error
-
-
-def write_atomic(directory: Path, name: str, content: bytes, mode: int = 0o600) -> None:
-    """The file has this content, or its old one, whenever we are killed (traps 38)."""
-    temporary = directory / f"{name}.new"
-    fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, mode)
-    try:
-        written = os.write(fd, content)
-        if written != len(content):
-            raise OSError(f"only {written} of {len(content)} bytes could be written")
-        sync_file(fd)
-    finally:
-        os.close(fd)
-    os.replace(temporary, directory / name)
-    sync_directory(directory)
-
-
-def sync_directory(directory: Path) -> None:
-    """Names in this folder that came or went are durable."""
-    fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-    try:
-        sync_file(fd)
-    finally:
-        os.close(fd)

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from argosy.node.base.errors import RECOVERY_ADVICE, CorruptionError, DiskError
-from argosy.node.storage.disk.data_dir import sync_directory, write_atomic
+from argosy.node.base.files import sync_directory, write_atomic
 from argosy.node.storage.disk.lmdb_pages import CorruptPageError, check_pages
 
 ID_BYTES = 16

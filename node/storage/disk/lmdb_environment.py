@@ -19,7 +19,7 @@ from typing import Any, Final
 import lmdb
 
 from argosy.node.base.errors import RECOVERY_ADVICE, DiskError
-from argosy.node.storage.disk.data_dir import sync_directory
+from argosy.node.base.files import sync_directory
 from argosy.node.storage.disk.space import LmdbUsage
 
 LIB_VERSION: Final = 0

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.errors import Malformed
-from argosy.node.storage.disk.data_dir import sync_directory, write_atomic
+from argosy.node.base.files import sync_directory, write_atomic
 
 MARKER_FILE = "suspect"
 

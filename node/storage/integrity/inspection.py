@@ -13,7 +13,6 @@ from argosy.node.base.spans import SpanSet
 from argosy.node.storage.disk.integrity import ID_KEY, read_environment_id
 from argosy.node.storage.disk.lmdb_btree import KEYS_END, TreeReader
 from argosy.node.storage.disk.lmdb_pages import CorruptPageError, check_pages
-from argosy.node.storage.integrity.verify import StateVerifier
 from argosy.node.storage.state.digests import EMPTY_DIGEST, KEY_PREFIX, Digest, compute_digest, decode_digest
 from argosy.node.storage.state.format import (
     CRC_RESIDUE,
@@ -24,6 +23,7 @@ from argosy.node.storage.state.format import (
     STATE_FORMAT,
     unknown_format_error,
 )
+from argosy.node.storage.state.verify import StateVerifier
 
 PROGRESS_ROWS = 1024
 ProgressCallback = Callable[[int, int], None]  # It is called with the number of rows read, and the number of all rows.

@@ -19,11 +19,11 @@ from typing import Any, NamedTuple
 import lmdb
 
 from argosy.node.base.errors import DiskError, UpgradeNeeded
+from argosy.node.base.files import sync_directory
 from argosy.node.base.spans import Span, SpanSet
 from argosy.node.base.terminal import format_groups
 from argosy.node.protocol.replica_state import decode_replica_state, decode_tombstone, encode_quarantine
 from argosy.node.raft.membership import all_members
-from argosy.node.storage.disk.data_dir import sync_directory
 from argosy.node.storage.disk.lmdb_btree import KEYS_END, TreeReader
 from argosy.node.storage.disk.lmdb_environment import STATE_MAP_DIVISOR, describe_error, map_size, open_environment
 from argosy.node.storage.disk.suspect_marker import MARKER_FILE, clear_suspect_marker, diverged_replicas, is_suspect

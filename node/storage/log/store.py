@@ -19,9 +19,9 @@ from mypy_extensions import mypyc_attr
 
 from argosy.node.base.config import DISK_FULL_RETRY_SECONDS
 from argosy.node.base.errors import RECOVERY_ADVICE, DiskError
+from argosy.node.base.files import make_directory
 from argosy.node.base.fork import fork_registry
 from argosy.node.protocol.events import DiskFailed, LogRecord, LogSynced, RecoveredLog
-from argosy.node.storage.disk.data_dir import make_directory
 from argosy.node.storage.disk.integrity import ID_KEY, check_environment, ensure_environment_id, write_environment_id
 from argosy.node.storage.disk.lmdb_environment import (
     JOURNAL_MAP_DIVISOR,

@@ -16,7 +16,6 @@ from argosy.node.base.errors import CorruptionError, DiskError
 from argosy.node.base.spans import Span, SpanSet
 from argosy.node.storage.disk.lmdb_btree import KEYS_END
 from argosy.node.storage.disk.suspect_marker import mark_suspect
-from argosy.node.storage.integrity.verify import StateVerifier
 from argosy.node.storage.state.format import (
     CRC_RESIDUE,
     LMDB_READ_ERRORS,
@@ -26,6 +25,7 @@ from argosy.node.storage.state.format import (
     decode_row,
 )
 from argosy.node.storage.state.memtable import SUFFIX_END, MemtableStack
+from argosy.node.storage.state.verify import StateVerifier
 
 _ABSENT: Any = object()
 REVERSE_STEP_ROWS_MAX = 8  # of one head that a descending scan steps over; where there are more, it goes on by a seek

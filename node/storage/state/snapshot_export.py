@@ -19,7 +19,6 @@ from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.config import SNAPSHOT_CHUNK_BYTES
 from argosy.node.base.errors import CorruptionError, DiskError
 from argosy.node.storage.disk.space import DISK_FULL_ERRNOS
-from argosy.node.storage.integrity.verify import StateVerifier
 from argosy.node.storage.state.format import (
     CHECKSUM_BYTES,
     StateTrees,
@@ -27,6 +26,7 @@ from argosy.node.storage.state.format import (
     corruption_error,
     replica_state_key,
 )
+from argosy.node.storage.state.verify import StateVerifier
 from argosy.node.storage.state.writer_process import encode_chunk
 
 EXPORT_ATTEMPTS_MAX = 3  # a child may be killed when memory is short

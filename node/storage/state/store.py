@@ -16,17 +16,17 @@ from mypy_extensions import mypyc_attr
 
 from argosy.node.base.config import DISK_FULL_RETRY_SECONDS, MEMTABLE_BYTES_MAX, MEMTABLE_ROWS_MAX
 from argosy.node.base.errors import CorruptionError, DiskError, NodeError
+from argosy.node.base.files import make_directory
 from argosy.node.base.fork import fork_registry
 from argosy.node.protocol.events import DigestComputed, DiskFailed, SnapshotExported, SnapshotRestored, StateFlushed
-from argosy.node.storage.disk.data_dir import make_directory
 from argosy.node.storage.disk.lmdb_environment import measure_usage
 from argosy.node.storage.disk.space import PAGE_BYTES, DiskSpaceMonitor, LmdbUsage
 from argosy.node.storage.disk.suspect_marker import mark_suspect
-from argosy.node.storage.integrity.verify import StateVerifier
 from argosy.node.storage.state.format import StateTrees, corruption_error
 from argosy.node.storage.state.memtable import NO_LOOKUP, ROW_MEMORY_BYTES
 from argosy.node.storage.state.reader import CORRUPTION_ERRORS, StateReader
 from argosy.node.storage.state.snapshot_export import EMPTY_EXPORT, SnapshotExport, export_inline
+from argosy.node.storage.state.verify import StateVerifier
 from argosy.node.storage.state.writer_client import WriterClient
 from argosy.node.storage.state.writer_process import ERROR_TYPES, WriterCommand, WriterResponse, encode_pipe_frame
 

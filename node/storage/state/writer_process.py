@@ -26,7 +26,6 @@ from argosy.node.base.errors import CorruptionError, DiskError, Malformed, Upgra
 from argosy.node.storage.disk.integrity import check_environment, ensure_environment_id, write_environment_id
 from argosy.node.storage.disk.lmdb_environment import convert_format, describe_error
 from argosy.node.storage.disk.space import DiskFullGuard, disk_full_message
-from argosy.node.storage.integrity.verify import StateVerifier
 from argosy.node.storage.state.digests import EMPTY_DIGEST, DigestingRowWriter, encode_digest
 from argosy.node.storage.state.format import (
     FORMAT_KEY,
@@ -38,6 +37,7 @@ from argosy.node.storage.state.format import (
     encode_row,
     replica_state_key,
 )
+from argosy.node.storage.state.verify import StateVerifier
 
 ROWS_PER_COMMIT = 100_000
 COMMIT_DUE_SECONDS = 3.0  # from the first row gathered until the writer asks for the commit

@@ -9,8 +9,7 @@ from collections.abc import Callable, Iterable
 
 from argosy.node.base.intern import Interner
 from argosy.node.protocol.messages import DropReplica
-from argosy.ranges.placement.catalog.oracle import TimestampWindow
-from argosy.ranges.placement.catalog.timestamp_oracle import TimestampSamples
+from argosy.ranges.placement.catalog.timestamp_oracle import TimestampSamples, TimestampWindow
 from argosy.ranges.placement.metadata.format import NodeRecord
 from argosy.ranges.placement.protocol.config import LEADER_STALL_SECONDS, REPLACED_SHOWN_MAX, SUSPECT_SECONDS
 from argosy.ranges.placement.protocol.messages import NodeHeartbeat

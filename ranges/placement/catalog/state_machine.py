@@ -20,9 +20,8 @@ from argosy.node.raft.membership import EMPTY_CONFIGURATION, all_members
 from argosy.node.raft.messages import Configuration
 from argosy.ranges.placement.catalog.heartbeats import new_descriptors, propose_update, record_range_stats
 from argosy.ranges.placement.catalog.leader_state import CatalogLeaderState
-from argosy.ranges.placement.catalog.timestamp_oracle import STALENESS_SECONDS_MAX, GetStaleTimestamp
 from argosy.ranges.placement.metadata.format import CATALOG_END, CATALOG_START, CatalogStorage, NodeRecord
-from argosy.ranges.placement.metadata.merges import BeginMerge, EndMerge, MergeTracker
+from argosy.ranges.placement.metadata.merges import MergeTracker
 from argosy.ranges.placement.metadata.node_states import is_superseded, with_incarnation, with_state
 from argosy.ranges.placement.metadata.range_index import RangeEntry, RangeIndex
 from argosy.ranges.placement.metadata.unsafe_recovery import (
@@ -30,19 +29,20 @@ from argosy.ranges.placement.metadata.unsafe_recovery import (
     apply_recovery,
     recovered_node_records,
 )
+from argosy.ranges.placement.protocol.admin import GetClusterStatus, ListNodes, ListRanges
 from argosy.ranges.placement.protocol.config import EXTEND_TIMEOUT_SECONDS, POLL_SECONDS, WINDOW_TIMESTAMPS_MAX
 from argosy.ranges.placement.protocol.decommission import GetDrainProgress, NodeRemoved, NodeSuperseded
+from argosy.ranges.placement.protocol.merge import BeginMerge, EndMerge
 from argosy.ranges.placement.protocol.messages import (
+    STALENESS_SECONDS_MAX,
     AllocateGroup,
     AllocateGroupResponse,
     ExtendWindow,
-    GetClusterStatus,
     GetRoutes,
+    GetStaleTimestamp,
     GetTimestamps,
     JoinCluster,
     JoinResponse,
-    ListNodes,
-    ListRanges,
     NodeHeartbeat,
     NodeHeartbeatResponse,
     PutDescriptors,

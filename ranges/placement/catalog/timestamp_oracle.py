@@ -1,6 +1,6 @@
 """What was true so many seconds ago? Which tick was the next one, and when; class tags 78 and 79.
 
-Owns `Moments`, a memory of the oracle's leader. Does not own ticks (oracle.py). Read next: ranges/placement/catalog/oracle.py.
+Owns `Moments`, a memory of the oracle's leader. Does not own ticks (oracle.py). Read next: ranges/placement/catalog/timestamp_oracle.py.
 
 A sample (moment, tick) says: the tick was handed out at or after that moment, by the leader's own clock. Whatever had
 been acknowledged before that moment stands below every tick that is handed out after it (txn/__init__.py, "Why it
@@ -9,39 +9,21 @@ that was acknowledged before. Where no sample is left, or none was taken since, 
 that comes next: never an older time. Nobody's clock is compared with another's: the span of time that is asked for
 runs on the leader's clock, and elsewhere on the asker's, whose rates differ by at most rho (node/liveness/support.py).
 A new leader has no sample before its own first: then what it names is newer than it must be.
+
+The oracle's window: which ticks this leader may still hand out.
+
+Owns the arithmetic of rule O1. Does not own the ceiling's way through group 0's log (catalog.py) nor the lease
+that O2 asks for (the host reads only under one). Read next: ranges/placement/catalog/state_machine.py.
 """
 
 from collections import deque
 
-from argosy.node.base.codec import Message
-from argosy.ranges.base.keys import LOGICAL_BITS
-from argosy.ranges.placement.protocol.requests import PdQuery, require
+from argosy.ranges.base.timestamp import LOGICAL_BITS
+from argosy.ranges.placement.protocol.config import WINDOW_TIMESTAMPS
+from argosy.ranges.placement.protocol.messages import StaleTimestampResponse
 
 SAMPLE_INTERVAL_SECONDS = 1.0
 SAMPLES_MAX = 4_096  # a little more than an hour of them, as long as versions are usually kept
-STALENESS_SECONDS_MAX = 1e9
-
-
-class GetStaleTimestamp(PdQuery, Message, frozen=True, tag=78):
-    """Query: a time at which all is seen that was acknowledged more than so many seconds before this was asked."""
-
-    seconds: float
-
-    def check(self) -> None:
-        """Its limits."""
-        require(
-            0.0 <= self.seconds <= STALENESS_SECONDS_MAX, f"a moment lies 0 to {STALENESS_SECONDS_MAX:g} seconds back"
-        )
-
-
-class StaleTimestampResponse(Message, frozen=True, tag=79):
-    """The last sub-step before a tick: everything at or below it has been decided, or is at work.
-
-    What stood more than `most` seconds ago may be gone before it is read.
-    """
-
-    read_ts: int
-    max_staleness: float
 
 
 class TimestampSamples:
@@ -72,3 +54,39 @@ class TimestampSamples:
                 break
             next_ts = ts
         return (next_ts << LOGICAL_BITS) - 1
+
+
+class TimestampWindow:
+    """The ticks [next, ceiling) of one leadership.
+
+    1. `ceiling` is applied through the log before a tick below it is handed out.
+    2. `next` begins at the ceiling that the log held when this leader began: above every older leader's window (O1).
+    """
+
+    __slots__ = ("next", "upper_bound")
+
+    def __init__(self, upper_bound: int) -> None:
+        self.next = upper_bound
+        self.upper_bound = upper_bound
+
+    def allocate(self, count: int) -> int | None:
+        """The first of `count` consecutive ticks, as a timestamp, or None if the window holds fewer."""
+        first = self.next
+        if first + count > self.upper_bound:
+            return None
+        self.next = first + count
+        return first << LOGICAL_BITS
+
+    def raise_upper_bound(self, upper_bound: int) -> None:
+        """The log holds this ceiling now; a lower one than before changes nothing."""
+        self.upper_bound = max(self.upper_bound, upper_bound)
+
+    @property
+    def is_low(self) -> bool:
+        """Less than half a window is left: time to extend it, well before it is used up."""
+        return self.upper_bound - self.next < WINDOW_TIMESTAMPS // 2
+
+    @property
+    def next_upper_bound(self) -> int:
+        """The ceiling to propose, so that a whole window lies ahead."""
+        return max(self.next + WINDOW_TIMESTAMPS, self.upper_bound)

@@ -7,8 +7,8 @@ ranges/placement/controller/controller.py.
 from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.keys import is_valid_key
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
-from argosy.ranges.placement.metadata.merges import AdminMerge
-from argosy.ranges.placement.protocol.messages import AdminSplit, MoveLeader, MoveReplica
+from argosy.ranges.placement.protocol.admin import AdminSplit, MoveLeader, MoveReplica
+from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.ranges.placement.scheduler.health import alive_nodes
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas, MergeRanges, Operator, SplitBySize
 

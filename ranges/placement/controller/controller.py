@@ -29,8 +29,8 @@ from argosy.ranges.placement.controller.consistency_check import check_group
 from argosy.ranges.placement.controller.decommission import Decommissioner
 from argosy.ranges.placement.controller.leader_context import LeaderContext
 from argosy.ranges.placement.metadata.format import PendingMerge
-from argosy.ranges.placement.metadata.merges import AdminMerge
 from argosy.ranges.placement.metadata.range_index import min_next_replica_id
+from argosy.ranges.placement.protocol.admin import AdminSplit, MoveLeader, MoveReplica
 from argosy.ranges.placement.protocol.config import (
     CATCH_UP_ENTRIES,
     COMMAND_ATTEMPTS,
@@ -43,14 +43,8 @@ from argosy.ranges.placement.protocol.config import (
     SPLIT_KEY_PAUSE_SECONDS,
 )
 from argosy.ranges.placement.protocol.decommission import AdminNodeOperation, GetNodePlan
-from argosy.ranges.placement.protocol.messages import (
-    AdminSplit,
-    AllocateGroup,
-    AllocateGroupResponse,
-    MoveLeader,
-    MoveReplica,
-    PutDescriptors,
-)
+from argosy.ranges.placement.protocol.merge import AdminMerge
+from argosy.ranges.placement.protocol.messages import AllocateGroup, AllocateGroupResponse, PutDescriptors
 from argosy.ranges.placement.scheduler.health import alive_nodes
 from argosy.ranges.placement.scheduler.operators import (
     ChangeReplicas,

@@ -18,7 +18,6 @@ from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.placement.controller.leader_context import LeaderContext
 from argosy.ranges.placement.metadata.format import PendingMerge
-from argosy.ranges.placement.metadata.merges import BeginMerge, BeginMergeResponse, EndMerge
 from argosy.ranges.placement.metadata.range_index import min_next_replica_id
 from argosy.ranges.placement.protocol.config import (
     COMMAND_ATTEMPTS,
@@ -27,6 +26,7 @@ from argosy.ranges.placement.protocol.config import (
     FREEZE_POLL_SECONDS,
     FREEZE_TIMEOUT_SECONDS,
 )
+from argosy.ranges.placement.protocol.merge import BeginMerge, BeginMergeResponse, EndMerge
 from argosy.ranges.placement.protocol.messages import PutDescriptors
 from argosy.ranges.state.merge import (
     AbortMerge,

@@ -1,7 +1,7 @@
 """The plan by which a cluster begins again after majorities were lost for ever. Pure: directories in, changes out.
 
 Owns which replica each group begins again from, what is written at the end of its log, and when there is no plan.
-Does not own directories (node/storage/recovery.py, ranges/placement/recovery/collect.py), tiles of spans (ranges/placement/recovery/tiles.py) or
+Does not own directories (node/storage/recovery.py, ranges/placement/recovery/collect.py), tiles of spans (ranges/placement/recovery/plan.py) or
 what people are told and asked (argosy/cli/recover.py).
 
 What it does, and why no harm is done in silence
@@ -32,11 +32,17 @@ then the history is not strictly serializable any more: ranges end at different 
 several some writes may be there and others not. An intent whose verdict is lost is settled by the rules X of txn.
 
 Left out: a range, or group 0, of which no survivor holds a replica. An intent in a log that lags by more than the
-retention, whose verdict has been collected elsewhere since: nothing settles it. Read next: ranges/placement/recovery/tiles.py.
+retention, whose verdict has been collected elsewhere since: nothing settles it. Read next: ranges/placement/recovery/plan.py.
+
+Spans that are to cover all keys once: which of several owners of a key is the newest. Pure.
+
+Owns the rule of newer spans as a recovery applies it. Read next: ranges/placement/recovery/plan.py.
 """
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
+
+from sortedcontainers import SortedDict
 
 from argosy.node.base.codec import Message, encode
 from argosy.node.base.config import PD_GROUP_ID
@@ -45,14 +51,78 @@ from argosy.node.raft.membership import all_members, encode_configuration
 from argosy.node.raft.messages import Configuration, EntryKind, Member
 from argosy.node.storage.recovery import DataDirChange, LogRewrite
 from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
-from argosy.ranges.base.keys import LOGICAL_BITS, format_range_key
+from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, format_range_key
+from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.placement.metadata.unsafe_recovery import UnsafeRecoverCluster
 from argosy.ranges.placement.protocol.config import RANGES_PER_HEARTBEAT_MAX
 from argosy.ranges.placement.protocol.messages import PutDescriptors
 from argosy.ranges.placement.recovery.collect import RecoveryCatalogInfo, RecoveryNodeInfo, RecoveryReplicaInfo
-from argosy.ranges.placement.recovery.tiles import SpanOwner, resolve_overlaps, uncovered_spans
 from argosy.ranges.state.state_machine import pack_entry_header
 from argosy.ranges.state.unsafe_recovery import UnsafeRecoverRange
+
+
+@dataclass(frozen=True, slots=True)
+class SpanOwner:
+    """A range as its log has it; one that is `fixed` cannot be made shorter."""
+
+    group_id: int
+    start: bytes
+    end: bytes
+    range_version: int
+    fixed: bool
+
+
+def resolve_overlaps(owners: Sequence[SpanOwner]) -> dict[int, bytes | None]:
+    """Group -> where its range ends then; None if newer ones own all of it.
+
+    Newer ones (by span version) are laid first; what is older ends where the next newer one begins. Raises ValueError
+    if two own a key at the same span version, or what is left of an older one is not its beginning.
+    """
+    ends: dict[int, bytes | None] = {}
+    assigned: SortedDict[bytes, SpanOwner] = SortedDict()
+    for owner in sorted(owners, key=lambda each: (-each.range_version, each.start, each.group_id)):
+        overlapping = _overlapping(assigned, owner)
+        conflicts = [each for each in overlapping if each.range_version == owner.range_version]
+        if conflicts:
+            raise ValueError(
+                f"groups {conflicts[0].group_id} and {owner.group_id} own the same keys at the same span version"
+            )
+        gaps = _gaps(owner.start, owner.end, [(each.start, each.end) for each in overlapping])
+        if not gaps:
+            ends[owner.group_id] = None
+            continue
+        if len(gaps) > 1 or gaps[0][0] != owner.start or (owner.fixed and overlapping):
+            newer = ", ".join(str(each.group_id) for each in overlapping)
+            raise ValueError(
+                f"of group {owner.group_id} the newer groups {newer} own a part in the midst, or its beginning"
+            )
+        ends[owner.group_id] = gaps[0][1]
+        assigned[owner.start] = SpanOwner(owner.group_id, owner.start, gaps[0][1], owner.range_version, owner.fixed)
+    return ends
+
+
+def _overlapping(assigned: "SortedDict[bytes, SpanOwner]", owner: SpanOwner) -> list[SpanOwner]:
+    """Those laid before that share a key with this one; they never overlap each other."""
+    index = max(0, assigned.bisect_right(owner.start) - 1)
+    near = [assigned[start] for start in assigned.islice(index, assigned.bisect_left(owner.end))]
+    return [each for each in near if owner.start < each.end]
+
+
+def uncovered_spans(spans: Iterable[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes]]:
+    """Which of all keys that ranges are to cover lie in none of these."""
+    return _gaps(MIN_KEY, MAX_KEY, spans)
+
+
+def _gaps(start: bytes, end: bytes, spans: Iterable[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes]]:
+    gaps = []
+    for first, last in sorted(spans):
+        if start < first:
+            gaps.append((start, min(first, end)))
+        start = max(start, last)
+    if start < end:
+        gaps.append((start, end))
+    return gaps
+
 
 TIMESTAMP_GAP = 1 << 36
 TIMESTAMP_LIMIT = 1 << 48

@@ -7,7 +7,7 @@ from argosy.node.base.spans import Span, SpanSet
 from argosy.node.protocol.replica_state import decode_replica_state, decode_tombstone
 from argosy.ranges.base.keys import encode_key
 from argosy.ranges.placement.metadata.format import CATALOG_END, CATALOG_START
-from argosy.ranges.state.marks import RangeState, unpack_range_state
+from argosy.ranges.state.state_machine import RangeState, unpack_range_state
 
 
 def stored_ranges(replica_states: Mapping[int, tuple[int, bytes]]) -> dict[int, RangeState | None]:

@@ -12,9 +12,9 @@ from dataclasses import replace
 
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.protocol.messages import Refused
+from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.config import BLOCKED_SHOWN_MAX, PLAN_OPERATORS_PER_STEP, SUSPECT_SECONDS
 from argosy.ranges.placement.protocol.decommission import TARGET_STATES, NodePlanResponse
-from argosy.ranges.placement.protocol.messages import MoveLeader
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView, NodeView
 from argosy.ranges.placement.scheduler.health import alive_nodes, fault_tolerance, spare_voters
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas, Operator

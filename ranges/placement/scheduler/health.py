@@ -10,18 +10,17 @@ from itertools import chain, islice
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.ranges.placement.metadata.format import NodeRecord, PendingMerge
 from argosy.ranges.placement.metadata.range_index import RangeIndex
-from argosy.ranges.placement.protocol.config import NODE_HEARTBEAT_SECONDS, SUSPECT_SECONDS
-from argosy.ranges.placement.protocol.decommission import DrainProgressResponse
-from argosy.ranges.placement.protocol.messages import (
+from argosy.ranges.placement.protocol.admin import (
     ClusterStatusResponse,
-    GetRoutes,
     ListNodesResponse,
     ListRanges,
     ListRangesResponse,
     NodeStatus,
     RangeStatus,
-    RoutesResponse,
 )
+from argosy.ranges.placement.protocol.config import NODE_HEARTBEAT_SECONDS, SUSPECT_SECONDS
+from argosy.ranges.placement.protocol.decommission import DrainProgressResponse
+from argosy.ranges.placement.protocol.messages import GetRoutes, RoutesResponse
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView, NodeView
 from argosy.ranges.placement.scheduler.operators import SplitByLoad, SplitBySize
 from argosy.ranges.placement.scheduler.placement_index import Placement

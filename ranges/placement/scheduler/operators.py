@@ -5,7 +5,7 @@ Owns their forms. Does not own how they are carried out (driver.py). Read next: 
 
 from dataclasses import dataclass
 
-from argosy.ranges.placement.protocol.messages import MoveLeader
+from argosy.ranges.placement.protocol.admin import MoveLeader
 
 
 @dataclass(frozen=True, slots=True)

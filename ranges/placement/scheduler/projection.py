@@ -6,8 +6,8 @@ ranges/placement/scheduler/policy.py.
 """
 
 from argosy.node.base.config import PD_GROUP_ID
+from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.config import SCATTER_WIDTH, SUSPECT_SECONDS
-from argosy.ranges.placement.protocol.messages import MoveLeader
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView, NodeView
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas, MergeRanges, SplitByLoad, SplitBySize
 from argosy.ranges.placement.scheduler.placement_index import Placement

@@ -131,7 +131,7 @@ def test_of_rows_with_the_same_key_the_last_one_stands(db):
 
 
 def test_a_batch_goes_portion_by_portion(db, monkeypatch):
-    monkeypatch.setattr("argosy.api.portions.CHUNK_ROWS", 4)
+    monkeypatch.setattr("argosy.api.arguments.CHUNK_ROWS", 4)
     told = []
 
     def rows():
@@ -146,7 +146,7 @@ def test_a_batch_goes_portion_by_portion(db, monkeypatch):
 
 
 def test_progress_of_a_batch_may_be_kept_in_the_same_database(db, monkeypatch):
-    monkeypatch.setattr("argosy.api.portions.CHUNK_ROWS", 4)
+    monkeypatch.setattr("argosy.api.arguments.CHUNK_ROWS", 4)
     assert db.batch(((b"%d" % number, b"v") for number in range(10)), lambda stand: db.put("stand", str(stand))) == 10
     assert db["stand"] == b"10"
 

@@ -7,8 +7,7 @@ from click.testing import CliRunner
 
 import argosy
 from argosy.cli import main
-from argosy.cli.cert import RENEW_CERTIFICATE_HINT
-from argosy.cli.support.cert_expiry import CertificateReport, fetch_certificates
+from argosy.cli.support.cert_expiry import RENEW_CERTIFICATE_HINT, CertificateReport, fetch_certificates
 from argosy.node.transport.certificates import CertificateInfo, create_ca, create_certificate
 
 

@@ -4,9 +4,9 @@ from datetime import timedelta
 
 import pytest
 
-from argosy.cli.cert import REMOVE_OLD_CA_HINT, RENEW_CA_HINT
-from argosy.cli.support import renewal as module
-from argosy.cli.support.renewal import CertificateMonitor
+from argosy.cli.support import monitors as module
+from argosy.cli.support.cert_expiry import REMOVE_OLD_CA_HINT, RENEW_CA_HINT
+from argosy.cli.support.monitors import CertificateMonitor
 from argosy.node.base.clock import days_from_now
 from argosy.node.transport.certificates import create_ca, create_certificate
 

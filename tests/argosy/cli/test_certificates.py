@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 
 import argosy
 from argosy.cli import main
-from argosy.cli.support.renewal import CertificateMonitor
+from argosy.cli.support.monitors import CertificateMonitor
 from argosy.node.base.errors import Malformed
 from argosy.node.transport.certificates import create_ca, create_certificate
 from argosy.node.transport.tls import TlsContexts, TlsPipe

@@ -15,7 +15,7 @@ from argosy.cli.check import check_directory
 from argosy.node.base.errors import NodeError
 from argosy.node.storage.state.format import DIGESTS_TREE, TREES
 from argosy.ranges.base.keys import USER_SPACE
-from argosy.ranges.placement.protocol.messages import AdminSplit
+from argosy.ranges.placement.protocol.admin import AdminSplit
 from tests.node.support import corruption
 
 ROWS = {b"key%04d" % number: b"%d" % number * (2000 if number % 97 == 0 else 5) for number in range(600)}

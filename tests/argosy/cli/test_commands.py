@@ -20,7 +20,8 @@ from argosy.node.base.terminal import escape_control_chars
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.transport.certificates import create_ca, create_certificate
 from argosy.ranges.base.keys import format_key, format_range_key
-from argosy.ranges.placement.protocol.messages import ClusterSettings, ClusterStatusResponse
+from argosy.ranges.placement.protocol.admin import ClusterStatusResponse
+from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.runtime.remote import ClusterConnection
 
 

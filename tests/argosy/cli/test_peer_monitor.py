@@ -1,6 +1,6 @@
 """What the log of a node says of other nodes: what lasts, once, and that it is over."""
 
-from argosy.cli.support.reach import PeerMonitor
+from argosy.cli.support.monitors import PeerMonitor
 
 
 class Log:

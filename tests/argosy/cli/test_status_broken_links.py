@@ -6,7 +6,8 @@ from click.testing import CliRunner
 
 from argosy.cli import main
 from argosy.cli.admin import AdminSession
-from argosy.ranges.placement.protocol.messages import ClusterSettings, ClusterStatusResponse
+from argosy.ranges.placement.protocol.admin import ClusterStatusResponse
+from argosy.ranges.placement.protocol.messages import ClusterSettings
 
 
 def test_status_names_a_broken_link(monkeypatch):

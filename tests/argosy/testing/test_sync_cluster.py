@@ -9,7 +9,7 @@ import argosy
 import argosy.testing
 from argosy.node.base.coroutine import Sleep
 from argosy.ranges.base.keys import USER_SPACE
-from argosy.ranges.placement.protocol.messages import GetClusterStatus, ListRanges
+from argosy.ranges.placement.protocol.admin import GetClusterStatus, ListRanges
 
 
 @pytest.fixture
@@ -70,7 +70,7 @@ def test_it_begins_with_every_node_in_use(c):
 
 
 def test_it_waits_until_its_ranges_are_spread_however_long_that_takes(monkeypatch):
-    monkeypatch.setattr("argosy.testing.formed.COOLDOWN_SECONDS", 0.0)
+    monkeypatch.setattr("argosy.testing.controls.COOLDOWN_SECONDS", 0.0)
     with argosy.testing.cluster(nodes=5, seed=7) as c:
         status = c._ready_cluster.run(c._ready_cluster.core.router.call_pd(GetClusterStatus(), 5.0))
     assert (status.healthy, status.fault_tolerance, status.nodes) == (True, 1, 5)
@@ -305,7 +305,7 @@ def test_a_broken_promise_that_was_swallowed_is_raised_again():
 
 
 def test_a_call_without_an_end_is_a_broken_promise(c, monkeypatch):
-    monkeypatch.setattr("argosy.testing.formed.CALL_SECONDS_MAX", 30.0)
+    monkeypatch.setattr("argosy.testing.controls.CALL_SECONDS_MAX", 30.0)
 
     def sleeps():
         while True:

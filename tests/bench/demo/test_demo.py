@@ -4,7 +4,7 @@ from argosy.bench.demo import airports
 from argosy.bench.demo.accounts import account_key, transfer
 from argosy.bench.demo.range_watcher import describe_changes
 from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
-from argosy.ranges.placement.protocol.messages import RangeStatus
+from argosy.ranges.placement.protocol.admin import RangeStatus
 
 
 def status(nodes, leader=1, end=b"\xff", version=1):

@@ -6,8 +6,8 @@ import pytest
 from click.testing import CliRunner
 
 from argosy.bench.cli import main
-from argosy.bench.harness.cluster import BenchFailed
 from argosy.bench.results.compare import MetricChange, compare_results, machine_mismatch_warning, read_results
+from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import row_key
 
 

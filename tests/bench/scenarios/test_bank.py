@@ -6,7 +6,7 @@ import pytest
 
 from argosy.bench.scenarios.bank import spread_leaders
 from argosy.ranges.base.keys import USER_SPACE
-from argosy.ranges.placement.protocol.messages import MoveLeader, MoveReplica
+from argosy.ranges.placement.protocol.admin import MoveLeader, MoveReplica
 
 
 class Nodes:

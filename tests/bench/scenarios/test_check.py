@@ -8,7 +8,7 @@ from click.testing import CliRunner
 import argosy.bench.scenarios.check
 from argosy.bench.cli import main
 from argosy.bench.scenarios.check import CheckParams, RunProgress
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 
 
 def test_a_run_by_operations_does_what_is_due_before_the_next_one():

@@ -1,6 +1,6 @@
 """How samples become a timeline, and what of it belongs to which event."""
 
-from argosy.bench.scenarios.timeline import ClusterEvent, latencies_by_event, latency_stats, latency_timeline
+from argosy.bench.scenarios.events import ClusterEvent, latencies_by_event, latency_stats, latency_timeline
 
 SAMPLES = [(10.0, 0.001), (10.05, 0.003), (10.099, 0.002), (10.31, 0.5), (11.0, 0.004)]
 

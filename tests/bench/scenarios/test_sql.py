@@ -4,7 +4,7 @@ from itertools import chain
 
 import pytest
 
-from argosy.bench.harness.cluster import BenchFailed
+from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ratio_row
 from argosy.bench.scenarios import sql
 from argosy.bench.scenarios.embedded import rate_row

@@ -13,14 +13,14 @@ from click.testing import CliRunner
 import argosy.bench.cli
 import argosy.bench.suite.suite
 from argosy.bench.cli import SECTION_NAMES, main
-from argosy.bench.harness.cluster import BenchFailed
 from argosy.bench.results.environment import environment_row
+from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import RunResult, ratio_row, summary_row
-from argosy.bench.scenarios import timeline
+from argosy.bench.scenarios import events
 from argosy.bench.scenarios.embedded import BACKENDS
+from argosy.bench.scenarios.events import ClusterEvent
 from argosy.bench.scenarios.scale import scaling_ratio
 from argosy.bench.scenarios.sql import CONNECTORS, OPS_PER_CLOCK_CHECK
-from argosy.bench.scenarios.timeline import ClusterEvent
 from argosy.bench.suite import html, plots
 from argosy.bench.suite.sections import SECTIONS, Section
 from argosy.bench.suite.suite import Suite
@@ -63,11 +63,11 @@ def canned() -> list[dict]:
     samples = [(each / 50, 0.001 + (each == 90) * 0.8) for each in range(200)]
     marks = [{"name": name, "begin": at, "end": at + 0.4} for at, name in enumerate(("calm", "split", "move", "kill"))]
     whole = {
-        "timeline": timeline.latency_timeline(samples, 0.0),
+        "timeline": events.latency_timeline(samples, 0.0),
         "events": marks,
         "failed": [{"at": 3.1, "outcome": "unknown"}],
     }
-    for event, spread in timeline.latencies_by_event(
+    for event, spread in events.latencies_by_event(
         samples, [ClusterEvent("calm", 0.0, 0.0), ClusterEvent("kill", 3.0, 3.4)]
     ):
         part("events", {"operation": f"event-{event.name}", "shape": {"nodes": 4}, "seconds": 0.4, **spread})

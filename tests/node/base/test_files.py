@@ -7,8 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from argosy.node.base.files import preallocate, sync_data, sync_file
-from argosy.node.storage.disk.data_dir import write_atomic
+from argosy.node.base.files import preallocate, sync_data, sync_file, write_atomic
 from argosy.node.storage.log.wal import WriteAheadLog
 
 F_FULLFSYNC = 51

@@ -14,9 +14,9 @@ from argosy.node.protocol.messages import DropReplica, Refused, TransferLeader
 from argosy.node.raftstore.access import CLIENT_TAGS
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.node.transport.certificates import create_ca, create_certificate
+from argosy.ranges.placement.protocol.admin import GetClusterStatus
 from argosy.ranges.placement.protocol.messages import (
     ClusterSettings,
-    GetClusterStatus,
     JoinCluster,
     JoinResponse,
     NodeHeartbeat,

@@ -7,7 +7,6 @@ import pytest
 
 from argosy.node.base.config import BATCH_WAIT_SECONDS, REQUEST_TIMEOUT_SECONDS, NodeSettings
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.events import NodeIdentity
 from argosy.node.protocol.messages import (
     OVERLOADED,
     Busy,
@@ -20,6 +19,7 @@ from argosy.node.protocol.messages import (
     Refused,
     TransferLeader,
 )
+from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.messages import Member

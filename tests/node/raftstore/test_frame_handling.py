@@ -8,7 +8,7 @@ from argosy.node.base.config import FOLLOWER_LOAD_MAX
 from argosy.node.protocol.events import Frame, FrameKind
 from argosy.node.protocol.raft_codec import encode_raft_row
 from argosy.node.raft.messages import Entry, EntryId, EntryKind, Heartbeat, Quiesce, RaftMessage
-from argosy.node.raftstore import delivery
+from argosy.node.raftstore import inbox
 from tests.node.raftstore.test_store import GROUP, LINK, Node
 
 
@@ -28,5 +28,5 @@ def test_with_too_much_that_is_not_durable_a_node_follows_group_0_alone(monkeypa
     monkeypatch.setattr(node.state, "load", lambda: FOLLOWER_LOAD_MAX)
     entry = Entry(1, EntryKind.COMMAND, b"x")
     assert node.append(EntryId(1, 1), entry).record is None
-    monkeypatch.setattr(delivery, "PD_GROUP_ID", GROUP)
+    monkeypatch.setattr(inbox, "PD_GROUP_ID", GROUP)
     assert node.append(EntryId(1, 1), entry).record is not None

@@ -8,18 +8,9 @@ import pytest
 from argosy.node.base.codec import encode
 from argosy.node.base.config import DEFERRED_QUERIES_MAX, KEYS_SCANNED_PER_STEP, NodeSettings
 from argosy.node.base.coroutine import INLINE_REPLIES_MAX, LOCAL_NODE, Coro, CoroutineRunner, Send, Sleep, Spawn
-from argosy.node.protocol.events import (
-    Connected,
-    Effects,
-    Frame,
-    FrameKind,
-    Hello,
-    LogSynced,
-    NodeIdentity,
-    PeerRole,
-    StoreHooks,
-)
+from argosy.node.protocol.events import Connected, Effects, Frame, FrameKind, Hello, LogSynced, PeerRole
 from argosy.node.protocol.messages import OVERLOADED, Done, GetProgress
+from argosy.node.protocol.ports import NodeIdentity, StoreHooks
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Wait
 from argosy.node.raft.messages import Configuration, Member
 from argosy.node.raftstore.local_reads import LocalReader

@@ -13,14 +13,13 @@ from argosy.node.protocol.events import (
     FrameKind,
     Hello,
     LogSynced,
-    NodeIdentity,
     PeerRole,
     RecoveredLog,
     SnapshotExported,
     StateFlushed,
-    StoreHooks,
 )
 from argosy.node.protocol.messages import Done, GroupNotFound, NotLeader
+from argosy.node.protocol.ports import NodeIdentity, StoreHooks
 from argosy.node.protocol.raft_codec import decode_raft_row, encode_raft_row
 from argosy.node.protocol.replica_state import encode_replica_state, encode_tombstone
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, StartGroup

@@ -11,7 +11,7 @@ import pytest
 from argosy.node.base.codec import encode
 from argosy.node.base.config import NodeSettings
 from argosy.node.liveness.support import QuiescedResponse, SupportGrant, SupportRequest
-from argosy.node.protocol.events import NodeIdentity
+from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.raft.lease import FortifiedLeader
 from argosy.node.raft.messages import Configuration, Member, Role, SupportGranted, SupportWithdrawn, Tick, Unquiesce
 from argosy.node.replica.liveness import NOTIFICATIONS_PER_STEP_MAX, ReplicaLiveness

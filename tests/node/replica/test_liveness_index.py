@@ -7,7 +7,8 @@ from argosy.node.base.codec import decode
 from argosy.node.base.config import NodeSettings
 from argosy.node.liveness.quiesced_set import hash_group
 from argosy.node.liveness.support import GetQuiesced, QuiescedResponse, SupportGrant, SupportRequest
-from argosy.node.protocol.events import Frame, FrameKind, NodeIdentity
+from argosy.node.protocol.events import Frame, FrameKind
+from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.protocol.raft_codec import encode_raft_row
 from argosy.node.protocol.state_machine import StartGroup
 from argosy.node.raft.config import RaftSettings

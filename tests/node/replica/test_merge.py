@@ -12,13 +12,12 @@ from argosy.node.protocol.events import (
     FrameKind,
     Hello,
     LogSynced,
-    NodeIdentity,
     PeerRole,
     RecoveredLog,
     StateFlushed,
-    StoreHooks,
 )
 from argosy.node.protocol.messages import Done, DurableStateResponse, GetDurableState
+from argosy.node.protocol.ports import NodeIdentity, StoreHooks
 from argosy.node.protocol.raft_codec import encode_raft_row
 from argosy.node.protocol.replica_state import decode_tombstone, encode_replica_state
 from argosy.node.protocol.state_machine import ApplyResult, StopGroup

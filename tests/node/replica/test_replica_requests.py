@@ -25,8 +25,7 @@ from argosy.node.raft.messages import (
     TransferLeadership,
     VoteReply,
 )
-from argosy.node.replica.desk import PendingRequests
-from argosy.node.replica.replica import LEADER_KNOWN_TOKEN, LEADER_READY_TOKEN, Replica
+from argosy.node.replica.replica import LEADER_KNOWN_TOKEN, LEADER_READY_TOKEN, PendingRequests, Replica
 from tests.node.support.replica_harness import GROUP, INITIAL_ENTRY_ID, SUPPORT_EPOCH, ReplicaHarness, get, put
 
 ELSEWHERE = NotLeader(GROUP, 13, "n13")  # replica 3 leads

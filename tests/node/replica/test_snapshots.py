@@ -15,7 +15,7 @@ from argosy.node.raft.messages import Entry
 from argosy.node.raft.progress import ProgressState
 from argosy.node.replica import lifecycle
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
-from argosy.ranges.state.marks import unpack_range_state
+from argosy.ranges.state.state_machine import unpack_range_state
 from tests.node.raftstore.test_store import GROUP, LINK, TWO, Node, dump, led, pieces
 
 

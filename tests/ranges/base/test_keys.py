@@ -5,6 +5,7 @@ from hypothesis import strategies as st
 
 from argosy.ranges.base import keys
 from argosy.ranges.base.config import KEY_BYTES_MAX
+from argosy.ranges.base.timestamp import TIMESTAMP_MAX, TIMESTAMP_STEP, next_timestamp
 
 texts = st.binary(min_size=1, max_size=6) | st.lists(st.sampled_from([0, 1, 2, 254, 255]), min_size=1).map(bytes)
 
@@ -24,7 +25,7 @@ def test_after_head_lies_above_all_rows_of_a_head_and_at_most_at_the_next(one: b
     assert one >= other or after <= keys.encode_key(other)
 
 
-@given(st.integers(0, keys.TIMESTAMP_MAX), st.integers(0, keys.TIMESTAMP_MAX))
+@given(st.integers(0, TIMESTAMP_MAX), st.integers(0, TIMESTAMP_MAX))
 def test_newer_versions_sort_first(one: int, other: int) -> None:
     assert (keys.version_suffix(one) < keys.version_suffix(other)) == (one > other)
     assert keys.version_commit_ts(keys.version_suffix(one)) == one
@@ -32,9 +33,9 @@ def test_newer_versions_sort_first(one: int, other: int) -> None:
 
 
 def test_above_stays_below_the_next_tick_and_says_when_it_cannot() -> None:
-    assert keys.next_timestamp(7 * keys.TIMESTAMP_STEP) == 7 * keys.TIMESTAMP_STEP + 1
-    assert keys.next_timestamp(8 * keys.TIMESTAMP_STEP - 2) == 8 * keys.TIMESTAMP_STEP - 1
-    assert keys.next_timestamp(8 * keys.TIMESTAMP_STEP - 1) == 0
+    assert next_timestamp(7 * TIMESTAMP_STEP) == 7 * TIMESTAMP_STEP + 1
+    assert next_timestamp(8 * TIMESTAMP_STEP - 2) == 8 * TIMESTAMP_STEP - 1
+    assert next_timestamp(8 * TIMESTAMP_STEP - 1) == 0
 
 
 def test_a_key_is_limited_as_it_is_escaped() -> None:

@@ -4,7 +4,8 @@ from argosy.node.base.coroutine import LOCAL_NODE
 from argosy.node.protocol.messages import Busy, Done, GroupNotFound, NotLeader
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.messages import EpochNotMatch, RangeNotReady
-from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps, ListNodes
+from argosy.ranges.placement.protocol.admin import ListNodes
+from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps
 from argosy.ranges.routing.retry import RETRY_DELAY_SECONDS_MAX
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, SendResult
 from argosy.txn.requests.read import ReadRequest

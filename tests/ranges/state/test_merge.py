@@ -8,9 +8,9 @@ from argosy.node.base.codec import encode
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, StopGroup
 from argosy.node.raft.messages import Configuration, Member
-from argosy.ranges.base.keys import TIMESTAMP_STEP, encode_key
+from argosy.ranges.base.keys import encode_key
 from argosy.ranges.base.messages import EpochNotMatch, Intent, RangeNotReady
-from argosy.ranges.state.marks import RangeState
+from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.state.merge import (
     AbortMerge,
     CommitMerge,
@@ -20,7 +20,7 @@ from argosy.ranges.state.merge import (
     RollbackMerge,
 )
 from argosy.ranges.state.split import FindSizeSplitKey, Split
-from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.ranges.state.state_machine import RangeState, RangeStateMachine
 from tests.ranges.state.test_state_machine import NAME, Look, Touch, key
 from tests.ranges.support.fakes import FakeView, no_resolver
 from tests.ranges.support.state_version import assert_state_versioned

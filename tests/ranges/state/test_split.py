@@ -11,9 +11,8 @@ from argosy.node.raft.messages import Configuration, Member
 from argosy.ranges.base.keys import encode_key, version_suffix
 from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.placement.scheduler.operators import SplitBySize
-from argosy.ranges.state.marks import RangeState
 from argosy.ranges.state.split import FindSizeSplitKey, Split, SplitKeyResponse, SplitResponse
-from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.ranges.state.state_machine import RangeState, RangeStateMachine
 from tests.ranges.placement.controller.test_controller import Cluster, start
 from tests.ranges.support.fakes import FakeView
 

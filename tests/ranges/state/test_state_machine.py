@@ -11,12 +11,12 @@ from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.raft.messages import Configuration, Member
 from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
-from argosy.ranges.base.keys import TIMESTAMP_STEP, USER_SPACE, encode_key
+from argosy.ranges.base.keys import USER_SPACE, encode_key
 from argosy.ranges.base.messages import EpochNotMatch, Intent, RangeNotReady
+from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.placement.protocol.messages import AllocateGroup, GetTimestamps
 from argosy.ranges.state import split_finder
-from argosy.ranges.state.marks import RangeState
-from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.ranges.state.state_machine import RangeState, RangeStateMachine
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from tests.ranges.support.fakes import FakeView, no_resolver
 

@@ -5,7 +5,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
-from argosy.ranges.base.keys import TIMESTAMP_STEP
+from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.state import timestamp_cache
 from argosy.ranges.state.timestamp_cache import RangeLeaderState, SpanTimestampCache
 

@@ -4,8 +4,9 @@ import pytest
 
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Answer
-from argosy.ranges.base.keys import TIMESTAMP_STEP, encode_key
+from argosy.ranges.base.keys import encode_key
 from argosy.ranges.base.messages import EpochNotMatch, Intent, RangeNotReady
+from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.state.mvcc import MvccStorage
 from argosy.ranges.state.unsafe_recovery import UnsafeRecoverRange
 from tests.ranges.state.test_merge import MERGE, Pair, Side

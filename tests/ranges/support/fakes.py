@@ -5,8 +5,7 @@ from collections.abc import Iterator
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.messages import Intent
-from argosy.ranges.state.marks import RangeState
-from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.ranges.state.state_machine import RangeState, RangeStateMachine
 
 
 class FakeView:

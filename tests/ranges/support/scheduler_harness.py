@@ -3,7 +3,8 @@
 from collections import Counter
 
 from argosy.node.base.config import PD_GROUP_ID
-from argosy.ranges.placement.protocol.messages import ClusterSettings, MoveLeader
+from argosy.ranges.placement.protocol.admin import MoveLeader
+from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView, NodeView
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas, MergeRanges, Operator
 from argosy.ranges.placement.scheduler.policy import schedule

@@ -14,18 +14,23 @@ from argosy.node.protocol.raft_codec import encode_raft_row
 from argosy.node.raft.messages import Append, Entry, EntryId
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.routing.router import Router
+from argosy.testing.controls import split_at
 from argosy.testing.faults import network as network_faults
 from argosy.testing.faults.context import FaultContext
-from argosy.testing.formed import split_at
 from argosy.testing.sim.network import (
     DUPLICATED,
     ENTRIES_DROPPED,
+    JITTERY,
+    LAN,
     REORDERED,
     RESET_BEFORE_REPLY,
     RPC_DELAYED,
     SUPPORT_DROPPED,
+    WAN,
+    Slowdown,
+    frame_bytes,
+    random_link_model,
 )
-from argosy.testing.sim.ways import JITTERY, LAN, WAN, Slowdown, frame_bytes, random_link_model
 from argosy.testing.sim.world import SimProcess
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction

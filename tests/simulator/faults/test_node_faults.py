@@ -9,7 +9,7 @@ from argosy.node.protocol.events import Effects, LogRecord
 from argosy.node.protocol.messages import Done
 from argosy.node.raft.messages import ChangeMembership
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 from argosy.testing.faults import disk
 from argosy.testing.faults import node as node_faults
 from argosy.testing.runner.simulation import Simulation

@@ -3,7 +3,7 @@ still more."""
 
 from argosy.node.base.config import FOLLOWER_LOAD_MAX
 from argosy.node.base.coroutine import Coro
-from argosy.testing.formed import split_at
+from argosy.testing.controls import split_at
 from tests.simulator.cluster_harness import RANGE_ID, ClusterHarness
 
 RANGES = 100

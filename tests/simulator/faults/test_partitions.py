@@ -9,8 +9,8 @@ import pytest
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import USER_SPACE
-from argosy.ranges.placement.protocol.messages import ClusterStatusResponse, GetClusterStatus, MoveLeader
-from argosy.testing.formed import split_at
+from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus, MoveLeader
+from argosy.testing.controls import split_at
 from argosy.testing.runner.simulation import SimClient
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction

@@ -9,10 +9,10 @@ from argosy.node.base.codec import decode
 from argosy.node.protocol.events import Frame, FrameKind
 from argosy.node.protocol.messages import Done, DurableStateResponse, Refused
 from argosy.ranges.base.keys import USER_SPACE
-from argosy.ranges.placement.metadata.merges import AdminMerge
-from argosy.ranges.placement.protocol.messages import AdminSplit, ListRanges
+from argosy.ranges.placement.protocol.admin import AdminSplit, ListRanges
+from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.testing.runner.simulation import Simulation
-from argosy.testing.sim.ways import LAN
+from argosy.testing.sim.network import LAN
 
 PATIENCE_SECONDS = 120.0
 

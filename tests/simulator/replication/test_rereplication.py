@@ -6,7 +6,8 @@ import argosy.testing
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.protocol.messages import Done
 from argosy.node.raft.membership import all_members
-from argosy.ranges.placement.protocol.messages import ClusterSettings, MoveLeader, SetSettings
+from argosy.ranges.placement.protocol.admin import MoveLeader
+from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
 from argosy.testing import SimulatedCluster
 
 GRACE_SECONDS = 10.0

@@ -2,7 +2,7 @@
 
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
 from argosy.ranges.base.keys import USER_SPACE
-from argosy.ranges.placement.protocol.messages import AdminSplit, MoveLeader
+from argosy.ranges.placement.protocol.admin import AdminSplit, MoveLeader
 from tests.simulator.replication.test_merges import PATIENCE_SECONDS, Joined, bystander
 
 AT, LEFT, RIGHT = b"t", 2, 3

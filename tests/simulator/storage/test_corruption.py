@@ -9,8 +9,8 @@ from argosy.node.raft.messages import Configuration, Member
 from argosy.node.raftstore.scrub import compare_digests
 from argosy.ranges.base.keys import USER_SPACE, encode_key
 from argosy.ranges.placement.controller.consistency_check import check_group
+from argosy.ranges.placement.protocol.admin import AdminSplit, GetClusterStatus
 from argosy.ranges.placement.protocol.decommission import GetNodePlan
-from argosy.ranges.placement.protocol.messages import AdminSplit, GetClusterStatus
 from argosy.testing.faults.nemesis import Nemesis
 from argosy.testing.faults.schedule import generate_schedule
 from argosy.testing.runner.simulation import Simulation

@@ -6,7 +6,7 @@ import pytest
 
 from argosy.node.base.config import FREE_BYTES_MIN
 from argosy.ranges.base.keys import SQL_SPACE, USER_SPACE
-from argosy.ranges.placement.protocol.messages import AdminSplit
+from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.sql.storage.key_encoding import DROPPED_PREFIX, VERSION_KEY, dropped_key, table_key, table_prefix
 from argosy.testing.sim.disk import DISK_CAPACITY_BYTES
 from argosy.txn.coordinator.intent_resolver import IntentResolver

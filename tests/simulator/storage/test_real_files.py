@@ -7,11 +7,10 @@ import pytest
 
 from argosy.node.protocol.events import GroupRecord, LogRecord, StateFlushed
 from argosy.node.storage.log import wal
-from argosy.node.storage.log.index import LogIndex
-from argosy.node.storage.log.journal_logs import GroupLog
+from argosy.node.storage.log.index import GroupLog, LogIndex
 from argosy.node.storage.log.store import LogStore
 from argosy.node.storage.state.store import StateStore
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 from argosy.testing.runner.simulation import Simulation
 from argosy.testing.sim.cluster import SYNC_SECONDS
 from argosy.testing.sim.disk import SimDisk

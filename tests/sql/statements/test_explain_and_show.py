@@ -5,7 +5,7 @@ import re
 import pytest
 
 from argosy.ranges.base.keys import SQL_SPACE
-from argosy.ranges.placement.protocol.messages import AdminSplit
+from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.sql.base.errors import SqlError
 from argosy.sql.storage.key_encoding import encode_value
 from tests.sql.support.sync_session import open_session

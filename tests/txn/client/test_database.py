@@ -3,8 +3,8 @@
 import pytest
 
 from argosy.node.protocol.messages import Busy, NotLeader, Refused
-from argosy.ranges.base.keys import LOGICAL_MAX
 from argosy.ranges.base.messages import Intent
+from argosy.ranges.base.timestamp import LOGICAL_MAX
 from argosy.ranges.placement.protocol.messages import GetTimestamps
 from argosy.ranges.routing.router import TIMESTAMP_STALE_SECONDS
 from argosy.txn.client.database import BULK_BATCH_ROWS, KvDatabase, backoff_seconds

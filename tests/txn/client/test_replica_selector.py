@@ -6,11 +6,15 @@ import pytest
 
 from argosy.node.protocol.messages import GroupNotFound, NotLeader, Refused
 from argosy.node.protocol.state_machine import Request
-from argosy.ranges.base.keys import LOGICAL_MAX, TIMESTAMP_STEP
 from argosy.ranges.base.messages import EpochNotMatch, RangeNotReady
+from argosy.ranges.base.timestamp import LOGICAL_MAX, TIMESTAMP_STEP
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
-from argosy.ranges.placement.catalog.timestamp_oracle import GetStaleTimestamp, StaleTimestampResponse
-from argosy.ranges.placement.protocol.messages import GetTimestamps, TimestampsResponse
+from argosy.ranges.placement.protocol.messages import (
+    GetStaleTimestamp,
+    GetTimestamps,
+    StaleTimestampResponse,
+    TimestampsResponse,
+)
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.replica_selector import AVOID_SECONDS
 from argosy.txn.protocol.errors import SNAPSHOT_TOO_OLD_MESSAGE, Aborted, BadInput, Unavailable

@@ -9,8 +9,9 @@ from argosy.node.base.codec import decode, encode
 from argosy.node.base.errors import Malformed
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Request, Wait
 from argosy.ranges.base.config import INTENT_WAIT_SECONDS, KEY_BYTES_MAX, VALUE_BYTES_MAX
-from argosy.ranges.base.keys import LOGICAL_MAX, TIMESTAMP_STEP, USER_SPACE, encode_key
+from argosy.ranges.base.keys import USER_SPACE, encode_key
 from argosy.ranges.base.messages import Intent
+from argosy.ranges.base.timestamp import LOGICAL_MAX, TIMESTAMP_STEP
 from argosy.txn.protocol import replies
 from argosy.txn.protocol.config import WAIT_DIE_GRACE_SECONDS
 from argosy.txn.requests.gc import CollectGarbage, RaiseMinStartTs, RaiseSafePoint

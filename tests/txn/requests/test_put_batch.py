@@ -4,8 +4,9 @@ from typing import Any
 
 from argosy.node.protocol.state_machine import Proposal, Request
 from argosy.node.replica.proposal_batch import BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, build_entries
-from argosy.ranges.base.keys import TIMESTAMP_STEP, encode_key
+from argosy.ranges.base.keys import encode_key
 from argosy.ranges.base.messages import EpochNotMatch, Intent
+from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol import replies
 from argosy.txn.requests.put import Put, batch_puts

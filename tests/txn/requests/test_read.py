@@ -9,8 +9,9 @@ from argosy.node.base.errors import Malformed
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.ranges.base import config
-from argosy.ranges.base.keys import TIMESTAMP_STEP, USER_SPACE, encode_key
+from argosy.ranges.base.keys import USER_SPACE, encode_key
 from argosy.ranges.base.messages import EpochNotMatch, Intent
+from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.evaluation import read as sights
 from argosy.txn.protocol import replies

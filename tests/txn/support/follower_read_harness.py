@@ -16,8 +16,8 @@ from argosy.node.raft.messages import ProbeLeader
 from argosy.node.replica.follower_reads import READ_INDEX_TIMEOUT_SECONDS, FollowerReads
 from argosy.node.replica.proposal_batch import split_outcomes
 from argosy.node.replica.reply_budget import ReplyBudget
-from argosy.ranges.state.marks import RangeState
 from argosy.ranges.state.merge import CommitMerge, PrepareMerge
+from argosy.ranges.state.state_machine import RangeState
 from argosy.txn.requests.follower_read import FollowerQuery, FollowerReadIndex
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 from tests.golden import Verb

@@ -19,11 +19,11 @@ from argosy.node.protocol.state_machine import Answer, Proposal, Request, StartG
 from argosy.node.raft.messages import Configuration, Member
 from argosy.node.replica.proposal_batch import build_entries, split_outcomes
 from argosy.ranges.base.descriptor import RangeDescriptor
-from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, TIMESTAMP_STEP, VERSION_KIND
+from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, VERSION_KIND
+from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps, RoutesResponse, TimestampsResponse
 from argosy.ranges.routing.range_cache import RangeCache
-from argosy.ranges.state.marks import RangeState
-from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.ranges.state.state_machine import RangeState, RangeStateMachine
 from argosy.txn.protocol.config import TXN_LIVENESS_SECONDS
 from tests.ranges.support.fakes import FakeView
 from tests.txn.support.actors import NODES, InMemoryClient, InMemoryNode

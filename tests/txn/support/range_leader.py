@@ -5,7 +5,8 @@ from typing import Any
 from argosy.node.base.codec import encode, message_tags
 from argosy.node.protocol.state_machine import ApplyResult, Proposal, Request
 from argosy.node.replica.proposal_batch import build_entries, split_outcomes
-from argosy.ranges.base.keys import TIMESTAMP_STEP, USER_SPACE
+from argosy.ranges.base.keys import USER_SPACE
+from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.requests.put import Put, batch_puts
 from tests.ranges.support.fakes import standalone_range

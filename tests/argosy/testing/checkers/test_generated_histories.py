@@ -7,8 +7,8 @@ import pytest
 from hypothesis import HealthCheck, assume, given, settings
 from hypothesis import strategies as st
 
-from argosy.testing.checkers.history import Outcome
-from argosy.testing.checkers.linearizability import LinearizabilityChecker, Violation
+from argosy.testing.checkers.history import Outcome, Violation
+from argosy.testing.checkers.linearizability import LinearizabilityChecker
 from argosy.testing.checkers.serializability import ListAppend, ListRead, ListScan, SerializabilityChecker, TxnAttempt
 from argosy.testing.checkers.sets_counters import CounterChecker, CounterIncrement, CounterRead, SetChecker, SetRead
 from argosy.testing.checkers.snapshot_invariants import BankChecker

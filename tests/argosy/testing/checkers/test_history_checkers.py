@@ -2,8 +2,8 @@
 
 import pytest
 
-from argosy.testing.checkers.history import Outcome
-from argosy.testing.checkers.linearizability import LinearizabilityChecker, RegisterOp, Violation
+from argosy.testing.checkers.history import Outcome, Violation
+from argosy.testing.checkers.linearizability import LinearizabilityChecker, RegisterOp
 from argosy.testing.checkers.sets_counters import (
     CounterChecker,
     CounterIncrement,

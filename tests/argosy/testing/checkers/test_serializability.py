@@ -4,8 +4,7 @@ from itertools import count
 
 import pytest
 
-from argosy.testing.checkers.history import Outcome
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Outcome, Violation
 from argosy.testing.checkers.serializability import ListAppend, ListRead, ListScan, SerializabilityChecker, TxnAttempt
 
 OTHERS = count(100)  # clients who do one thing only

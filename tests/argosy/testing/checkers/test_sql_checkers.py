@@ -15,12 +15,11 @@ from argosy.sql.storage.key_encoding import (
     prefix_end,
 )
 from argosy.testing.checkers import sql_indexes
-from argosy.testing.checkers.history import Outcome
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Outcome, Violation
 from argosy.testing.checkers.sets_counters import SetAdd
 from argosy.testing.checkers.sql_ledger import TRANSFER_SET, LedgerChecker, LedgerError, LedgerRead
 from argosy.testing.runner.simulation import Simulation
-from argosy.testing.workloads.questions import CHECKED_QUERIES, TableSnapshot
+from argosy.testing.workloads.sql import CHECKED_QUERIES, TableSnapshot
 from tests.sql.support.sync_session import open_session
 
 OK, FAILED, UNKNOWN = Outcome.OK, Outcome.FAILED, Outcome.UNKNOWN

@@ -7,9 +7,10 @@ import pytest
 
 from argosy.node.base.config import INBOX_REQUESTS_MAX
 from argosy.node.protocol.events import RecoveredLog
-from argosy.ranges.base.keys import INTENT_SUFFIX, ROLLBACK_SUFFIX, TIMESTAMP_MAX, version_suffix
+from argosy.ranges.base.keys import INTENT_SUFFIX, ROLLBACK_SUFFIX, version_suffix
+from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.state_machine import RangeStateMachine
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 from argosy.testing.invariants.convergence import (
     check_garbage_collected,
     check_queues_drained,

@@ -8,7 +8,7 @@ from argosy.node.protocol.messages import NotLeader
 from argosy.node.raft.lease import SupportTable
 from argosy.node.raft.messages import Append, AppendReply, EntryId, Heartbeat, Member, VoteReply
 from argosy.node.raft.progress import Progress
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 from argosy.testing.invariants.durability_leases import DurabilityLeaseChecker
 from argosy.txn.protocol.replies import ReadResponse
 from tests.argosy.testing.sim.test_raft_safety import disk_with

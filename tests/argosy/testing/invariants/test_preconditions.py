@@ -13,9 +13,10 @@ from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.messages import EntryId, SnapshotOffer, VoteRequest
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
-from argosy.ranges.base.keys import LOGICAL_MAX, encode_key
+from argosy.ranges.base.keys import encode_key
+from argosy.ranges.base.timestamp import LOGICAL_MAX
 from argosy.ranges.state.merge import AbortMerge, CommitMerge, MergeCommitted
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 from argosy.testing.invariants.preconditions import PreconditionChecker, check_blocked_frame
 from argosy.txn.protocol.replies import ReadConflict, ReadResponse, TimestampPushed, TxnStatusResponse
 from argosy.txn.requests.put import Put

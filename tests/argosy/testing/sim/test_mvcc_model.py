@@ -10,7 +10,7 @@ from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.state.mvcc import MvccStorage, encode_key
-from argosy.testing.checkers.linearizability import Violation
+from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.mvcc_model import MvccModel
 from argosy.txn.protocol.commit_request import CommitRequest
 from argosy.txn.protocol.replies import (

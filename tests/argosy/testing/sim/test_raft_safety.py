@@ -8,8 +8,8 @@ from argosy.node.protocol.events import GroupRecord, LogRecord
 from argosy.node.protocol.replica_state import encode_replica_state
 from argosy.node.raft.log import RaftLog
 from argosy.node.raft.messages import Configuration, Entry, EntryId, Member
-from argosy.ranges.state.marks import RangeState
-from argosy.testing.checkers.linearizability import Violation
+from argosy.ranges.state.state_machine import RangeState
+from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.disk import SimDisk
 from argosy.testing.sim.raft_safety import CheckedLogStore, CheckedStateStore, RaftSafetyChecker
 from argosy.testing.sim.state_store import MemoryStateStore

@@ -7,8 +7,7 @@ import pytest
 
 from argosy.node.protocol.events import Connected, Disconnected, Effects, Frame, FrameKind, Hello, PeerRole
 from argosy.testing.sim.network import CONNECTION_TIMEOUT_SECONDS, DROPPED
-from argosy.testing.sim.turns import ROUNDING_SECONDS, STEP_SECONDS
-from argosy.testing.sim.world import SimProcess, SimWorld
+from argosy.testing.sim.world import ROUNDING_SECONDS, STEP_SECONDS, SimProcess, SimWorld
 
 
 class Notes:

@@ -8,10 +8,10 @@ import pytest
 from argosy.node.base.errors import CorruptionError
 from argosy.node.storage.disk.lmdb_btree import KEYS_END
 from argosy.node.storage.integrity.inspection import open_data_file
-from argosy.node.storage.integrity.verify import StateVerifier
 from argosy.node.storage.state import digests
 from argosy.node.storage.state.digests import EMPTY_DIGEST, DigestingRowWriter, compute_digest, encode_digest
 from argosy.node.storage.state.format import StateTrees, encode_row
+from argosy.node.storage.state.verify import StateVerifier
 from tests.node.support import corruption
 
 

@@ -3,7 +3,8 @@
 from argosy.node.protocol.messages import DropReplica
 from argosy.node.raft.messages import Configuration, Member
 from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
-from argosy.ranges.placement.protocol.messages import GetRoutes, ListRanges, PutDescriptors, RangeReport
+from argosy.ranges.placement.protocol.admin import ListRanges
+from argosy.ranges.placement.protocol.messages import GetRoutes, PutDescriptors, RangeReport
 from tests.ranges.support.catalog_harness import FULL_RANGE, CatalogHarness, join_nodes, make_descriptor
 
 

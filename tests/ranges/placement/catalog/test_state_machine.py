@@ -6,10 +6,11 @@ from argosy.node.base.codec import decode, encode
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Answer, Request
 from argosy.node.raft.messages import Configuration, Member
-from argosy.ranges.base.keys import TIMESTAMP_STEP
+from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.placement.catalog.state_machine import WINDOW_TOKEN, ClusterCatalog
 from argosy.ranges.placement.metadata.format import NextIds, NodeRecord, PendingMerge
 from argosy.ranges.placement.metadata.unsafe_recovery import UnsafeRecoverCluster
+from argosy.ranges.placement.protocol.admin import ListNodes, ListRanges
 from argosy.ranges.placement.protocol.config import (
     JOIN_TOKEN_BYTES,
     RANGES_PER_HEARTBEAT_MAX,
@@ -27,8 +28,6 @@ from argosy.ranges.placement.protocol.messages import (
     GetTimestamps,
     JoinCluster,
     JoinResponse,
-    ListNodes,
-    ListRanges,
     NodeHeartbeat,
     NodeHeartbeatResponse,
     PutDescriptors,

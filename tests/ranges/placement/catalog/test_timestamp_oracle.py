@@ -1,5 +1,5 @@
-from argosy.ranges.base.keys import TIMESTAMP_STEP
-from argosy.ranges.placement.catalog.oracle import TimestampWindow
+from argosy.ranges.base.timestamp import TIMESTAMP_STEP
+from argosy.ranges.placement.catalog.timestamp_oracle import TimestampWindow
 from argosy.ranges.placement.protocol.config import WINDOW_TIMESTAMPS
 
 

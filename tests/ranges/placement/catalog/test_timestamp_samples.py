@@ -6,14 +6,9 @@ from hypothesis import strategies as st
 
 from argosy.node.base.codec import decode, encode
 from argosy.node.base.errors import Malformed
-from argosy.ranges.base.keys import TIMESTAMP_STEP
-from argosy.ranges.placement.catalog.timestamp_oracle import (
-    SAMPLES_MAX,
-    GetStaleTimestamp,
-    StaleTimestampResponse,
-    TimestampSamples,
-)
-from argosy.ranges.placement.protocol.messages import GetTimestamps
+from argosy.ranges.base.timestamp import TIMESTAMP_STEP
+from argosy.ranges.placement.catalog.timestamp_oracle import SAMPLES_MAX, TimestampSamples
+from argosy.ranges.placement.protocol.messages import GetStaleTimestamp, GetTimestamps, StaleTimestampResponse
 from tests.ranges.support.catalog_harness import CatalogHarness
 
 

@@ -8,21 +8,18 @@ from argosy.node.raft.membership import all_members
 from argosy.node.raft.messages import Configuration, Member
 from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
 from argosy.ranges.placement.controller.controller import OperatorController
-from argosy.ranges.placement.metadata.merges import AdminMerge
+from argosy.ranges.placement.protocol.admin import AdminSplit, GetClusterStatus, MoveLeader, MoveReplica
 from argosy.ranges.placement.protocol.config import (
     CATCH_UP_SECONDS,
     COOLDOWN_SECONDS,
     FAILURE_COOLDOWN_SECONDS,
     MERGE_IDLE_SECONDS,
 )
+from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.ranges.placement.protocol.messages import (
-    AdminSplit,
     ClusterSettings,
-    GetClusterStatus,
     GetRoutes,
     JoinCluster,
-    MoveLeader,
-    MoveReplica,
     PutDescriptors,
     SetNodeState,
 )

@@ -3,6 +3,7 @@
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.raft.messages import Configuration, Member
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
+from argosy.ranges.placement.protocol.admin import GetClusterStatus, MoveLeader
 from argosy.ranges.placement.protocol.config import PLAN_OPERATORS_PER_STEP
 from argosy.ranges.placement.protocol.decommission import (
     AdminNodeOperation,
@@ -11,7 +12,7 @@ from argosy.ranges.placement.protocol.decommission import (
     GetNodePlan,
     NodeRemoved,
 )
-from argosy.ranges.placement.protocol.messages import GetClusterStatus, MoveLeader, NodeHeartbeat, PutNode, SetNodeState
+from argosy.ranges.placement.protocol.messages import NodeHeartbeat, PutNode, SetNodeState
 from tests.ranges.placement.controller.test_controller import Cluster, served
 
 TRANSFER_SECONDS = 5

@@ -3,11 +3,10 @@ from typing import Any
 import pytest
 
 from argosy.node.base.coroutine import Coro, Send
-from argosy.node.protocol.events import NodeIdentity
 from argosy.node.protocol.messages import DropReplica
+from argosy.node.protocol.ports import NodeIdentity
 from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
-from argosy.ranges.placement.controller.heartbeat_sender import HeartbeatSender
-from argosy.ranges.placement.controller.holdings import LocalReplica, ReplicaStats
+from argosy.ranges.placement.controller.heartbeat_sender import HeartbeatSender, LocalReplica, ReplicaStats
 from argosy.ranges.placement.protocol.config import RANGES_PER_HEARTBEAT_MAX, REASON_CHARACTERS_MAX
 from argosy.ranges.placement.protocol.decommission import NodeRemoved, NodeSuperseded
 from argosy.ranges.placement.protocol.messages import (

@@ -1,9 +1,9 @@
 from dataclasses import dataclass
 from typing import Any
 
-from argosy.node.protocol.events import NodeIdentity
+from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.raft.messages import Configuration, Member
-from argosy.ranges.placement.controller.holdings import LocalReplicas, ReplicaStats
+from argosy.ranges.placement.controller.heartbeat_sender import LocalReplicas, ReplicaStats
 from argosy.ranges.state.state_machine import RangeStateMachine
 from tests.ranges.support.fakes import standalone_range
 

@@ -8,9 +8,10 @@ from argosy.node.protocol.messages import Done, Refused
 from argosy.node.raft.messages import Configuration, Member
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.controller.leader_context import LeaderContext
-from argosy.ranges.placement.metadata.merges import AdminMerge, BeginMerge, BeginMergeResponse, EndMerge
+from argosy.ranges.placement.protocol.admin import AdminSplit, MoveLeader
 from argosy.ranges.placement.protocol.config import COOLDOWN_SECONDS, FAILURE_COOLDOWN_SECONDS, MERGE_IDLE_SECONDS
-from argosy.ranges.placement.protocol.messages import AdminSplit, ClusterSettings, GetRoutes, MoveLeader, NodeHeartbeat
+from argosy.ranges.placement.protocol.merge import AdminMerge, BeginMerge, BeginMergeResponse, EndMerge
+from argosy.ranges.placement.protocol.messages import ClusterSettings, GetRoutes, NodeHeartbeat
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.placement.scheduler.operators import MergeRanges
 from argosy.ranges.placement.scheduler.policy import schedule

@@ -9,7 +9,8 @@ from argosy.node.raft.membership import decode_configuration, encode_configurati
 from argosy.node.raft.messages import Configuration, EntryKind, Member
 from argosy.node.storage.recovery import LogRewrite
 from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
-from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, TIMESTAMP_STEP
+from argosy.ranges.base.keys import MAX_KEY, MIN_KEY
+from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.placement.metadata.unsafe_recovery import UnsafeRecoverCluster
 from argosy.ranges.placement.protocol.messages import PutDescriptors
 from argosy.ranges.placement.recovery.collect import RecoveryCatalogInfo, RecoveryNodeInfo, RecoveryReplicaInfo

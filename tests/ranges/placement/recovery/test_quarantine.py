@@ -7,7 +7,7 @@ from argosy.node.raft.messages import Configuration, Member
 from argosy.node.storage.integrity.repair import classify_damage
 from argosy.ranges.base.keys import encode_key
 from argosy.ranges.placement.recovery.quarantine import affected_groups
-from argosy.ranges.state.marks import RangeState
+from argosy.ranges.state.state_machine import RangeState
 
 THREE = Configuration(1, 4, (Member(1, 1), Member(2, 2), Member(3, 3)))
 

@@ -6,9 +6,10 @@ from hypothesis import HealthCheck, assume, given, settings
 from hypothesis import strategies as st
 
 from argosy.node.base.config import PD_GROUP_ID
+from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.config import MERGE_IDLE_SECONDS, PLAN_OPERATORS_PER_STEP
 from argosy.ranges.placement.protocol.decommission import TARGET_STATES, NodePlanResponse
-from argosy.ranges.placement.protocol.messages import ClusterSettings, MoveLeader
+from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.ranges.placement.scheduler.decommission_plan import check_transition, plan_node_operation
 from argosy.ranges.placement.scheduler.health import alive_nodes, spare_voters
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas, MergeRanges

@@ -4,7 +4,8 @@ import pytest
 
 from argosy.node.raft.messages import Configuration, Member
 from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
-from argosy.ranges.placement.protocol.messages import ClusterSettings, GetClusterStatus, ListNodes, RangeReport
+from argosy.ranges.placement.protocol.admin import GetClusterStatus, ListNodes
+from argosy.ranges.placement.protocol.messages import ClusterSettings, RangeReport
 from argosy.ranges.placement.scheduler.health import format_node_state
 from argosy.ranges.placement.scheduler.placement_index import Placement
 from argosy.ranges.state.merge import CommitMerge

@@ -1,6 +1,7 @@
 import pytest
 
 from argosy.node.base.config import PD_GROUP_ID
+from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.config import (
     HEAVY_RANGE_COST,
     LEADER_TRANSFERS_MAX,
@@ -8,7 +9,7 @@ from argosy.ranges.placement.protocol.config import (
     OPERATOR_BUDGET,
     SCATTER_WIDTH,
 )
-from argosy.ranges.placement.protocol.messages import ClusterSettings, MoveLeader
+from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas, SplitByLoad, SplitBySize
 from argosy.ranges.placement.scheduler.placement_index import Placement
 from argosy.ranges.placement.scheduler.policy import schedule

@@ -30,6 +30,7 @@ INTERPRETED = {
     "node/base/errors.py": "exceptions of several kinds at once",
     "node/protocol/state_machine.py": "msgspec makes its values",
     "node/protocol/events.py": "the same",
+    "node/protocol/tags.py": "only constants, which message classes read when they are defined",
     "node/protocol/ports.py": "the same",
     "node/protocol/requests.py": "message classes derive from its classes",
     "node/storage/state/verify.py": "none of it is hot",

@@ -63,6 +63,7 @@ from math import inf
 from argosy.node.base.codec import Message
 from argosy.node.base.config import NodeSettings
 from argosy.node.liveness.quiesced_set import QuiescedSet
+from argosy.node.protocol.tags import Tag
 from argosy.node.raft.lease import SupportTable
 from argosy.node.raft.messages import SupportGranted, SupportWithdrawn
 
@@ -71,7 +72,7 @@ PAUSE_GRACE_SECONDS = 0.01  # Z7: from the tick that shows a pause to the next o
 INCARNATION_SHIFT = 32  # stretches of one life; a number never comes again in another one
 
 
-class SupportRequest(Message, frozen=True, tag=40):
+class SupportRequest(Message, frozen=True, tag=Tag.SUPPORT_REQUEST):
     """Support us for `seconds`. `stamp` is our clock's; `heard` the newest stamp of yours that reached us, in your
     life `heard_life` (0: none yet); `asleep` sums what sleeps under us with you."""
 
@@ -83,7 +84,7 @@ class SupportRequest(Message, frozen=True, tag=40):
     quiesced_checksum: int
 
 
-class SupportGrant(Message, frozen=True, tag=41):
+class SupportGrant(Message, frozen=True, tag=Tag.SUPPORT_GRANT):
     """You are promised support, in answer to the ask of your life and stamp, in this stretch."""
 
     requester_incarnation: int
@@ -91,13 +92,13 @@ class SupportGrant(Message, frozen=True, tag=41):
     support_epoch: int
 
 
-class GetQuiesced(Message, frozen=True, tag=42):
+class GetQuiesced(Message, frozen=True, tag=Tag.GET_QUIESCED):
     """Which of the groups that you lead with us sleep? `question` comes back with the answer."""
 
     query_id: int
 
 
-class QuiescedResponse(Message, frozen=True, tag=43):
+class QuiescedResponse(Message, frozen=True, tag=Tag.QUIESCED_RESPONSE):
     """(group, term) of all that sleep under us with you."""
 
     query_id: int

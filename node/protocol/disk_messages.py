@@ -2,11 +2,12 @@
 
 from argosy.node.base.codec import Message
 from argosy.node.protocol.requests import ServiceRequest
+from argosy.node.protocol.tags import Tag
 
 REASON_CHARACTERS_MAX = 8192
 
 
-class DiskFull(Message, frozen=True, tag=44):
+class DiskFull(Message, frozen=True, tag=Tag.DISK_FULL):
     """The reply to a command for which no quorum has disk space. This copy was not proposed.
 
     Sending the same command again soon is pointless. With `divisible`, the same rows are accepted in smaller commands.
@@ -16,7 +17,7 @@ class DiskFull(Message, frozen=True, tag=44):
     splittable: bool = False
 
 
-class DiskReport(ServiceRequest, Message, frozen=True, tag=45):
+class DiskReport(ServiceRequest, Message, frozen=True, tag=Tag.DISK_REPORT):
     """Service: a node's disk budget, which it sends to its peers while it is low on space. The reply is `Done`.
 
     All sizes are in bytes, and the first two may be negative.

@@ -2,6 +2,7 @@
 
 from argosy.node.base.codec import Message, UInt
 from argosy.node.protocol.requests import ServiceRequest
+from argosy.node.protocol.tags import Tag
 
 
 class ScrubRequest(ServiceRequest):
@@ -10,13 +11,13 @@ class ScrubRequest(ServiceRequest):
     __slots__ = ()
 
 
-class VerifyRows(ScrubRequest, Message, frozen=True, tag=190):
+class VerifyRows(ScrubRequest, Message, frozen=True, tag=Tag.VERIFY_ROWS):
     """Asks any replica to verify its next few thousand stored rows. The reply is `RowsVerified` or `NoGroup`."""
 
     start: bytes = b""
 
 
-class VerifyRowsResponse(Message, frozen=True, tag=191):
+class VerifyRowsResponse(Message, frozen=True, tag=Tag.VERIFY_ROWS_RESPONSE):
     """`resume` is the next `start`, or None at the end of the span. `problem` is empty if the rows are sound."""
 
     rows: int
@@ -24,11 +25,11 @@ class VerifyRowsResponse(Message, frozen=True, tag=191):
     problem: str = ""
 
 
-class CompareReplicas(ScrubRequest, Message, frozen=True, tag=192):
+class CompareReplicas(ScrubRequest, Message, frozen=True, tag=Tag.COMPARE_REPLICAS):
     """Asks a leader to compare the rows of all replicas at one log index. The reply is `Comparison` or `NotLeader`."""
 
 
-class CompareReplicasResponse(Message, frozen=True, tag=193):
+class CompareReplicasResponse(Message, frozen=True, tag=Tag.COMPARE_REPLICAS_RESPONSE):
     """The nodes of a group's members, by the outcome of a comparison.
 
     `agreeing` is a majority of the voters with equal rows, and `differing` are the others that answered. If there is no
@@ -40,20 +41,20 @@ class CompareReplicasResponse(Message, frozen=True, tag=193):
     missing: tuple[int, ...]
 
 
-class GetDigest(ScrubRequest, Message, frozen=True, tag=194):
+class GetDigest(ScrubRequest, Message, frozen=True, tag=Tag.GET_DIGEST):
     """Asks a replica for its digest at a checkpoint entry. The reply is `DigestResponse` or `NoGroup`."""
 
     replica_id: UInt
     index: UInt
 
 
-class DigestResponse(Message, frozen=True, tag=195):
+class DigestResponse(Message, frozen=True, tag=Tag.DIGEST_RESPONSE):
     """The digest, which is empty if the replica has not computed it yet."""
 
     digest: tuple[int, ...]
 
 
-class ReportComparison(ScrubRequest, Message, frozen=True, tag=196):
+class ReportComparison(ScrubRequest, Message, frozen=True, tag=Tag.REPORT_COMPARISON):
     """Tells a replica that it has `diverged` from a majority, or that its group is `inconsistent` without one.
 
     With neither flag, a majority agrees with the replica. The reply is `Done` or `NoGroup`.

@@ -9,18 +9,44 @@ from typing import Any, Final
 
 from argosy.node.base.codec import decode
 from argosy.node.base.errors import Malformed
+from argosy.node.protocol.tags import Tag
 from argosy.node.raftstore.proxy import ProxyRequest
 
 CLIENT_TAGS: Final = frozenset(
     (
-        *(78, 100, 102),  # timestamps and routes: MomentAgo, Ticks, Lookup
-        *(137, 138, 163),  # reads: Read, Scan, Nearby
-        *(128, 129, 176, 177),  # writes: Put, Write, Commit, Part
-        *(131, 132, 140, 141),  # recovery of a commit's outcome: Bar, Verdict, Fate, Attempt
-        *(75, 117, 120, 126),  # operator queries: AskLeft, ListNodes, ListRanges, ClusterStatus
-        *(72, 74, 80, 115),  # operator commands: PlanNode, OrderNode, MergeRange, SetRules
-        *(190, 192),  # `argosy check`: VerifyRows, CompareReplicas
-        *(123, 124, 125),  # operator commands: SplitRange, MoveReplica, MoveLeader
+        # Timestamps and routes
+        Tag.GET_STALE_TIMESTAMP,
+        Tag.GET_TIMESTAMPS,
+        Tag.GET_ROUTES,
+        # Reads
+        Tag.READ_REQUEST,
+        Tag.SCAN_REQUEST,
+        Tag.FOLLOWER_QUERY,
+        # Writes
+        Tag.PUT,
+        Tag.ONE_PHASE_COMMIT,
+        Tag.COMMIT_REQUEST,
+        Tag.COMMIT_CHUNK,
+        # Recovery of a commit's outcome
+        Tag.ROLLBACK_KEY,
+        Tag.PUT_TXN_RECORD,
+        Tag.CHECK_TXN_STATUS,
+        Tag.QUERY_INTENT,
+        # Admin queries
+        Tag.GET_DRAIN_PROGRESS,
+        Tag.LIST_NODES,
+        Tag.LIST_RANGES,
+        Tag.GET_CLUSTER_STATUS,
+        Tag.VERIFY_ROWS,
+        Tag.COMPARE_REPLICAS,
+        # Admin commands
+        Tag.GET_NODE_PLAN,
+        Tag.ADMIN_NODE_OPERATION,
+        Tag.ADMIN_MERGE,
+        Tag.SET_SETTINGS,
+        Tag.ADMIN_SPLIT,
+        Tag.MOVE_REPLICA,
+        Tag.MOVE_LEADER,
     )
 )
 

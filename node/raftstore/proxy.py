@@ -16,11 +16,12 @@ from argosy.node.base.errors import Malformed
 from argosy.node.protocol.messages import NotLeader, Refused
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.state_machine import Request
+from argosy.node.protocol.tags import Tag
 
 RequestRow = tuple[int, int, int, bytes]  # copy, group, span, body
 
 
-class ProxyRequest(ServiceRequest, Message, frozen=True, tag=32):
+class ProxyRequest(ServiceRequest, Message, frozen=True, tag=Tag.PROXY_REQUEST):
     """Service: send this request to another node.
 
     -> what that node answers; NotLeader, if there is no link to it from here either. Its silence is silence.

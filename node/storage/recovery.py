@@ -21,6 +21,7 @@ from pathlib import Path
 from argosy.node.base.codec import Message
 from argosy.node.base.errors import DirectoryError, DiskError
 from argosy.node.protocol.events import GroupRecord, LogRecord, LogSynced, RecoveredLog
+from argosy.node.protocol.tags import Tag
 from argosy.node.raft.messages import Entry, EntryId
 from argosy.node.storage.disk.data_dir import DataDir, StoredIdentity, open_stopped_data_dir
 from argosy.node.storage.integrity.repair import FindAffected, open_state_store
@@ -28,7 +29,7 @@ from argosy.node.storage.log.store import LogStore
 from argosy.node.storage.state.store import StateStore
 
 
-class LogRewrite(Message, frozen=True, tag=36):
+class LogRewrite(Message, frozen=True, tag=Tag.LOG_REWRITE):
     """What becomes of one group's log: `hard`, and `entries` (term, kind, body) from index `first` on.
 
     `last` (index, term) and `term` are those of the log as it was looked at. With a `base` (index, term) the log
@@ -49,7 +50,7 @@ class LogRewrite(Message, frozen=True, tag=36):
         return self.first_index + len(self.entries) - 1, self.entries[-1][0]
 
 
-class DataDirChange(Message, frozen=True, tag=37):
+class DataDirChange(Message, frozen=True, tag=Tag.DATA_DIR_CHANGE):
     """All that a recovery changes in the directory of `node`, as it was looked at in its `life`.
 
     `cluster` becomes `successor`, and `routes` are where group 0 is then.

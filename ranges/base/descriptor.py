@@ -7,11 +7,12 @@ range's own log: its machine knows the span, its Raft configuration the replicas
 from functools import lru_cache
 
 from argosy.node.base.codec import Message
+from argosy.node.protocol.tags import Tag
 from argosy.node.raft.membership import CONFIGURATION_CACHE_SIZE
 from argosy.node.raft.messages import Configuration
 
 
-class ReplicaDescriptor(Message, frozen=True, tag=65):
+class ReplicaDescriptor(Message, frozen=True, tag=Tag.REPLICA_DESCRIPTOR):
     """One member of a group: the node it is on, its id (never used twice in the group), whether it votes."""
 
     node: int
@@ -19,7 +20,7 @@ class ReplicaDescriptor(Message, frozen=True, tag=65):
     is_voter: bool
 
 
-class RangeDescriptor(Message, frozen=True, tag=64):
+class RangeDescriptor(Message, frozen=True, tag=Tag.RANGE_DESCRIPTOR):
     """A range: `group` serves the range keys in [start, end).
 
     The span version rises at every split and merge, the configuration version at every change of replicas.

@@ -6,10 +6,11 @@ Read next: ranges/state/state_machine.py.
 """
 
 from argosy.node.base.codec import Message
+from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.descriptor import RangeDescriptor
 
 
-class EpochNotMatch(Message, frozen=True, tag=66):
+class EpochNotMatch(Message, frozen=True, tag=Tag.EPOCH_NOT_MATCH):
     """The message's span version is not the range's, or its keys are elsewhere (M1). Changed nothing: definite.
 
     The descriptors are the range's own and, if it has just been split, its right side's.
@@ -18,13 +19,13 @@ class EpochNotMatch(Message, frozen=True, tag=66):
     descriptors: tuple[RangeDescriptor, ...]
 
 
-class RangeNotReady(Message, frozen=True, tag=67):
+class RangeNotReady(Message, frozen=True, tag=Tag.RANGE_NOT_READY):
     """Send again, by newer routes: the message's span version is newer than what this replica has applied (M1), or
     the range is being merged (M3). Definite.
     """
 
 
-class Intent(Message, frozen=True, tag=69):
+class Intent(Message, frozen=True, tag=Tag.INTENT):
     """An uncommitted version on `key`, by the attempt `id` that started at S, as `age` says for the first time.
 
     `commit` is C_k. On the primary `keys` are all that the attempt writes, and `inside` says whether it read

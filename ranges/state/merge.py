@@ -54,6 +54,7 @@ from typing import ClassVar
 from argosy.node.base.codec import Message
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, StopGroup, Wait
+from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.state.requests import AllowedWhileFrozen, RangeCommand, RangeWide
 from argosy.ranges.state.state_machine import RangeStateMachine
@@ -76,7 +77,7 @@ class _MergeCommand(RangeWide, RangeCommand):
         return ()
 
 
-class PrepareMergeResponse(Message, frozen=True, tag=95):
+class PrepareMergeResponse(Message, frozen=True, tag=Tag.PREPARE_MERGE_RESPONSE):
     """The leader has applied the freeze; all that an heir must know, and that stays so until a thaw."""
 
     right: RangeDescriptor
@@ -85,7 +86,7 @@ class PrepareMergeResponse(Message, frozen=True, tag=95):
     size: int
 
 
-class PrepareMerge(_MergeCommand, AllowedWhileFrozen, Message, frozen=True, tag=94):
+class PrepareMerge(_MergeCommand, AllowedWhileFrozen, Message, frozen=True, tag=Tag.PREPARE_MERGE):
     """Command to the right side: refuse everything from now on, since `heir` may take over. -> Frozen | Refused"""
 
     merge_id: int
@@ -108,13 +109,13 @@ class PrepareMerge(_MergeCommand, AllowedWhileFrozen, Message, frozen=True, tag=
         return ApplyResult(response, wakes)
 
 
-class MergeCommitted(Message, frozen=True, tag=97):
+class MergeCommitted(Message, frozen=True, tag=Tag.MERGE_COMMITTED):
     """The merge has come about; the left side as it is now."""
 
     left: RangeDescriptor
 
 
-class CommitMerge(_MergeCommand, Message, frozen=True, tag=96):
+class CommitMerge(_MergeCommand, Message, frozen=True, tag=Tag.COMMIT_MERGE):
     """Command to the left side: take over the frozen right, if nothing has changed. -> Absorbed | Refused
 
     `right`, `closed`, `safe`, `size` are those of `Frozen`; `configuration` is the left's configuration version under
@@ -156,7 +157,7 @@ class CommitMerge(_MergeCommand, Message, frozen=True, tag=96):
         return ""
 
 
-class AbortMerge(_MergeCommand, Message, frozen=True, tag=98):
+class AbortMerge(_MergeCommand, Message, frozen=True, tag=Tag.ABORT_MERGE):
     """Command to the left side: the merge is not to come about, unless it has. -> Done (never any more) | Absorbed"""
 
     merge_id: int
@@ -171,7 +172,7 @@ class AbortMerge(_MergeCommand, Message, frozen=True, tag=98):
         return ApplyResult(Done())
 
 
-class RollbackMerge(_MergeCommand, AllowedWhileFrozen, Message, frozen=True, tag=99):
+class RollbackMerge(_MergeCommand, AllowedWhileFrozen, Message, frozen=True, tag=Tag.ROLLBACK_MERGE):
     """Command to the right side, after the left has forgone the merge: serve again, and never freeze for it. -> Done"""
 
     merge_id: int

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from argosy.node.base.codec import Message
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, StartGroup, Wait
+from argosy.node.protocol.tags import Tag
 from argosy.node.raft.membership import encode_configuration
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import is_valid_key
@@ -16,14 +17,14 @@ from argosy.ranges.state.requests import RangeCommand, RangeQuery, RangeWide
 from argosy.ranges.state.state_machine import RangeStateMachine
 
 
-class SplitResponse(Message, frozen=True, tag=91):
+class SplitResponse(Message, frozen=True, tag=Tag.SPLIT_RESPONSE):
     """Both sides as they are now. The right one's leader is elected like any group's (M2)."""
 
     left: RangeDescriptor
     right: RangeDescriptor
 
 
-class Split(RangeCommand, Message, frozen=True, tag=90):
+class Split(RangeCommand, Message, frozen=True, tag=Tag.SPLIT):
     """Command: the range keeps [start, at); the new `group` takes [at, end), on the same nodes, moving no bytes.
 
     The message's span version is the one at which the order was given: after any other split it is stale (M1), so
@@ -69,13 +70,13 @@ def _check_no_membership_change(machine: RangeStateMachine) -> Refused | None:
     return None
 
 
-class SplitKeyResponse(Message, frozen=True, tag=93):
+class SplitKeyResponse(Message, frozen=True, tag=Tag.SPLIT_KEY_RESPONSE):
     """A key with about half of the bytes on each side; None: not found yet, ask again."""
 
     key: bytes | None
 
 
-class FindSizeSplitKey(RangeWide, RangeQuery, Message, frozen=True, tag=92):
+class FindSizeSplitKey(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.FIND_SIZE_SPLIT_KEY):
     """Query: where half of the bytes lie on each side. Each walks on for some rows; ask until there is an answer.
 
     -> SplitKeyIs | Refused, where no key divides them.
@@ -86,7 +87,7 @@ class FindSizeSplitKey(RangeWide, RangeQuery, Message, frozen=True, tag=92):
         return _split_key_answer(machine, machine.find_size_split_key(), "bytes")
 
 
-class FindLoadSplitKey(RangeWide, RangeQuery, Message, frozen=True, tag=71):
+class FindLoadSplitKey(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.FIND_LOAD_SPLIT_KEY):
     """Query: where half of the requests lie on each side. The first begins to watch them; ask until there is an answer.
 
     -> SplitKeyIs | Refused, where no key divides them.

@@ -9,11 +9,12 @@ from collections.abc import Sequence
 from argosy.node.base.codec import Message
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Request
+from argosy.node.protocol.tags import Tag
 from argosy.ranges.state.requests import AllowedWhileFrozen, RangeCommand
 from argosy.ranges.state.state_machine import RangeStateMachine
 
 
-class UnsafeRecoverRange(RangeCommand, AllowedWhileFrozen, Message, frozen=True, tag=70):
+class UnsafeRecoverRange(RangeCommand, AllowedWhileFrozen, Message, frozen=True, tag=Tag.UNSAFE_RECOVER_RANGE):
     """Command: be newer than all that was ever known of this range, end at `end`, and be in no merge up to `ended`.
 
     The span version is larger than any that a lost replica may have come to, so that no route to what it had become

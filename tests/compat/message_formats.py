@@ -4,15 +4,18 @@ Messages are stored in Raft logs and exchanged between nodes, so a recorded form
 names are not encoded, and do not appear in the description.
 """
 
+from importlib import import_module
 from typing import Any
 
 import msgspec
 from msgspec import inspect
 
-import argosy.ranges.placement.recovery.plan  # noqa: F401 - imports those of offline recovery
-import argosy.runtime.wiring  # noqa: F401 - imports most message classes
 from argosy.node.base.codec import Message
 from tests.compat.contract import Contract
+
+# Between them, these two modules import every message class.
+import_module("argosy.runtime.wiring")
+import_module("argosy.ranges.placement.recovery.plan")
 
 
 def describe() -> Contract:

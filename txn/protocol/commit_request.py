@@ -7,6 +7,7 @@ Read next: txn/coordinator/coordinator.py.
 
 from argosy.node.base.codec import Message
 from argosy.node.protocol.requests import ServiceRequest
+from argosy.node.protocol.tags import Tag
 from argosy.txn.protocol.config import COMMIT_SECONDS_MAX, TRANSACTION_BYTES_MAX
 from argosy.txn.protocol.validation import (
     are_non_negative,
@@ -27,7 +28,7 @@ def _validate_commit_set(reads: object, spans: object, writes: tuple[tuple[bytes
     require(are_valid_writes(writes), "a commit's keys and values are beyond the limits, or not in order")
 
 
-class CommitRequest(ServiceRequest, Message, frozen=True, tag=176):
+class CommitRequest(ServiceRequest, Message, frozen=True, tag=Tag.COMMIT_REQUEST):
     """Service: carry this attempt through C3 to C5, and answer as soon as its fate is certain.
 
     The reads, spans and writes of `parts` earlier messages come before those given here; all writes together are in
@@ -68,7 +69,7 @@ class CommitRequest(ServiceRequest, Message, frozen=True, tag=176):
         return AmbiguousCommit() if self.is_small else None
 
 
-class CommitChunk(ServiceRequest, Message, frozen=True, tag=177):
+class CommitChunk(ServiceRequest, Message, frozen=True, tag=Tag.COMMIT_CHUNK):
     """Service: keep this for the commit of `id`, of which it is the part `number`, counted from 0.
 
     -> Done, or Busy where too much is kept already.
@@ -86,5 +87,5 @@ class CommitChunk(ServiceRequest, Message, frozen=True, tag=177):
         _validate_commit_set(self.reads, self.spans, self.writes)
 
 
-class AmbiguousCommit(Message, frozen=True, tag=178):
+class AmbiguousCommit(Message, frozen=True, tag=Tag.AMBIGUOUS_COMMIT):
     """The coordinator could not learn the fate in time; whoever asks later may."""

@@ -20,6 +20,7 @@ from argosy.node.base.codec import Message
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.requests import FollowerReadRequest
 from argosy.node.protocol.state_machine import Answer, GrantReadIndex, Request, StateMachine, Wait
+from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.messages import RangeNotReady
 from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.state_machine import RangeStateMachine
@@ -30,7 +31,7 @@ from argosy.txn.requests.read import ReadRequest, ScanRequest
 POINT_KEYS_MAX = 16  # a read of more keys asks for the span from its first to its last: few bytes, and one floor
 
 
-class FollowerQuery(FollowerReadRequest, RangeQuery, Message, frozen=True, tag=163):
+class FollowerQuery(FollowerReadRequest, RangeQuery, Message, frozen=True, tag=Tag.FOLLOWER_QUERY):
     """A query whose time is settled as for the leader's (0: the tick that its node takes), to any replica.
 
     `past`: others of the same time will follow, so the range is made quiet.
@@ -104,7 +105,7 @@ class FollowerQuery(FollowerReadRequest, RangeQuery, Message, frozen=True, tag=1
         )
 
 
-class FollowerReadIndex(RangeQuery, Message, frozen=True, tag=164):
+class FollowerReadIndex(RangeQuery, Message, frozen=True, tag=Tag.FOLLOWER_READ_INDEX):
     """A replica asks: R1 and R2 for these keys and spans, each at its own time, and for the whole range at `quiet`.
 
     -> Permitted

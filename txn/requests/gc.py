@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from argosy.node.base.codec import Message
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
+from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.keys import decode_key, encode_key, is_valid_bound
 from argosy.ranges.state.requests import RangeCommand, RangeQuery, RangeWide
 from argosy.ranges.state.state_machine import RangeStateMachine
@@ -28,7 +29,7 @@ class GcCommand(RangeWide, RangeCommand):
         return machine.propose(request)
 
 
-class RaiseMinStartTs(GcCommand, Message, frozen=True, tag=134):
+class RaiseMinStartTs(GcCommand, Message, frozen=True, tag=Tag.RAISE_MIN_START_TS):
     """F5's first step: this range takes no more Prewrite or Write with S at or below `until`. -> Done."""
 
     timestamp: int
@@ -45,7 +46,7 @@ class RaiseMinStartTs(GcCommand, Message, frozen=True, tag=134):
         return ApplyResult(Done())
 
 
-class RaiseSafePoint(GcCommand, Message, frozen=True, tag=135):
+class RaiseSafePoint(GcCommand, Message, frozen=True, tag=Tag.RAISE_SAFE_POINT):
     """F5's third step: nothing with S at or below `until` is taken or served here any more. -> Done."""
 
     timestamp: int
@@ -62,7 +63,7 @@ class RaiseSafePoint(GcCommand, Message, frozen=True, tag=135):
         return ApplyResult(Done())
 
 
-class CollectGarbage(GcCommand, Message, frozen=True, tag=136):
+class CollectGarbage(GcCommand, Message, frozen=True, tag=Tag.COLLECT_GARBAGE):
     """F5: remove what the safe point lets go, from the key `start` on (b"": from the range's first), in steps.
 
     At most about `limit` rows go, and as many keys are looked at. -> Collected.
@@ -97,7 +98,7 @@ class CollectGarbage(GcCommand, Message, frozen=True, tag=136):
         return ApplyResult(GcResponse(None if next_prefix is None else decode_key(next_prefix), removed))
 
 
-class FindGarbage(RangeWide, RangeQuery, Message, frozen=True, tag=166):
+class FindGarbage(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.FIND_GARBAGE):
     """Query for the next key, from `start` on, that may have rows to collect. The reply is a `Collected`.
 
     A nearly full disk accepts only small `Collect` commands, and this query skips the keys that need none.

@@ -9,6 +9,7 @@ from typing import ClassVar
 
 from argosy.node.base.codec import Message, encode
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
+from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.config import TXN_ID_BYTES, VALUE_BYTES_MAX
 from argosy.ranges.base.keys import SHORT_KEY_BYTES_MAX, SYSTEM_SPACE, is_valid_key
 from argosy.ranges.state.requests import RangeCommand
@@ -19,7 +20,7 @@ from argosy.txn.evaluation import put as putting
 from argosy.txn.protocol.replies import Committed, StartTsTooOld
 
 
-class Put(RangeCommand, KeyedRequest, Message, frozen=True, tag=128):
+class Put(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PUT):
     """One-shot put, or delete where `value` is None (C2a). S and A are the tick that its node takes for the copy.
 
     `born` is the largest tick that the client knew when it made the id, the same in every copy.
@@ -79,7 +80,7 @@ class Put(RangeCommand, KeyedRequest, Message, frozen=True, tag=128):
         return (self.key,) if leader_state.release_write(self.key, commit_ts) else ()
 
 
-class PutBatch(Message, frozen=True, tag=143):
+class PutBatch(Message, frozen=True, tag=Tag.PUT_BATCH):
     """Several one-shot puts of one step, in the log: a column each of ids, borns, C, keys and values.
 
     They share an entry and nothing else: each is applied by itself, in order. Nobody sends this message.

@@ -10,6 +10,7 @@ from typing import ClassVar
 from argosy.node.base.codec import Message
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, Request, Wait
+from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.config import READ_KEYS_MAX, SCAN_BYTES_MAX
 from argosy.ranges.base.keys import INTENT_KIND, decode_key, encode_key, is_valid_bound, is_valid_key
 from argosy.ranges.base.messages import Intent
@@ -38,7 +39,7 @@ from argosy.txn.requests.write import refresh_read_set
 SHORT_READ_KEYS_MAX = 64  # of a read that is answered whatever else a step has to do
 
 
-class ReadRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=137):
+class ReadRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.READ_REQUEST):
     """The values of these keys at `at`; 0 for a one-shot get, at the tick that its node takes for the copy (C2a).
 
     -> Values, of the first keys only where all are too large for one reply, or BelowSafe.
@@ -86,7 +87,7 @@ class ReadRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=137):
         return None if isinstance(found, Intent) else ReadResponse(read_ts, found)
 
 
-class ScanRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=138):
+class ScanRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.SCAN_REQUEST):
     """The rows of [start, end) at `at` (0: one-shot), as far as this range, `limit` rows (0: no wish) and the
     bytes and rows that one reply may cost go; the limits are met exactly, and at least one key is covered.
 
@@ -161,7 +162,7 @@ class ScanRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=138):
         return ScanResponse(read_ts, tuple(result.rows), resume_key)
 
 
-class Refresh(RangeQuery, Message, frozen=True, tag=139):
+class Refresh(RangeQuery, Message, frozen=True, tag=Tag.REFRESH):
     """C5: does this part of V, which the attempt read at S, still hold at `at`, its C?
 
     -> Done; HoldsTo, where a span is too much for one step; Conflict; Locked, by an older attempt's intent after
@@ -220,7 +221,7 @@ class Refresh(RangeQuery, Message, frozen=True, tag=139):
         return Answer(Done() if found.resume_key is None else RefreshResume(found.resume_key))
 
 
-class CheckTxnStatus(RangeQuery, Message, frozen=True, tag=140):
+class CheckTxnStatus(RangeQuery, Message, frozen=True, tag=Tag.CHECK_TXN_STATUS):
     """X1: the attempt's verdict, and its primary's intent. Without a verdict it is waited for, `patience` seconds.
 
     A version by the attempt on its primary is a verdict, too.
@@ -262,7 +263,7 @@ class CheckTxnStatus(RangeQuery, Message, frozen=True, tag=140):
         )
 
 
-class QueryIntent(RangeQuery, Message, frozen=True, tag=141):
+class QueryIntent(RangeQuery, Message, frozen=True, tag=Tag.QUERY_INTENT):
     """X2's look and M4's question: has the attempt written this key? -> AttemptIs or TooOld."""
 
     key: bytes
@@ -290,7 +291,7 @@ class QueryIntent(RangeQuery, Message, frozen=True, tag=141):
         return Answer(QueryIntentResponse(machine.mvcc.find_commit_ts(self.key, self.txn_id, self.start_ts), False))
 
 
-class ScanIntents(RangeWide, RangeQuery, Message, frozen=True, tag=142):
+class ScanIntents(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.SCAN_INTENTS):
     """F5's second step: the intents with S at or below `until`, at most `limit`, from the key `start` on.
 
     -> IntentsAre, whose `more` says where to go on, maybe without a single intent found.

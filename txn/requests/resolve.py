@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from argosy.node.base.codec import Message
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
+from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.config import TXN_ID_BYTES
 from argosy.ranges.base.keys import encode_key, is_valid_key
 from argosy.ranges.state.requests import RangeCommand
@@ -40,7 +41,7 @@ class ResolutionCommand(RangeCommand):
         raise NotImplementedError
 
 
-class RollbackKey(ResolutionCommand, Message, frozen=True, tag=131):
+class RollbackKey(ResolutionCommand, Message, frozen=True, tag=Tag.ROLLBACK_KEY):
     """F3, X3, X4: the attempt shall never write `key`; on the primary that writes the verdict aborted, too.
 
     S is `born` for a one-shot put. -> Barred, BarRefused or TooOld.
@@ -77,7 +78,7 @@ class RollbackKey(ResolutionCommand, Message, frozen=True, tag=131):
         return ApplyResult(RolledBack())
 
 
-class PutTxnRecord(ResolutionCommand, Message, frozen=True, tag=132):
+class PutTxnRecord(ResolutionCommand, Message, frozen=True, tag=Tag.PUT_TXN_RECORD):
     """C5, F3, X2, X3: the attempt is committed at `commit`, or (0) aborted. The first verdict is final (X5).
 
     An `explicit` commit is accepted only while the primary's intent stands; and none at all where the primary has a
@@ -113,7 +114,7 @@ class PutTxnRecord(ResolutionCommand, Message, frozen=True, tag=132):
         return ApplyResult(TxnRecordResponse(self.commit_ts), machine.txn_wake_tokens(self.txn_id))
 
 
-class ResolveIntents(ResolutionCommand, Message, frozen=True, tag=133):
+class ResolveIntents(ResolutionCommand, Message, frozen=True, tag=Tag.RESOLVE_INTENTS):
     """Intents on these keys become versions at their `commits`, or (0) go: a column each, maybe of many attempts.
 
     `ids` are 16 bytes a key, one behind another; S is the least of the attempts'. -> Done or TooOld.

@@ -14,6 +14,7 @@ from typing import Any
 
 from argosy.node.base.codec import Message, encode
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
+from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.config import TXN_ID_BYTES
 from argosy.ranges.base.keys import encode_key, is_valid_key
 from argosy.ranges.state.mvcc import RefreshResult, decode_intent
@@ -45,7 +46,7 @@ from argosy.txn.protocol.validation import (
 # -- one range -----------------------------------------------------------------------------------------------------
 
 
-class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=129):
+class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.ONE_PHASE_COMMIT):
     """C2: all of W is in this range. `reads` and `spans` are V, `writes` are W in key order (None: delete).
 
     -> Committed, IsAborted, Locked, Conflict, Pushed, Above or TooOld.
@@ -194,7 +195,7 @@ def refresh_read_set(
 # -- several ranges ------------------------------------------------------------------------------------------------
 
 
-class Prewrite(RangeCommand, KeyedRequest, Message, frozen=True, tag=130):
+class Prewrite(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PREWRITE):
     """C3: intents on these keys of W, all or none. Each of `writes` is (key, value or None, is the key in V?).
 
     `keys` are all of W where the primary is among the writes, else (). `inside`: V lies inside W.
@@ -266,7 +267,7 @@ def _to_response(reply: Any) -> Any:
     return PrewriteResponse(reply) if type(reply) is tuple else reply
 
 
-class PrewriteBatch(Message, frozen=True, tag=179):
+class PrewriteBatch(Message, frozen=True, tag=Tag.PREWRITE_BATCH):
     """The Prewrites of one step, in the log. `commits` are the C_k of all their keys, one behind another.
 
     They share an entry and nothing else: each is applied by itself, in order. Nobody sends this message.

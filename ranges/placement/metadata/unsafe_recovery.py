@@ -8,12 +8,13 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from argosy.node.base.codec import Message
+from argosy.node.protocol.tags import Tag
 from argosy.ranges.placement.metadata.format import CatalogStorage, NextIds, NodeRecord, PendingMerge
 from argosy.ranges.placement.metadata.merges import MergeTracker
 from argosy.ranges.placement.protocol.requests import PdCommand
 
 
-class UnsafeRecoverCluster(PdCommand, Message, frozen=True, tag=84):
+class UnsafeRecoverCluster(PdCommand, Message, frozen=True, tag=Tag.UNSAFE_RECOVER_CLUSTER):
     """Command: the cluster is `cluster` now; `lost` nodes are removed, for ever.
 
     `left` are (node, address) of all others: some may have joined after the log ended that survives.

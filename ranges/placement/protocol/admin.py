@@ -1,6 +1,7 @@
 """Split from ranges/placement/protocol/messages.py: AdminSplit, ClusterStatusResponse, GetClusterStatus, ListNod"""
 
 from argosy.node.base.codec import Message
+from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.placement.protocol.config import (
     RANGES_PER_LOOKUP_MAX,
@@ -15,11 +16,11 @@ from argosy.ranges.placement.protocol.requests import (
 # -- for people ----------------------------------------------------------------------------------------------------
 
 
-class ListNodes(PdQuery, Message, frozen=True, tag=117):
+class ListNodes(PdQuery, Message, frozen=True, tag=Tag.LIST_NODES):
     """Query: every node and how it is."""
 
 
-class NodeStatus(Message, frozen=True, tag=119):
+class NodeStatus(Message, frozen=True, tag=Tag.NODE_STATUS):
     """A node: its `state` by order, for how long it has been silent, what it holds, and why it takes no writes."""
 
     node: int
@@ -34,13 +35,13 @@ class NodeStatus(Message, frozen=True, tag=119):
     write_stall_reason: str
 
 
-class ListNodesResponse(Message, frozen=True, tag=118):
+class ListNodesResponse(Message, frozen=True, tag=Tag.LIST_NODES_RESPONSE):
     """All nodes, by id."""
 
     nodes: tuple[NodeStatus, ...]
 
 
-class ListRanges(PdQuery, Message, frozen=True, tag=120):
+class ListRanges(PdQuery, Message, frozen=True, tag=Tag.LIST_RANGES):
     """Query: ranges in key order from the one that holds `key` on, up to `count`."""
 
     key: bytes
@@ -51,7 +52,7 @@ class ListRanges(PdQuery, Message, frozen=True, tag=120):
         require_count(self.count, RANGES_PER_LOOKUP_MAX)
 
 
-class RangeStatus(Message, frozen=True, tag=122):
+class RangeStatus(Message, frozen=True, tag=Tag.RANGE_STATUS):
     """A range as last reported; leader 0: nobody has said so to this leader of group 0."""
 
     descriptor: RangeDescriptor
@@ -60,20 +61,20 @@ class RangeStatus(Message, frozen=True, tag=122):
     load: int
 
 
-class ListRangesResponse(Message, frozen=True, tag=121):
+class ListRangesResponse(Message, frozen=True, tag=Tag.LIST_RANGES_RESPONSE):
     """Ranges in key order; `more` is where to go on, None at the end."""
 
     ranges: tuple[RangeStatus, ...]
     resume_key: bytes | None
 
 
-class AdminSplit(PdService, Message, frozen=True, tag=123):
+class AdminSplit(PdService, Message, frozen=True, tag=Tag.ADMIN_SPLIT):
     """Service: split the range that holds `key` at that key. Answered with `Done` or `Refused`."""
 
     key: bytes
 
 
-class MoveReplica(PdService, Message, frozen=True, tag=124):
+class MoveReplica(PdService, Message, frozen=True, tag=Tag.MOVE_REPLICA):
     """Service: the group's replica on node `source` is to live on node `target`."""
 
     group_id: int
@@ -81,18 +82,18 @@ class MoveReplica(PdService, Message, frozen=True, tag=124):
     target: int
 
 
-class MoveLeader(PdService, Message, frozen=True, tag=125):
+class MoveLeader(PdService, Message, frozen=True, tag=Tag.MOVE_LEADER):
     """Service: the group is to be led from this node, which holds a voter of it."""
 
     group_id: int
     node: int
 
 
-class GetClusterStatus(PdQuery, Message, frozen=True, tag=126):
+class GetClusterStatus(PdQuery, Message, frozen=True, tag=Tag.GET_CLUSTER_STATUS):
     """Query: is all well, and how many more nodes may die?"""
 
 
-class ClusterStatusResponse(Message, frozen=True, tag=127):
+class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONSE):
     """How the cluster is, as far as reports say.
 
     `failures` is how many more nodes may die, whichever they are, before some range stops; `silent` are nodes not heard

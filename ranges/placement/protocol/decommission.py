@@ -7,13 +7,14 @@ ranges/placement/scheduler/decommission_plan.py.
 """
 
 from argosy.node.base.codec import Message
+from argosy.node.protocol.tags import Tag
 from argosy.ranges.placement.protocol.requests import PdQuery, PdService, require, require_non_negative
 
 TARGET_STATES = {"drain": "draining", "undrain": "up", "decommission": "leaving", "recommission": "up"}
 PLANNED_OPERATIONS = ("drain", "decommission")  # what is shown before it is done
 
 
-class GetNodePlan(PdService, Message, frozen=True, tag=72):
+class GetNodePlan(PdService, Message, frozen=True, tag=Tag.GET_NODE_PLAN):
     """Service: what `drain` or `decommission` of a node would do. -> PlanIs | Refused"""
 
     node: int
@@ -27,7 +28,7 @@ class GetNodePlan(PdService, Message, frozen=True, tag=72):
         )
 
 
-class NodePlanResponse(Message, frozen=True, tag=73):
+class NodePlanResponse(Message, frozen=True, tag=Tag.NODE_PLAN_RESPONSE):
     """What an order would do now; it cannot be given if `why` says something.
 
     `replicas` lie there, and are to move if it is decommissioned, with `bytes` to be copied; `leaders` are to be handed
@@ -54,7 +55,7 @@ class NodePlanResponse(Message, frozen=True, tag=73):
     reason: str
 
 
-class AdminNodeOperation(PdService, Message, frozen=True, tag=74):
+class AdminNodeOperation(PdService, Message, frozen=True, tag=Tag.ADMIN_NODE_OPERATION):
     """Service: drain, undrain, decommission or recommission a node. -> Done, when that is written down | Refused"""
 
     node: int
@@ -68,13 +69,13 @@ class AdminNodeOperation(PdService, Message, frozen=True, tag=74):
         )
 
 
-class GetDrainProgress(PdQuery, Message, frozen=True, tag=75):
+class GetDrainProgress(PdQuery, Message, frozen=True, tag=Tag.GET_DRAIN_PROGRESS):
     """Query: what is left on a node? -> LeftIs | Refused"""
 
     node: int
 
 
-class DrainProgressResponse(Message, frozen=True, tag=76):
+class DrainProgressResponse(Message, frozen=True, tag=Tag.DRAIN_PROGRESS_RESPONSE):
     """A node's state, the replicas it holds and their bytes, the ranges it leads, and those nobody is known to."""
 
     state: str
@@ -84,11 +85,11 @@ class DrainProgressResponse(Message, frozen=True, tag=76):
     leaderless: int
 
 
-class NodeRemoved(Message, frozen=True, tag=77):
+class NodeRemoved(Message, frozen=True, tag=Tag.NODE_REMOVED):
     """To a node that reports: it was removed from the cluster, which is for ever, and holds nothing any more."""
 
 
-class NodeSuperseded(Message, frozen=True, tag=68):
+class NodeSuperseded(Message, frozen=True, tag=Tag.NODE_SUPERSEDED):
     """To a process that reports as a node: another one at `address` does so too, in a later life or in the same one."""
 
     address: str

@@ -6,6 +6,7 @@ for merges (merges.py). Does not own how each sort travels (forms.py), nor what 
 
 from argosy.node.base.codec import Message
 from argosy.node.protocol.messages import DropReplica
+from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.placement.protocol.config import (
     JOIN_TOKEN_BYTES,
@@ -30,7 +31,7 @@ NODE_STATES = ("up", "draining", "leaving", "removed")
 # -- time and routes -----------------------------------------------------------------------------------------------
 
 
-class GetTimestamps(PdQuery, Message, frozen=True, tag=100):
+class GetTimestamps(PdQuery, Message, frozen=True, tag=Tag.GET_TIMESTAMPS):
     """Query: so many new ticks (O1, O2). A node asks once for all its clients that are waiting (O3)."""
 
     count: int
@@ -40,13 +41,13 @@ class GetTimestamps(PdQuery, Message, frozen=True, tag=100):
         require_count(self.count, TIMESTAMPS_PER_REQUEST_MAX)
 
 
-class TimestampsResponse(Message, frozen=True, tag=101):
+class TimestampsResponse(Message, frozen=True, tag=Tag.TIMESTAMPS_RESPONSE):
     """`first` is a timestamp; the k-th tick, counted from 0, is `first + (k << 16)`."""
 
     first: int
 
 
-class GetRoutes(PdQuery, Message, frozen=True, tag=102):
+class GetRoutes(PdQuery, Message, frozen=True, tag=Tag.GET_ROUTES):
     """Query: the descriptors of the range that holds `key` and of those after it, up to `count`."""
 
     key: bytes
@@ -57,7 +58,7 @@ class GetRoutes(PdQuery, Message, frozen=True, tag=102):
         require_count(self.count, RANGES_PER_LOOKUP_MAX)
 
 
-class RoutesResponse(Message, frozen=True, tag=103):
+class RoutesResponse(Message, frozen=True, tag=Tag.ROUTES_RESPONSE):
     """Descriptors in key order, the addresses of their nodes, and for each the node that last led it (0: unknown).
 
     `control` are group 0's nodes and their addresses, so that who asks for routes knows where to ask next time.
@@ -72,7 +73,7 @@ class RoutesResponse(Message, frozen=True, tag=103):
 # -- nodes ---------------------------------------------------------------------------------------------------------
 
 
-class JoinCluster(PdCommand, Message, frozen=True, tag=104):
+class JoinCluster(PdCommand, Message, frozen=True, tag=Tag.JOIN_CLUSTER):
     """Command: take this process in as a node. The same `token` gets the same node id, however often it asks."""
 
     token: bytes
@@ -86,7 +87,7 @@ class JoinCluster(PdCommand, Message, frozen=True, tag=104):
         require_labels(self.labels)
 
 
-class JoinResponse(Message, frozen=True, tag=105):
+class JoinResponse(Message, frozen=True, tag=Tag.JOIN_RESPONSE):
     """The cluster's id, the new node's own id, and the nodes of group 0 with their addresses."""
 
     cluster: bytes
@@ -94,7 +95,7 @@ class JoinResponse(Message, frozen=True, tag=105):
     pd_nodes: tuple[tuple[int, str], ...]
 
 
-class RangeReport(Message, frozen=True, tag=108):
+class RangeReport(Message, frozen=True, tag=Tag.RANGE_REPORT):
     """What a range's leader says of it: its descriptor, the next free replica id, the term it leads in.
 
     `size` is in bytes, `load` in requests a second.
@@ -111,7 +112,7 @@ class RangeReport(Message, frozen=True, tag=108):
         require_non_negative(self.next_replica_id, self.term, self.size, self.load)
 
 
-class NodeHeartbeat(PdQuery, Message, frozen=True, tag=106):
+class NodeHeartbeat(PdQuery, Message, frozen=True, tag=Tag.NODE_HEARTBEAT):
     """Query, from every node every half second: it lives, and what changed since the last report that was taken.
 
     `generation` and `seen` are those of the last `ReportTaken`; a `generation` that is not the leader's own is
@@ -160,7 +161,7 @@ class NodeHeartbeat(PdQuery, Message, frozen=True, tag=106):
             each.check()
 
 
-class NodeHeartbeatResponse(Message, frozen=True, tag=107):
+class NodeHeartbeatResponse(Message, frozen=True, tag=Tag.NODE_HEARTBEAT_RESPONSE):
     """The leader's generation (its term), the version of the address list, and what the node should know.
 
     `addresses` is the whole list if the node's was older, else empty; `routes` are group 0's nodes; `drops` are
@@ -178,7 +179,7 @@ class NodeHeartbeatResponse(Message, frozen=True, tag=107):
 # -- commands within group 0 ---------------------------------------------------------------------------------------
 
 
-class ExtendWindow(PdCommand, Message, frozen=True, tag=109):
+class ExtendWindow(PdCommand, Message, frozen=True, tag=Tag.EXTEND_WINDOW):
     """Command of the oracle: no tick at or above `ceiling` has been handed out, all below may be (O1)."""
 
     upper_bound: int
@@ -188,17 +189,17 @@ class ExtendWindow(PdCommand, Message, frozen=True, tag=109):
         require(0 <= self.upper_bound < 1 << 48, "a tick has 48 bits")
 
 
-class AllocateGroup(PdCommand, Message, frozen=True, tag=110):
+class AllocateGroup(PdCommand, Message, frozen=True, tag=Tag.ALLOCATE_GROUP):
     """Command: a group id that was never handed out before. A lost reply wastes one."""
 
 
-class AllocateGroupResponse(Message, frozen=True, tag=111):
+class AllocateGroupResponse(Message, frozen=True, tag=Tag.ALLOCATE_GROUP_RESPONSE):
     """A fresh group id."""
 
     group_id: int
 
 
-class PutDescriptors(PdCommand, Message, frozen=True, tag=112):
+class PutDescriptors(PdCommand, Message, frozen=True, tag=Tag.PUT_DESCRIPTORS):
     """Command: take each of these whose epoch is larger than what is known; `next_replicas` go with them."""
 
     descriptors: tuple[RangeDescriptor, ...]
@@ -211,7 +212,7 @@ class PutDescriptors(PdCommand, Message, frozen=True, tag=112):
         require(len(self.descriptors) == len(self.next_replica_ids), "one next replica id for each descriptor")
 
 
-class PutNode(PdCommand, Message, frozen=True, tag=113):
+class PutNode(PdCommand, Message, frozen=True, tag=Tag.PUT_NODE):
     """Command: a known node lives its `life` now, at this address. An older life, and no labels, change nothing."""
 
     node: int
@@ -226,7 +227,7 @@ class PutNode(PdCommand, Message, frozen=True, tag=113):
         require_address(self.address)
 
 
-class SetNodeState(PdCommand, Message, frozen=True, tag=114):
+class SetNodeState(PdCommand, Message, frozen=True, tag=Tag.SET_NODE_STATE):
     """Command: a node is in this state from now on (ranges/placement/protocol/decommission.py); `removed` is for ever."""
 
     node: int
@@ -237,7 +238,7 @@ class SetNodeState(PdCommand, Message, frozen=True, tag=114):
         require(self.state in NODE_STATES, f"a node's state is one of {NODE_STATES}, not {self.state!r}")
 
 
-class ClusterSettings(Message, frozen=True, tag=116):
+class ClusterSettings(Message, frozen=True, tag=Tag.CLUSTER_SETTINGS):
     """What the policy aims at: replicas of each range, the size and load to split at (0: never), a dead node's grace.
 
     No load splits by default: a node is one process for all of its ranges, so a split alone gives a busy range no more
@@ -259,7 +260,7 @@ class ClusterSettings(Message, frozen=True, tag=116):
         require(self.replicas in (1, 3, 5, 7), f"a group has 1, 3, 5 or 7 replicas, not {self.replicas}")
 
 
-class SetSettings(PdCommand, Message, frozen=True, tag=115):
+class SetSettings(PdCommand, Message, frozen=True, tag=Tag.SET_SETTINGS):
     """Command of people: follow these rules from now on."""
 
     settings: ClusterSettings
@@ -272,7 +273,7 @@ class SetSettings(PdCommand, Message, frozen=True, tag=115):
 STALENESS_SECONDS_MAX = 1e9
 
 
-class GetStaleTimestamp(PdQuery, Message, frozen=True, tag=78):
+class GetStaleTimestamp(PdQuery, Message, frozen=True, tag=Tag.GET_STALE_TIMESTAMP):
     """Query: a time at which all is seen that was acknowledged more than so many seconds before this was asked."""
 
     seconds: float
@@ -284,7 +285,7 @@ class GetStaleTimestamp(PdQuery, Message, frozen=True, tag=78):
         )
 
 
-class StaleTimestampResponse(Message, frozen=True, tag=79):
+class StaleTimestampResponse(Message, frozen=True, tag=Tag.STALE_TIMESTAMP_RESPONSE):
     """The last sub-step before a tick: everything at or below it has been decided, or is at work.
 
     What stood more than `most` seconds ago may be gone before it is read.

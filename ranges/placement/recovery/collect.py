@@ -15,6 +15,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.events import RecoveredLog
 from argosy.node.protocol.replica_state import decode_replica_state, decode_tombstone
 from argosy.node.protocol.state_machine import StartGroup, StateMachine
+from argosy.node.protocol.tags import Tag
 from argosy.node.raft.membership import all_members, decode_configuration, encode_configuration
 from argosy.node.raft.messages import Configuration, Entry, EntryId, EntryKind
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID, reconcile_log
@@ -25,7 +26,7 @@ from argosy.ranges.placement.metadata.format import CatalogStorage
 from argosy.ranges.state.state_machine import RangeStateMachine
 
 
-class RecoveryReplicaInfo(Message, frozen=True, tag=85):
+class RecoveryReplicaInfo(Message, frozen=True, tag=Tag.RECOVERY_REPLICA_INFO):
     """A replica that holds rows, or will when its node has started again.
 
     `parent` is the group whose log makes it by a split (0: it is there); `sure` says that this will happen whatever
@@ -60,7 +61,7 @@ class RecoveryReplicaInfo(Message, frozen=True, tag=85):
         return decode_configuration(self.configuration)
 
 
-class RecoveryCatalogInfo(Message, frozen=True, tag=86):
+class RecoveryCatalogInfo(Message, frozen=True, tag=Tag.RECOVERY_CATALOG_INFO):
     """What a replica of group 0 knows when all of its log counts.
 
     `nodes` are (node, state, address), `ids` the next of (node, group, merge), `descriptors` with their
@@ -75,7 +76,7 @@ class RecoveryCatalogInfo(Message, frozen=True, tag=86):
     merged: tuple[int, ...]
 
 
-class RecoveryNodeInfo(Message, frozen=True, tag=87):
+class RecoveryNodeInfo(Message, frozen=True, tag=Tag.RECOVERY_NODE_INFO):
     """What one stopped node holds. `gone` are groups of which it held a replica once, or holds an empty one."""
 
     cluster: bytes

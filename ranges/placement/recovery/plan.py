@@ -47,6 +47,7 @@ from sortedcontainers import SortedDict
 from argosy.node.base.codec import Message, encode
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.errors import NodeError
+from argosy.node.protocol.tags import Tag
 from argosy.node.raft.membership import all_members, encode_configuration
 from argosy.node.raft.messages import Configuration, EntryKind, Member
 from argosy.node.storage.recovery import DataDirChange, LogRewrite
@@ -134,7 +135,7 @@ class RecoveryPlanError(NodeError):
     """There is no safe way; the text says why, and what to do."""
 
 
-class GroupDecision(Message, frozen=True, tag=88):
+class GroupDecision(Message, frozen=True, tag=Tag.GROUP_DECISION):
     """What becomes of a group: `outcome` is "kept", "anew" or "dropped"; where it is most up to date, and how far.
 
     `others` are (node, index, term) of the other survivors. `outdated`: group 0 knows of newer owners of its keys,
@@ -154,7 +155,7 @@ class GroupDecision(Message, frozen=True, tag=88):
     has_quorum: bool
 
 
-class RecoveryPlan(Message, frozen=True, tag=89):
+class RecoveryPlan(Message, frozen=True, tag=Tag.RECOVERY_PLAN):
     """Everything that is done, and what it comes from. `changes` has one for each surviving node."""
 
     cluster: bytes

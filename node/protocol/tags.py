@@ -1,0 +1,202 @@
+"""The table of message tags.
+
+A tag is the first element of an encoded message, in Raft logs and on the wire. To add a message, add a constant that is
+named after its class, with a number above all others. Never change a number or use it again, even after its message has
+been removed, because old logs may still hold it.
+
+The messages of all layers are listed here so that no two can get the same number.
+"""
+
+from typing import Final
+
+
+class Tag:
+    """The tag of each message class, grouped by the module that defines the class."""
+
+    # node/protocol/messages.py
+    DONE: Final = 16
+    REFUSED: Final = 17
+    NOT_LEADER: Final = 18
+    GROUP_NOT_FOUND: Final = 19
+    BUSY: Final = 20
+    CHANGE_MEMBERS: Final = 24
+    TRANSFER_LEADER: Final = 25
+    GET_PROGRESS: Final = 26
+    PROGRESS_RESPONSE: Final = 27
+    DROP_REPLICA: Final = 28
+    GET_DURABLE_STATE: Final = 29
+    DURABLE_STATE_RESPONSE: Final = 30
+    READ_INDEX_GRANT: Final = 31
+
+    # node/raftstore/proxy.py
+    PROXY_REQUEST: Final = 32
+
+    # node/storage/recovery.py
+    LOG_REWRITE: Final = 36
+    DATA_DIR_CHANGE: Final = 37
+
+    # node/liveness/support.py
+    SUPPORT_REQUEST: Final = 40
+    SUPPORT_GRANT: Final = 41
+    GET_QUIESCED: Final = 42
+    QUIESCED_RESPONSE: Final = 43
+
+    # node/protocol/disk_messages.py
+    DISK_FULL: Final = 44
+    DISK_REPORT: Final = 45
+
+    # node/protocol/scrub_messages.py
+    VERIFY_ROWS: Final = 190
+    VERIFY_ROWS_RESPONSE: Final = 191
+    COMPARE_REPLICAS: Final = 192
+    COMPARE_REPLICAS_RESPONSE: Final = 193
+    GET_DIGEST: Final = 194
+    DIGEST_RESPONSE: Final = 195
+    REPORT_COMPARISON: Final = 196
+
+    # ranges/base/descriptor.py
+    RANGE_DESCRIPTOR: Final = 64
+    REPLICA_DESCRIPTOR: Final = 65
+
+    # ranges/base/messages.py
+    EPOCH_NOT_MATCH: Final = 66
+    RANGE_NOT_READY: Final = 67
+    INTENT: Final = 69
+
+    # ranges/state/unsafe_recovery.py
+    UNSAFE_RECOVER_RANGE: Final = 70
+
+    # ranges/state/split.py
+    FIND_LOAD_SPLIT_KEY: Final = 71
+    SPLIT: Final = 90
+    SPLIT_RESPONSE: Final = 91
+    FIND_SIZE_SPLIT_KEY: Final = 92
+    SPLIT_KEY_RESPONSE: Final = 93
+
+    # ranges/state/merge.py
+    PREPARE_MERGE: Final = 94
+    PREPARE_MERGE_RESPONSE: Final = 95
+    COMMIT_MERGE: Final = 96
+    MERGE_COMMITTED: Final = 97
+    ABORT_MERGE: Final = 98
+    ROLLBACK_MERGE: Final = 99
+
+    # ranges/placement/protocol/decommission.py
+    NODE_SUPERSEDED: Final = 68
+    GET_NODE_PLAN: Final = 72
+    NODE_PLAN_RESPONSE: Final = 73
+    ADMIN_NODE_OPERATION: Final = 74
+    GET_DRAIN_PROGRESS: Final = 75
+    DRAIN_PROGRESS_RESPONSE: Final = 76
+    NODE_REMOVED: Final = 77
+
+    # ranges/placement/protocol/messages.py
+    GET_STALE_TIMESTAMP: Final = 78
+    STALE_TIMESTAMP_RESPONSE: Final = 79
+    GET_TIMESTAMPS: Final = 100
+    TIMESTAMPS_RESPONSE: Final = 101
+    GET_ROUTES: Final = 102
+    ROUTES_RESPONSE: Final = 103
+    JOIN_CLUSTER: Final = 104
+    JOIN_RESPONSE: Final = 105
+    NODE_HEARTBEAT: Final = 106
+    NODE_HEARTBEAT_RESPONSE: Final = 107
+    RANGE_REPORT: Final = 108
+    EXTEND_WINDOW: Final = 109
+    ALLOCATE_GROUP: Final = 110
+    ALLOCATE_GROUP_RESPONSE: Final = 111
+    PUT_DESCRIPTORS: Final = 112
+    PUT_NODE: Final = 113
+    SET_NODE_STATE: Final = 114
+    SET_SETTINGS: Final = 115
+    CLUSTER_SETTINGS: Final = 116
+
+    # ranges/placement/protocol/merge.py
+    ADMIN_MERGE: Final = 80
+    BEGIN_MERGE: Final = 81
+    BEGIN_MERGE_RESPONSE: Final = 82
+    END_MERGE: Final = 83
+
+    # ranges/placement/metadata/unsafe_recovery.py
+    UNSAFE_RECOVER_CLUSTER: Final = 84
+
+    # ranges/placement/recovery/collect.py
+    RECOVERY_REPLICA_INFO: Final = 85
+    RECOVERY_CATALOG_INFO: Final = 86
+    RECOVERY_NODE_INFO: Final = 87
+
+    # ranges/placement/recovery/plan.py
+    GROUP_DECISION: Final = 88
+    RECOVERY_PLAN: Final = 89
+
+    # ranges/placement/protocol/admin.py
+    LIST_NODES: Final = 117
+    LIST_NODES_RESPONSE: Final = 118
+    NODE_STATUS: Final = 119
+    LIST_RANGES: Final = 120
+    LIST_RANGES_RESPONSE: Final = 121
+    RANGE_STATUS: Final = 122
+    ADMIN_SPLIT: Final = 123
+    MOVE_REPLICA: Final = 124
+    MOVE_LEADER: Final = 125
+    GET_CLUSTER_STATUS: Final = 126
+    CLUSTER_STATUS_RESPONSE: Final = 127
+
+    # txn/requests/put.py
+    PUT: Final = 128
+    PUT_BATCH: Final = 143
+
+    # txn/requests/write.py
+    ONE_PHASE_COMMIT: Final = 129
+    PREWRITE: Final = 130
+    PREWRITE_BATCH: Final = 179
+
+    # txn/requests/resolve.py
+    ROLLBACK_KEY: Final = 131
+    PUT_TXN_RECORD: Final = 132
+    RESOLVE_INTENTS: Final = 133
+
+    # txn/requests/gc.py
+    RAISE_MIN_START_TS: Final = 134
+    RAISE_SAFE_POINT: Final = 135
+    COLLECT_GARBAGE: Final = 136
+    FIND_GARBAGE: Final = 166
+
+    # txn/requests/read.py
+    READ_REQUEST: Final = 137
+    SCAN_REQUEST: Final = 138
+    REFRESH: Final = 139
+    CHECK_TXN_STATUS: Final = 140
+    QUERY_INTENT: Final = 141
+    SCAN_INTENTS: Final = 142
+
+    # txn/protocol/replies.py
+    COMMITTED: Final = 144
+    TXN_ABORTED: Final = 145
+    LOCKED: Final = 146
+    READ_CONFLICT: Final = 147
+    TIMESTAMP_PUSHED: Final = 148
+    ONE_PHASE_REJECTED: Final = 149
+    START_TS_TOO_OLD: Final = 150
+    PREWRITE_RESPONSE: Final = 151
+    ROLLED_BACK: Final = 152
+    ROLLBACK_REFUSED: Final = 153
+    TXN_RECORD_RESPONSE: Final = 154
+    INTENT_MISSING: Final = 155
+    GC_RESPONSE: Final = 156
+    READ_RESPONSE: Final = 157
+    SCAN_RESPONSE: Final = 158
+    BELOW_SAFE_POINT: Final = 159
+    TXN_STATUS_RESPONSE: Final = 160
+    QUERY_INTENT_RESPONSE: Final = 161
+    SCAN_INTENTS_RESPONSE: Final = 162
+    REFRESH_RESUME: Final = 165
+
+    # txn/requests/follower_read.py
+    FOLLOWER_QUERY: Final = 163
+    FOLLOWER_READ_INDEX: Final = 164
+
+    # txn/protocol/commit_request.py
+    COMMIT_REQUEST: Final = 176
+    COMMIT_CHUNK: Final = 177
+    AMBIGUOUS_COMMIT: Final = 178

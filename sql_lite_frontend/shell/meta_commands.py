@@ -113,6 +113,14 @@ def _ranges(shell: "Shell", argument: str) -> None:
     shell.execute(f"SHOW RANGES FROM TABLE {argument}" if argument else "SHOW RANGES")
 
 
+def _import(shell: "Shell", argument: str) -> None:
+    importer.import_rows(shell.transfer_context(), argument)
+
+
+def _export(shell: "Shell", argument: str) -> None:
+    exporter.export_rows(shell.transfer_context(), argument)
+
+
 def _include(shell: "Shell", argument: str) -> None:
     name, rest = split_word(argument)
     if not name or rest:
@@ -148,8 +156,8 @@ COMMANDS: dict[str, MetaCommand] = {
     "\\dt": MetaCommand("", "all tables", describe.list_tables),
     "\\di": MetaCommand("", "all indexes", describe.list_indexes),
     "\\df": MetaCommand("", "all functions", describe.list_functions),
-    ".import": MetaCommand(importer.USAGE, "rows of a file into a table", importer.import_rows),
-    ".export": MetaCommand(exporter.USAGE, "rows of a table or query into a file", exporter.export_rows),
+    ".import": MetaCommand(importer.USAGE, "rows of a file into a table", _import),
+    ".export": MetaCommand(exporter.USAGE, "rows of a table or query into a file", _export),
     "\\nodes": MetaCommand("", "the cluster's nodes", _nodes),
     "\\ranges": MetaCommand("[TABLE]", "the ranges of the cluster, or of a table", _ranges),
     ".mode": MetaCommand(f"[{'|'.join(FORMATTERS)}]", "the form of results", _mode),

@@ -24,6 +24,7 @@ from argosy.sql.shell.console.formats import FORMATTERS, Rows, format_row_count
 from argosy.sql.shell.console.pager import Screen
 from argosy.sql.shell.console.progress import lazy_progress
 from argosy.sql.shell.console.splitter import Statement, is_command
+from argosy.sql.shell.transfer.context import TransferContext
 from argosy.txn.protocol.errors import ArgosyError
 
 MODES_WITH_ROW_COUNT = ("table", "line", "markdown")  # forms for a person, who is told how many rows there are
@@ -59,6 +60,19 @@ class Shell:
     def run(self, coroutine: Coro[Any]) -> Any:
         """The flow's result. Raises what it raises, and 57014 after Ctrl-C."""
         return self.canceller.run(coroutine)
+
+    def transfer_context(self) -> TransferContext:
+        """Return the parts of this shell that `.import` and `.export` use."""
+        return TransferContext(
+            engine=self.engine,
+            session=self.session,
+            screen=self.screen,
+            clock=self.clock,
+            run=self.run,
+            batches=self.batches,
+            raise_if_cancelled=self.canceller.raise_if_cancelled,
+            committed_tables=lambda: self.catalog.current_tables(None),
+        )
 
     def set_mode(self, mode: str) -> None:
         """Results are in this form from now on."""

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, TextIO
+from typing import TextIO
 
 from argosy.node.base.files import sync_file
 from argosy.sql.parser import ast
@@ -28,9 +28,7 @@ from argosy.sql.shell.console.formats import (
     format_row_count,
 )
 from argosy.sql.shell.console.progress import progress_bar
-
-if TYPE_CHECKING:
-    from argosy.sql.shell.shell import Shell
+from argosy.sql.shell.transfer.context import TransferContext
 
 USAGE = "[OVERWRITE] FILE TABLE|SELECT …"
 OVERWRITE = re.compile(r"^OVERWRITE\s+", re.IGNORECASE)
@@ -44,7 +42,7 @@ FORMATTERS_BY_SUFFIX: dict[str, Formatter] = {
 }
 
 
-def export_rows(shell: "Shell", argument: str) -> None:
+def export_rows(context: TransferContext, argument: str) -> None:
     """Carry the command out. Raises ShellError, ArgosyError or OSError; then there is no new file."""
     overwrite = OVERWRITE.match(argument)
     file, source = split_word(argument[overwrite.end() :] if overwrite else argument)
@@ -61,23 +59,23 @@ def export_rows(shell: "Shell", argument: str) -> None:
     if path.exists() and not overwrite:
         raise ShellError(f"{path} is there already", f".export OVERWRITE {argument[:60]}")
     text = f"SELECT * FROM {quote_name(parse_name(source))}" if NAME_PATTERN.fullmatch(source) else source
-    if not isinstance(shell.engine.parse(text).statement, ast.Query):
+    if not isinstance(context.engine.parse(text).statement, ast.Query):
         raise ShellError("only the rows of a table or a query can be exported")
-    result = shell.run(shell.session.execute(text))
+    result = context.run(context.session.execute(text))
     if duplicates := [each for each in result.columns if result.columns.count(each) > 1]:
         raise ShellError(f"two columns are called {duplicates[0]}", "SELECT … AS … names them apart")
     with _atomic_write(path) as output:
-        count = _write(shell, output, formatter, result)
-    shell.screen.print_status(f"{format_row_count(count)} in {path}")
+        count = _write(context, output, formatter, result)
+    context.screen.print_status(f"{format_row_count(count)} in {path}")
 
 
-def _write(shell: "Shell", output: TextIO, formatter: Formatter, result: Result) -> int:
+def _write(context: TransferContext, output: TextIO, formatter: Formatter, result: Result) -> int:
     count = 0
-    with progress_bar(shell.screen, "writing", None) as progress:
+    with progress_bar(context.screen, "writing", None) as progress:
 
         def counted() -> Iterator[Rows]:
             nonlocal count
-            for rows in shell.batches(result):
+            for rows in context.batches(result):
                 count += len(rows)
                 progress.update(count, format_row_count(count))
                 yield rows

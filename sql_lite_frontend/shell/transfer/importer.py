@@ -9,13 +9,13 @@ command and the table that is made. Does not own the batches (sql_lite_frontend/
 import re
 from collections.abc import Container, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.shell.console.arguments import parse_name, parse_names, quote_name, split_word
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.formats import format_row_count
 from argosy.sql.shell.console.progress import progress_bar
+from argosy.sql.shell.transfer.context import TransferContext
 from argosy.sql.shell.transfer.file_readers import CsvReader, RowReader, open_reader
 from argosy.sql.shell.transfer.loader import Loader
 from argosy.sql.shell.transfer.schema_inference import (
@@ -27,9 +27,6 @@ from argosy.sql.shell.transfer.schema_inference import (
 )
 from argosy.sql.storage.catalog import Table
 
-if TYPE_CHECKING:
-    from argosy.sql.shell.shell import Shell
-
 USAGE = "FILE TABLE [OPTIONS]"
 OPTIONS = "[PRIMARY KEY (COLUMN, …)] [NULL 'TEXT'] [HEADER|NO HEADER] [FROM LINE N]"
 ARGUMENTS_PATTERN = re.compile(
@@ -39,33 +36,35 @@ ARGUMENTS_PATTERN = re.compile(
 )
 
 
-def import_rows(shell: "Shell", argument: str) -> None:
+def import_rows(context: TransferContext, argument: str) -> None:
     """Carry the command out. Raises ShellError also if rows were refused, after that has been told."""
     file, rest = split_word(argument)
     match = ARGUMENTS_PATTERN.fullmatch(rest)
     if match is None:
         raise ShellError("what is to be imported, and where to?", f".import FILE TABLE {OPTIONS}")
-    if shell.session.transaction is not None:
+    if context.session.transaction is not None:
         raise ShellError("an import commits batch by batch, and a transaction is open", "COMMIT or ROLLBACK first")
     path, null = Path(file).expanduser(), (match["null"] or "").replace("''", "'")
     table_name, key = parse_name(match["table"]), None if match["key"] is None else parse_names(match["key"])
     reader = open_reader(path)
-    table = shell.catalog.current_tables(None).get(table_name)
+    table = context.committed_tables().get(table_name)
     if isinstance(reader, CsvReader):
-        _detect_header(shell, path, reader, table, (match["header"] or "").upper())
+        _detect_header(context, path, reader, table, (match["header"] or "").upper())
     elif match["null"] or match["header"]:
         raise ShellError("NULL 'TEXT' and HEADER are for CSV and TSV", "JSON has null, and names in each line")
     if table is None:
-        table = _create_table(shell, path, reader, table_name, key, null)
+        table = _create_table(context, path, reader, table_name, key, null)
     elif key is not None and key != [table.columns[position].name for position in table.primary_key]:
         raise ShellError(
             f"table {table_name} is there and has the primary key ({table.column_names(table.primary_key)})"
         )
-    with progress_bar(shell.screen, f"{path.name} → {table_name}", path.stat().st_size) as progress:
-        Loader(shell, path, reader, table, null, progress).run(int(match["line"] or 0))
+    with progress_bar(context.screen, f"{path.name} → {table_name}", path.stat().st_size) as progress:
+        Loader(context, path, reader, table, null, progress).run(int(match["line"] or 0))
 
 
-def _detect_header(shell: "Shell", path: Path, reader: CsvReader, table: Table | None, header_option: str) -> None:
+def _detect_header(
+    context: TransferContext, path: Path, reader: CsvReader, table: Table | None, header_option: str
+) -> None:
     """Is it a header or a row? What is not `said` is told. Raises ShellError where either would be a guess."""
     first, has_header = reader.columns, header_option == "HEADER"
     if not header_option and table is None:
@@ -80,7 +79,7 @@ def _detect_header(shell: "Shell", path: Path, reader: CsvReader, table: Table |
         known = {each.name for each in table.columns}
         has_header = any(each in known or normalize_name(each) in known for each in first)
         what = "columns of {}" if has_header else "no column of {}, so it is a row"
-        shell.screen.write_error(
+        context.screen.write_error(
             escape_control_chars(f"{path.name}: the first line names {what.format(table.name)}.") + "\n"
         )
     if not has_header:
@@ -101,10 +100,10 @@ def _positional_columns(path: Path, count: int, table: Table | None) -> list[str
 
 
 def _create_table(
-    shell: "Shell", path: Path, reader: RowReader, table: str, key: Sequence[str] | None, null: str
+    context: TransferContext, path: Path, reader: RowReader, table: str, key: Sequence[str] | None, null: str
 ) -> Table:
     """Make a table as the file demands it, and say what it is."""
-    inference = _infer_schema(shell, path, reader, null)
+    inference = _infer_schema(context, path, reader, null)
     columns = dict(zip(inference.names, map(str, inference.types()), strict=True))
     note = ""
     if key is None:
@@ -121,28 +120,28 @@ def _create_table(
         raise ShellError(f"{path} has no column {', '.join(unknown)}", f"it has: {', '.join(columns)}")
     listed = "".join(f"  {quote_name(each)} {kind},\n" for each, kind in columns.items())
     text = f"CREATE TABLE {quote_name(table)} (\n{listed}  PRIMARY KEY ({', '.join(map(quote_name, key))})\n)"
-    shell.run(shell.session.execute(text))
-    shell.screen.write_error("\n".join(map(escape_control_chars, text.split("\n"))) + ";\n")
+    context.run(context.session.execute(text))
+    context.screen.write_error("\n".join(map(escape_control_chars, text.split("\n"))) + ";\n")
     if note:
-        shell.screen.write_error(f"{note} PRIMARY KEY (COLUMN, …) behind TABLE names another one.\n")
+        context.screen.write_error(f"{note} PRIMARY KEY (COLUMN, …) behind TABLE names another one.\n")
     if missing := inference.null_marker_columns():
         message = f"TEXT for words like NA beside other values: {', '.join(missing)}."
-        shell.screen.write_error(
+        context.screen.write_error(
             escape_control_chars(message) + " If these are NULL: DROP TABLE, and import with NULL 'NA'.\n"
         )
-    return shell.catalog.current_tables(None)[table]
+    return context.committed_tables()[table]
 
 
-def _infer_schema(shell: "Shell", path: Path, reader: RowReader, null: str) -> SchemaInference:
+def _infer_schema(context: TransferContext, path: Path, reader: RowReader, null: str) -> SchemaInference:
     """What all rows of the file say of its columns."""
     inference, count, rejected = (
         SchemaInference(reader.columns, reader.typed, null, reader.dot_groups_digits),
         0,
         list[tuple[int, str]](),
     )
-    with progress_bar(shell.screen, f"reading {path.name}", path.stat().st_size) as progress:
+    with progress_bar(context.screen, f"reading {path.name}", path.stat().st_size) as progress:
         for batch in reader.batches():
-            shell.canceller.raise_if_cancelled()
+            context.raise_if_cancelled()
             inference.observe(batch)
             count += len(batch.rows)
             rejected = rejected or batch.rejected

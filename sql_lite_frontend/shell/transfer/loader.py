@@ -8,7 +8,6 @@ not own how values are made (sql_lite_frontend/shell/transfer/converter.py). Rea
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from argosy.node.base.errors import NodeError
 from argosy.sql.base.errors import SQLSTATE_NAMES, SqlError
@@ -17,6 +16,7 @@ from argosy.sql.shell.console.arguments import quote_name
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.formats import format_row_count
 from argosy.sql.shell.console.progress import ProgressBar
+from argosy.sql.shell.transfer.context import TransferContext
 from argosy.sql.shell.transfer.converter import RowConverter, Rows
 from argosy.sql.shell.transfer.file_readers import RowBatch, RowReader
 from argosy.sql.shell.transfer.schema_inference import is_line_column, normalize_name
@@ -24,9 +24,6 @@ from argosy.sql.storage.catalog import Column, Table
 from argosy.sql.storage.index_entries import format_key, is_key_too_long
 from argosy.sql.storage.key_encoding import encode_tuple
 from argosy.txn.protocol.errors import ArgosyError
-
-if TYPE_CHECKING:
-    from argosy.sql.shell.shell import Shell
 
 ROW_ERROR_CLASSES = ("21", "22", "23", "54")  # classes of errors that a row is to blame for
 REPORTED_REJECTS_MAX = 20  # refused rows; more are counted
@@ -39,10 +36,10 @@ class Loader:
     """
 
     def __init__(
-        self, shell: "Shell", path: Path, reader: RowReader, table: Table, null: str, progress: ProgressBar
+        self, context: TransferContext, path: Path, reader: RowReader, table: Table, null: str, progress: ProgressBar
     ) -> None:
         """Raises ShellError if the file's columns are not those of the table."""
-        self._shell = shell
+        self._context = context
         self._path = path
         self._reader = reader
         self._table = table
@@ -65,7 +62,7 @@ class Loader:
 
     def run(self, first_line: int) -> None:
         """All of the file from a line on. Raises ShellError if rows were refused, and whatever ends it before."""
-        clock = self._shell.clock
+        clock = self._context.clock
         started = clock.now()
         self.last_line = max(first_line - 1, 0)
         exact = any(each.type is Type.NUMERIC for each in self._table.columns)
@@ -77,7 +74,7 @@ class Loader:
             self._report_interruption()
             raise
         seconds = max(clock.now() - started, 1e-9)
-        if self._shell.screen.err.isatty() or self.rejected:
+        if self._context.screen.err.isatty() or self.rejected:
             self._progress.log(
                 f"{format_row_count(self.imported)} taken in {seconds:.1f} s ({self.imported / seconds:,.0f} rows/s)"
             )
@@ -119,7 +116,7 @@ class Loader:
             return
         self.ambiguous_lines = lines[0], lines[-1]
         try:
-            self.imported += self._shell.run(self._shell.session.execute_many(self._insert_sql, rows))
+            self.imported += self._context.run(self._context.session.execute_many(self._insert_sql, rows))
         except SqlError as error:
             if error.state != "40003":
                 self.ambiguous_lines = None
@@ -151,7 +148,7 @@ class Loader:
             return list(range(len(rows)))
         keys = [self._table.prefix + encode_tuple([row[each] for each in self._key_positions]) for row in rows]
         asked = [each for each in dict.fromkeys(keys) if not is_key_too_long(each)]
-        values = self._shell.run(self._shell.engine.database.begin().get_many(asked))
+        values = self._context.run(self._context.engine.database.begin().get_many(asked))
         existing = {key for key, value in zip(asked, values, strict=True) if value is not None}
         remaining = []
         for position, key in enumerate(keys):

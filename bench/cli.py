@@ -27,7 +27,7 @@ from argosy.bench.options import (
 )
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow
-from argosy.cli import StrictFloatRange
+from argosy.cli.support.options import StrictFloatRange
 from argosy.cli.support.streams import flushed_on_exit
 from argosy.node.base.child_process import PACKAGE_ROOT
 from argosy.testing.checkers.history import Violation

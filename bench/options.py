@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 import click
 from click.core import ParameterSource
 
-from argosy.cli import StrictFloatRange
+from argosy.cli.support.options import StrictFloatRange
 
 NODES_MAX = 9
 Command = TypeVar("Command", bound=Callable[..., Any])

@@ -5,17 +5,13 @@ that `--help` is quick. Read next: node/transport/tls.py.
 """
 
 import sys
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
-from argosy.cli.support.cert_expiry import (
-    expiry_warnings,
-)
-
-if TYPE_CHECKING:
-    from argosy.node.transport.certificates import CertificateInfo
-
+from argosy.cli.support.cert_expiry import expiry_warnings
+from argosy.cli.support.output import console, make_table, print_json
+from argosy.node.transport.certificates import CertificateInfo, create_ca, create_certificate, read_certificates
 
 DEFAULT_VALIDITY_DAYS = 3650
 
@@ -28,8 +24,8 @@ authority_option = click.option(
 directory_argument = click.argument("folder", type=click.Path(file_okay=False))
 
 
-@click.group()
-def cert() -> None:
+@click.group("cert")
+def cert_command() -> None:
     """Certificates for --tls-dir, signed by an authority of the cluster's own.
 
     \b
@@ -40,18 +36,16 @@ def cert() -> None:
     """
 
 
-@cert.command(short_help="Make an authority.")
+@cert_command.command(short_help="Make an authority.")
 @directory_argument
 @days_option
 def ca(folder: str, days: int) -> None:
     """Make an authority in FOLDER: ca.crt, which everybody gets, and ca.key, with which anybody can make nodes."""
-    from argosy.node.transport.certificates import create_ca
-
     create_ca(folder, days)
     click.echo(f"made an authority in {folder}: keep ca.key off the nodes")
 
 
-@cert.command(short_help="Make a node's certificate.")
+@cert_command.command(short_help="Make a node's certificate.")
 @directory_argument
 @authority_option
 @days_option
@@ -63,7 +57,7 @@ def node(folder: str, authority: str, days: int) -> None:
     _issue(folder, authority, days, "node")
 
 
-@cert.command(short_help="Make a client's certificate.")
+@cert_command.command(short_help="Make a client's certificate.")
 @directory_argument
 @authority_option
 @days_option
@@ -76,8 +70,6 @@ def client(folder: str, authority: str, days: int) -> None:
 
 
 def _issue(directory: str, ca_directory: str, days: int, name: str) -> None:
-    from argosy.node.transport.certificates import create_certificate, read_certificates
-
     created = create_certificate(ca_directory, directory, name, is_node=name == "node", days=days)
     cert_expiry, ca_expiry = (
         read_certificates(*place)[0].expires for place in ((directory, f"{name}.crt"), (ca_directory, "ca.crt"))
@@ -89,14 +81,11 @@ def _issue(directory: str, ca_directory: str, days: int, name: str) -> None:
         click.echo(f"renewed {name}.crt in {directory}, for the key that is there; it ends on {end}")
 
 
-@cert.command(short_help="What certificates are, and when they end.")
+@cert_command.command(short_help="What certificates are, and when they end.")
 @directory_argument
 @click.option("--json", "as_json", is_flag=True, help="Print JSON instead of a table.")
 def show(folder: str, as_json: bool) -> None:
     """The certificates in FOLDER: for whom, and when they end. Exit code 1 if one has ended, or ends within 30 days."""
-    from argosy.cli.support.output import console, make_table, print_json
-    from argosy.node.transport.certificates import read_certificates
-
     certificates = read_certificates(folder)
     rows = [_certificate_json(each) for each in certificates]
     if as_json:
@@ -110,7 +99,7 @@ def show(folder: str, as_json: bool) -> None:
     sys.exit(1 if warnings else 0)
 
 
-def _certificate_json(certificate: "CertificateInfo") -> dict[str, Any]:
+def _certificate_json(certificate: CertificateInfo) -> dict[str, Any]:
     return {
         "file": certificate.file,
         "good_for": certificate.purpose,

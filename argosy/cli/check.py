@@ -1,5 +1,6 @@
 """`argosy check`: looks for corruption in a running cluster, or in the data directory of a stopped node."""
 
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass, field
@@ -10,8 +11,11 @@ import click
 from rich.console import Console
 from rich.progress import Progress
 
-from argosy.cli.admin import AdminSession, list_ranges
 from argosy.cli.support import output
+from argosy.cli.support.admin_client import AdminSession, list_ranges
+from argosy.cli.support.options import (
+    cluster_options,
+)
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import DirectoryInUse, DiskError, NodeError
@@ -80,6 +84,26 @@ class CheckReport:
             click.echo(f"no damage: checked {rows} in {ranges} and the cluster catalog")
         if self.advice:
             click.echo(self.advice)
+
+
+@click.command("check")
+@click.option("--data", type=click.Path(exists=True, file_okay=False), help="Check this stopped node, not a cluster.")
+@click.option("--salvage-to", type=click.Path(), help="With --data: copy all readable rows to this new directory.")
+@cluster_options
+def check_command(session: AdminSession, data: str | None, salvage_to: str | None) -> None:
+    """Verify all stored data, and name the ranges that are damaged.
+
+    In a running cluster, every replica verifies its rows, and the replicas of each range are compared. With --data, the
+    files of a stopped node are verified. The exit code is 1 if something is damaged or could not be checked.
+    """
+    if data is not None:
+        report = check_directory(Path(data), None if salvage_to is None else Path(salvage_to))
+    elif salvage_to is not None:
+        raise click.UsageError("--salvage-to needs --data")
+    else:
+        report = check_cluster(session)
+    report.print(session.as_json)
+    sys.exit(0 if report.ok else 1)
 
 
 def _range_finding(group_id: int, bounds: Any, node: int | None, problem: str) -> Finding:

@@ -12,8 +12,16 @@ from typing import Any
 
 import click
 
+import argosy.runtime.wiring  # noqa: F401  (registers what logs hold)
+from argosy.node.base.codec import decode, encode
 from argosy.node.base.errors import Malformed, NodeError
+from argosy.node.base.files import write_atomic
+from argosy.node.storage.disk.data_dir import CLUSTER_ID_BYTES, open_stopped_data_dir
+from argosy.node.storage.recovery import apply_data_dir_change, open_stopped_node
 from argosy.ranges.base.keys import format_range_key
+from argosy.ranges.placement.recovery.collect import RecoveryNodeInfo, collect_node_info
+from argosy.ranges.placement.recovery.plan import RecoveryPlan, make_plan
+from argosy.ranges.placement.recovery.quarantine import affected_groups
 
 PRINTED_RANGES_MAX = 50  # ranges told one by one; a plan's file has all of them
 
@@ -27,10 +35,54 @@ The lost nodes are removed for ever. Never start one of them again, on whatever 
 themselves they would still be the old cluster. This one has a new id, and refuses them."""
 
 
+@click.group("recover")
+def recover_command() -> None:
+    """Begin again after a majority of some range's nodes is lost for ever. This loses acknowledged writes.
+
+    \b
+    Stop all nodes that are left. Then:
+      argosy recover collect --data DIR --output node3.json     on each machine but one
+      argosy recover plan --data DIR --collected node3.json --lost 1,2 --output plan.json
+      argosy recover apply --data DIR plan.json                 for each node that is left
+    and start them as always. The lost nodes must never be started again.
+    """
+
+
+@recover_command.command("collect")
+@click.option(
+    "--data", required=True, type=click.Path(exists=True, file_okay=False), help="A stopped node's directory."
+)
+@click.option("--output", required=True, type=click.Path(dir_okay=False), help="The file to write.")
+def collect_command(data: str, output: str) -> None:
+    """Write what a stopped node holds into a file, for `plan` on another machine. Changes nothing."""
+    write_collected(data, output)
+
+
+@recover_command.command("plan")
+@click.option(
+    "--data", multiple=True, type=click.Path(exists=True, file_okay=False), help="A stopped node's directory."
+)
+@click.option("--collected", multiple=True, type=click.Path(exists=True, dir_okay=False), help="What `collect` wrote.")
+@click.option("--lost", required=True, help="NODE[,NODE…]: the nodes that never come back.")
+@click.option("--output", required=True, type=click.Path(dir_okay=False), help="The plan's file.")
+def plan_command(data: tuple[str, ...], collected: tuple[str, ...], lost: str, output: str) -> None:
+    """Decide from which replica each range begins again, and show what that costs. Changes nothing."""
+    write_plan(data, collected, lost, output)
+
+
+@recover_command.command("apply")
+@click.option(
+    "--data", required=True, type=click.Path(exists=True, file_okay=False), help="A stopped node's directory."
+)
+@click.option("--yes-lose-writes", "sure", is_flag=True, help="Do not ask.")
+@click.argument("plan_", metavar="PLAN", type=click.Path(exists=True, dir_okay=False))
+def apply_command(data: str, sure: bool, plan_: str) -> None:
+    """Carry the plan out in one directory; again, if it was cut short."""
+    apply_plan(data, plan_, sure)
+
+
 def write_collected(data: str, output: str) -> None:
     """Write what a stopped node holds into a file."""
-    from argosy.node.base.codec import encode
-
     info = _collect_node_info(data)
     lines = [f"node {info.node}: {len(info.replicas)} replicas, {'with' if info.catalog else 'without'} group 0"]
     _write_file(output, "recover collect", encode(info), lines, {"node": info.node, "cluster": info.cluster.hex()})
@@ -39,11 +91,6 @@ def write_collected(data: str, output: str) -> None:
 
 def write_plan(data: tuple[str, ...], collected: tuple[str, ...], lost: str, output: str) -> None:
     """Make a plan of directories and collected files, show it, and write it."""
-    from argosy.node.base.codec import encode
-    from argosy.node.storage.disk.data_dir import CLUSTER_ID_BYTES
-    from argosy.ranges.placement.recovery.collect import RecoveryNodeInfo
-    from argosy.ranges.placement.recovery.plan import make_plan
-
     nodes = [_collect_node_info(each) for each in data]
     nodes += [_read_file(each, "recover collect", RecoveryNodeInfo) for each in collected]
     plan = make_plan(nodes, _parse_node_ids(lost), os.urandom(CLUSTER_ID_BYTES))
@@ -60,10 +107,6 @@ def write_plan(data: tuple[str, ...], collected: tuple[str, ...], lost: str, out
 
 def apply_plan(data: str, file: str, confirmed: bool) -> None:
     """Carry a plan out in one directory."""
-    from argosy.node.storage.disk.data_dir import open_stopped_data_dir
-    from argosy.node.storage.recovery import apply_data_dir_change
-    from argosy.ranges.placement.recovery.plan import RecoveryPlan
-
     plan = _read_file(file, "recover plan", RecoveryPlan)
     directory = open_stopped_data_dir(data)
     identity = directory.identity
@@ -89,11 +132,6 @@ def apply_plan(data: str, file: str, confirmed: bool) -> None:
 
 
 def _collect_node_info(data: str) -> Any:
-    import argosy.runtime.wiring  # noqa: F401  (registers what logs hold)
-    from argosy.node.storage.recovery import open_stopped_node
-    from argosy.ranges.placement.recovery.collect import collect_node_info
-    from argosy.ranges.placement.recovery.quarantine import affected_groups
-
     with open_stopped_node(data, affected_groups) as stopped:
         return collect_node_info(stopped)
 
@@ -161,8 +199,6 @@ def _build_audit_record(node_change: Any, logs: Any) -> bytes:
 
 
 def _write_file(output: str, kind: str, payload: bytes, lines: list[str], fields: dict[str, Any]) -> None:
-    from argosy.node.base.files import write_atomic
-
     content = {"argosy": kind, **fields, "says": lines, "sealed": payload.hex()}
     path = Path(output)
     try:
@@ -174,8 +210,6 @@ def _write_file(output: str, kind: str, payload: bytes, lines: list[str], fields
 
 
 def _read_file(file: str, kind: str, expected_type: type) -> Any:
-    from argosy.node.base.codec import decode
-
     try:
         content = json.loads(Path(file).read_bytes())
         if content["argosy"] != kind:

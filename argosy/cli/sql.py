@@ -13,6 +13,10 @@ import click
 
 import argosy
 from argosy.api.sync import Database
+from argosy.cli.support.options import (
+    DEFAULT_ADDRESS,
+    OrderedOptionsCommand,
+)
 from argosy.node.base.clock import Clock
 
 if TYPE_CHECKING:
@@ -20,6 +24,36 @@ if TYPE_CHECKING:
 
 Source = tuple[Iterable[str], str]  # lines, and what to call them in errors
 EXIT_INTERRUPTED = 130  # as a shell says it of SIGINT
+
+
+@click.command("sql", cls=OrderedOptionsCommand)
+@click.option("--data", type=click.Path(file_okay=False), help="A stopped node's directory; made if absent.")
+@click.option("--tls-dir", type=click.Path(exists=True, file_okay=False), help="CA, certificate and key.")
+@click.option(
+    "--connect", "address", default=DEFAULT_ADDRESS, show_default=True, envvar="ARGOSY_ADDRESS", show_envvar=True,
+    help="Any nodes of the cluster: HOST:PORT, separated by commas.",
+)  # fmt: skip
+@click.option("-c", "--command", multiple=True, help="Statements, separated by semicolons. Again: more of them.")
+@click.option("-f", "--file", multiple=True, type=click.File(encoding="utf-8"), help="A file of them; - is stdin.")
+@click.option(
+    "--mode",
+    type=click.Choice(["table", "tabs", "csv", "json", "markdown", "line"]),
+    help="The form of results: table on a terminal, else tabs.",
+)
+@click.option("--keep-going", is_flag=True, help="Go on after an error.")
+def sql_command(**options: Any) -> None:
+    """Carry out SQL statements: what you type, or those of -c and -f in their order, or of a pipe.
+
+    \b
+    argosy sql --data ./one
+    argosy sql --data ./one -c "CREATE TABLE fruit (name TEXT PRIMARY KEY, price REAL)"
+    argosy sql --data ./one -c "SELECT * FROM fruit" --mode csv
+
+    Without --keep-going the first error of -c, -f or a pipe ends it. Exit status 0: all was carried out; 1: something
+    was not, and standard error says what and where; 2: wrong usage; 130: Ctrl-C. A transaction that is open at the
+    end is rolled back.
+    """
+    run(**options)
 
 
 def run(address: str, data: str | None, tls_dir: str | None, **options: Any) -> None:

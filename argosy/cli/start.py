@@ -16,6 +16,10 @@ import trio
 
 from argosy.cli.support.log import node_log
 from argosy.cli.support.monitors import MONITOR_INTERVAL_SECONDS, HealthMonitor, PeerMonitor
+from argosy.cli.support.options import (
+    DEFAULT_ADDRESS,
+    StrictFloatRange,
+)
 from argosy.node.base.config import NodeSettings
 from argosy.node.base.errors import AddressError, NodeError
 from argosy.node.base.interrupts import defer_signals
@@ -34,6 +38,32 @@ DISCOVERY_INTERVAL_SECONDS = 2.0  # between two looks for other nodes
 REPAIRS_MAX = 5  # The node ends if it finds corruption more often than this within the window.
 REPAIR_WINDOW_SECONDS = 3600.0
 ANY_NODE = 0  # as the node of a dial
+
+
+@click.command("start")
+@click.option("--data", required=True, type=click.Path(file_okay=False), help="The node's directory; made if absent.")
+@click.option("--listen", default=DEFAULT_ADDRESS, show_default=True, help="HOST:PORT to listen on.")
+@click.option("--advertise", help="HOST:PORT that others reach this node by, if it is not --listen.")
+@click.option("--join", help="HOST:PORT of any node of the cluster to join; later, of one to find it by.")
+@click.option("--label", "labels", multiple=True, help="NAME=VALUE, such as host=a; replicas of a range never share.")
+@click.option("--tls-dir", type=click.Path(exists=True, file_okay=False), help="CA, certificate and key of this node.")
+@click.option("--insecure", is_flag=True, help="Listen beyond loopback without TLS. Anybody can read and write.")
+@click.option(
+    "--retention-seconds",
+    default=3_600.0,
+    show_default=True,
+    type=StrictFloatRange(min=1.0),
+    help="For so long old versions are kept for transactions and scans; the same for all nodes.",
+)
+@click.option("--log-json", is_flag=True, help="Log lines as JSON.")
+def start_command(**options: Any) -> None:
+    """Run one node until SIGINT or SIGTERM.
+
+    On an empty directory without --join this makes a new cluster of one node. With --join it waits until that cluster
+    answers, and logs why it waits. The first signal lets others lead what this node leads, and ends it then; a second
+    one ends it at once.
+    """
+    run(**options)
 
 
 def run(

@@ -11,7 +11,7 @@ from typing import TypeVar
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 from rich.text import Text
 
-from argosy.cli.admin import range_cells
+from argosy.cli.ranges import range_cells
 from argosy.cli.support import output
 from argosy.ranges.placement.protocol.admin import RangeStatus
 

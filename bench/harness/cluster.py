@@ -17,7 +17,7 @@ from typing import Any, TypeVar
 
 from argosy.bench.harness.processes import free_ports, kill_and_clean_up
 from argosy.bench.results.errors import BenchFailed
-from argosy.cli.admin import AdminSession, list_ranges
+from argosy.cli.support.admin_client import AdminSession, list_ranges
 from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.node.base.errors import NodeError
 from argosy.node.protocol.messages import Done, Refused

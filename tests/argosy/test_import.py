@@ -61,7 +61,7 @@ def test_the_import_is_light():
 def test_a_plain_program_does_without_trio(tmp_path):
     code = f"import argosy, sys\nwith argosy.open({str(tmp_path / 'data')!r}): print('trio' in sys.modules)"
     assert run_python("-c", code, path=str(ROOT)).stdout == "False\n"
-    code = "import argosy.cli.admin, sys; print('trio' in sys.modules)"
+    code = "import argosy.cli.status, sys; print('trio' in sys.modules)"
     assert run_python("-c", code, path=str(ROOT)).stdout == "False\n"
 
 

@@ -10,7 +10,7 @@ from typing import Any
 
 import argosy
 from argosy.bench.harness.processes import free_ports
-from argosy.cli.admin import list_ranges
+from argosy.cli.support.admin_client import list_ranges
 from argosy.node.base.child_process import child_environment
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.protocol.messages import Done

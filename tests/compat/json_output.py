@@ -11,7 +11,7 @@ from unittest.mock import patch
 
 import argosy
 from argosy.bench.harness.cluster import wait_for
-from argosy.cli.admin import AdminSession
+from argosy.cli.support.admin_client import AdminSession
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse
 from argosy.ranges.placement.protocol.decommission import NodePlanResponse
 from tests.compat.cluster import NODES, Cluster, cli

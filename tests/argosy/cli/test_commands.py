@@ -12,9 +12,10 @@ from rich.console import Console
 
 import argosy
 from argosy.bench.harness.processes import free_ports
-from argosy.cli import admin, main
-from argosy.cli.admin import AdminSession
+from argosy.cli import main
+from argosy.cli.support import admin_client
 from argosy.cli.support import output as shown
+from argosy.cli.support.admin_client import AdminSession
 from argosy.node.base.errors import AddressError
 from argosy.node.base.terminal import escape_control_chars
 from argosy.node.protocol.messages import Done, Refused
@@ -330,8 +331,8 @@ def test_an_order_waits_until_another_change_is_over(monkeypatch, patience):
         return replies.pop(0)
 
     monkeypatch.setattr(ClusterConnection, "admin_request", control)
-    monkeypatch.setattr(admin, "RETRY_INTERVAL_SECONDS", 0.0)
-    monkeypatch.setattr(admin, "RETRY_TIMEOUT_SECONDS", patience)
+    monkeypatch.setattr(admin_client, "RETRY_INTERVAL_SECONDS", 0.0)
+    monkeypatch.setattr(admin_client, "RETRY_TIMEOUT_SECONDS", patience)
     result = run("split", "m")
     told = (0, "split at m\n") if patience else (1, "Error: range 1 is being changed\n")
     assert (result.exit_code, result.output) == told

@@ -6,9 +6,9 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from argosy.cli import decommissioning, main
-from argosy.cli.admin import AdminSession
-from argosy.cli.decommissioning import EXIT_NOT_CONFIRMED, DecommissionOptions, format_plan, is_done
+from argosy.cli import decommission, main
+from argosy.cli.decommission import EXIT_NOT_CONFIRMED, DecommissionOptions, format_plan, is_done
+from argosy.cli.support.admin_client import AdminSession
 from argosy.node.protocol.messages import Done, Refused
 from argosy.ranges.placement.protocol.decommission import (
     AdminNodeOperation,
@@ -39,7 +39,7 @@ class Told:
             return plan if isinstance(message, GetNodePlan) else Done()
 
         monkeypatch.setattr(AdminSession, "request", ask)
-        monkeypatch.setattr(decommissioning, "_wait_with_progress", lambda session, wish: self.asked.append("wait"))
+        monkeypatch.setattr(decommission, "_wait_with_progress", lambda session, wish: self.asked.append("wait"))
 
     def run(self, *arguments):
         return CliRunner().invoke(main, arguments)
@@ -131,7 +131,7 @@ def test_an_interrupt_says_that_it_goes_on(monkeypatch):
     def interrupt(session, wish):
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(decommissioning, "_wait_with_progress", interrupt)
+    monkeypatch.setattr(decommission, "_wait_with_progress", interrupt)
     result = told.run("decommission", "3", "--yes")
     assert result.exit_code == 130
     assert "it goes on in the cluster: `argosy recommission 3` takes it back" in result.output
@@ -168,7 +168,7 @@ class Answers:
 
 def followed(order, *answers):
     told = []
-    for _ in decommissioning._poll_until_done(Answers(*answers), wish(order), lambda count, text: told.append(text)):
+    for _ in decommission._poll_until_done(Answers(*answers), wish(order), lambda count, text: told.append(text)):
         pass
     return told
 
@@ -202,4 +202,4 @@ def test_another_order_ends_the_wait():
 
 def test_a_long_silence_ends_the_wait():
     with pytest.raises(Unavailable):
-        followed("drain", *[None] * (decommissioning.TIMEOUTS_MAX + 1))
+        followed("drain", *[None] * (decommission.TIMEOUTS_MAX + 1))

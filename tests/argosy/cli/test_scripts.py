@@ -15,8 +15,8 @@ from click.testing import CliRunner
 
 import argosy
 from argosy.cli import main
-from argosy.cli.admin import AdminSession
 from argosy.cli.recover import DATA_LOSS_WARNING, _write_file
+from argosy.cli.support.admin_client import AdminSession
 from argosy.node.base import clock
 from argosy.node.base.codec import encode
 from argosy.node.base.errors import Malformed

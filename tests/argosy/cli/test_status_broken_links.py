@@ -5,7 +5,7 @@ import json
 from click.testing import CliRunner
 
 from argosy.cli import main
-from argosy.cli.admin import AdminSession
+from argosy.cli.support.admin_client import AdminSession
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse
 from argosy.ranges.placement.protocol.messages import ClusterSettings
 

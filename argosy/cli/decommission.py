@@ -7,13 +7,18 @@ the plan (ranges/placement/scheduler/decommission_plan.py). Interrupted, it goes
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass
+from typing import Any, TypeVar
 
 import click
 from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 
-from argosy.cli.admin import AdminSession
 from argosy.cli.support import output
+from argosy.cli.support.admin_client import AdminSession
 from argosy.cli.support.json_output import plan_json
+from argosy.cli.support.options import (
+    ID_TYPE,
+    cluster_options,
+)
 from argosy.cli.support.output import format_count
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.protocol.messages import Refused
@@ -34,6 +39,8 @@ PROGRESS_INTERVAL_SECONDS = 5.0  # between two lines of progress where there is 
 REQUEST_TIMEOUT_SECONDS = 10.0
 TIMEOUTS_MAX = 6
 
+Command = TypeVar("Command", bound=Callable[..., Any])
+
 
 @dataclass(frozen=True, slots=True)
 class DecommissionOptions:
@@ -44,6 +51,68 @@ class DecommissionOptions:
     plan_only: bool
     assume_yes: bool
     wait: bool
+
+
+def decommission_options(command: Command) -> Command:
+    """The options of the orders by which a node goes, for a while or for ever."""
+    for option in (
+        click.option("--no-wait", is_flag=True, help="Give the order, and do not wait for its end."),
+        click.option("--yes", is_flag=True, help="Go on without asking; needed where there is no terminal."),
+        click.option(
+            "--plan", is_flag=True, help="Show what it would do, and do nothing. Exit code 1 if it cannot be."
+        ),
+        click.argument("node", type=ID_TYPE),
+    ):
+        command = option(command)
+    return command
+
+
+@click.command("drain")
+@decommission_options
+@cluster_options
+def drain_command(session: AdminSession, **how: Any) -> None:
+    """Let NODE lead nothing and take no new replica, so that it can be stopped for a while without a hitch.
+
+    Its replicas stay. First it is shown what that does, and it is refused if some range would stop with the node.
+    It ends by `argosy undrain`, or when the node has been started again. A node that is away for longer than the
+    grace of dead nodes (five minutes) is replaced all the same.
+    """
+    _drain_or_decommission(session, "drain", **how)
+
+
+@click.command("decommission")
+@decommission_options
+@cluster_options
+def decommission_command(session: AdminSession, **how: Any) -> None:
+    """Move all that NODE holds to other nodes, then remove it from the cluster for ever.
+
+    First it is shown what moves, how many bytes, and how many nodes may die afterwards; it is refused if some range
+    has nowhere to go. A dead NODE goes the same way. When the last replica has gone its process ends by itself.
+    Until then `argosy recommission` takes it back; given again, this command shows how far it is.
+    """
+    _drain_or_decommission(session, "decommission", **how)
+
+
+@click.command("undrain")
+@click.argument("node", type=ID_TYPE)
+@cluster_options
+def undrain_command(session: AdminSession, node: int) -> None:
+    """End the drain of NODE: it may lead and take replicas again. Its next start does the same."""
+    reactivate_node(session, node, "undrain")
+
+
+@click.command("recommission")
+@click.argument("node", type=ID_TYPE)
+@cluster_options
+def recommission_command(session: AdminSession, node: int) -> None:
+    """Keep NODE, which is being decommissioned and still holds replicas; those that have gone do not come back."""
+    reactivate_node(session, node, "recommission")
+
+
+def _drain_or_decommission(
+    session: AdminSession, operation: str, node: int, plan: bool, yes: bool, no_wait: bool
+) -> None:
+    sys.exit(drain_or_decommission(session, DecommissionOptions(node, operation, plan, yes, not no_wait)))
 
 
 def drain_or_decommission(session: AdminSession, options: DecommissionOptions) -> int:

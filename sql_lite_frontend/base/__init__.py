@@ -1,1 +1,7 @@
-"""The base package."""
+"""Definitions shared by all parts of the SQL front end.
+
+errors.py   `SqlError`, SQLSTATE names and hints for unsupported features
+limits.py   size limits and tuning constants, and the checks that run before parsing
+types.py    SQL types and their compatibility
+values.py   Python representation of values, arithmetic, casts and LIKE
+"""

@@ -1,49 +1,46 @@
-"""What a statement fails with: one class, with an SQLSTATE, a place in the text and maybe a hint.
-
-Owns the codes in use and how an error is told. Read next: sql_lite_frontend/base/limits.py.
-"""
+"""The SQL error class, the SQLSTATE codes in use, and hints for unsupported features."""
 
 from argosy.txn.protocol.errors import ArgosyError
 
 SQLSTATE_NAMES = {
     "08006": "connection failure",
-    "0A000": "not supported",
-    "21000": "wrong number of rows",
-    "22003": "number out of range",
+    "0A000": "feature not supported",
+    "21000": "cardinality violation",
+    "22003": "value out of range",
     "22012": "division by zero",
-    "22023": "wrong parameter",
-    "22P02": "not a value of this type",
-    "23502": "NULL not allowed",
-    "23505": "key exists",
-    "23514": "check failed",
-    "25001": "transaction is open",
-    "25P01": "no transaction is open",
-    "25P02": "transaction has failed",
-    "40001": "transaction was aborted",
+    "22023": "invalid parameter value",
+    "22P02": "invalid text representation",
+    "23502": "not-null violation",
+    "23505": "unique violation",
+    "23514": "check violation",
+    "25001": "active transaction",
+    "25P01": "no active transaction",
+    "25P02": "in failed transaction",
+    "40001": "serialization failure",
     "40003": "outcome unknown",
-    "42601": "wrong syntax",
-    "42701": "column named twice",
-    "42702": "which column?",
-    "42703": "no such column",
-    "42704": "no such index",
-    "42710": "name is taken",
-    "42803": "neither grouped nor aggregated",
-    "42804": "wrong type",
-    "42883": "no such function",
-    "42P01": "no such table",
-    "42P07": "exists already",
-    "42P10": "no unique key",
-    "42P16": "wrong table definition",
-    "53200": "too much to hold in memory",
+    "42601": "syntax error",
+    "42701": "duplicate name",
+    "42702": "ambiguous column",
+    "42703": "undefined column",
+    "42704": "undefined index",
+    "42710": "duplicate constraint",
+    "42803": "grouping error",
+    "42804": "type mismatch",
+    "42883": "undefined function",
+    "42P01": "undefined table",
+    "42P07": "duplicate table or index",
+    "42P10": "invalid conflict target",
+    "42P16": "invalid table definition",
+    "53200": "out of memory",
     "54000": "limit exceeded",
     "54001": "statement too complex",
-    "55000": "not ready",
-    "57014": "cancelled",
+    "55000": "object not ready",
+    "57014": "statement cancelled",
 }
 
-SUGGESTION_CUTOFF = 0.8  # how much of a word has to be right for a guess
+SUGGESTION_CUTOFF = 0.8  # Minimum similarity for a "did you mean" suggestion.
 
-# What sqlglot makes of something -> what was written.
+# Maps feature names derived from sqlglot's node names to the syntax that the user wrote.
 FEATURE_NAMES = {
     "ANONYMOUS instead of a table's name": "a function in FROM",
     "BITWISEAND": "&",
@@ -52,84 +49,88 @@ FEATURE_NAMES = {
     "BITWISEOR": "|",
     "BITWISERIGHTSHIFT": ">>",
     "BITWISEXOR": "^",
-    "CONCAT": "a text beside a text",
-    "DB in a table": "a schema in front of a table",
+    "CONCAT": "concatenation of adjacent string literals",
+    "DB in a table": "a schema-qualified table name",
     "FOREIGNKEY": "FOREIGN KEY",
     "LOCKS in SELECT": "FOR UPDATE",
-    "PARAMETER": "@ in front of a name",
-    "PROPERTIES in CREATE TABLE": "TEMP, STRICT or the like",
+    "PARAMETER": "the @name syntax",
+    "PROPERTIES in CREATE TABLE": "a table option such as TEMP or STRICT",
     "REFERENCE": "REFERENCES",
     "REGEXPLIKE": "REGEXP",
-    "TUPLE": "(a, b) as one value",
+    "TUPLE": "a row value such as (a, b)",
     "VAR": "DEFAULT as a value",
     "WINDOW": "OVER",
     "WINDOWS in SELECT": "WINDOW",
 }
 
-# What is not supported -> what does the same.
+# Maps an unsupported feature to a hint that names an alternative.
 UNSUPPORTED_HINTS = {
-    "REPLACE in INSERT": "INSERT … ON CONFLICT (KEY) DO UPDATE SET …",
-    "IGNORE in INSERT": "INSERT … ON CONFLICT DO NOTHING",
-    "REPLACE": "INSERT … ON CONFLICT (KEY) DO UPDATE SET …",
-    "TRUNCATE": "DELETE FROM; of a large table DROP TABLE, then CREATE TABLE",
-    "DESCRIBE": "\\d TABLE in argosy sql",
-    "ALTER": "CREATE TABLE, then INSERT INTO … SELECT …",
-    "AUTOINCREMENT": "whoever writes a row gives its key",
-    "SERIAL in a type": "whoever writes a row gives its key",
-    "CURRENT_TIMESTAMP": "there is no clock: write the time, as in TIMESTAMP '2024-02-29 12:30', or give a parameter",
-    "CURRENT_DATE": "there is no clock: write the date, as in DATE '2024-02-29', or give a parameter",
-    "MONEY in a type": "NUMERIC(10, 2)",
-    "IF": "IIF(x, y, z), or CASE WHEN x THEN y ELSE z END",
-    "FIELD in IN": "IN (?, ?, …), with one ? for each value",
-    "FROM in UPDATE": "SET a = (SELECT …) WHERE EXISTS (SELECT …)",
-    "USING in DELETE": "WHERE EXISTS (SELECT …)",
-    "EXPRESSION in CREATE TABLE": "CREATE TABLE, then INSERT INTO … SELECT …",
-    "JOINS in a table": "WHERE EXISTS (SELECT …) in a write; in a query each ON stands behind its own JOIN",
-    "NATURAL in JOIN": "USING (COLUMN, …)",
-    "FETCH": "LIMIT",
-    **{f"{part}()": f"EXTRACT({part} FROM x)" for part in ("YEAR", "QUARTER", "MONTH", "WEEK", "DAY", "HOUR")},
-    **dict.fromkeys(("TO_CHAR()", "DATE_FORMAT()"), "STRFTIME('%Y-%m', x)"),
-    **dict.fromkeys(("TO_DATE()", "STRPTIME()"), "CAST(x AS DATE), of a text as 2024-02-29: SUBSTR and || make one"),
-    **dict.fromkeys(("DATEDIFF()", "DATE_DIFF()", "JULIANDAY()", "AGE()"), "x - y are the days between two DATEs"),
-    "ISNULL()": "x IS NULL, or COALESCE(x, y)",
-    "NOTNULL()": "x IS NOT NULL",
-    "NVL()": "COALESCE(x, y)",
-    "LEN()": "LENGTH(x)",
-    "WINDOW": "SUM(x) OVER (ORDER BY k) is (SELECT SUM(u.x) FROM t AS u WHERE u.k <= t.k)",
-    "LOCKS in SELECT": "what a transaction has read is still so when it commits, else it is aborted",
-    "SAVEPOINT": "a statement that fails has changed nothing, and its transaction goes on",
-    "DB in a table": "write the table's name alone",
-    "TUPLE": "a = 1 AND b = 2",
-    "VAR": "leave the column out, and name the others: INSERT INTO t (a, b) …",
-    "PARAMETER": "a parameter is ? or :name",
-    "CONCAT": "|| puts texts together",
-    "ANY": "IN (SELECT …), or a comparison with (SELECT MAX(x) …)",
-    "ALL": "NOT IN (SELECT …), or a comparison with (SELECT MAX(x) …)",
-    "COLLATE": "LOWER(x), or ILIKE",
-    "DUPLICATE in ON CONFLICT": "ON CONFLICT (KEY) DO UPDATE SET …",
+    "REPLACE in INSERT": "use INSERT … ON CONFLICT (key) DO UPDATE SET …",
+    "IGNORE in INSERT": "use INSERT … ON CONFLICT DO NOTHING",
+    "REPLACE": "use INSERT … ON CONFLICT (key) DO UPDATE SET …",
+    "TRUNCATE": "use DELETE FROM, or for a large table DROP TABLE followed by CREATE TABLE",
+    "DESCRIBE": "use \\d TABLE in argosy sql",
+    "ALTER": "create a new table and copy the rows with INSERT INTO … SELECT …",
+    "AUTOINCREMENT": "generate keys in the application and supply them in INSERT",
+    "SERIAL in a type": "generate keys in the application and supply them in INSERT",
+    "CURRENT_TIMESTAMP": "clock functions are not supported; use a parameter or write TIMESTAMP '2024-02-29 12:30'",
+    "CURRENT_DATE": "clock functions are not supported; use a parameter or write DATE '2024-02-29'",
+    "MONEY in a type": "use NUMERIC(10, 2)",
+    "IF": "use IIF(x, y, z) or CASE WHEN x THEN y ELSE z END",
+    "FIELD in IN": "use IN (?, ?, …) with one ? for each value",
+    "FROM in UPDATE": "use SET a = (SELECT …) WHERE EXISTS (SELECT …)",
+    "USING in DELETE": "use WHERE EXISTS (SELECT …)",
+    "EXPRESSION in CREATE TABLE": "use CREATE TABLE followed by INSERT INTO … SELECT …",
+    "JOINS in a table": "in UPDATE or DELETE, use WHERE EXISTS (SELECT …); in a query, put each ON after its own JOIN",
+    "NATURAL in JOIN": "use JOIN … USING (column, …)",
+    "FETCH": "use LIMIT",
+    **{f"{part}()": f"use EXTRACT({part} FROM x)" for part in ("YEAR", "QUARTER", "MONTH", "WEEK", "DAY", "HOUR")},
+    **dict.fromkeys(("TO_CHAR()", "DATE_FORMAT()"), "use STRFTIME('%Y-%m', x)"),
+    **dict.fromkeys(
+        ("TO_DATE()", "STRPTIME()"), "use CAST(x AS DATE) on text like 2024-02-29; rearrange other formats with SUBSTR"
+    ),
+    **dict.fromkeys(
+        ("DATEDIFF()", "DATE_DIFF()", "JULIANDAY()", "AGE()"), "use x - y for the number of days between two DATEs"
+    ),
+    "ISNULL()": "use x IS NULL or COALESCE(x, y)",
+    "NOTNULL()": "use x IS NOT NULL",
+    "NVL()": "use COALESCE(x, y)",
+    "LEN()": "use LENGTH(x)",
+    "WINDOW": "use a subquery: SUM(x) OVER (ORDER BY k) becomes (SELECT SUM(u.x) FROM t AS u WHERE u.k <= t.k)",
+    "LOCKS in SELECT": "transactions are serializable and need no row locks; omit FOR UPDATE and retry on 40001",
+    "SAVEPOINT": "a failed statement changes nothing, and its transaction can continue without a savepoint",
+    "DB in a table": "write the table name without a schema",
+    "TUPLE": "compare the columns separately, as in a = 1 AND b = 2",
+    "VAR": "omit the column and list the others, as in INSERT INTO t (a, b) …",
+    "PARAMETER": "write parameters as ? or :name",
+    "CONCAT": "use || to concatenate strings",
+    "ANY": "use IN (SELECT …), or compare with (SELECT MAX(x) …)",
+    "ALL": "use NOT IN (SELECT …), or compare with (SELECT MAX(x) …)",
+    "COLLATE": "use LOWER(x) or ILIKE to ignore case",
+    "DUPLICATE in ON CONFLICT": "use ON CONFLICT (key) DO UPDATE SET …",
     **{
-        f"{part} in {word}": f"{word} … WHERE k IN (SELECT k FROM … ORDER BY … LIMIT …)"
+        f"{part} in {word}": f"use {word} … WHERE k IN (SELECT k FROM … ORDER BY … LIMIT …)"
         for part in ("ORDER", "LIMIT")
         for word in ("UPDATE", "DELETE")
     },
-    "LOG()": "LN(x) or LOG10(x)",
-    "UNIXEPOCH()": "EXTRACT(EPOCH FROM x)",
-    **dict.fromkeys(("TO_TIMESTAMP()", "FROM_UNIXTIME()"), "TIMESTAMP '1970-01-01' + INTERVAL x SECONDS"),
-    "CREATE VIEW": "WITH name AS (SELECT …) in front of a query",
-    "QUERY": "EXPLAIN SELECT …",
-    "LAST_INSERT_ROWID()": "INSERT … RETURNING",
-    "INTERVAL": "it stands behind + or -, as in DATE '2024-02-29' + INTERVAL '1 year'",
+    "LOG()": "use LN(x) or LOG10(x)",
+    "UNIXEPOCH()": "use EXTRACT(EPOCH FROM x)",
+    **dict.fromkeys(("TO_TIMESTAMP()", "FROM_UNIXTIME()"), "use TIMESTAMP '1970-01-01' + INTERVAL x SECONDS"),
+    "CREATE VIEW": "use WITH name AS (SELECT …) before the query",
+    "QUERY": "use EXPLAIN SELECT …",
+    "LAST_INSERT_ROWID()": "use INSERT … RETURNING",
+    "INTERVAL": "an interval can only follow + or -, as in DATE '2024-02-29' + INTERVAL '1 year'",
 }
 UNSUPPORTED_HINTS["NOW()"] = UNSUPPORTED_HINTS["CURRENT_TIMESTAMP"]
 UNSUPPORTED_HINTS["WINDOWS in SELECT"] = UNSUPPORTED_HINTS["WINDOW"]
-UNKNOWN_TABLE_HINT = "SHOW TABLES lists them, and one with large letters stands in double quotes"
+UNKNOWN_TABLE_HINT = "list the tables with SHOW TABLES; a name with upper-case letters needs double quotes"
 
 
 class SqlError(ArgosyError):
-    """A statement did not happen. `state` is its SQLSTATE; `offset` the place in the text, None if it has none."""
+    """The failure of a statement. `state` is the SQLSTATE, and `offset` is the position in the text, if known."""
 
     def __init__(self, state: str, message: str, offset: int | None = None, hint: str = "") -> None:
-        assert state in SQLSTATE_NAMES, f"{state} has no name in STATES"
+        assert state in SQLSTATE_NAMES, f"SQLSTATE {state} is missing from SQLSTATE_NAMES"
         super().__init__(message)
         self.state = state
         self.message = message
@@ -138,13 +139,13 @@ class SqlError(ArgosyError):
         self.text = ""
 
     def with_text(self, text: str) -> "SqlError":
-        """The error, which now knows the text that `offset` counts in."""
+        """Attach the statement text that `offset` refers to, and return the error."""
         self.text = text
         return self
 
     @property
     def position(self) -> tuple[int, int] | None:
-        """Line and column, both from 1."""
+        """The 1-based line and column of the error, or None if unknown."""
         if self.offset is None:
             return None
         before = self.text[: self.offset]

@@ -1,8 +1,7 @@
-"""What a statement may cost: bytes, tokens and depth before it is parsed, rows and memory while it runs.
+"""Limits and tuning constants of the SQL front end, and the checks that run before parsing.
 
-Owns every constant of the front end, and the check of tokens that stands before the parser. That parser tries a
-bracket behind the name of a type in two ways, so its time doubles with each of them inside another; and it recurses.
-Does not own the tokens themselves (sql_lite_frontend/parser/parser.py). Read next: sql_lite_frontend/parser/parser.py.
+The token check protects sqlglot. Its parser is recursive, and it tries a bracket after a type name in two ways, so its
+running time doubles with each level of such nesting.
 """
 
 from collections.abc import Iterable
@@ -11,32 +10,32 @@ from argosy.sql.base.errors import SqlError
 
 STATEMENT_BYTES_MAX = 1 << 20
 TOKENS_MAX = 50_000
-DEPTH_MAX = 24  # brackets, CASE, and signs in a row, inside each other
-TYPE_DEPTH_MAX = 3  # brackets behind the name of a type, inside each other
-# times that the parser goes back, for each word and sign of a text; 8 are known to be needed
-BACKTRACKS_PER_TOKEN_MAX = 50
-EXPRESSION_DEPTH_MAX = 120  # an expression's tree: a + b + c is one deeper than a + b
-EXPRESSION_NODES_MAX = 100_000  # expressions of a statement
-COLUMNS_MAX = 256  # of a table or a result
-INDEXES_MAX = 32  # of a table
+DEPTH_MAX = 24  # nesting of brackets, CASE and consecutive unary operators
+TYPE_DEPTH_MAX = 3  # nesting of brackets that follow a type name
+BACKTRACKS_PER_TOKEN_MAX = 50  # Valid statements are known to need up to 8.
+EXPRESSION_DEPTH_MAX = 120  # tree depth: a + b + c is one level deeper than a + b
+EXPRESSION_NODES_MAX = 100_000  # per statement
+COLUMNS_MAX = 256  # per table or result
+INDEXES_MAX = 32  # per table
 NAME_BYTES_MAX = 64
 JOINS_MAX = 16
-QUERIES_MAX = 64  # of a statement; one that WITH names counts again wherever it is used
-QUERY_DEPTH_MAX = 16  # queries inside each other
+QUERIES_MAX = 64  # per statement, counting a WITH query at each use
+QUERY_DEPTH_MAX = 16  # nesting of queries
 PARAMETERS_MAX = 10_000
-OPERATOR_MEMORY_MAX = 256 << 20  # estimated, of what one sort, group, distinct or hash table holds
+OPERATOR_MEMORY_MAX = 256 << 20  # estimated bytes held by one sort, GROUP BY, DISTINCT or hash table
 STATEMENT_CACHE_SIZE = 512
 PLAN_CACHE_SIZE = 512
-BATCH_ROWS = 1_024  # rows that operators hand on at once, where not a whole page
-LOOKUP_KEYS = 256  # keys that one lookup asks for at once
-LOOKUP_SPANS = 64  # spans that one lookup of a join asks for at once
-LOOKUP_ROWS = 1_000  # of a join's left side, for which right rows are looked up where their table could be read as well
-LOOKUP_CACHE_SIZE = 50_000  # rows that a join has looked up by whole keys
-SPANS_MAX = 1_000  # parts of a table that one scan reads
-KEYS_MAX = 16_000  # of a subquery that are looked up; for more the table is read, which may be smaller than they are
-EXPLAIN_SPANS_MAX = 64  # of them EXPLAIN looks for the ranges
-EXPLAIN_RANGES_MAX = 8  # by EXPLAIN, for each scan
-ROW_OVERHEAD_BYTES = 120  # of a row in memory, beside text and bytes
+BATCH_ROWS = 1_024  # rows per batch, unless an operator passes on a whole scan page
+LOOKUP_KEYS = 256  # keys per batched lookup
+LOOKUP_SPANS = 64  # spans that a lookup join reads concurrently
+LOOKUP_ROWS = 1_000  # most rows on one side of a join for which the other side is looked up instead of scanned
+LOOKUP_CACHE_SIZE = 50_000  # unique keys whose rows a lookup join caches
+SPANS_MAX = 1_000  # spans per scan
+# Most values of a subquery that are looked up by key. Beyond that the table is scanned, since it may have fewer rows.
+KEYS_MAX = 16_000
+EXPLAIN_SPANS_MAX = 64  # spans per scan whose ranges EXPLAIN looks up
+EXPLAIN_RANGES_MAX = 8  # range ids that EXPLAIN prints per scan
+ROW_OVERHEAD_BYTES = 120  # memory of a row, excluding its values
 
 OPEN_BRACKETS = ("(", "[", "{")
 CLOSE_BRACKETS = (")", "]", "}")
@@ -44,22 +43,29 @@ UNARY_OPERATORS = ("-", "+", "~", "NOT")
 
 
 def check_text(text: str) -> None:
-    """Raises 54000, and 42601 for letters that no value can hold."""
+    """Raise 54000 if the text is too long, or 42601 if it cannot be encoded as UTF-8."""
     try:
         if len(text) > STATEMENT_BYTES_MAX or len(text.encode()) > STATEMENT_BYTES_MAX:
-            raise SqlError("54000", f"a statement has at most {STATEMENT_BYTES_MAX} bytes", hint="use parameters")
+            raise SqlError(
+                "54000",
+                f"statement is longer than the limit of {STATEMENT_BYTES_MAX} bytes",
+                hint="pass large values as parameters",
+            )
     except UnicodeEncodeError as error:
-        raise SqlError("42601", "half of a surrogate pair, or bytes that were not UTF-8", error.start) from None
+        raise SqlError("42601", "statement contains invalid UTF-8 or an unpaired surrogate", error.start) from None
 
 
 def check_tokens(tokens: Iterable[tuple[str, bool, int]]) -> None:
-    """Tokens are (upper text, is it a type's or similar name, offset). Raises 54000 or 54001."""
-    depth: list[bool] = []  # of each open bracket: does it stand behind a type's name?
+    """Raise 54000 if there are too many tokens, or 54001 if they nest too deeply.
+
+    Each token is a tuple of its upper-case text, whether it is a type or function keyword, and its offset.
+    """
+    depth: list[bool] = []  # for each open bracket, whether it follows a type name
     types = unary_count = 0
     after_type = False
     for count, (text, is_type, offset) in enumerate(tokens, 1):
         if count > TOKENS_MAX:
-            raise SqlError("54000", f"a statement has at most {TOKENS_MAX} words and signs", offset, "use parameters")
+            raise SqlError("54000", f"statement has more than {TOKENS_MAX} tokens", offset, "pass values as parameters")
         unary_count = unary_count + 1 if text in UNARY_OPERATORS else 0
         if text in OPEN_BRACKETS or text == "CASE":
             depth.append(after_type)
@@ -67,7 +73,7 @@ def check_tokens(tokens: Iterable[tuple[str, bool, int]]) -> None:
         elif (text in CLOSE_BRACKETS or text == "END") and depth:
             types -= depth.pop()
         if len(depth) + unary_count > DEPTH_MAX:
-            raise SqlError("54001", f"nested more than {DEPTH_MAX} deep", offset)
+            raise SqlError("54001", f"statement is nested more than {DEPTH_MAX} levels deep", offset)
         if types > TYPE_DEPTH_MAX:
-            raise SqlError("54001", f"names of types nested more than {TYPE_DEPTH_MAX} deep", offset)
+            raise SqlError("54001", f"type names are nested more than {TYPE_DEPTH_MAX} levels deep", offset)
         after_type = is_type

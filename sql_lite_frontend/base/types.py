@@ -1,19 +1,15 @@
-"""The types of columns and expressions, their names in SQL, and which of them fit each other.
-
-Owns `Type` and the rules between types; an expression has its type before it runs. Does not own values
-(sql_lite_frontend/base/values.py). Read next: sql_lite_frontend/base/values.py.
-"""
+"""The types of columns and expressions, their SQL names, and the rules for combining them."""
 
 from enum import Enum
 from typing import NamedTuple
 
 
 class Type(Enum):
-    """The type of a value. NULL is that of a bare NULL, and fits all others.
+    """The type of a value. NULL is the type of a bare NULL and is compatible with every other type.
 
-    EXACT_REAL is the type of a decimal literal, and of an expression over such literals and INTEGERs. It is computed
-    in decimal (sql_lite_frontend/functions/exact.py), and takes the type of a NUMERIC or REAL that it meets. It exists only
-    inside a plan: no column has it, and results and messages present it as REAL.
+    EXACT_REAL is the type of a decimal literal, and of an expression over such literals and INTEGERs. It is computed in
+    decimal (sql_lite_frontend/functions/exact.py), and takes the type of a NUMERIC or REAL that it is combined with. It
+    exists only inside a plan: no column has it, and results and messages present it as REAL.
     """
 
     NULL = "NULL"
@@ -32,16 +28,17 @@ class Type(Enum):
 
 
 class TypeInfo(NamedTuple):
-    """What is known of a parameter before it is given: its type, and whether it may be NULL."""
+    """The type and nullability of a parameter or a result column."""
 
     type: Type
     nullable: bool = False
 
 
-NUMBER_TYPES = (Type.INTEGER, Type.EXACT_REAL, Type.NUMERIC, Type.REAL)  # in this order: the later one is that of a + b
+# Ordered from narrowest to widest. Arithmetic on two types gives the wider one.
+NUMBER_TYPES = (Type.INTEGER, Type.EXACT_REAL, Type.NUMERIC, Type.REAL)
 TEMPORAL_TYPES = (Type.DATE, Type.TIMESTAMP)
 
-# Names of sqlglot's types -> ours. Names with a length or a width that would have to be kept are not here.
+# Maps sqlglot's type names to types. Types whose length or width would have to be enforced are left out.
 TYPES_BY_NAME = {
     "BOOLEAN": Type.BOOLEAN,
     "INT": Type.INTEGER,
@@ -60,7 +57,7 @@ TYPES_BY_NAME = {
 
 
 def common_type(left: Type, right: Type) -> Type | None:
-    """The type that values of both can have, None if there is none."""
+    """Return the type that can hold values of both types, or None if there is none."""
     if left is right or right is Type.NULL:
         return left
     if left is Type.NULL:

@@ -1,1 +1,13 @@
-"""The executor package."""
+"""Plan execution: operators that pull batches of rows from their inputs.
+
+builder.py       prepares a statement and compiles its plan into an `Executable`
+operators.py     the `Operator` protocol; filter, projection, DISTINCT, set operations, sort and limit
+scan.py          table scans, index scans, point reads and VALUES
+join.py          hash, lookup and adaptive joins
+aggregation.py   GROUP BY
+subquery.py      correlated and uncorrelated subqueries
+materialize.py   cached scans inside correlated subqueries
+write.py         INSERT, UPDATE and DELETE
+write_buffer.py  buffering of a statement's changes, uniqueness checks and index maintenance
+upsert.py        ON CONFLICT
+"""

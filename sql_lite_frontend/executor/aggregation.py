@@ -1,8 +1,4 @@
-"""Groups: rows put together by their keys, and aggregates over each group.
-
-Owns the hash table of groups. What an aggregate does with values is in sql_lite_frontend/functions/aggregate.py.
-Read next: sql_lite_frontend/planner/dml.py.
-"""
+"""Hash aggregation for GROUP BY. The aggregate functions are in sql_lite_frontend/functions/aggregate.py."""
 
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -19,7 +15,7 @@ StateFactory = Callable[[], list[Any]]
 
 
 class HashAggregate:
-    """All rows are read first; then there is a row for each group, in the order in which the groups first came."""
+    """An operator that reads its whole input and then emits one row per group, in order of first appearance."""
 
     def __init__(
         self,
@@ -38,7 +34,7 @@ class HashAggregate:
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
-        """The next groups."""
+        """Return the next batch of groups."""
         if self._rows is None:
             self._rows = yield from self._aggregate()
         batch, self._rows = self._rows[:BATCH_ROWS], self._rows[BATCH_ROWS:]
@@ -87,7 +83,7 @@ def _all_rows(rows: Rows, _: Sequence[Any]) -> Rows:
 
 
 def build_aggregation(node: plan.GroupBy, source: OperatorFactory) -> OperatorFactory:
-    """A group."""
+    """Return the operator factory for a GroupBy node."""
     fields = node.source.fields
     keys = compile_projection(node.keys, fields) if node.keys else None
     arguments = [

@@ -1,8 +1,4 @@
-"""From a statement to what can be executed again and again: a plan for the parameters' types, and its functions.
-
-Owns which maker stands for which node, and the tables that a statement names. Read next:
-sql_lite_frontend/session/session.py.
-"""
+"""Preparation of statements: planning for given parameter types, and compilation into reusable executables."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields, is_dataclass, replace
@@ -40,12 +36,14 @@ from argosy.txn.client.transaction import KvTransaction
 
 @dataclass(frozen=True, slots=True)
 class Executable:
-    """A prepared statement: of a write, `make` makes the operator of its source, and `writing` takes its rows.
+    """A compiled statement that can be executed many times.
 
-    `many`, where rows are listed and the statement is for many rows of parameters: all its rows for them; `apart`: its
-    rows in parts, each to be written as a statement. `kinds` are those of the result's columns. `point`, where all
-    begins with one key of a table or index: its key for parameters. `one_row`, of a query for one row by its key: all
-    that there is to it.
+    - `factory` creates the root operator. For a write it creates the source operator, whose rows `writer` consumes.
+    - `bulk_rows` maps all parameter rows of an `executemany` to the rows of its VALUES list.
+    - `bulk_batches` does the same for an upsert, split into batches that are each written like one statement.
+    - `column_types` describes the result columns.
+    - `point_span` computes the key that is read first, if the plan starts with a single key of a table or index.
+    - `point_plan` is set if the whole query is a read of one row by key.
     """
 
     prepared: plan.PreparedPlan
@@ -59,16 +57,16 @@ class Executable:
     point_plan: PointPlan | None = None
 
     def first_key(self, params: tuple[Any, ...]) -> bytes | None:
-        """The key that will be read first, if that can be told from the parameters."""
+        """Return the key that the plan reads first, if the parameters determine it."""
         if self.point_span is None:
             return None
         try:
             return self.point_span.point_key(params)
-        except SqlError:  # whoever carries the plan out tells of it, if it is still the right plan then
+        except SqlError:  # Execution reports the error, provided that this plan is still current then.
             return None
 
     def start(self, transaction: KvTransaction, params: tuple[Any, ...]) -> Coro[ExecutionContext]:
-        """An execution for these parameters, with the answers of all subqueries that need nothing from outside."""
+        """Create the execution context for `params`, evaluating all uncorrelated subqueries first."""
         execution = ExecutionContext(transaction, params)
         if self.prepared.extra_params:
             execution = yield from run_init_plans(self.init_plans, self.prepared.extra_params, execution)
@@ -78,14 +76,14 @@ class Executable:
 def prepare(
     statement: Any, tables: Tables, param_types: Sequence[TypeInfo], param_positions: Mapping[str, int]
 ) -> plan.PreparedPlan:
-    """The plan of a query, INSERT, UPDATE or DELETE. Raises SqlError."""
+    """Plan and optimize a query, INSERT, UPDATE or DELETE. Raises SqlError."""
     context = PlanContext(tables, param_types, param_positions, plan_query)
     if isinstance(statement, ast.Query):
-        made = with_client_types(plan_query(context, statement, None))
+        query_plan = with_client_types(plan_query(context, statement, None))
     else:
-        made = DmlPlanner(context).build(statement)
+        query_plan = DmlPlanner(context).build(statement)
     init_plans = tuple(replace(each, query=optimize(each.query)) for each in context.init_plans)
-    return plan.PreparedPlan(optimize(made.root), made.columns, init_plans, context.extra_params)
+    return plan.PreparedPlan(optimize(query_plan.root), query_plan.columns, init_plans, context.extra_params)
 
 
 Instrumenter = Callable[[Any, OperatorFactory], OperatorFactory]
@@ -96,21 +94,28 @@ def _uninstrumented(_: Any, factory: OperatorFactory) -> OperatorFactory:
 
 
 def compile_plan(prepared: plan.PreparedPlan, instrument: Instrumenter = _uninstrumented) -> Executable:
-    """The plan with its functions; each node's maker is what `watch` makes of it."""
+    """Compile a plan. `instrument` can wrap the operator factory of each node."""
     init_plans = tuple(
         CompiledInitPlan(each.kind, each.position, build_operator(each.query, instrument))
         for each in prepared.init_plans
     )
     root = prepared.root
-    made = build_operator(root.source if prepared.is_write else root, instrument)
-    one_row = made if isinstance(made, PointPlan) and not prepared.extra_params else None
-    point = None if prepared.extra_params else _point_span(root) if one_row is None else one_row.span
+    factory = build_operator(root.source if prepared.is_write else root, instrument)
+    point_plan = factory if isinstance(factory, PointPlan) and not prepared.extra_params else None
+    point_span = None if prepared.extra_params else _point_span(root) if point_plan is None else point_plan.span
     if not prepared.is_write:
         return Executable(
-            prepared, made, init_plans, column_types=_type_infos(root.fields), point_span=point, point_plan=one_row
+            prepared,
+            factory,
+            init_plans,
+            column_types=_type_infos(root.fields),
+            point_span=point_span,
+            point_plan=point_plan,
         )
     column_types = () if root.returning is None else _type_infos(root.returning.expressions)
-    return Executable(prepared, made, init_plans, WriteExecutor(root), column_types=column_types, point_span=point)
+    return Executable(
+        prepared, factory, init_plans, WriteExecutor(root), column_types=column_types, point_span=point_span
+    )
 
 
 def _type_infos(expressions: Sequence[Any]) -> tuple[TypeInfo, ...]:
@@ -118,7 +123,7 @@ def _type_infos(expressions: Sequence[Any]) -> tuple[TypeInfo, ...]:
 
 
 def _point_span(node: Any) -> SpanEvaluator | None:
-    """The span of the one key that all of a plan begins with, if there is one."""
+    """Return the span evaluator of the plan's leaf scan if that scan reads a single key, or else None."""
     while not isinstance(node, plan.Scan):
         node = getattr(node, "source", None)
         if node is None:
@@ -127,30 +132,33 @@ def _point_span(node: Any) -> SpanEvaluator | None:
 
 
 def compile_bulk_plan(prepared: plan.PreparedPlan) -> Executable:
-    """The plan of a write with its functions, for many rows of parameters."""
-    made = compile_plan(prepared)
+    """Compile the plan of a write for `executemany`."""
+    executable = compile_plan(prepared)
     root = prepared.root
     if prepared.extra_params or not isinstance(root.source, plan.Values):
-        return made
+        return executable
     bulk_rows = compile_bulk_values(root.source)
     if root.conflict is None or root.conflict.update is None:
-        return replace(made, bulk_rows=bulk_rows)
+        return replace(executable, bulk_rows=bulk_rows)
     if len(root.source.rows) > 1 or not _can_batch_upsert(root.table, root.conflict.update):
-        return made
-    assert made.writer is not None, "an INSERT writes"
-    bulk_batches = made.writer.split_batches
-    return replace(made, bulk_batches=lambda param_rows: bulk_batches(bulk_rows(param_rows)))
+        return executable
+    assert executable.writer is not None, "the executable of an INSERT must have a writer"
+    bulk_batches = executable.writer.split_batches
+    return replace(executable, bulk_batches=lambda param_rows: bulk_batches(bulk_rows(param_rows)))
 
 
 def _can_batch_upsert(table: Table, update: plan.OnConflictUpdate) -> bool:
-    """Is the same done for every row of parameters, and no key changed that another one of them may meet?"""
+    """Return whether the parameter rows of an upsert can be processed in batches.
+
+    The update must not use parameters, and must not change a unique key on which another row might conflict.
+    """
     keys = {position for each in table.unique_indexes for position in each.columns}
     parts = (part for each in (*update.row, *split_conjuncts(update.condition)) for part in walk(each))
     return keys.isdisjoint(update.set_positions) and not any(isinstance(part, Parameter) for part in parts)
 
 
 def build_operator(node: Any, instrument: Instrumenter) -> OperatorFactory:
-    """What makes the operators of a plan."""
+    """Return the operator factory for a plan subtree."""
     return instrument(node, _build_node(node, instrument))
 
 
@@ -180,16 +188,16 @@ def _build_node(node: Any, instrument: Instrumenter) -> OperatorFactory:
             return build_sort(node, source)
         case plan.Limit():
             return build_limit(node, source)
-    assert isinstance(node, plan.Distinct), f"{node!r} is no node of a plan"
+    assert isinstance(node, plan.Distinct), f"unknown plan node: {node!r}"
     return lambda execution: HashDistinct(source(execution))
 
 
 def load_tables(statement: Any, schema: Schema, transaction: KvTransaction) -> Coro[Tables]:
-    """The tables that a statement names."""
-    found = {}
+    """Load the descriptors of all tables that a statement names."""
+    tables = {}
     for name in dict.fromkeys(_table_names(statement)):
-        found[name] = yield from schema.table(transaction, name)
-    return found
+        tables[name] = yield from schema.table(transaction, name)
+    return tables
 
 
 def _table_names(node: Any) -> Iterator[str]:

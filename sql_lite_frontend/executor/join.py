@@ -1,8 +1,4 @@
-"""Joins: pairs of rows by equal keys; the right side held in a hash table, or fetched by a key.
-
-Owns both ways, for inner and left joins, and which one it is where the number of rows decides. Read next:
-sql_lite_frontend/executor/aggregation.py.
-"""
+"""Operators for inner and left joins: hash join, lookup join, and a run-time choice between the two."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
@@ -19,11 +15,11 @@ from argosy.sql.storage.key_encoding import encode_tuple, prefix_end
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder
 
 RowsByKey = dict[tuple[Any, ...], Rows]
-JoinFactory = Callable[[Operator], Operator]  # the left side -> the join
+JoinFactory = Callable[[Operator], Operator]  # Creates a join from its left input.
 
 
 class JoinMatcher:
-    """What every join does with left rows, once it knows the right rows of each key."""
+    """The matching step that all joins share: pairs left rows with the right rows of their keys."""
 
     def __init__(self, node: plan.Join) -> None:
         self.left_keys = compile_projection(node.left_keys, node.left.fields)
@@ -31,28 +27,29 @@ class JoinMatcher:
         self._null_padding = (None,) * len(node.right.fields) if node.outer else None
 
     def join_rows(self, rows: Rows, keys: Rows, rows_by_key: RowsByKey, params: Sequence[Any]) -> Iterator[Rows]:
-        """The pairs of these left rows, made as they are taken: a left row may have as many as the right side has rows.
+        """Yield the joined rows for a batch of left rows.
 
-        A key with NULL equals nothing, and is never found.
+        The output is produced lazily and in batches, because one left row may match every right row. A key that
+        contains NULL matches nothing.
         """
-        made: Rows = []
-        condition, alone = self._condition, self._null_padding
+        output: Rows = []
+        condition, null_padding = self._condition, self._null_padding
         for row, key in zip(rows, keys, strict=True):
-            some = [row + other for other in rows_by_key.get(key, ())]
-            if condition is not None and some:
-                some = condition(some, params)
-            if some:
-                made += some
-            elif alone is not None:
-                made.append(row + alone)
-            if len(made) >= BATCH_ROWS:
-                yield made
-                made = []
-        yield made
+            matches = [row + right_row for right_row in rows_by_key.get(key, ())]
+            if condition is not None and matches:
+                matches = condition(matches, params)
+            if matches:
+                output += matches
+            elif null_padding is not None:
+                output.append(row + null_padding)
+            if len(output) >= BATCH_ROWS:
+                yield output
+                output = []
+        yield output
 
 
 class HashJoin:
-    """The right side in memory, by its keys; without keys every right row is a candidate for every left one."""
+    """A join that holds the right side in a hash table. Without keys, it is a nested loop join."""
 
     def __init__(
         self,
@@ -73,21 +70,21 @@ class HashJoin:
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
-        """Some pairs."""
+        """Return the next batch of joined rows."""
         if self._hash_table is None:
             self._hash_table = yield from self._build_hash_table()
             yield from self._narrow_left(self._hash_table)
-        while (made := next(self._output, None)) is None:
+        while (batch := next(self._output, None)) is None:
             rows = yield from self._left.next()
             if rows is None:
                 self.exhausted = True
                 return None
             keys = self._matcher.left_keys(rows, self._params)
             self._output = self._matcher.join_rows(rows, keys, self._hash_table, self._params)
-        return made
+        return batch
 
     def _build_hash_table(self) -> Coro[RowsByKey]:
-        memory, rows_by_key = MemoryTracker("a join's right side"), RowsByKey()
+        memory, rows_by_key = MemoryTracker("the right side of a join"), RowsByKey()
         while (rows := (yield from self._right.next())) is not None:
             memory.add(rows)
             for row, key in zip(rows, self._right_keys(rows, self._params), strict=True):
@@ -96,7 +93,7 @@ class HashJoin:
         return rows_by_key
 
     def _narrow_left(self, rows_by_key: RowsByKey) -> Coro[None]:
-        """If the right side has few keys, and the left one few rows with them, read these alone."""
+        """Replace the left scan with lookups if the right side has few keys and they match few left rows."""
         lookup = self._left_lookup
         if (
             lookup is not None
@@ -107,7 +104,7 @@ class HashJoin:
 
 
 class LookupJoin:
-    """Right rows fetched as they are needed, by a key or an index, many at once; those of whole keys are kept."""
+    """A join that fetches right rows in batches by primary key or index. Rows of unique keys are cached."""
 
     def __init__(self, execution: ExecutionContext, left: Operator, matcher: JoinMatcher, lookup: "KeyLookup") -> None:
         self._execution = execution
@@ -120,8 +117,8 @@ class LookupJoin:
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
-        """Some pairs."""
-        while (made := next(self._output, None)) is None:
+        """Return the next batch of joined rows."""
+        while (batch := next(self._output, None)) is None:
             if not self._rows:
                 rows = yield from self._left.next()
                 if rows is None:
@@ -129,27 +126,28 @@ class LookupJoin:
                     return None
                 self._rows = rows
             self._output = yield from self._lookup_batch()
-        return made
+        return batch
 
     def _lookup_batch(self) -> Coro[Iterator[Rows]]:
-        """The pairs of the next left rows."""
+        """Fetch the right rows for the next batch of left rows, and return an iterator over the joined rows."""
         params, batch_size = self._execution.params, self._lookup.batch_size
-        some, self._rows = self._rows[:batch_size], self._rows[batch_size:]
-        keys = self._matcher.left_keys(some, params)
+        left_rows, self._rows = self._rows[:batch_size], self._rows[batch_size:]
+        keys = self._matcher.left_keys(left_rows, params)
         if len(self._cache) > LOOKUP_CACHE_SIZE:
             self._cache = RowsByKey()
-        wanted = [key for key in dict.fromkeys(keys) if None not in key and key not in self._cache]
-        rows_by_key = yield from self._lookup.fetch(self._execution, wanted)
+        missing_keys = [key for key in dict.fromkeys(keys) if None not in key and key not in self._cache]
+        rows_by_key = yield from self._lookup.fetch(self._execution, missing_keys)
         if self._lookup.is_unique:
-            self._cache.update((key, rows_by_key.get(key, [])) for key in wanted)
+            self._cache.update((key, rows_by_key.get(key, [])) for key in missing_keys)
             rows_by_key = self._cache
-        return self._matcher.join_rows(some, keys, rows_by_key, params)
+        return self._matcher.join_rows(left_rows, keys, rows_by_key, params)
 
 
 class AdaptiveJoin:
-    """A LookupJoin if the left side turns out to have at most LOOKUP_ROWS, and few right rows with their keys.
+    """A join that chooses its method at run time.
 
-    Else it is a join by `many`.
+    It uses a `LookupJoin` if the left side has at most LOOKUP_ROWS rows and their keys match few right rows. Otherwise
+    it uses `hash_join`.
     """
 
     def __init__(
@@ -169,7 +167,7 @@ class AdaptiveJoin:
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
-        """Some pairs."""
+        """Return the next batch of joined rows."""
         if self._join is None:
             self._join = yield from self._choose_join()
         rows = yield from self._join.next()
@@ -177,20 +175,20 @@ class AdaptiveJoin:
         return rows
 
     def _choose_join(self) -> Coro[Operator]:
-        first: Rows = []
+        left_rows: Rows = []
         while (rows := (yield from self._left.next())) is not None:
-            first += rows
-            if len(first) > LOOKUP_ROWS:
-                return self._hash_join(Append(InMemoryScan(iter((first,))), self._left))
-        left = InMemoryScan(iter((first,)))
-        keys = self._matcher.left_keys(first, self._execution.params)
+            left_rows += rows
+            if len(left_rows) > LOOKUP_ROWS:
+                return self._hash_join(Append(InMemoryScan(iter((left_rows,))), self._left))
+        left = InMemoryScan(iter((left_rows,)))
+        keys = self._matcher.left_keys(left_rows, self._execution.params)
         if (yield from self._lookup.is_selective(self._execution, keys)):
             return LookupJoin(self._execution, left, self._matcher, self._lookup)
         return self._hash_join(left)
 
 
 class KeyLookup:
-    """The rows of a table for each of some keys: whole keys name one row, others a span."""
+    """A reader of table rows by join key. A unique key is a point read, and any other key is a span."""
 
     def __init__(self, scan: plan.Scan, columns: int) -> None:
         self._decoder = ScanDecoder(scan)
@@ -198,74 +196,74 @@ class KeyLookup:
         self.batch_size = LOOKUP_KEYS if self.is_unique else LOOKUP_SPANS
 
     def is_selective(self, execution: ExecutionContext, keys: Iterable[tuple[Any, ...]]) -> Coro[bool]:
-        """Have these keys at most KEYS_MAX rows or entries together, and none far more than its part of them?"""
+        """Return whether the keys match at most KEYS_MAX rows or entries in total, and none far exceeds its share."""
         if self.is_unique:
             return True
-        left, stored = KEYS_MAX, list(self._encode_keys(key for key in keys if None not in key).values())
+        budget, prefixes = KEYS_MAX, list(self._encode_keys(key for key in keys if None not in key).values())
         yield from execution.transaction.ensure_start_ts()
-        for start in range(0, len(stored), LOOKUP_SPANS):
-            asked = stored[start : start + LOOKUP_SPANS]
-            most = left // len(asked) + 1
-            scans = (execution.transaction.scan(each, prefix_end(each), most) for each in asked)
+        for start in range(0, len(prefixes), LOOKUP_SPANS):
+            batch = prefixes[start : start + LOOKUP_SPANS]
+            limit = budget // len(batch) + 1
+            scans = (execution.transaction.scan(each, prefix_end(each), limit) for each in batch)
             counts = [len(part) for part in (yield from Gather(tuple(scans)))]
-            left -= sum(counts)
-            if most in counts:
+            budget -= sum(counts)
+            if limit in counts:
                 return False
         return True
 
     def scan(self, execution: ExecutionContext, keys: Iterable[tuple[Any, ...]]) -> Operator:
-        """The rows of all these keys, as a scan would give them: none is held longer than it is needed."""
-        stored, reading = list(self._encode_keys(keys).values()), self._decoder
-        source: Operator = MultiSpanScan(execution, stored, reading.decode_entries)
+        """Return an operator that streams the rows of all keys, without holding them in memory."""
+        prefixes, decoder = list(self._encode_keys(keys).values()), self._decoder
+        source: Operator = MultiSpanScan(execution, prefixes, decoder.decode_entries)
         if self.is_unique:
-            source = BatchPointGet(execution, stored, reading.decode_entries, reverse=False)
-        return source if reading.decode_rows is None else IndexLookup(execution, source, reading, reading.decode_rows)
+            source = BatchPointGet(execution, prefixes, decoder.decode_entries, reverse=False)
+        return source if decoder.decode_rows is None else IndexLookup(execution, source, decoder, decoder.decode_rows)
 
     def _encode_keys(self, keys: Iterable[tuple[Any, ...]]) -> dict[tuple[Any, ...], bytes]:
-        """What the rows or entries with each of these keys begin with, if there can be any."""
-        stored = {key: self._decoder.prefix + encode_tuple(key) for key in keys}
-        return {key: each for key, each in stored.items() if not is_key_too_long(each)}
+        """Map each key to the prefix of its rows or entries, omitting keys that are too long to exist."""
+        prefixes = {key: self._decoder.prefix + encode_tuple(key) for key in keys}
+        return {key: each for key, each in prefixes.items() if not is_key_too_long(each)}
 
     def fetch(self, execution: ExecutionContext, keys: Rows) -> Coro[RowsByKey]:
-        """The rows by their keys."""
-        asked = self._encode_keys(keys)
+        """Fetch the rows of `keys`, grouped by key."""
+        prefixes = self._encode_keys(keys)
         if self.is_unique:
-            values = yield from execution.transaction.get_many(asked.values())
+            values = yield from execution.transaction.get_many(prefixes.values())
             parts: Sequence[KeyValues] = [[] if value is None else [(b"", value)] for value in values]
         else:
             yield from execution.transaction.ensure_start_ts()
             parts = yield from Gather(
-                tuple(execution.transaction.scan(each, prefix_end(each)) for each in asked.values())
+                tuple(execution.transaction.scan(each, prefix_end(each)) for each in prefixes.values())
             )
-        params, rows_by_key, memory = execution.params, RowsByKey(), MemoryTracker("a join's right side")
-        for key, stored in zip(asked, parts, strict=True):
-            if stored:
-                rows_by_key[key] = self._decoder.decode_entries(stored, params)
+        params, rows_by_key, memory = execution.params, RowsByKey(), MemoryTracker("the right side of a join")
+        for key, pairs in zip(prefixes, parts, strict=True):
+            if pairs:
+                rows_by_key[key] = self._decoder.decode_entries(pairs, params)
                 memory.add(rows_by_key[key])
         if self._decoder.decode_rows is None:
             return rows_by_key
         return (yield from self._fetch_rows(execution, rows_by_key, self._decoder.decode_rows))
 
     def _fetch_rows(self, execution: ExecutionContext, rows_by_key: RowsByKey, decode: RowDecoder) -> Coro[RowsByKey]:
-        """The rows of entries. A key that an entry names has a row, of the same snapshot."""
-        wanted = [self._decoder.row_key(each) for some in rows_by_key.values() for each in some]
+        """Fetch the table rows that index entries point to. Within one snapshot, every entry has its row."""
+        row_keys = [self._decoder.row_key(each) for primary_keys in rows_by_key.values() for each in primary_keys]
         values: list[bytes | None] = []
-        for start in range(0, len(wanted), LOOKUP_KEYS):
-            values += yield from execution.transaction.get_many(wanted[start : start + LOOKUP_KEYS])
-        left = iter(values)
-        made, memory = RowsByKey(), MemoryTracker("a join's right side")
-        for key, some in rows_by_key.items():
-            stored = [(b"", value) for value in islice(left, len(some)) if value is not None]
-            made[key] = decode(stored, execution.params)
-            memory.add(made[key])
-        return made
+        for start in range(0, len(row_keys), LOOKUP_KEYS):
+            values += yield from execution.transaction.get_many(row_keys[start : start + LOOKUP_KEYS])
+        remaining_values = iter(values)
+        result, memory = RowsByKey(), MemoryTracker("the right side of a join")
+        for key, primary_keys in rows_by_key.items():
+            pairs = [(b"", value) for value in islice(remaining_values, len(primary_keys)) if value is not None]
+            result[key] = decode(pairs, execution.params)
+            memory.add(result[key])
+        return result
 
 
 def build_join(node: plan.Join, left: OperatorFactory, right: OperatorFactory) -> OperatorFactory:
-    """A join, in the way that the planner chose."""
+    """Return the operator factory for a Join node, using the method that the optimizer chose."""
     matcher = JoinMatcher(node)
-    fetched = node.right if node.lookup else node.right_lookup
-    lookup = None if fetched is None else KeyLookup(fetched, len(node.right_keys))
+    lookup_scan = node.right if node.lookup else node.right_lookup
+    lookup = None if lookup_scan is None else KeyLookup(lookup_scan, len(node.right_keys))
     left_lookup = None if node.left_lookup is None else KeyLookup(node.left_lookup, len(node.left_keys))
     keys = compile_projection(node.right_keys, node.right.fields)
 

@@ -1,8 +1,8 @@
-"""Tables that a subquery asks again and again: read once, as far as they are needed, and kept by their keys.
+"""Caching of scans that a correlated subquery would otherwise repeat for every outer row.
 
-Owns the rows that are kept for an execution, and what is done where they are too many or one of them fails: then
-the table is read anew each time. Does not own which scans are kept (sql_lite_frontend/optimizer/materialization.py).
-Read next: sql_lite_frontend/executor/subquery.py.
+The rows are read once per execution, only as far as needed, and are grouped by key. If they exceed the memory limit or
+one of them raises an error, the cache is abandoned and the table is scanned again for each outer row.
+sql_lite_frontend/optimizer/materialization.py decides which scans are cached.
 """
 
 from collections import Counter
@@ -17,21 +17,21 @@ from argosy.sql.planner import plan
 
 
 class MaterializedRows:
-    """The rows of a source that have been read, by their keys; in a key they stand in the source's order.
+    """The rows read so far from a source, grouped by key and in source order within each key.
 
-    `over`: there are no more. `failed`: they cannot be kept.
+    `exhausted` means that the source has no more rows. `failed` means that the cache was abandoned.
     """
 
     def __init__(self, execution: ExecutionContext, source: Operator, keys: BatchFunction) -> None:
         self._params = execution.params
         self._source = source
         self._keys = keys
-        self._memory = MemoryTracker("a subquery's table")
+        self._memory = MemoryTracker("a cached table of a subquery")
         self.rows_by_key: dict[tuple[Any, ...], Rows] = {}
         self.exhausted = self.failed = False
 
     def read_batch(self) -> Coro[None]:
-        """Read some more."""
+        """Read one more batch from the source into the cache."""
         try:
             rows = yield from self._source.next()
             if rows is None:
@@ -46,7 +46,7 @@ class MaterializedRows:
 
 
 class MaterializeOperator:
-    """The kept rows with one key, or, where they cannot be kept, those that `plain` reads."""
+    """An operator that emits the cached rows of one key, or runs `fallback` if the cache was abandoned."""
 
     def __init__(
         self, execution: ExecutionContext, cache: MaterializedRows, key: tuple[Any, ...], fallback: OperatorFactory
@@ -57,19 +57,19 @@ class MaterializeOperator:
         self._fallback = fallback
         self._fallback_operator: Operator | None = None
         self._rows: Rows = []
-        self._emitted_count = 0  # of the rows that were given
+        self._emitted_count = 0  # cached rows already returned
         self._emitted = Counter[tuple[Any, ...]]()
         self.exhausted = None in key
 
     def next(self) -> Coro[Rows | None]:
-        """The next rows."""
+        """Return the next batch of rows."""
         cache = self._cache
         while not (self.exhausted or cache.failed):
             self._rows = cache.rows_by_key.get(self._key, [])
-            some = self._rows[self._emitted_count :]
-            if some:
-                self._emitted_count += len(some)
-                return some
+            batch = self._rows[self._emitted_count :]
+            if batch:
+                self._emitted_count += len(batch)
+                return batch
             if cache.exhausted:
                 self.exhausted = True
             else:
@@ -77,7 +77,10 @@ class MaterializeOperator:
         return None if self.exhausted else (yield from self._read_fallback())
 
     def _read_fallback(self) -> Coro[Rows | None]:
-        """Read the table, but for the rows that were given already. Those of them that were not meant do not come."""
+        """Read from the fallback scan, skipping the rows that were already returned from the cache.
+
+        The fallback applies the full condition, so it may not produce all of those rows again.
+        """
         if self._fallback_operator is None:
             self._fallback_operator = self._fallback(self._execution)
             self._emitted.update(self._rows[: self._emitted_count])
@@ -87,17 +90,17 @@ class MaterializeOperator:
             return None
         if not self._emitted:
             return rows
-        fresh: Rows = []
+        new_rows: Rows = []
         for row in rows:
             if self._emitted[row]:
                 self._emitted[row] -= 1
             else:
-                fresh.append(row)
-        return fresh
+                new_rows.append(row)
+        return new_rows
 
 
 def build_materialize(node: plan.Materialize, source: OperatorFactory, fallback: OperatorFactory) -> OperatorFactory:
-    """The rows of a scan, kept as long as the statement's execution."""
+    """Return the operator factory for a Materialize node. The cache lasts for one execution of the statement."""
     keys = compile_projection(node.keys, node.source.fields)
     values = [compile_scalar(each) for each in node.values]
 
@@ -111,5 +114,5 @@ def build_materialize(node: plan.Materialize, source: OperatorFactory, fallback:
 
 
 def fallback_scan(node: plan.Materialize) -> plan.Scan:
-    """The scan that reads the same rows by itself."""
+    """Return the scan that produces the node's rows without the cache."""
     return replace(node.source, condition=node.condition)

@@ -1,10 +1,10 @@
-"""Operators: a plan's nodes at work. Each hands on rows in batches, when it is asked; all that may wait is a flow.
+"""The operator protocol, and the operators for filters, projections, DISTINCT, set operations, sorts and limits.
 
-    rows = yield from operator.next()      # a list of tuples, maybe empty; None at the end
+An operator executes one plan node. Its parent pulls rows from it in batches, through a coroutine:
 
-Owns filters, projections, sorts and limits; a node's functions are generated once, when its plan is prepared, and
-shared by all of its executions. Does not own where rows come from (sql_lite_frontend/executor/scan.py), joins and groups
-(sql_lite_frontend/executor/join.py, sql_lite_frontend/executor/aggregation.py). Read next: sql_lite_frontend/executor/scan.py.
+    rows = yield from operator.next()      # a list of tuples, possibly empty; None at the end
+
+The functions of a node are generated once, when the plan is compiled, and are shared by all executions.
 """
 
 from collections import Counter
@@ -24,7 +24,7 @@ from argosy.txn.client.transaction import KvTransaction
 
 @dataclass(slots=True)
 class ExecutionContext:
-    """One execution of a plan: the transaction that it reads in, the parameters, and tables kept for subqueries."""
+    """The state of one execution of a plan: its transaction, its parameters and its materialized scans."""
 
     transaction: KvTransaction
     params: Sequence[Any]
@@ -32,12 +32,12 @@ class ExecutionContext:
 
 
 class Operator(Protocol):
-    """A node at work. `over`: nothing more will come, as far as it knows."""
+    """A running plan node. `exhausted` is true once the operator knows that it has no more rows."""
 
     exhausted: bool
 
     def next(self) -> Coro[Rows | None]:
-        """The next rows; None at the end."""
+        """Return the next batch of rows, or None at the end."""
         ...
 
 
@@ -45,33 +45,33 @@ OperatorFactory = Callable[[ExecutionContext], Operator]
 
 
 class MemoryTracker:
-    """What an operator holds in memory, estimated: the first row of each batch stands for the others."""
+    """An estimate of the memory that an operator holds. The first row of each batch represents the others."""
 
     def __init__(self, label: str) -> None:
         self._label = label
         self._bytes = 0
 
     def add(self, rows: Sequence[tuple[Any, ...]]) -> None:
-        """More rows are held. Raises 53200."""
+        """Account for more rows. Raises 53200 if the total exceeds the limit."""
         if rows:
             self._bytes += len(rows) * estimate_row_bytes(rows[0])
             if self._bytes > OPERATOR_MEMORY_MAX:
-                hint = "narrow the statement, or order it by the primary key"
+                hint = "select fewer rows or columns, or order by the primary key"
                 raise SqlError(
-                    "53200", f"{self._label} holds at most {OPERATOR_MEMORY_MAX >> 20} MiB of rows", hint=hint
+                    "53200", f"{self._label} exceeds the memory limit of {OPERATOR_MEMORY_MAX >> 20} MiB", hint=hint
                 )
 
 
 def estimate_row_bytes(row: tuple[Any, ...]) -> int:
-    """About so many bytes are a row in memory."""
+    """Estimate the memory that a row takes, in bytes."""
     return ROW_OVERHEAD_BYTES + sum(len(each) if isinstance(each, str | bytes) else 32 for each in row)
 
 
-# -- one row after another -------------------------------------------------------------------------------------------
+# -- streaming operators ---------------------------------------------------------------------------------------------
 
 
 class MapOperator:
-    """Each batch through a function: a filter, or a projection."""
+    """An operator that applies a filter or a projection to each batch."""
 
     def __init__(self, execution: ExecutionContext, source: Operator, function: BatchFunction) -> None:
         self._params = execution.params
@@ -80,14 +80,14 @@ class MapOperator:
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
-        """The function's rows."""
+        """Return the next transformed batch."""
         rows = yield from self._source.next()
         self.exhausted = self._source.exhausted
         return None if rows is None else self._function(rows, self._params)
 
 
 class HashDistinct:
-    """Each row once."""
+    """An operator that removes duplicate rows."""
 
     def __init__(self, source: Operator) -> None:
         self._source = source
@@ -96,27 +96,27 @@ class HashDistinct:
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
-        """The rows not seen before."""
+        """Return the rows of the next batch that have not been seen before."""
         rows = yield from self._source.next()
         self.exhausted = self._source.exhausted
         if rows is None:
             return None
         seen = self._seen
-        fresh = [row for row in dict.fromkeys(rows) if row not in seen]
-        seen.update(dict.fromkeys(fresh))
-        self._memory.add(fresh)
-        return fresh
+        new_rows = [row for row in dict.fromkeys(rows) if row not in seen]
+        seen.update(dict.fromkeys(new_rows))
+        self._memory.add(new_rows)
+        return new_rows
 
 
 class Append:
-    """All rows of the left side, then all of the right."""
+    """An operator that emits all rows of the left input, then all rows of the right input."""
 
     def __init__(self, left: Operator, right: Operator) -> None:
         self._inputs = [left, right]
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
-        """The next rows."""
+        """Return the next batch of rows."""
         while self._inputs:
             rows = yield from self._inputs[0].next()
             if rows is None or self._inputs[0].exhausted:
@@ -128,9 +128,10 @@ class Append:
 
 
 class HashSetOp:
-    """Rows of the left side by how often they are on the right, which is held in memory.
+    """An operator for INTERSECT and EXCEPT that holds the right input in memory.
 
-    `among`: those that are there, else those that are not. `all`: each there stands for one of the left only.
+    With `intersect` it emits the left rows that occur on the right, and otherwise those that do not. With `all_rows`,
+    each right row matches only one left row.
     """
 
     def __init__(self, left: Operator, right: Operator, intersect: bool, all_rows: bool) -> None:
@@ -140,7 +141,7 @@ class HashSetOp:
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
-        """The next rows."""
+        """Return the next batch of rows."""
         if self._counts is None:
             self._counts = yield from self._count_right()
         rows = yield from self._left.next()
@@ -150,14 +151,14 @@ class HashSetOp:
         counts, intersect = self._counts, self._intersect
         if not self._all:
             return [row for row in rows if (row in counts) is intersect]
-        made: Rows = []
+        output: Rows = []
         for row in rows:
             present = counts.get(row, 0) > 0
             if present:
                 counts[row] -= 1
             if present is intersect:
-                made.append(row)
-        return made
+                output.append(row)
+        return output
 
     def _count_right(self) -> Coro[Counter[tuple[Any, ...]]]:
         memory, counts = MemoryTracker("INTERSECT or EXCEPT"), Counter[tuple[Any, ...]]()
@@ -168,7 +169,7 @@ class HashSetOp:
 
 
 class LimitOperator:
-    """Some rows from the start."""
+    """An operator that applies OFFSET and LIMIT."""
 
     def __init__(self, source: Operator, limit: int | None, offset: int) -> None:
         self._source = source
@@ -177,7 +178,7 @@ class LimitOperator:
         self.exhausted = limit == 0
 
     def next(self) -> Coro[Rows | None]:
-        """The next rows within the limit."""
+        """Return the next batch of rows within the limit."""
         if self.exhausted:
             return None
         rows = yield from self._source.next()
@@ -197,7 +198,7 @@ class LimitOperator:
 
 
 def make_sorter(keys: Sequence[plan.SortKey], positions: Sequence[int]) -> Callable[[Rows], None]:
-    """What sorts rows in place: by the last key first, as sorting is stable."""
+    """Return a function that sorts rows in place. It runs one stable sort per key, last key first."""
     steps = []
     for key, position in reversed(list(zip(keys, positions, strict=True))):
         sort_key: Callable[[Any], Any] = itemgetter(position)
@@ -218,7 +219,7 @@ def _nullable_sort_key(position: int, nulls_smallest: bool) -> Callable[[Any], A
 
 
 class SortOperator:
-    """All rows, in order; of few wanted ones only as many are kept."""
+    """An in-memory sort. With a small `limit_hint`, it keeps only the top rows."""
 
     def __init__(self, source: Operator, sort: Callable[[Rows], None], limit_hint: int | None) -> None:
         self._source = source
@@ -229,32 +230,32 @@ class SortOperator:
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
-        """The next rows in order."""
+        """Return the next batch of sorted rows."""
         if self._rows is None:
             self._rows = yield from self._read_and_sort()
-        some = self._rows[self._position : self._position + BATCH_ROWS]
-        self._position += len(some)
+        batch = self._rows[self._position : self._position + BATCH_ROWS]
+        self._position += len(batch)
         self.exhausted = self._position >= len(self._rows)
-        return some or None
+        return batch or None
 
     def _read_and_sort(self) -> Coro[Rows]:
-        memory, kept = MemoryTracker("a sort"), Rows()
+        memory, sorted_rows = MemoryTracker("a sort"), Rows()
         while (rows := (yield from self._source.next())) is not None:
-            kept += rows
+            sorted_rows += rows
             if self._limit_hint is None:
                 memory.add(rows)
-            elif len(kept) > self._limit_hint + BATCH_ROWS:
-                self._sort(kept)
-                del kept[self._limit_hint :]
-        self._sort(kept)
-        return kept
+            elif len(sorted_rows) > self._limit_hint + BATCH_ROWS:
+                self._sort(sorted_rows)
+                del sorted_rows[self._limit_hint :]
+        self._sort(sorted_rows)
+        return sorted_rows
 
 
-# -- from plans ------------------------------------------------------------------------------------------------------
+# -- operator factories ----------------------------------------------------------------------------------------------
 
 
 def compile_row_count(expression: Expression | None, clause: str) -> Callable[[Sequence[Any]], int | None]:
-    """A LIMIT or OFFSET as a function of the parameters; None: there is none."""
+    """Compile a LIMIT or OFFSET into a function of the parameters, which returns None if the clause is absent."""
     if expression is None:
         return lambda params: None
     function = compile_scalar(expression)
@@ -262,14 +263,14 @@ def compile_row_count(expression: Expression | None, clause: str) -> Callable[[S
     def number(params: Sequence[Any]) -> int | None:
         value: int | None = function(params)
         if value is not None and value < 0:
-            raise SqlError("22023", f"{clause} is {value}, below zero")
+            raise SqlError("22023", f"{clause} cannot be negative (got {value})")
         return value
 
     return number
 
 
 def compile_map(node: plan.Filter | plan.Project) -> BatchFunction | None:
-    """What a filter or a projection does with each batch; None: nothing."""
+    """Compile a filter or a projection into a batch function. Returns None for an identity projection."""
     if isinstance(node, plan.Filter):
         return compile_filter(node.condition, node.source.fields)
     if node.expressions == node.source.fields:
@@ -278,26 +279,26 @@ def compile_map(node: plan.Filter | plan.Project) -> BatchFunction | None:
 
 
 def build_set_operation(node: plan.SetOperation, left: OperatorFactory, right: OperatorFactory) -> OperatorFactory:
-    """A UNION ALL, INTERSECT or EXCEPT."""
+    """Return the operator factory for UNION ALL, INTERSECT or EXCEPT."""
     if node.operator == "union":
         return lambda execution: Append(left(execution), right(execution))
     intersect = node.operator == "intersect"
 
     def make(execution: ExecutionContext) -> Operator:
-        chosen = HashSetOp(left(execution), right(execution), intersect, node.all)
-        return chosen if node.all else HashDistinct(chosen)
+        operator = HashSetOp(left(execution), right(execution), intersect, node.all)
+        return operator if node.all else HashDistinct(operator)
 
     return make
 
 
 def build_sort(node: plan.Sort, source: OperatorFactory) -> OperatorFactory:
-    """A sort."""
+    """Return the operator factory for a Sort node."""
     sort = make_sorter(node.keys, [node.fields.index(key.field) for key in node.keys])
     limit_hint = compile_row_count(node.limit_hint, "LIMIT")
     return lambda execution: SortOperator(source(execution), sort, limit_hint(execution.params))
 
 
 def build_limit(node: plan.Limit, source: OperatorFactory) -> OperatorFactory:
-    """A limit."""
+    """Return the operator factory for a Limit node."""
     limit, offset = compile_row_count(node.limit, "LIMIT"), compile_row_count(node.offset, "OFFSET")
     return lambda execution: LimitOperator(source(execution), limit(execution.params), offset(execution.params) or 0)

@@ -1,14 +1,8 @@
-"""Where rows come from: spans of a table or an index, rows by their keys, or lists of rows.
+"""Leaf operators: span scans, point reads, index lookups and VALUES lists.
 
-Owns the leaves of a plan at work, and how a span follows from parameters. Does not own what is done with rows
-(sql_lite_frontend/executor/operators.py). Read next: sql_lite_frontend/storage/row_decoder.py.
-
-What a scan makes of stored pairs: rows out of rows, or out of an index's entries and the rows that they stand for.
-
-Of an index, entries suffice where they hold every column that is needed. Else the parts of the condition that an entry
-can answer are asked there, and only rows that pass are fetched. Of these the whole condition is asked, what the span
-stands for, too: the same transaction may have written them since their entries were read. Owns which of it is so, and
-the functions for it. Read next: sql_lite_frontend/storage/row_decoder.py.
+A scan of a covering index reads only the entries. Otherwise it evaluates on each entry the conjuncts that need no other
+column, and fetches only the rows that pass. It then evaluates the whole condition on those rows, including the part
+that the span implies, because the same transaction may have changed them after the entries were read.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -36,9 +30,10 @@ from argosy.sql.storage.row_decoder import RowDecoder, compile_decoder
 
 
 class ScanDecoder:
-    """The functions of one scan. `first` is for what stands in its span; `then`, if it is there, for fetched rows.
+    """The decoding functions of one scan.
 
-    With `then`, `first` gives primary keys.
+    `decode_entries` decodes the key-value pairs in the span. If the index is not covering, it returns primary keys, and
+    `decode_rows` decodes the rows that are fetched for them.
     """
 
     def __init__(self, scan: plan.Scan) -> None:
@@ -63,28 +58,28 @@ class ScanDecoder:
         self.decode_rows = compile_decoder(scan.table.layout, scan.fields, conjoin(*all_conjuncts))
 
     def row_key(self, values: Sequence[Any]) -> bytes:
-        """Where the row with this primary key stands."""
+        """Return the key of the row with these primary key values."""
         return self._row_prefix + encode_tuple(values)
 
 
 def _compile_entry_decoder(
     layout: Any, positions: dict[int, int], fields: Sequence[Field], condition: Expression | None
 ) -> RowDecoder:
-    """The function of entries, whose columns stand in other places than a row's."""
-    moved = {
+    """Compile a decoder for index entries, translating table column positions to entry positions."""
+    entry_fields = {
         each: replace(each, position=positions[each.position])
         for each in dict.fromkeys((*fields, *nodes.referenced_fields(condition)))
     }
 
     def move(part: Expression) -> Expression | None:
-        return moved.get(part) if isinstance(part, Field) else None
+        return entry_fields.get(part) if isinstance(part, Field) else None
 
-    made = None if condition is None else nodes.substitute(condition, move)
-    return compile_decoder(layout, [moved[each] for each in fields], made)
+    entry_condition = None if condition is None else nodes.substitute(condition, move)
+    return compile_decoder(layout, [entry_fields[each] for each in fields], entry_condition)
 
 
 class SpanEvaluator:
-    """A plan's span as a function of the parameters: the keys where its parts start and end."""
+    """A plan's span, compiled to compute key bounds from the parameters."""
 
     def __init__(self, scan: plan.Scan) -> None:
         span = scan.span
@@ -102,7 +97,7 @@ class SpanEvaluator:
         self._high = None if span.high is None else (compile_scalar(span.high.value), span.high.inclusive)
 
     def point_key(self, params: Sequence[Any]) -> bytes | None:
-        """The only key of a point; None if no row can have it, since nothing equals NULL, and no key is too long."""
+        """Return the key of a point read, or None if no row can match (a value is NULL or the key is too long)."""
         key = self._prefix
         for (function,) in self._equal:
             value = function(params)
@@ -112,16 +107,16 @@ class SpanEvaluator:
         return None if len(key) + key.count(0) > KEY_BYTES_MAX else key
 
     def prefixes(self, params: Sequence[Any]) -> list[bytes]:
-        """The prefixes of the keys in all parts, in their order."""
-        made = {self._prefix}
+        """Return the sorted key prefixes for all combinations of the equality values."""
+        prefixes = {self._prefix}
         for functions, lists, nulls in zip(self._equal, self._lists, self._nulls, strict=True):
             values = [value for function in functions if (value := function(params)) is not None]
             values += [value for function in lists for value in function(params)]
-            made = {key + value for key in made for value in (*map(encode_value, values), *nulls)}
-        return sorted(made)
+            prefixes = {key + value for key in prefixes for value in (*map(encode_value, values), *nulls)}
+        return sorted(prefixes)
 
     def bounds(self, params: Sequence[Any]) -> list[tuple[bytes, bytes]]:
-        """From where to where to read, part by part. A comparison holds for no NULL."""
+        """Return the start and end key of each span to read. A range condition excludes NULL."""
         low, high = b"" if self._high is None else prefix_end(NULL), MAX_BYTE
         if self._low is not None:
             value = self._low[0](params)
@@ -134,21 +129,22 @@ class SpanEvaluator:
                 return []
             high = prefix_end(encode_value(value)) if self._high[1] else encode_value(value)
         keys = self.prefixes(params)
-        if self._has_list and len(keys) > SPANS_MAX:  # all of the condition is looked at: so one part from end to end
+        # With too many values, read one span that covers them all. The scan still evaluates the whole condition.
+        if self._has_list and len(keys) > SPANS_MAX:
             return [(truncate_bound(keys[0] + low, False), truncate_bound(keys[-1] + high, True))]
         return [(truncate_bound(key + low, False), truncate_bound(key + high, True)) for key in keys]
 
 
 def truncate_bound(key: bytes, round_up: bool) -> bytes:
-    """A bound that no key is too long for: at or below a bound of any length, or at or above it."""
+    """Shorten a bound to the maximum key length, rounding up or down so that the span can only grow."""
     if len(key) + key.count(0) <= KEY_BYTES_MAX:
         return key
-    cut = key[: KEY_BYTES_MAX // 2].rstrip(b"\xff")
-    return cut[:-1] + bytes((cut[-1] + 1,)) if round_up else cut
+    truncated = key[: KEY_BYTES_MAX // 2].rstrip(b"\xff")
+    return truncated[:-1] + bytes((truncated[-1] + 1,)) if round_up else truncated
 
 
 class SpanScan:
-    """Pages of a table or an index. Pages are small first, and grow, where few rows are wanted."""
+    """A paged scan of a table or an index. With a limit hint, pages start small and grow."""
 
     def __init__(
         self,
@@ -168,7 +164,7 @@ class SpanScan:
         self.exhausted = not self._spans
 
     def next(self) -> Coro[Rows | None]:
-        """The rows of the next page for which the condition holds."""
+        """Return the rows of the next page that satisfy the condition."""
         if self.exhausted:
             return None
         start, end = self._spans.pop()
@@ -182,9 +178,9 @@ class SpanScan:
 
 
 class PointPlan:
-    """A plan for one row at most, by its primary key or by an entry of a unique index: its functions.
+    """A compiled read of at most one row, by primary key or by an entry of a unique index.
 
-    It makes an operator, as every `Maker` does. Who has what stands at the key can do without one.
+    It is an `OperatorFactory`. A caller that already has the stored value can call `decode_row` and skip the operator.
     """
 
     def __init__(self, span: SpanEvaluator, decode: RowDecoder, transforms: tuple[BatchFunction, ...] = ()) -> None:
@@ -193,15 +189,15 @@ class PointPlan:
         self._transforms = transforms
 
     def __call__(self, execution: ExecutionContext) -> Operator:
-        """The operator."""
+        """Create the operator."""
         return PointGet(execution, self)
 
     def with_transform(self, function: BatchFunction) -> "PointPlan":
-        """The same with one more function, that of a filter or a projection, for its rows."""
+        """Return a copy that also applies a filter or projection function to the row."""
         return PointPlan(self.span, self._decode, (*self._transforms, function))
 
     def decode_row(self, key: bytes, value: bytes | None, params: Sequence[Any]) -> Rows:
-        """What becomes of the value that stands there."""
+        """Decode a stored value and apply the transforms. Returns zero rows or one."""
         if value is None:
             return []
         rows: Rows = self._decode([(key, value)], params)
@@ -211,7 +207,7 @@ class PointPlan:
 
 
 class PointGet:
-    """One row by its key."""
+    """An operator that reads one row by key."""
 
     def __init__(self, execution: ExecutionContext, point_plan: PointPlan) -> None:
         self._execution = execution
@@ -219,7 +215,7 @@ class PointGet:
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
-        """The row, if it is there and the condition holds."""
+        """Return the row if it exists and satisfies the condition."""
         if self.exhausted:
             return None
         self.exhausted = True
@@ -231,7 +227,7 @@ class PointGet:
 
 
 class BatchPointGet:
-    """Several rows by their primary keys, or entries of a unique index, many at once."""
+    """An operator that reads rows or unique index entries by key, in batches."""
 
     def __init__(self, execution: ExecutionContext, keys: Sequence[bytes], decode: RowDecoder, reverse: bool) -> None:
         self._execution = execution
@@ -242,17 +238,17 @@ class BatchPointGet:
         self.exhausted = not self._keys
 
     def next(self) -> Coro[Rows | None]:
-        """The next ones that are there, if the condition holds."""
+        """Return the next batch of rows that exist and satisfy the condition."""
         if self.exhausted:
             return None
-        some = self._keys[-LOOKUP_KEYS:][::-1]
+        keys = self._keys[-LOOKUP_KEYS:][::-1]
         del self._keys[-LOOKUP_KEYS:]
         self.exhausted = not self._keys
-        return self._decode((yield from fetch_pairs(self._execution, some)), self._execution.params)
+        return self._decode((yield from fetch_pairs(self._execution, keys)), self._execution.params)
 
 
 class MultiSpanScan:
-    """All rows or entries whose keys begin in one of some ways, in no order, many parts at once."""
+    """An operator that scans several key prefixes concurrently. The output is unordered."""
 
     def __init__(self, execution: ExecutionContext, keys: Iterable[bytes], decode: RowDecoder) -> None:
         self._execution = execution
@@ -261,21 +257,21 @@ class MultiSpanScan:
         self.exhausted = not self._spans
 
     def next(self) -> Coro[Rows | None]:
-        """The next page of each of the next parts."""
+        """Return the rows of the next page of each of up to LOOKUP_SPANS spans."""
         if self.exhausted:
             return None
         yield from self._execution.transaction.ensure_start_ts()
-        some, self._spans = self._spans[:LOOKUP_SPANS], self._spans[LOOKUP_SPANS:]
-        pages = yield from Gather(tuple(self._execution.transaction.scan_page(start, end) for start, end in some))
+        spans, self._spans = self._spans[:LOOKUP_SPANS], self._spans[LOOKUP_SPANS:]
+        pages = yield from Gather(tuple(self._execution.transaction.scan_page(start, end) for start, end in spans))
         self._spans += [
-            (page.resume_key, end) for page, (_, end) in zip(pages, some, strict=True) if page.resume_key is not None
+            (page.resume_key, end) for page, (_, end) in zip(pages, spans, strict=True) if page.resume_key is not None
         ]
         self.exhausted = not self._spans
         return self._decode([row for page in pages for row in page.rows], self._execution.params)
 
 
 class IndexLookup:
-    """The rows of an index's entries, many at once, in their order."""
+    """An operator that fetches the table rows for index entries, in batches and in index order."""
 
     def __init__(
         self, execution: ExecutionContext, entries: Operator, decoder: ScanDecoder, decode: RowDecoder
@@ -288,49 +284,49 @@ class IndexLookup:
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
-        """The next rows for which the condition holds."""
+        """Return the next batch of rows that satisfy the condition."""
         if not self._keys:
-            found = yield from self._entries.next()
-            if found is None:
+            primary_keys = yield from self._entries.next()
+            if primary_keys is None:
                 self.exhausted = True
                 return None
-            self._keys = [self._decoder.row_key(each) for each in found]
-        some, self._keys = self._keys[:LOOKUP_KEYS], self._keys[LOOKUP_KEYS:]
+            self._keys = [self._decoder.row_key(each) for each in primary_keys]
+        keys, self._keys = self._keys[:LOOKUP_KEYS], self._keys[LOOKUP_KEYS:]
         self.exhausted = self._entries.exhausted and not self._keys
-        return self._decode((yield from fetch_pairs(self._execution, some)), self._execution.params)
+        return self._decode((yield from fetch_pairs(self._execution, keys)), self._execution.params)
 
 
 def fetch_pairs(execution: ExecutionContext, keys: Sequence[bytes]) -> Coro[list[tuple[bytes, bytes]]]:
-    """Those of these keys that are there, with their values."""
+    """Read `keys` and return the key-value pairs that exist."""
     values = yield from execution.transaction.get_many(keys)
     return [(key, value) for key, value in zip(keys, values, strict=True) if value is not None]
 
 
 class InMemoryScan:
-    """Rows that need nobody to be asked: those that a statement lists, or that are here already."""
+    """An operator over rows that need no I/O, such as a VALUES list or rows that were already read."""
 
     def __init__(self, batches: Iterator[Rows]) -> None:
         self._batches = batches
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
-        """The next rows."""
+        """Return the next batch of rows."""
         return next(self._batches, None)
         yield
 
 
 def build_scan(node: plan.Scan) -> OperatorFactory:
-    """A scan, or the fetch of rows by their keys."""
+    """Return the operator factory for a Scan node, adding an index lookup if the index is not covering."""
     span, decoder = SpanEvaluator(node), ScanDecoder(node)
-    found = _build_span_reader(node, span, decoder.decode_entries)
+    span_reader = _build_span_reader(node, span, decoder.decode_entries)
     decode_rows = decoder.decode_rows
     if decode_rows is None:
-        return found
-    return lambda execution: IndexLookup(execution, found(execution), decoder, decode_rows)
+        return span_reader
+    return lambda execution: IndexLookup(execution, span_reader(execution), decoder, decode_rows)
 
 
 def _build_span_reader(node: plan.Scan, span: SpanEvaluator, decode: RowDecoder) -> OperatorFactory:
-    """What stands in the span."""
+    """Return the factory of the operator that reads the scan's spans or keys."""
     if node.is_point and node.span.is_single:
         return PointPlan(span, decode)
     limit_hint = compile_row_count(node.limit_hint, "LIMIT")
@@ -345,7 +341,7 @@ def _build_span_reader(node: plan.Scan, span: SpanEvaluator, decode: RowDecoder)
 
 
 def build_map(source: OperatorFactory, function: BatchFunction | None) -> OperatorFactory:
-    """The source's rows through a function, if there is one."""
+    """Return a factory that applies `function`, if there is one, to the batches of `source`."""
     if function is None:
         return source
     if isinstance(source, PointPlan):
@@ -354,12 +350,12 @@ def build_map(source: OperatorFactory, function: BatchFunction | None) -> Operat
 
 
 def build_values(node: plan.Values) -> OperatorFactory:
-    """Rows of the statement, in functions of limited size."""
+    """Return the operator factory for a Values node. Rows are compiled in batches to bound the function size."""
     lists = [compile_values(node.rows[start : start + BATCH_ROWS]) for start in range(0, len(node.rows), BATCH_ROWS)]
     return lambda execution: InMemoryScan(rows(execution.params) for rows in lists)
 
 
 def compile_bulk_values(node: plan.Values) -> Callable[[ParamRows], Rows]:
-    """Rows of parameters -> all rows that the statement lists for them."""
+    """Compile a Values node into a function that returns its rows for many parameter rows."""
     functions = [compile_bulk_row(row) for row in node.rows]
     return lambda param_rows: [row for function in functions for row in function(param_rows)]

@@ -1,8 +1,7 @@
-"""Subqueries at work: their answers, once for a statement or once for each combination of values from outside.
+"""Subquery evaluation: once per statement if uncorrelated, otherwise once per combination of outer values.
 
-An answer that fails for the values in it (classes 21 and 22) fails only where it is used: a CASE may pass it by.
-Owns answers and the memory that they take. Does not own their plans (sql_lite_frontend/planner/subquery.py).
-Read next: sql_lite_frontend/executor/operators.py.
+Cardinality and data errors (SQLSTATE classes 21 and 22) are stored as the result and raised only when the result is
+used, because a CASE may never use it.
 """
 
 from collections.abc import Sequence
@@ -16,13 +15,13 @@ from argosy.sql.executor.operators import ExecutionContext, MemoryTracker, Opera
 from argosy.sql.expression.compiler import BatchFunction, InSet, Rows, compile_projection
 from argosy.sql.planner import plan
 
-DEFERRED_ERROR_CLASSES = ("21", "22")  # classes of errors that are an answer
+DEFERRED_ERROR_CLASSES = ("21", "22")  # SQLSTATE classes of errors that are stored as a result
 CorrelationKey = tuple[Any, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class CompiledInitPlan:
-    """A subquery that is answered before its statement, and which parameter the answer is."""
+    """An uncorrelated subquery that runs before its statement. Its result becomes the parameter at `position`."""
 
     kind: str
     position: int
@@ -32,16 +31,16 @@ class CompiledInitPlan:
 def run_init_plans(
     init_plans: Sequence[CompiledInitPlan], extra_params: int, execution: ExecutionContext
 ) -> Coro[ExecutionContext]:
-    """The execution with the answers of all subqueries that need nothing from outside."""
+    """Evaluate the uncorrelated subqueries, and return a context whose parameters include their results."""
     params = [*execution.params, *(None,) * extra_params]
-    made = ExecutionContext(execution.transaction, params)
+    extended = ExecutionContext(execution.transaction, params)
     for each in init_plans:
-        params[each.position] = yield from evaluate_subquery(each.kind, each.factory(made))
-    return made
+        params[each.position] = yield from evaluate_subquery(each.kind, each.factory(extended))
+    return extended
 
 
 def evaluate_subquery(kind: str, source: Operator) -> Coro[Any]:
-    """What the rows of a subquery say: one value, whether there is one, or all of them."""
+    """Evaluate a subquery to a scalar, a boolean for EXISTS, an `InSet` for IN, or a deferred error."""
     try:
         if kind == "in":
             return (yield from _collect_values(source))
@@ -49,7 +48,7 @@ def evaluate_subquery(kind: str, source: Operator) -> Coro[Any]:
         if kind == "exists":
             return bool(rows)
         if len(rows) > 1:
-            raise SqlError("21000", "a subquery as a value gave more than one row", hint="LIMIT 1, or IN")
+            raise SqlError("21000", "scalar subquery returned more than one row", hint="add LIMIT 1, or use IN")
         return rows[0][0] if rows else None
     except SqlError as error:
         if error.state[:2] in DEFERRED_ERROR_CLASSES:
@@ -65,18 +64,18 @@ def _read_rows(source: Operator, count: int) -> Coro[Rows]:
 
 
 def _collect_values(source: Operator) -> Coro[InSet]:
-    memory, result = MemoryTracker("a subquery of IN"), set[Any]()
+    memory, result = MemoryTracker("an IN subquery"), set[Any]()
     while (rows := (yield from source.next())) is not None:
-        fresh = {row for row in rows if row[0] not in result}
-        memory.add(list(fresh))
-        result.update(row[0] for row in fresh)
+        new_rows = {row for row in rows if row[0] not in result}
+        memory.add(list(new_rows))
+        result.update(row[0] for row in new_rows)
     return InSet(frozenset(result - {None}), None in result)
 
 
 class ApplyOperator:
-    """Each row, and behind it the answer of a subquery for some of its values.
+    """An operator that appends the result of a correlated subquery to each row.
 
-    1. A subquery is carried out once for each combination of values, as long as its answers may be held.
+    Results are cached, so the subquery runs once per combination of outer values as long as the cache fits in memory.
     """
 
     def __init__(
@@ -97,7 +96,7 @@ class ApplyOperator:
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
-        """The next rows."""
+        """Return the next batch of rows, each with its subquery result."""
         rows = yield from self._source.next()
         self.exhausted = self._source.exhausted
         if rows is None:
@@ -123,23 +122,23 @@ class ApplyOperator:
         )
 
     def _cache_result(self, key: CorrelationKey, result: Any, needed: dict[CorrelationKey, None]) -> None:
-        """Hold an answer; where they are too many, only those that these rows need. Raises 53200."""
+        """Cache a result. If the cache is full, keep only the `needed` keys, and raise 53200 if those do not fit."""
         self._results[key] = result
         self._bytes += _estimate_result_bytes(key, result)
         if self._bytes > OPERATOR_MEMORY_MAX:
-            self._results = {each: made for each, made in self._results.items() if each in needed}
-            self._bytes = sum(_estimate_result_bytes(each, made) for each, made in self._results.items())
+            self._results = {each: cached for each, cached in self._results.items() if each in needed}
+            self._bytes = sum(_estimate_result_bytes(each, cached) for each, cached in self._results.items())
             if self._bytes > OPERATOR_MEMORY_MAX:
-                raise SqlError("53200", f"answers of a subquery hold at most {OPERATOR_MEMORY_MAX >> 20} MiB")
+                raise SqlError("53200", f"subquery results exceed the memory limit of {OPERATOR_MEMORY_MAX >> 20} MiB")
 
 
 def _estimate_result_bytes(key: CorrelationKey, result: Any) -> int:
-    some = next(iter(result.values), None) if isinstance(result, InSet) else result
+    sample = next(iter(result.values), None) if isinstance(result, InSet) else result
     count = len(result.values) if isinstance(result, InSet) else 1
-    return estimate_row_bytes(key) + count * estimate_row_bytes((some,))
+    return estimate_row_bytes(key) + count * estimate_row_bytes((sample,))
 
 
 def build_apply(node: plan.Apply, source: OperatorFactory, query: OperatorFactory) -> OperatorFactory:
-    """An apply."""
+    """Return the operator factory for an Apply node."""
     keys = compile_projection(node.arguments, node.source.fields)
     return lambda execution: ApplyOperator(execution, source(execution), node, keys, query)

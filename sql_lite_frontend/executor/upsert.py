@@ -1,10 +1,11 @@
-"""ON CONFLICT at work: what becomes of a row whose key another row has.
+"""Execution of INSERT ... ON CONFLICT.
 
-Rows are taken one after another. A key is another row's if that row was there before the statement and has not been
-given another key by it, or if the statement itself put a row there. The first is left out or updated; the second is
-left out, or an error, 21000: nothing is updated that the statement wrote itself, and no row twice.
-Owns the search for rows that are in the way. Does not own how rows are put (sql_lite_frontend/executor/write_buffer.py).
-Read next: sql_lite_frontend/statements/table.py.
+Rows are processed in order. A row conflicts in two cases:
+
+- An existing row has its key, and the statement has not moved that row to another key. The new row is skipped, or the
+  existing row is updated.
+- The statement itself wrote that key. DO NOTHING skips the new row, and DO UPDATE fails with 21000. A statement thus
+  never updates a row that it wrote, and never updates a row twice.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -31,14 +32,14 @@ StoredValues = dict[bytes, bytes | None]
 
 @dataclass(frozen=True, slots=True)
 class ConflictingRow:
-    """A row that is in the way: its key, and all its columns."""
+    """An existing row that conflicts with a new one: its key in the table and all of its columns."""
 
     key: bytes
     row: Row
 
 
 class ConflictHandler:
-    """The conflicts of one plan's rows; made once for a plan."""
+    """The ON CONFLICT clause of one plan, compiled once."""
 
     def __init__(self, table: Table, conflict: plan.OnConflict, writer: RowWriter) -> None:
         self._writer = writer
@@ -46,33 +47,35 @@ class ConflictHandler:
         self._updater = None if conflict.update is None else _ConflictUpdater(table, conflict.update)
 
     def insert(self, buffer: WriteBuffer, rows: Rows, execution: ExecutionContext) -> Coro[Rows]:
-        """Put these rows, or do what is said of those in conflict; all rows that were put, as they will be."""
+        """Insert `rows`, applying the conflict action where needed. Returns the new values of all rows written."""
         self._writer.check(rows)
-        wanted = [[(each, key) for each in self._targets if (key := each.key(row)) is not None] for row in rows]
-        existing = yield from _read_keys(execution.transaction, [key for some in wanted for _, key in some])
+        keys_per_row = [[(each, key) for each in self._targets if (key := each.key(row)) is not None] for row in rows]
+        existing = yield from _read_keys(
+            execution.transaction, [key for row_keys in keys_per_row for _, key in row_keys]
+        )
         conflicting: dict[bytes, ConflictingRow] = {}
         if self._updater is not None:
             for target in self._targets:
                 conflicting |= yield from target.find_conflicts(existing, execution.transaction)
         written: Rows = []
-        for row, some in zip(rows, wanted, strict=True):
-            key = next((key for _, key in some if _is_taken(key, buffer, existing)), None)
+        for row, row_keys in zip(rows, keys_per_row, strict=True):
+            key = next((key for _, key in row_keys if _is_taken(key, buffer, existing)), None)
             if key is None:
-                buffer.known_absent.update(key for _, key in some if existing[key] is None)
+                buffer.known_absent.update(key for _, key in row_keys if existing[key] is None)
                 written += self._writer.insert(buffer, [row])
             elif self._updater is not None:
                 written += self._updater.update(buffer, row, conflicting.get(key), key, execution.params)
         return written
 
     def split_batches(self, rows: Rows) -> Iterator[Rows]:
-        """The rows in parts, in their order; none has a key that an earlier one of its part has."""
-        start, taken = 0, set[bytes]()
+        """Split `rows`, in order, into batches in which no two rows share a conflict key."""
+        start, seen_keys = 0, set[bytes]()
         for position, row in enumerate(rows):
             keys = {key for each in self._targets if (key := each.key(row)) is not None}
-            if not taken.isdisjoint(keys):
+            if not seen_keys.isdisjoint(keys):
                 yield rows[start:position]
-                start, taken = position, set()
-            taken |= keys
+                start, seen_keys = position, set()
+            seen_keys |= keys
         yield rows[start:]
 
 
@@ -81,13 +84,13 @@ def _is_taken(key: bytes, buffer: WriteBuffer, existing: StoredValues) -> bool:
 
 
 def _read_keys(transaction: KvTransaction, keys: Sequence[bytes]) -> Coro[StoredValues]:
-    asked = list(dict.fromkeys(keys))
-    values = yield from get_values(transaction, asked)
-    return dict(zip(asked, values, strict=True))
+    unique_keys = list(dict.fromkeys(keys))
+    values = yield from get_values(transaction, unique_keys)
+    return dict(zip(unique_keys, values, strict=True))
 
 
 class _ConflictTarget:
-    """A key that rows may have in common: the primary key, or that of a unique index."""
+    """A key on which rows can conflict: the primary key or a unique index."""
 
     def __init__(self, table: Table, index: Index, writer: RowWriter) -> None:
         self._writer = writer
@@ -95,36 +98,41 @@ class _ConflictTarget:
         self._key_values = tuple_getter(index.entry_columns)
         self._encoder = None if index.is_primary else IndexEncoder(table, index)
         self._prefix = index_prefix(table.id, index.id)
-        self._width, held = len(index.columns), table.stored_columns(index)
+        self._width, stored_columns = len(index.columns), table.stored_columns(index)
         fields = [
-            Field("", table.columns[position].type, False, position=held.index(position))
+            Field("", table.columns[position].type, False, position=stored_columns.index(position))
             for position in table.primary_key
         ]
         self._decode_primary_keys = compile_decoder(entry_layout(table, index), fields, None)
 
     def key(self, row: Row) -> bytes | None:
-        """Where what this row must not share would stand; None where a NULL is in it."""
+        """Return the row's key in this index, or None if an indexed column is NULL and so cannot conflict."""
         values = self._key_values(row)
         if self._encoder is None:
             return self._writer.key(values)
         return None if None in values[: self._width] else self._encoder.key(values)
 
     def find_conflicts(self, existing: StoredValues, transaction: KvTransaction) -> Coro[dict[bytes, ConflictingRow]]:
-        """The rows that have those of these keys that are of this kind and there."""
-        found = [(key, value) for key, value in existing.items() if value is not None and key.startswith(self._prefix)]
+        """Return the table row for each key in `existing` that belongs to this index and has a value."""
+        entries = [
+            (key, value) for key, value in existing.items() if value is not None and key.startswith(self._prefix)
+        ]
         if self._encoder is None:
-            stored = found
+            row_pairs = entries
         else:
-            keys = [self._writer.key(each) for each in self._decode_primary_keys(found, ())]
+            keys = [self._writer.key(each) for each in self._decode_primary_keys(entries, ())]
             values = yield from get_values(transaction, keys)
-            stored = [(key, value) for key, value in zip(keys, values, strict=True) if value is not None]
-            assert len(stored) == len(found), "every entry has its row"
-        rows = self._decode_rows(stored, ())
-        return {key: ConflictingRow(own, row) for (key, _), (own, _), row in zip(found, stored, rows, strict=True)}
+            row_pairs = [(key, value) for key, value in zip(keys, values, strict=True) if value is not None]
+            assert len(row_pairs) == len(entries), "an index entry points to a missing row"
+        rows = self._decode_rows(row_pairs, ())
+        return {
+            key: ConflictingRow(row_key, row)
+            for (key, _), (row_key, _), row in zip(entries, row_pairs, rows, strict=True)
+        }
 
 
 class _ConflictUpdater:
-    """How rows that are in the way change."""
+    """The compiled DO UPDATE action."""
 
     def __init__(self, table: Table, update: plan.OnConflictUpdate) -> None:
         self._writer = RowWriter(update, table)
@@ -136,12 +144,19 @@ class _ConflictUpdater:
     def update(
         self, buffer: WriteBuffer, row: Row, conflicting: ConflictingRow | None, key: bytes, params: Sequence[Any]
     ) -> Rows:
-        """The row in the way as it will be, in a list; none if it stays as it is. Raises 21000."""
+        """Update the conflicting row and return its new value in a list, which is empty if WHERE rejects the row.
+
+        Raises 21000 if this statement has already written the row.
+        """
         if conflicting is None or key in buffer.puts or conflicting.key in buffer.puts:
-            hint = "give one row for each key in a statement"
-            raise SqlError("21000", "ON CONFLICT DO UPDATE meets a row that this statement wrote already", hint=hint)
+            hint = "remove rows with duplicate conflict keys from the statement"
+            raise SqlError(
+                "21000",
+                "ON CONFLICT DO UPDATE cannot update a row that the same statement has already written",
+                hint=hint,
+            )
         pair = [(*conflicting.row, *row)]
         if self._filter is not None and not self._filter(pair, params):
             return []
-        made: Rows = self._project(pair, params)
-        return self._writer.update(buffer, made)
+        changes: Rows = self._project(pair, params)
+        return self._writer.update(buffer, changes)

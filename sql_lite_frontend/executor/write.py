@@ -1,7 +1,7 @@
-"""Writes at work: a statement's changes are gathered, checked, and only then handed to the transaction.
+"""Execution of INSERT, UPDATE and DELETE.
 
-So a statement never sees rows that it has written itself, and one that fails changes nothing. Owns this order.
-Does not own what is checked (sql_lite_frontend/executor/write_buffer.py). Read next: sql_lite_frontend/executor/upsert.py.
+A statement's changes are buffered, checked, and only then passed to the transaction. A statement therefore never sees
+its own writes, and a failed statement changes nothing.
 """
 
 from collections.abc import Callable, Iterator
@@ -17,14 +17,14 @@ from argosy.sql.planner import plan
 
 @dataclass(frozen=True, slots=True)
 class WriteResult:
-    """How many rows a statement has written or removed, and what RETURNING gives of them."""
+    """The number of rows that a statement wrote or deleted, and the rows of its RETURNING clause."""
 
     count: int
     rows: Rows
 
 
 class WriteExecutor:
-    """A plan that writes, with what it needs for every row; made once for a plan."""
+    """The root node of a write plan, compiled once."""
 
     def __init__(self, root: plan.Insert | plan.Update | plan.Delete) -> None:
         writer = self._writer = RowWriter(root, root.table)
@@ -45,9 +45,9 @@ class WriteExecutor:
                 self._write_rows = writer.delete
 
     def execute(self, source: Operator, execution: ExecutionContext) -> Coro[WriteResult]:
-        """All rows of the source."""
+        """Write all rows of `source` and flush the changes to the transaction."""
         buffer, memory = WriteBuffer(self._table), MemoryTracker("RETURNING")
-        count, returned = 0, Rows()
+        count, returning_rows = 0, Rows()
         while (rows := (yield from source.next())) is not None:
             if self._conflicts is not None:
                 rows = yield from self._conflicts.insert(buffer, rows, execution)
@@ -55,15 +55,15 @@ class WriteExecutor:
                 rows = self._write_rows(buffer, rows)
             count += len(rows)
             if self._returning is not None:
-                made: Rows = self._returning(rows, execution.params)
-                memory.add(made)
-                returned += made
+                output: Rows = self._returning(rows, execution.params)
+                memory.add(output)
+                returning_rows += output
         yield from buffer.flush(execution.transaction)
-        return WriteResult(count, returned)
+        return WriteResult(count, returning_rows)
 
     def split_batches(self, rows: Rows) -> Iterator[Rows]:
-        """The rows of an INSERT with ON CONFLICT in parts: of two with one key the second is in a later part."""
-        assert self._conflicts is not None, "without ON CONFLICT such rows are refused"
+        """Split the rows of an upsert into batches, so that a row with a repeated key goes into a later batch."""
+        assert self._conflicts is not None, "only an INSERT with ON CONFLICT can be split into batches"
         return self._conflicts.split_batches(rows)
 
     def _insert(self, buffer: WriteBuffer, rows: Rows) -> Rows:

@@ -1,9 +1,6 @@
-"""What one statement will change in one table: gathered row by row, checked, and handed on as a whole.
+"""Buffering of a statement's changes, uniqueness checks and index maintenance.
 
-What must be there once is looked at as it will be after the statement, so an UPDATE may exchange two rows' keys. Owns
-that there is one row for each primary key and for each key of a unique index, and that every index has its entries.
-Does not own their bytes (sql_lite_frontend/storage/index_entries.py) nor CHECK (sql_lite_frontend/planner/check_constraints.py).
-Read next: sql_lite_frontend/executor/write.py.
+Uniqueness is checked against the state after the whole statement, so an UPDATE can swap the keys of two rows.
 """
 
 from collections.abc import Sequence
@@ -23,20 +20,21 @@ from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
 
 
 def get_values(transaction: KvTransaction, keys: Sequence[bytes]) -> Coro[list[bytes | None]]:
-    """What stands at these keys."""
+    """Read the values of `keys`, using a plain get for a single key."""
     if len(keys) == 1:
         return [(yield from transaction.get(keys[0]))]
     return (yield from transaction.get_many(keys))
 
 
 class WriteBuffer:
-    """What one statement will change in one table.
+    """The changes that one statement makes to one table.
 
-    1. `puts` and `deletes` may hold the same key: then it is put. Both may so be filled row by row, in any order.
-    2. `fresh`: keys that are put and must not be there yet, but for a key that is deleted too; with the index that
-       demands it. `free`: those of which it is known that they are not there.
-    3. `own`: keys of a unique index that is building, where another row's entry may stand, as a value may be there
-       twice. They are deleted only if one of these entries stands there (sql_lite_frontend/statements/index.py).
+    1. If a key is in both `puts` and `deletes`, the put wins. Rows can therefore be added in any order.
+    2. `must_be_absent` maps each key that must not exist yet to the index that requires this. The check is skipped for
+       keys that the statement also deletes, and for those in `known_absent`.
+    3. `conditional_deletes` holds keys of a unique index that is still being built. The table may contain duplicates,
+       so the entry at such a key may belong to another row. It is deleted only if it has one of the listed values (see
+       sql_lite_frontend/statements/index.py).
     """
 
     def __init__(self, table: Table) -> None:
@@ -48,25 +46,25 @@ class WriteBuffer:
         self._table = table
 
     def put(self, key: bytes, value: bytes, index: Index, must_be_absent: bool) -> None:
-        """Raises 23505 where the statement puts two rows into one place."""
+        """Buffer a write. Raises 23505 if the statement already wrote `key`, or 54000 if a limit is exceeded."""
         if key in self.puts:
             raise self._duplicate_key_error(index, value)
         if must_be_absent:
             self.must_be_absent[key] = index
         if len(value) > VALUE_BYTES_MAX:
-            raise SqlError("54000", f"a row has at most {VALUE_BYTES_MAX} bytes; this has {len(value)}")
+            raise SqlError("54000", f"row size of {len(value)} bytes exceeds the limit of {VALUE_BYTES_MAX} bytes")
         self.puts[key] = value
         if len(self.puts) > TRANSACTION_KEYS_MAX:
             raise _too_many_writes_error()
 
     def delete(self, key: bytes) -> None:
-        """The key goes, unless it is put, too."""
+        """Buffer a delete, which a put of the same key overrides."""
         self.deletes[key] = None
         if len(self.deletes) > TRANSACTION_KEYS_MAX:
             raise _too_many_writes_error()
 
     def flush(self, transaction: KvTransaction) -> Coro[None]:
-        """All changes to the transaction. Raises 23505."""
+        """Check uniqueness and pass all changes to the transaction. Raises 23505."""
         if self.conditional_deletes:
             yield from self._resolve_conditional_deletes(transaction)
         keys_to_check = [key for key in self.must_be_absent if key not in self.deletes and key not in self.known_absent]
@@ -77,29 +75,28 @@ class WriteBuffer:
         transaction.write_many(self.deletes | self.puts)
 
     def _resolve_conditional_deletes(self, transaction: KvTransaction) -> Coro[None]:
-        """Other rows' entries are not deleted."""
+        """Cancel the conditional deletes whose stored entry belongs to another row."""
         existing = yield from get_values(transaction, list(self.conditional_deletes))
-        for (key, own), value in zip(self.conditional_deletes.items(), existing, strict=True):
-            if value not in own:
+        for (key, expected_values), value in zip(self.conditional_deletes.items(), existing, strict=True):
+            if value not in expected_values:
                 del self.deletes[key]
 
     def _duplicate_key_error(self, index: Index, value: bytes) -> SqlError:
-        """The key is taken at which this row or entry should stand."""
-        reason = "" if index.is_primary else f": index {index.name} is UNIQUE"
-        return SqlError(
-            "23505", f"table {self._table.name} has a row with {format_stored_key(self._table, index, value)}{reason}"
-        )
+        """Return the unique violation for the row or index entry `value`."""
+        constraint = "the primary key" if index.is_primary else f"unique index {index.name}"
+        key = format_stored_key(self._table, index, value)
+        return SqlError("23505", f"duplicate key {key} violates {constraint} of table {self._table.name}")
 
 
 def _too_many_writes_error() -> SqlError:
-    message = f"a transaction writes at most {TRANSACTION_KEYS_MAX} rows and entries of indexes"
-    return SqlError("54000", message, hint="write in parts")
+    message = f"transaction exceeds the limit of {TRANSACTION_KEYS_MAX} written rows and index entries"
+    return SqlError("54000", message, hint="split the work into smaller transactions")
 
 
 class RowWriter:
-    """Puts rows of a table and their entries of some indexes into what is pending, and takes them away.
+    """A writer that turns row changes into puts and deletes of rows and index entries in a `WriteBuffer`.
 
-    `old`: of rows that change or go, the places of the columns that are known of them as they are.
+    Input rows of an update or delete start with the old values of the columns at `change.old_positions`.
     """
 
     def __init__(
@@ -125,16 +122,16 @@ class RowWriter:
         ]
 
     def insert(self, buffer: WriteBuffer, rows: Rows) -> Rows:
-        """Whole rows come, which are checked already; these rows."""
+        """Buffer the insertion of complete rows that have passed `check`, and return them."""
         for row in rows:
             buffer.put(self.key(self._key_values(row)), self._layout.encode(row), self._primary, must_be_absent=True)
         self._add_index_entries(buffer, rows)
         return rows
 
     def update(self, buffer: WriteBuffer, rows: Rows) -> Rows:
-        """Of each row the columns as they were that matter, the primary key first, and then the row as it will be.
+        """Buffer updates and return the new rows.
 
-        The rows as they will be.
+        Each input row consists of the old values, primary key first, followed by the complete new row.
         """
         new_rows = [each[self._old_width :] for each in rows]
         self.check(new_rows)
@@ -148,14 +145,14 @@ class RowWriter:
         return new_rows
 
     def delete(self, buffer: WriteBuffer, rows: Rows) -> Rows:
-        """Rows go, of which the columns in the places `old` are given; these rows."""
+        """Buffer the deletion of rows, given by their old values, and return them."""
         for row in rows:
             buffer.delete(self.key(row[: self._key_width]))
         self._delete_index_entries(buffer, rows)
         return rows
 
     def _add_index_entries(self, buffer: WriteBuffer, rows: Rows) -> None:
-        """The entries of these rows come."""
+        """Buffer the index entries of new rows."""
         for encoder, new, _ in self._indexes:
             index = encoder.index
             for row in rows:
@@ -163,20 +160,24 @@ class RowWriter:
                 buffer.put(encoder.key(values), encoder.value(values), index, must_be_absent=index.unique)
 
     def _delete_index_entries(self, buffer: WriteBuffer, rows: Rows) -> None:
-        """The entries of what these rows were go."""
+        """Buffer the deletion of the index entries for the old values of `rows`."""
         for encoder, _, old in self._indexes:
-            assert old is not None, "what changes rows knows what they were"
-            shared = encoder.index.unique and encoder.index.building
+            assert old is not None, "an update or delete must provide the old column values"
+            is_conditional = encoder.index.unique and encoder.index.building
             for row in rows:
                 values = old(row)
                 key = encoder.key(values)
                 buffer.delete(key)
-                if shared:
+                if is_conditional:
                     buffer.conditional_deletes.setdefault(key, set()).add(encoder.value(values))
 
     def key(self, values: Sequence[Any]) -> bytes:
-        """Where the row with this primary key stands. Raises 54000."""
+        """Return the key of the row with these primary key values. Raises 54000 if it is too long."""
         key = self._prefix + encode_tuple(values)
         if is_key_too_long(key):
-            raise SqlError("54000", f"a primary key has at most {KEY_BYTES_MAX} bytes", hint="zero bytes count twice")
+            raise SqlError(
+                "54000",
+                f"primary key exceeds the limit of {KEY_BYTES_MAX} bytes",
+                hint="each zero byte counts as two bytes",
+            )
         return key

@@ -1,9 +1,10 @@
-"""Bound expressions as Python functions: a syntax tree is built node by node, compiled once, and called for a batch.
+"""Compilation of bound expressions into Python functions that process a batch of rows per call.
 
-No text is ever compiled: names in the tree are made here, values stand in it as constants or in the function's own
-namespace. Three questions are asked of an expression: its value, whether it is true, whether it is false; so a
-condition needs no third value. Does not own how rows are taken apart (sql_lite_frontend/storage/row_decoder.py).
-Read next: sql_lite_frontend/storage/row_decoder.py.
+Functions are built as Python syntax trees, never from source text. All names are generated here, and values appear only
+as constants or in the function's private namespace.
+
+An expression can be compiled in three ways: for its value, for whether it is true, and for whether it is false.
+Conditions use the last two, which avoids three-valued logic at run time.
 """
 
 import ast
@@ -16,7 +17,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter
 
 Rows = list[tuple[Any, ...]]
-ParamRows = Sequence[tuple[Any, ...]]  # rows of parameters
+ParamRows = Sequence[tuple[Any, ...]]  # one tuple of parameters per execution
 BatchFunction = Callable[[Rows, Sequence[Any]], Any]
 
 COMPARISON_OPS = {"=": ast.Eq, "<>": ast.NotEq, "<": ast.Lt, "<=": ast.LtE, ">": ast.Gt, ">=": ast.GtE}
@@ -25,22 +26,22 @@ ROWS_VAR, ROW_VAR, PARAMS_VAR = "rows", "row", "given"
 
 
 def load(name: str) -> ast.expr:
-    """A name's value."""
+    """Return the syntax tree that reads a variable."""
     return ast.Name(name, ast.Load())
 
 
 def call(function: str | ast.expr, *arguments: ast.expr) -> ast.expr:
-    """A call."""
+    """Return the syntax tree of a function call."""
     return ast.Call(load(function) if isinstance(function, str) else function, list(arguments), [])
 
 
 def subscript(container: ast.expr, position: int) -> ast.expr:
-    """`of[place]`."""
+    """Return the syntax tree of `container[position]`."""
     return ast.Subscript(container, ast.Constant(position), ast.Load())
 
 
 def is_none(value: ast.expr, negated: bool = False) -> ast.expr:
-    """`what is None`, or is not; of a constant Python warns, so it is answered here."""
+    """Return the syntax tree of `value is None` or its negation. A constant is folded, since Python would warn."""
     if isinstance(value, ast.Constant):
         return ast.Constant((value.value is None) is not negated)
     return ast.Compare(value, [ast.IsNot() if negated else ast.Is()], [ast.Constant(None)])
@@ -56,32 +57,32 @@ def _or(parts: list[ast.expr]) -> ast.expr:
 
 @dataclass(frozen=True, slots=True)
 class InSet:
-    """What a subquery of IN gave: its values, and whether NULL was one of them."""
+    """The result of an IN subquery: its non-NULL values, and whether it also returned NULL."""
 
     values: frozenset[Any]
     has_null: bool
 
 
 def unwrap_subquery_result(result: Any) -> Any:
-    """A subquery's value. Raises the error that it gave instead."""
+    """Return a subquery's result, or raise it if it is a deferred error."""
     if isinstance(result, SqlError):
         raise result
     return result
 
 
 def in_subquery(value: Any, result: InSet | SqlError) -> bool | None:
-    """value IN (SELECT …): a third truth value where a NULL may hide it."""
-    some: InSet = unwrap_subquery_result(result)
-    if value is not None and value in some.values:
+    """Evaluate `value IN (SELECT …)`. Returns None if a NULL makes the result unknown."""
+    in_set: InSet = unwrap_subquery_result(result)
+    if value is not None and value in in_set.values:
         return True
-    return None if some.has_null or (value is None and some.values) else False
+    return None if in_set.has_null or (value is None and in_set.values) else False
 
 
 SUBQUERY_FUNCTIONS: dict[str, Callable[..., Any]] = {"answer": unwrap_subquery_result, "among": in_subquery}
 
 
 class CodeGenerator:
-    """One function in the making: where its fields are, and what it needs beside them."""
+    """A builder for one generated function. `field_refs` maps each field to the code that reads it."""
 
     def __init__(self, field_refs: Mapping[Field, ast.expr]) -> None:
         self._field_refs = field_refs
@@ -89,21 +90,21 @@ class CodeGenerator:
         self.namespace: dict[str, Any] = {"__builtins__": {}}
 
     def add_global(self, value: Any) -> str:
-        """A name for an object that the function uses."""
+        """Add an object to the function's namespace and return its name."""
         self._count += 1
         name = f"k{self._count}"
         self.namespace[name] = value
         return name
 
     def new_temp(self) -> str:
-        """A name for a value in between."""
+        """Return the name of a new temporary variable."""
         self._count += 1
         return f"t{self._count}"
 
     # -- values ----------------------------------------------------------------------------------------------------
 
     def value(self, expr: Expression) -> ast.expr:
-        """Its value."""
+        """Return code that computes the value of `expr`."""
         match expr:
             case Field():
                 return self._field_refs[expr]
@@ -131,31 +132,31 @@ class CodeGenerator:
         return self.is_true(expr)
 
     def _three_valued_logic(self, expr: Operation) -> ast.expr:
-        """AND or OR with three truth values. What stands behind the part that decides is not looked at."""
-        decides = expr.name == "or"
-        goes_on, combined = (ast.Is(), ast.Or()) if decides else (ast.IsNot(), ast.And())
+        """Return code for a nullable AND or OR, which stops at the first operand that decides the result."""
+        deciding_value = expr.name == "or"
+        compare_op, bool_op = (ast.Is(), ast.Or()) if deciding_value else (ast.IsNot(), ast.And())
         names = [self.new_temp() for _ in expr.arguments]
         parts: list[ast.expr] = [
-            ast.Compare(self._assign(name, each), [goes_on], [ast.Constant(decides)])
+            ast.Compare(self._assign(name, each), [compare_op], [ast.Constant(deciding_value)])
             for name, each in zip(names, expr.arguments, strict=True)
         ]
         unknown = _or([is_none(load(name)) for name in names])
-        return ast.BoolOp(combined, [*parts, ast.IfExp(unknown, ast.Constant(None), ast.Constant(not decides))])
+        return ast.BoolOp(bool_op, [*parts, ast.IfExp(unknown, ast.Constant(None), ast.Constant(not deciding_value))])
 
     def _assign(self, name: str, expr: Expression) -> ast.expr:
-        """Its value, which has this name from then on."""
+        """Return code that computes `expr` and assigns it to `name`."""
         return ast.NamedExpr(ast.Name(name, ast.Store()), self.value(expr))
 
     def _null_checked(self, expr: Expression) -> tuple[ast.expr, ast.expr]:
-        """An expression that may be NULL: how to read it after the test that it is not."""
-        made = self.value(expr)
-        if isinstance(made, ast.Name | ast.Constant):
-            return made, is_none(made, negated=True)
+        """Return code that reads a nullable expression, and the not-NULL test that must run before that code."""
+        code = self.value(expr)
+        if isinstance(code, ast.Name | ast.Constant):
+            return code, is_none(code, negated=True)
         name = self.new_temp()
-        return load(name), is_none(ast.NamedExpr(ast.Name(name, ast.Store()), made), negated=True)
+        return load(name), is_none(ast.NamedExpr(ast.Name(name, ast.Store()), code), negated=True)
 
     def _all_null_checked(self, exprs: Sequence[Expression]) -> tuple[list[ast.expr], ast.expr]:
-        """Several, and the test that none is NULL."""
+        """Return code that reads each expression, and one test that none of them is NULL."""
         tests: list[ast.expr] = []
         reads: list[ast.expr] = []
         for each in exprs:
@@ -170,30 +171,30 @@ class CodeGenerator:
     def _strict(self, expr: Operation) -> ast.expr:
         arguments = expr.arguments[:1] if expr.name == "in" else expr.arguments
         reads, test = self._all_null_checked(arguments)
-        made = call(self.add_global(expr.function), *reads)
-        return ast.IfExp(test, made, ast.Constant(None)) if expr.nullable else made
+        code = call(self.add_global(expr.function), *reads)
+        return ast.IfExp(test, code, ast.Constant(None)) if expr.nullable else code
 
     def _case(self, expr: Operation) -> ast.expr:
-        """What stands behind the first condition that holds. Python reads no thousand ifs inside of each other."""
+        """Return code for CASE. It is a flat `or` chain, because Python cannot compile deeply nested conditionals."""
         name = self.new_temp()
-        found = [
+        branches = [
             _and([self.is_true(condition), ast.Compare(self._assign(name, value), [ast.Is()], [load(name)])])
             for condition, value in zip(expr.arguments[:-1:2], expr.arguments[1::2], strict=True)
         ]
-        return ast.IfExp(_or(found), load(name), self.value(expr.arguments[-1]))
+        return ast.IfExp(_or(branches), load(name), self.value(expr.arguments[-1]))
 
     def _coalesce(self, parts: tuple[Expression, ...]) -> ast.expr:
-        *firsts, last = parts
-        if not firsts:
+        *leading, last = parts
+        if not leading:
             return self.value(last)
         name = self.new_temp()
-        found = _or([is_none(self._assign(name, each), negated=True) for each in firsts])
-        return ast.IfExp(found, load(name), self.value(last))
+        any_not_null = _or([is_none(self._assign(name, each), negated=True) for each in leading])
+        return ast.IfExp(any_not_null, load(name), self.value(last))
 
     # -- conditions ------------------------------------------------------------------------------------------------
 
     def is_true(self, expr: Expression) -> ast.expr:
-        """Is it true? NULL is not."""
+        """Return code that tests whether `expr` is true. NULL is not true."""
         if not isinstance(expr, Operation) or expr.function is not None:
             return self.value(expr)
         match expr.name:
@@ -220,13 +221,13 @@ class CodeGenerator:
 
     def _comparison(self, expr: Operation, negated: bool) -> ast.expr:
         (left, right), test = self._all_null_checked(expr.arguments)
-        made: ast.expr = ast.Compare(left, [COMPARISON_OPS[expr.name]()], [right])
+        code: ast.expr = ast.Compare(left, [COMPARISON_OPS[expr.name]()], [right])
         if negated:
-            made = ast.UnaryOp(ast.Not(), made)
-        return _and([test, made]) if expr.nullable else made
+            code = ast.UnaryOp(ast.Not(), code)
+        return _and([test, code]) if expr.nullable else code
 
     def is_false(self, expr: Expression) -> ast.expr:
-        """Is it false? NULL is not."""
+        """Return code that tests whether `expr` is false. NULL is not false."""
         if isinstance(expr, Operation) and expr.function is None:
             match expr.name:
                 case "and":
@@ -244,45 +245,45 @@ class CodeGenerator:
     # -- functions -------------------------------------------------------------------------------------------------
 
     def compile_function(self, arguments: Sequence[str], body: list[ast.stmt]) -> Callable[..., Any]:
-        """The function of these statements."""
-        made = ast.FunctionDef(
+        """Compile `body` into a function with the given argument names."""
+        definition = ast.FunctionDef(
             name="run",
             args=ast.arguments([], [ast.arg(name) for name in arguments], None, [], [], None, []),
             body=body,
             decorator_list=[],
         )
-        module = ast.fix_missing_locations(ast.Module([made], []))
+        module = ast.fix_missing_locations(ast.Module([definition], []))
         exec(compile(module, "<plan>", "exec"), self.namespace)
         function: Callable[..., Any] = self.namespace["run"]
         return function
 
 
 def row_codegen(fields: Sequence[Field]) -> CodeGenerator:
-    """Code over rows with these fields."""
+    """Return a code generator for rows that have these fields."""
     return CodeGenerator({field: subscript(load(ROW_VAR), position) for position, field in enumerate(fields)})
 
 
 def _compile_comprehension(codegen: CodeGenerator, element: ast.expr, condition: ast.expr | None) -> Callable[..., Any]:
-    each = ast.comprehension(
+    generator = ast.comprehension(
         ast.Name(ROW_VAR, ast.Store()), load(ROWS_VAR), [] if condition is None else [condition], 0
     )
-    return codegen.compile_function((ROWS_VAR, PARAMS_VAR), [ast.Return(ast.ListComp(element, [each]))])
+    return codegen.compile_function((ROWS_VAR, PARAMS_VAR), [ast.Return(ast.ListComp(element, [generator]))])
 
 
 def compile_projection(expressions: Sequence[Expression], fields: Sequence[Field]) -> BatchFunction:
-    """(rows, parameters) -> for each row the tuple of the expressions' values."""
+    """Compile a function of (rows, params) that returns a tuple of the expressions' values for each row."""
     codegen = row_codegen(fields)
     return _compile_comprehension(codegen, ast.Tuple([codegen.value(each) for each in expressions], ast.Load()), None)
 
 
 def compile_filter(condition: Expression, fields: Sequence[Field]) -> BatchFunction:
-    """(rows, parameters) -> the rows for which the condition is true."""
+    """Compile a function of (rows, params) that returns the rows for which `condition` is true."""
     codegen = row_codegen(fields)
     return _compile_comprehension(codegen, load(ROW_VAR), codegen.is_true(condition))
 
 
 def compile_non_null_values(expression: Expression, fields: Sequence[Field]) -> BatchFunction:
-    """(rows, parameters) -> the expression's values that are not NULL."""
+    """Compile a function of (rows, params) that returns the non-NULL values of `expression`."""
     codegen = row_codegen(fields)
     if not expression.nullable:
         return _compile_comprehension(codegen, codegen.value(expression), None)
@@ -291,22 +292,22 @@ def compile_non_null_values(expression: Expression, fields: Sequence[Field]) -> 
 
 
 def compile_bulk_row(expressions: Sequence[Expression]) -> Callable[[ParamRows], Rows]:
-    """(rows of parameters) -> for each the tuple of the values of expressions without fields."""
+    """Compile a function that evaluates field-free expressions for each row of parameters."""
     codegen = row_codegen(())
-    made = ast.Tuple([codegen.value(each) for each in expressions], ast.Load())
+    row_code = ast.Tuple([codegen.value(each) for each in expressions], ast.Load())
     each = ast.comprehension(ast.Name(PARAMS_VAR, ast.Store()), load(ROWS_VAR), [], 0)
-    return codegen.compile_function((ROWS_VAR,), [ast.Return(ast.ListComp(made, [each]))])
+    return codegen.compile_function((ROWS_VAR,), [ast.Return(ast.ListComp(row_code, [each]))])
 
 
 def compile_values(rows: Sequence[Sequence[Expression]]) -> Callable[[Sequence[Any]], Rows]:
-    """(parameters) -> rows of the values of expressions without fields."""
+    """Compile a function of the parameters that evaluates rows of field-free expressions."""
     codegen = row_codegen(())
-    made: list[ast.expr] = [ast.Tuple([codegen.value(each) for each in row], ast.Load()) for row in rows]
-    return codegen.compile_function((PARAMS_VAR,), [ast.Return(ast.List(made, ast.Load()))])
+    row_codes: list[ast.expr] = [ast.Tuple([codegen.value(each) for each in row], ast.Load()) for row in rows]
+    return codegen.compile_function((PARAMS_VAR,), [ast.Return(ast.List(row_codes, ast.Load()))])
 
 
 def compile_scalar(expression: Expression) -> Callable[[Sequence[Any]], Any]:
-    """(parameters) -> the value of an expression without fields."""
+    """Compile a function of the parameters that evaluates one field-free expression."""
     if isinstance(expression, Parameter):
         return itemgetter(expression.position)
     codegen = row_codegen(())

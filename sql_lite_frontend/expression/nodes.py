@@ -1,7 +1,4 @@
-"""Expressions whose names are looked up and whose types are known: what plans hold and functions are made of.
-
-Owns their forms, and walking over them. Read next: sql_lite_frontend/planner/binder.py.
-"""
+"""The nodes of bound expressions, whose names are resolved and whose types are known, and their traversal."""
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
@@ -12,14 +9,14 @@ from argosy.sql.base.types import Type
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Field:
-    """A column of some node's rows; each is itself only, wherever it stands in a row."""
+    """A column in the output of a plan node. Fields compare by identity, not by name or position."""
 
     name: str
     type: Type
     nullable: bool
     table: str = ""
-    position: int = -1  # in its table
-    literal: bool = False  # is_written was true of all its values
+    position: int = -1  # column position in the table
+    literal: bool = False  # whether `is_literal` holds for all of its values
 
     def __str__(self) -> str:
         return f"{self.table}.{self.name}" if self.table else self.name
@@ -27,14 +24,14 @@ class Field:
 
 @dataclass(frozen=True, slots=True)
 class Constant:
-    """A value."""
+    """A constant value."""
 
     value: Any
     type: Type
 
     @property
     def nullable(self) -> bool:
-        """Is it NULL?"""
+        """Whether the value is NULL."""
         return self.value is None
 
     def __str__(self) -> str:
@@ -45,9 +42,10 @@ class Constant:
 
 @dataclass(frozen=True, slots=True)
 class Parameter:
-    """The value given for a place in the text; a plan is made for what is known of it.
+    """A statement parameter. A plan is specific to the type and nullability of each parameter.
 
-    With a `name`: a subquery's answer, or a column around a subquery (sql_lite_frontend/planner/subquery.py).
+    A parameter with a `name` is internal: it holds the result of a subquery or an outer column of a correlated subquery
+    (see sql_lite_frontend/planner/subquery.py).
     """
 
     position: int
@@ -62,21 +60,21 @@ class Parameter:
 
 @dataclass(frozen=True, slots=True)
 class Operation:
-    """An operator, or with the name of a function its call.
+    """An operator or a function call.
 
-    `function` is not None: strict, NULL if an argument is NULL, else the function's value of them.
-    Else `name` is one of and, or, not, `=` and its kin, is_null, is_true, is_false, distinct_from, in, case, coalesce,
-    answer and among (of a subquery).
+    If `function` is set, the operation is strict: the result is NULL if any argument is NULL, and otherwise the
+    function's result. If it is not set, `name` is one of and, or, not, a comparison operator, is_null, is_true,
+    is_false, distinct_from, case, coalesce, answer (the result of a subquery) and among (IN with a subquery).
 
     `exact` is set on a REAL operation whose only REAL inputs are float parameters. It is the same calculation in
-    decimal, which the binder uses instead if the result meets a NUMERIC.
+    decimal, which the binder uses instead if the result is combined with a NUMERIC.
     """
 
     name: str
     arguments: tuple[Any, ...]
     type: Type
     nullable: bool
-    function: Callable[..., Any] | None = field(default=None, compare=False)  # name and arguments say which
+    function: Callable[..., Any] | None = field(default=None, compare=False)  # implied by the name and the arguments
     exact: "Expression | None" = field(default=None, compare=False, repr=False)
 
     def __str__(self) -> str:
@@ -92,7 +90,10 @@ Expression = Field | Constant | Parameter | Operation
 
 
 def is_literal(expression: Expression) -> bool:
-    """Is it a number as it was written or given, here or in a query inside? Then it is exact beside a NUMERIC."""
+    """Return whether the value comes straight from a literal or a parameter, possibly through a subquery.
+
+    Such a number is converted to NUMERIC when it is combined with one, and such a text can stand for a date.
+    """
     match expression:
         case Constant():
             return True
@@ -102,7 +103,7 @@ def is_literal(expression: Expression) -> bool:
 
 
 def walk(expression: Expression) -> Iterator[Expression]:
-    """The expression and all inside it."""
+    """Yield the expression and all of its subexpressions."""
     yield expression
     if isinstance(expression, Operation):
         for each in expression.arguments:
@@ -110,7 +111,7 @@ def walk(expression: Expression) -> Iterator[Expression]:
 
 
 def referenced_fields(*expressions: Expression | None) -> dict[Field, None]:
-    """The fields that these need, in the order in which they first stand there."""
+    """Return the fields that the expressions use, in order of first appearance."""
     return {
         each: None
         for expression in expressions
@@ -121,7 +122,7 @@ def referenced_fields(*expressions: Expression | None) -> dict[Field, None]:
 
 
 def substitute(expression: Expression, replacer: Callable[[Expression], Expression | None]) -> Expression:
-    """The expression with every part exchanged for which `new` has something."""
+    """Replace each subexpression for which `replacer` returns an expression."""
     replacement = replacer(expression)
     if replacement is not None:
         return replacement
@@ -132,7 +133,7 @@ def substitute(expression: Expression, replacer: Callable[[Expression], Expressi
 
 
 def split_conjuncts(condition: Expression | None) -> tuple[Expression, ...]:
-    """What must all be true."""
+    """Split a condition into the operands of its top-level ANDs."""
     if condition is None:
         return ()
     if isinstance(condition, Operation) and condition.name == "and":
@@ -141,7 +142,7 @@ def split_conjuncts(condition: Expression | None) -> tuple[Expression, ...]:
 
 
 def conjoin(*conditions: Expression | None) -> Expression | None:
-    """One condition for all of these; None says nothing."""
+    """Combine conditions with AND, ignoring None. Returns None if no condition remains."""
     parts = tuple(part for each in conditions for part in split_conjuncts(each))
     if len(parts) < 2:
         return parts[0] if parts else None

@@ -1,7 +1,7 @@
-"""Aggregates by name: what they make of a group's values, and of which type that is.
+"""Aggregate functions and their result types.
 
-Owns what each does with values, none of which is NULL. Does not own groups (sql_lite_frontend/executor/aggregation.py).
-Read next: sql_lite_frontend/executor/aggregation.py.
+An accumulator holds the state of one aggregate for one group. It receives values in batches, with NULLs already
+removed.
 """
 
 import math
@@ -17,35 +17,35 @@ from argosy.sql.functions.scalar import check_text_length
 
 
 class Count:
-    """COUNT of values that are not NULL, or of rows."""
+    """COUNT of rows or of non-NULL values. It is also the base class of the other accumulators."""
 
     def __init__(self) -> None:
         self.total: Any = 0
 
     def update(self, values: list[Any]) -> None:
-        """More values, none of them NULL."""
+        """Add a batch of non-NULL values."""
         self.total += len(values)
 
     def result(self) -> Any:
-        """The value of the aggregate."""
+        """Return the value of the aggregate."""
         return self.total
 
 
 class Sum(Count):
-    """SUM: NULL of no values. REAL values of a batch are added exactly and rounded once."""
+    """SUM, which is NULL for no input. The REAL values of a batch are added exactly and rounded once."""
 
     def __init__(self) -> None:
         self.total = None
 
     def update(self, values: list[Any]) -> None:
-        """More values, none of them NULL. Raises 22003."""
+        """Add a batch of non-NULL values. Raises 22003 on overflow."""
         if not values:
             return
         if type(values[0]) is float:
             try:
                 self.total = math.fsum((self.total or 0.0, *values))
             except OverflowError:
-                raise SqlError("22003", "the sum is too large for REAL") from None
+                raise SqlError("22003", "sum is out of range for REAL") from None
         elif type(values[0]) is int:
             self.total = sum(values, self.total or 0)
         else:
@@ -54,26 +54,26 @@ class Sum(Count):
             )
 
     def result(self) -> Any:
-        """The value of the aggregate. Raises 22003."""
+        """Return the sum. Raises 22003 on overflow."""
         if self.total is None or type(self.total) is Decimal:
             return self.total
         return check_integer(self.total) if type(self.total) is int else check_real(self.total)
 
 
 class Average(Sum):
-    """AVG: of INTEGER and REAL it is REAL."""
+    """AVG. The average of INTEGER or REAL values is a REAL."""
 
     def __init__(self) -> None:
         super().__init__()
         self._count = 0
 
     def update(self, values: list[Any]) -> None:
-        """More values, none of them NULL."""
+        """Add a batch of non-NULL values."""
         self._count += len(values)
         super().update(values)
 
     def result(self) -> Any:
-        """The value of the aggregate."""
+        """Return the average, or None if there were no values."""
         if self.total is None:
             return None
         if type(self.total) is Decimal:
@@ -82,63 +82,65 @@ class Average(Sum):
 
 
 class Min(Count):
-    """MIN."""
+    """MIN, which also serves as BOOL_AND."""
 
     def __init__(self) -> None:
         self.total = None
 
     def update(self, values: list[Any]) -> None:
-        """More values, none of them NULL."""
+        """Add a batch of non-NULL values."""
         if values:
-            found = min(values)
-            self.total = found if self.total is None else min(self.total, found)
+            batch_min = min(values)
+            self.total = batch_min if self.total is None else min(self.total, batch_min)
 
 
 class Max(Min):
-    """MAX."""
+    """MAX, which also serves as BOOL_OR."""
 
     def update(self, values: list[Any]) -> None:
-        """More values, none of them NULL."""
+        """Add a batch of non-NULL values."""
         if values:
-            found = max(values)
-            self.total = found if self.total is None else max(self.total, found)
+            batch_max = max(values)
+            self.total = batch_max if self.total is None else max(self.total, batch_max)
 
 
 class DistinctAggregate:
-    """Any other aggregate, of each value once."""
+    """A wrapper that passes each distinct value to another accumulator once."""
 
     def __init__(self, inner: Count) -> None:
         self._inner = inner
         self.seen: dict[Any, None] = {}
 
     def update(self, values: list[Any]) -> None:
-        """More values, none of them NULL."""
+        """Add a batch of non-NULL values."""
         seen = self.seen
         unseen = [value for value in dict.fromkeys(values) if value not in seen]
         seen.update(dict.fromkeys(unseen))
         self._inner.update(unseen)
 
     def result(self) -> Any:
-        """The value of the aggregate."""
+        """Return the value of the wrapped aggregate."""
         return self._inner.result()
 
 
 class StringAgg(Count):
-    """GROUP_CONCAT: texts one behind another, in the order in which they come."""
+    """GROUP_CONCAT and STRING_AGG, which concatenate values in input order."""
 
     def __init__(self, separator: str) -> None:
         self.total = None
         self._separator = separator
 
     def update(self, values: list[Any]) -> None:
-        """More values, none of them NULL."""
+        """Add a batch of non-NULL values."""
         if values:
-            some = self._separator.join(values)
-            self.total = check_text_length(some if self.total is None else self.total + self._separator + some)
+            batch_text = self._separator.join(values)
+            self.total = check_text_length(
+                batch_text if self.total is None else self.total + self._separator + batch_text
+            )
 
 
 class Variance(Count):
-    """VARIANCE, and with `root` STDDEV, of a sample or of all there is (`whole`), by Welford's sums."""
+    """The sample or population variance or standard deviation, computed with Welford's algorithm."""
 
     def __init__(self, population: bool, stddev: bool) -> None:
         super().__init__()
@@ -146,7 +148,7 @@ class Variance(Count):
         self._mean = self._sum_squares = 0.0
 
     def update(self, values: list[Any]) -> None:
-        """More values, none of them NULL."""
+        """Add a batch of non-NULL values."""
         for value in map(float, values):
             self.total += 1
             delta = value - self._mean
@@ -154,12 +156,12 @@ class Variance(Count):
             self._sum_squares += delta * (value - self._mean)
 
     def result(self) -> Any:
-        """The value of the aggregate; NULL of too few values."""
+        """Return the value of the aggregate, or None if there were too few values."""
         count = self.total if self._population else self.total - 1
         if count < 1:
             return None
-        found = check_real(self._sum_squares / count)
-        return math.sqrt(found) if self._stddev else found
+        variance = check_real(self._sum_squares / count)
+        return math.sqrt(variance) if self._stddev else variance
 
 
 AGGREGATES: dict[str, Callable[..., Count]] = {
@@ -177,11 +179,11 @@ AGGREGATES: dict[str, Callable[..., Count]] = {
     "variance": lambda: Variance(False, False),
     "var_pop": lambda: Variance(True, False),
 }
-STRING_AGGREGATES = ("group_concat", "string_agg")  # they take a separator
+STRING_AGGREGATES = ("group_concat", "string_agg")  # aggregates that take a separator
 
 
 def aggregate_type(name: str, argument: Type) -> Type | None:
-    """The type of an aggregate of such values; None if there is no such aggregate."""
+    """Return the result type of an aggregate, or None if it does not accept the argument type."""
     if name == "count":
         return Type.INTEGER
     if name in ("min", "max"):

@@ -1,8 +1,4 @@
-"""Parts of dates and times, their texts, and days between dates.
-
-Owns what the functions of the same names compute (sql_lite_frontend/functions/scalar.py); none of these is called with None.
-Read next: sql_lite_frontend/functions/scalar.py.
-"""
+"""Extraction, truncation, formatting and arithmetic for dates and timestamps. No argument is ever None."""
 
 import re
 from calendar import monthrange
@@ -62,59 +58,62 @@ def _to_datetime(value: date) -> datetime:
 
 
 def _lookup(table: dict[str, Any], name: str, description: str) -> Any:
-    found = table.get(name)
-    if found is None:
-        raise SqlError("22023", f"{name[:40]!r} is no {description}", hint="there are " + ", ".join(table))
-    return found
+    entry = table.get(name)
+    if entry is None:
+        raise SqlError("22023", f"unknown {description} {name[:40]!r}", hint="use one of: " + ", ".join(table))
+    return entry
 
 
 def date_part(name: str, value: date) -> int:
-    """EXTRACT(name FROM value): a whole number."""
-    found: int = _lookup(_EXTRACTORS, name.lower(), "part of a time")(_to_datetime(value))
-    return found
+    """Evaluate EXTRACT(name FROM value), which is always an integer."""
+    part: int = _lookup(_EXTRACTORS, name.lower(), "date part")(_to_datetime(value))
+    return part
 
 
 def date_trunc(name: str, value: date) -> datetime:
-    """The time at which this year, month, … began."""
-    found: datetime = _lookup(_TRUNCATORS, name.lower(), "part to cut a time at")(_to_datetime(value))
-    return found
+    """Truncate `value` to the start of the unit `name`, such as a year or a month."""
+    truncated: datetime = _lookup(_TRUNCATORS, name.lower(), "date_trunc unit")(_to_datetime(value))
+    return truncated
 
 
 def add_interval(value: date, count: int, unit: str) -> datetime:
-    """The time so many units later; after months it is the same day, or a shorter month's last. Raises 22003."""
+    """Add `count` units to `value`. Raises 22003 if the result is out of range.
+
+    Adding months keeps the day of the month, or uses the last day if the target month is shorter.
+    """
     dt = _to_datetime(value)
     try:
         if unit not in _MONTHS_PER_UNIT:
             return dt + timedelta(
-                seconds=count * int(_lookup(_SECONDS_PER_UNIT | _MONTHS_PER_UNIT, unit, "unit of an INTERVAL"))
+                seconds=count * int(_lookup(_SECONDS_PER_UNIT | _MONTHS_PER_UNIT, unit, "INTERVAL unit"))
             )
         year, month = divmod(dt.year * 12 + dt.month - 1 + count * _MONTHS_PER_UNIT[unit], 12)
         return dt.replace(year=year, month=month + 1, day=min(dt.day, monthrange(year, month + 1)[1]))
     except (ValueError, OverflowError):
-        raise SqlError("22003", "a TIMESTAMP is between the years 1 and 9999") from None
+        raise SqlError("22003", "TIMESTAMP is out of range (years 1 to 9999)") from None
 
 
 def strftime(pattern: str, value: date) -> str:
-    """The time in a form such as '%Y-%m-%d', with SQLite's letters."""
+    """Format `value` with a pattern such as '%Y-%m-%d', using SQLite's format codes."""
     dt = _to_datetime(value)
     return re.sub(
-        r"%(.?)", lambda found: _lookup(_FORMAT_CODES, found[1], "letter of a time")(dt), pattern, flags=re.DOTALL
+        r"%(.?)", lambda match: _lookup(_FORMAT_CODES, match[1], "strftime format code")(dt), pattern, flags=re.DOTALL
     )
 
 
 def add_days(value: date, days: int) -> date:
-    """DATE + INTEGER. Raises 22003."""
+    """Evaluate DATE + INTEGER. Raises 22003 if the result is out of range."""
     try:
         return days_to_date(date_to_days(value) + days)
     except (ValueError, OverflowError):
-        raise SqlError("22003", "a DATE is between the years 1 and 9999") from None
+        raise SqlError("22003", "DATE is out of range (years 1 to 9999)") from None
 
 
 def subtract_days(value: date, days: int) -> date:
-    """DATE - INTEGER. Raises 22003."""
+    """Evaluate DATE - INTEGER. Raises 22003 if the result is out of range."""
     return add_days(value, -days)
 
 
 def days_between(end: date, start: date) -> int:
-    """DATE - DATE."""
+    """Evaluate DATE - DATE, in days."""
     return date_to_days(end) - date_to_days(start)

@@ -64,9 +64,9 @@ def _checked_operator(operation: Callable[[Any, Any], Decimal]) -> Callable[[Any
         try:
             return operation(left, right)
         except Overflow:
-            raise SqlError("22003", "the result is too large for REAL") from None
+            raise SqlError("22003", "value is out of range for REAL") from None
         except DecimalException:
-            raise SqlError("22012", "division by zero", hint="x / NULLIF(y, 0) is NULL there") from None
+            raise SqlError("22012", "division by zero", hint="use x / NULLIF(y, 0) to get NULL instead") from None
 
     return calculate
 

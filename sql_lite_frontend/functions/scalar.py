@@ -1,8 +1,7 @@
-"""Functions by name: which types they take, what type they give, and what computes them.
+"""Scalar functions: their signatures, implementations and overload resolution.
 
-Owns the scalar functions, all of which are NULL for a NULL argument. Those that treat NULL otherwise (COALESCE,
-NULLIF, …) are forms of the binder. Does not own aggregates (sql_lite_frontend/functions/aggregate.py) nor operators
-(sql_lite_frontend/base/values.py). Read next: sql_lite_frontend/planner/binder.py.
+All functions here are strict: they return NULL if any argument is NULL. COALESCE, NULLIF and the other non-strict
+functions are special forms in sql_lite_frontend/planner/binder.py.
 """
 
 import math
@@ -23,7 +22,7 @@ from argosy.sql.base.values import (
 )
 from argosy.sql.functions import date_time
 
-TEXT_BYTES_MAX = 1 << 20  # of a text that a function makes longer
+TEXT_BYTES_MAX = 1 << 20  # longest text that a function may build, counted in characters
 ROUND_PLACES_MAX = 300
 
 INT, NUM, REAL, TEXT, BLOB = Type.INTEGER, Type.NUMERIC, Type.REAL, Type.TEXT, Type.BLOB
@@ -31,7 +30,7 @@ INT, NUM, REAL, TEXT, BLOB = Type.INTEGER, Type.NUMERIC, Type.REAL, Type.TEXT, T
 
 @dataclass(frozen=True, slots=True)
 class Signature:
-    """One way to call a function."""
+    """One overload of a function."""
 
     argument_types: tuple[Type, ...]
     return_type: Type
@@ -39,7 +38,7 @@ class Signature:
 
 
 def _substr(text: Any, start: int, length: int | None = None) -> Any:
-    """From the `start`th letter, counted from 1, or from the end if negative, as SQLite does."""
+    """Return a substring as SQLite does: `start` counts from 1, or from the end if it is negative."""
     size = len(text)
     first = start - 1 if start > 0 else (size + start if start < 0 else -1)
     if length is None:
@@ -49,9 +48,9 @@ def _substr(text: Any, start: int, length: int | None = None) -> Any:
 
 
 def round_half_away(value: Any, places: int = 0) -> Any:
-    """Half away from zero."""
+    """Round to `places` decimal places, with ties away from zero."""
     if abs(places) > ROUND_PLACES_MAX:
-        raise SqlError("22003", f"ROUND to at most {ROUND_PLACES_MAX} places")
+        raise SqlError("22003", f"ROUND supports at most {ROUND_PLACES_MAX} decimal places")
     exact = value if isinstance(value, Decimal) else Decimal(repr(value))
     if exact.as_tuple().exponent >= -places and places >= 0:  # type: ignore[operator]
         return value
@@ -69,13 +68,13 @@ def sign(value: Any) -> int:
 
 
 def _check_length(count: int) -> None:
-    """Raises 22003 for a text that would be too long."""
+    """Raise 22003 if a text of `count` characters would be too long."""
     if count > TEXT_BYTES_MAX:
-        raise SqlError("22003", f"a function makes a text of at most {TEXT_BYTES_MAX} letters")
+        raise SqlError("22003", f"function result exceeds the limit of {TEXT_BYTES_MAX} characters")
 
 
 def check_text_length(text: str) -> str:
-    """The text, if it is not too long. Raises 22003."""
+    """Return `text`, or raise 22003 if it is too long."""
     _check_length(len(text))
     return text
 
@@ -92,8 +91,8 @@ def _checked_math(function: Callable[..., float]) -> Callable[..., float]:
         try:
             return check_real(function(*values))
         except (ValueError, OverflowError):
-            shown = ", ".join(map(repr, values))
-            raise SqlError("22003", f"{function.__name__} of {shown} is no REAL") from None
+            arguments = ", ".join(map(repr, values))
+            raise SqlError("22003", f"{function.__name__}({arguments}) is undefined or out of range for REAL") from None
 
     return calculate
 
@@ -102,9 +101,9 @@ def _power(base: float, exponent: float) -> float:
     try:
         result = base**exponent
     except (OverflowError, ZeroDivisionError):
-        raise SqlError("22003", "the result is too large for REAL") from None
+        raise SqlError("22003", "value is out of range for REAL") from None
     if isinstance(result, complex):
-        raise SqlError("22003", "a root of a number below zero")
+        raise SqlError("22003", "cannot raise a negative number to a fractional power")
     return check_real(result)
 
 
@@ -124,7 +123,7 @@ def _trim_signatures(strip: Callable[..., str]) -> list[Signature]:
 
 
 def _left(text: str, count: int) -> str:
-    """So many letters; below zero all but so many."""
+    """Return the first `count` characters, or all but the last `-count` if `count` is negative."""
     return text[:count]
 
 
@@ -143,15 +142,15 @@ def _make_pad(left: bool) -> Callable[..., str]:
         if missing <= 0 or not fill:
             return text[: max(0, length)]
         _check_length(length)
-        more = (fill * (missing // len(fill) + 1))[:missing]
-        return more + text if left else text + more
+        padding = (fill * (missing // len(fill) + 1))[:missing]
+        return padding + text if left else text + padding
 
     return pad
 
 
 def _chr(code: int) -> str:
     if not 0 < code < 0x110000 or 0xD800 <= code < 0xE000:
-        raise SqlError("22003", f"{code} is no letter's number")
+        raise SqlError("22003", f"{code} is not a valid character code")
     return chr(code)
 
 
@@ -162,7 +161,7 @@ def _concat(*texts: Any) -> Any:
 FUNCTIONS: dict[str, list[Signature]] = {
     "abs": [
         Signature((INT,), INT, lambda value: check_integer(abs(value))),
-        Signature((NUM,), NUM, Decimal.copy_abs),  # abs would round it
+        Signature((NUM,), NUM, Decimal.copy_abs),  # `abs` would round to the default context's precision.
         Signature((REAL,), REAL, abs),
     ],
     "sign": [Signature((each,), INT, sign) for each in (INT, NUM, REAL)],
@@ -227,7 +226,7 @@ _IMPLICIT_CASTS = {
 
 
 def resolve_overload(signatures: Sequence[Signature], types: Sequence[Type]) -> Signature | None:
-    """Return the first signature that takes such arguments; NULL fits all, and numbers become wider."""
+    """Return the first signature that accepts `types`, or None. NULL matches any type, and numbers may widen."""
     for signature in signatures:
         if len(signature.argument_types) == len(types) and all(
             actual is Type.NULL or expected in _IMPLICIT_CASTS.get(actual, (actual,))

@@ -1,15 +1,17 @@
-"""The planner's rules, each from a plan to a plan with the same rows (sql_lite_frontend/optimizer/optimizer.py has their order).
+"""The rule-based optimizer. Each rule rewrites a plan into one that returns the same rows.
 
-    projections.py   merge_projections
-    conditions.py    fold_constants, push_filters
-    equals.py        spread_values
-    spans.py         choose_spans
-    joins.py         choose_joins
-    orders.py        find_extremes, drop_sorts, push_limits
-    keeping.py       keep_tables
-    columns.py       choose_columns
+    optimizer.py              the order of the rules
+    visitor.py                plan traversal shared by the rules
+    constant_propagation.py   copies comparisons with constants across the equalities of inner joins
+    filter_pushdown.py        folds constants and moves conditions towards the scans
+    projection_merge.py       merges stacked projections
+    index_selection.py        chooses the index of each scan and turns conditions into spans
+    join_selection.py         chooses join keys and join methods
+    sort_limit.py             optimizes MIN and MAX, removes redundant sorts and pushes down limits
+    materialization.py        caches scans inside correlated subqueries
+    column_pruning.py         removes unused columns from scans
 
-A rule looks at the plan alone: there are no statistics. A node of sql_lite_frontend/planner/plan.py holds its sources in the
-attributes that `plan.SOURCES` names: so every rule walks through it, and leaves it as it is unless it is told more.
-Read next: sql_lite_frontend/optimizer/visitor.py.
+Rules look only at the plan. There are no statistics, and tables are joined in the order written. A plan node holds its
+inputs in the attributes listed in `plan.CHILD_ATTRIBUTES`, so every rule can traverse a node type that it does not know
+and leaves it unchanged.
 """

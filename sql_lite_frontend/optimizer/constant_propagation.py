@@ -1,7 +1,4 @@
-"""Equals: what is said of one column holds for every column that an inner join makes equal to it.
-
-Owns spread_values. Read next: sql_lite_frontend/optimizer/filter_pushdown.py.
-"""
+"""The rule that copies a predicate on one column to the columns that an inner join makes equal to it."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -17,7 +14,7 @@ PROPAGATED_OPERATORS = ("=", "<", "<=", ">", ">=", "in")
 
 
 def propagate_constants(root: Any) -> Any:
-    """`a.k = b.k AND b.k = 5` says `a.k = 5`, too; so the key of either table counts, whichever the text names."""
+    """Derive `a.k = 5` from `a.k = b.k AND b.k = 5`, so that both tables can use their keys."""
     return transform_up(root, lambda node: _propagate(node) if isinstance(node, plan.Filter | plan.Join) else node)
 
 
@@ -26,19 +23,19 @@ def _propagate(node: Any) -> Any:
         return node
     known = dict.fromkeys(_known_conjuncts(node))
     pairs = [pair for conjunct in known if (pair := _equated_fields(conjunct)) is not None]
-    more: list[Expression] = []
-    # `more` grows: what is said goes on to columns that are equal to equal ones
-    for conjunct in chain(list(known), more):
+    derived: list[Expression] = []
+    # The loop also visits the predicates that it derives, so they propagate transitively.
+    for conjunct in chain(list(known), derived):
         for field, other in pairs:
-            made = _transfer_predicate(conjunct, field, other)
-            if made is not None and made not in known:
-                known[made] = None
-                more.append(made)
-    return replace(node, condition=conjoin(node.condition, *more)) if more else node
+            predicate = _transfer_predicate(conjunct, field, other)
+            if predicate is not None and predicate not in known:
+                known[predicate] = None
+                derived.append(predicate)
+    return replace(node, condition=conjoin(node.condition, *derived)) if derived else node
 
 
 def _known_conjuncts(node: Any) -> Iterator[Expression]:
-    """What holds for all rows of a node, as far as it is said by filters and inner joins."""
+    """Yield the conjuncts that filters and inner joins guarantee for all rows of `node`."""
     if isinstance(node, plan.Filter | plan.Join) and not getattr(node, "outer", False):
         yield from split_conjuncts(node.condition)
         for each in plan.children(node):
@@ -55,11 +52,11 @@ def _equated_fields(conjunct: Expression) -> tuple[Field, Field] | None:
 
 
 def _transfer_predicate(conjunct: Expression, field: Field, other: Field) -> Expression | None:
-    """A comparison of one of two columns with values, as that of the other one."""
+    """Rewrite a comparison of one of two equal fields with constants to use the other field, or return None."""
     if not isinstance(conjunct, Operation) or conjunct.name not in PROPAGATED_OPERATORS:
         return None
-    (old, *more) = nodes.referenced_fields(conjunct) or (None,)
-    if more or old not in (field, other) or not any(each is old for each in conjunct.arguments):
+    (old, *other_fields) = nodes.referenced_fields(conjunct) or (None,)
+    if other_fields or old not in (field, other) or not any(each is old for each in conjunct.arguments):
         return None
     new = other if old is field else field
     arguments = tuple(new if each is old else each for each in conjunct.arguments)

@@ -1,7 +1,4 @@
-"""Conditions: constants are computed, and each part goes down to where its fields are.
-
-Owns fold_constants and push_filters. Read next: sql_lite_frontend/optimizer/index_selection.py.
-"""
+"""The rules for constant folding and filter pushdown."""
 
 from collections.abc import Callable, Iterable
 from dataclasses import replace
@@ -17,7 +14,7 @@ from argosy.sql.planner import plan
 
 
 def fold_constants(root: Any) -> Any:
-    """Compute what depends on nothing. What would fail is left, to fail only if it is reached."""
+    """Evaluate constant subexpressions. One that raises an error is kept, so that it fails only if reached."""
     return transform_up(root, lambda node: _map_expressions(node, _fold))
 
 
@@ -41,19 +38,20 @@ def _map_expressions(node: Any, transform: Callable[[Expression], Expression]) -
 def _fold(expression: Expression) -> Expression:
     if not isinstance(expression, Operation):
         return expression
-    made = replace(expression, arguments=tuple(map(_fold, expression.arguments)))
-    if not all(isinstance(each, Constant) for each in made.arguments):
-        return made
+    folded = replace(expression, arguments=tuple(map(_fold, expression.arguments)))
+    if not all(isinstance(each, Constant) for each in folded.arguments):
+        return folded
     try:
-        return Constant(compile_scalar(made)(()), made.type)
+        return Constant(compile_scalar(folded)(()), folded.type)
     except SqlError:
-        return made
+        return folded
 
 
 def push_filters(root: Any) -> Any:
-    """Each part of a condition goes down to where all of its fields are; into a scan at best.
+    """Move each conjunct down to the lowest node that provides all of its fields, ideally into a scan.
 
-    Not to the right of an outer join from above: there it would hide that a left row has no partner.
+    A filter above an outer join is not pushed into its right side. There it would turn matched left rows into
+    NULL-padded ones instead of removing them.
     """
     return transform_up(root, _push_filter)
 
@@ -70,7 +68,7 @@ def _push_filter(node: Any) -> Any:
 
 
 def _partition_conjuncts(node: plan.Join, conjuncts: Iterable[Expression]) -> tuple[Any, Any, Any]:
-    """Of these parts: those of the left side alone, of the right side alone, and the rest."""
+    """Split conjuncts into those that use only the left side, those that use only the right side, and the rest."""
     left: list[Expression] = []
     right: list[Expression] = []
     rest: list[Expression] = []
@@ -94,10 +92,10 @@ def _push(node: Any, conjuncts: tuple[Expression, ...]) -> Any:
             left, right, rest = _partition_conjuncts(node, conjuncts)
             if node.outer:
                 right, rest = (), (*right, *rest)
-            made: Any = replace(node, left=_push(node.left, left), right=_push(node.right, right))
+            pushed: Any = replace(node, left=_push(node.left, left), right=_push(node.right, right))
             if node.outer:
-                return plan.with_filter(made, conjoin(*rest))
-            return replace(made, condition=conjoin(made.condition, *rest))
+                return plan.with_filter(pushed, conjoin(*rest))
+            return replace(pushed, condition=conjoin(pushed.condition, *rest))
         case plan.Filter():
             return _push(node.source, (*split_conjuncts(node.condition), *conjuncts))
         case plan.Distinct() | plan.Sort():
@@ -108,13 +106,14 @@ def _push(node: Any, conjuncts: tuple[Expression, ...]) -> Any:
             return _push_through(node, conjuncts, dict(zip(node.fields, node.keys, strict=False)))
         case plan.Apply():
             rest = tuple(conjunct for conjunct in conjuncts if node.result_field in nodes.referenced_fields(conjunct))
-            made = replace(
+            pushed = replace(
                 node, source=_push(node.source, tuple(conjunct for conjunct in conjuncts if conjunct not in rest))
             )
-            return plan.with_filter(made, conjoin(*rest))
+            return plan.with_filter(pushed, conjoin(*rest))
         case plan.SetOperation():
             left = _push(node.left, _remap_fields(conjuncts, node.fields, node.left.fields))
-            # less on the right is not needed, and its fields may be NULL where ours are not
+            # INTERSECT and EXCEPT need no filter on the right side, whose fields may be nullable where the output's are
+            # not.
             if node.operator != "union":
                 return replace(node, left=left)
             return replace(
@@ -129,10 +128,10 @@ def _remap_fields(conjuncts: tuple[Expression, ...], fields: Any, targets: Any) 
 
 
 def _push_through(node: Any, conjuncts: tuple[Expression, ...], mapping: dict[Any, Expression]) -> Any:
-    """Parts go through a projection where it only picks what they need, and through a group where they say of keys."""
+    """Push down the conjuncts whose fields are all in `mapping`: a projection's trivial outputs or group keys."""
     pushable = tuple(
         conjunct for conjunct in conjuncts if all(each in mapping for each in nodes.referenced_fields(conjunct))
     )
     rest = tuple(conjunct for conjunct in conjuncts if conjunct not in pushable)
-    made = replace(node, source=_push(node.source, tuple(nodes.substitute(each, mapping.get) for each in pushable)))
-    return plan.with_filter(made, conjoin(*rest))
+    pushed = replace(node, source=_push(node.source, tuple(nodes.substitute(each, mapping.get) for each in pushable)))
+    return plan.with_filter(pushed, conjoin(*rest))

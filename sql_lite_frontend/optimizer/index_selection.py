@@ -1,7 +1,6 @@
-"""Spans: what a scan's condition says of a key becomes the part of the table, or of an index, that is read.
+"""The rule that chooses an index for each scan and turns conditions on its key columns into spans.
 
-Owns choose_spans, and the order in which the primary key and the indexes are preferred. An index that is building is
-none. Read next: sql_lite_frontend/optimizer/join_selection.py.
+An index that is still being built is never chosen.
 """
 
 import re
@@ -24,19 +23,20 @@ from argosy.sql.storage.catalog import Index
 from argosy.sql.storage.row_encoding import FIXED_WIDTH_CODES
 
 COMMUTED_OPERATORS = {"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
+# Casts of a number to the nearest value of another type. They never reverse the order of two values.
 NEAREST_VALUE_CASTS: dict[Type, Callable[[Any], Any]] = {
     Type.INTEGER: lambda number: max(INTEGER_MIN, min(round(number), INTEGER_MAX)),
     Type.REAL: float,
     Type.NUMERIC: Decimal,
-}  # what makes a number of another type one of this; of two numbers the larger one never becomes the smaller one
+}
 
 LIKE_WILDCARD = re.compile("[%_]")
-CHARS_WITHOUT_SUCCESSOR = ("\ud7ff", "\U0010ffff")  # the next number is that of no letter
+CHARS_WITHOUT_SUCCESSOR = ("\ud7ff", "\U0010ffff")  # The next code point is not a valid character.
 
 
 @dataclass(frozen=True, slots=True)
 class RequiredProperties:
-    """What stands above a scan: the wanted order, whether only some rows are wanted, and what is made of them."""
+    """The needs of the nodes above a scan: a sort order, whether there is a limit, and the projected outputs."""
 
     ordering: Ordering = ()
     has_limit: bool = False
@@ -44,12 +44,20 @@ class RequiredProperties:
 
 
 def select_indexes(root: Any) -> Any:
-    """A scan reads by the primary key or by an index, and only what its condition says of the key.
+    """Choose the index of each scan, and narrow the scan to the spans that its condition allows.
 
-    The first of these counts in which two ways differ: the whole primary key is given; a whole unique index is;
-    more leading columns are given; more ends of the next column are; rows come in the wanted order; no row has to be
-    fetched behind an entry; the primary key, then the older index. Where nothing is said of its columns, an index is
-    taken only for an order, and if few rows are wanted or none has to be fetched.
+    Candidates are compared by these criteria, in order:
+
+    1. The condition gives the whole primary key.
+    2. It gives the whole key of a unique index.
+    3. It gives more leading columns.
+    4. It gives more bounds on the next column.
+    5. The index provides the required order.
+    6. The index is covering.
+    7. The primary key wins, then the older index.
+
+    A secondary index whose columns are unconstrained is used only to provide an order, and only if the query has a
+    limit or the index is covering.
     """
     return _select(root, RequiredProperties(), None)
 
@@ -65,23 +73,23 @@ def _select(node: Any, required: RequiredProperties, sort: plan.Sort | None) -> 
             return map_children(node, lambda each: _select(each, required, node))
         case plan.Project():
             order = () if sort is None else required_ordering(sort, node)
-            under = RequiredProperties(order, required.has_limit, node.expressions)
-            return map_children(node, lambda each: _select(each, under, None))
+            child_required = RequiredProperties(order, required.has_limit, node.expressions)
+            return map_children(node, lambda each: _select(each, child_required, None))
     return map_children(node, lambda each: _select(each, RequiredProperties(), None))
 
 
 def _best_access_path(scan: plan.Scan, required: RequiredProperties) -> plan.Scan:
     candidates = [
-        (_rank(made, required), made)
-        for made in (_constrain_scan(scan, index) for index in scan.table.readable_indexes)
+        (_rank(constrained, required), constrained)
+        for constrained in (_constrain_scan(scan, index) for index in scan.table.readable_indexes)
     ]
-    first, *others = candidates
+    primary, *secondary = candidates
     usable = [
         candidate
-        for candidate in others
+        for candidate in secondary
         if not candidate[1].span.is_full or _is_useful_for_order(candidate[1], required)
     ]
-    return max([first, *usable], key=lambda candidate: candidate[0])[1]
+    return max([primary, *usable], key=lambda candidate: candidate[0])[1]
 
 
 def _is_useful_for_order(scan: plan.Scan, required: RequiredProperties) -> bool:
@@ -91,10 +99,16 @@ def _is_useful_for_order(scan: plan.Scan, required: RequiredProperties) -> bool:
 def _rank(scan: plan.Scan, required: RequiredProperties) -> tuple[Any, ...]:
     is_primary, span = scan.index.is_primary, scan.span
     ends = (span.low is not None) + (span.high is not None)
-    whole = scan.is_point and not span.has_subquery
+    has_full_key = scan.is_point and not span.has_subquery
     return (
-        whole and is_primary, whole, len(span.equal), ends, _provides_order(scan, required), _is_covering(scan, required), is_primary,
-    )  # fmt: skip
+        has_full_key and is_primary,
+        has_full_key,
+        len(span.equal),
+        ends,
+        _provides_order(scan, required),
+        _is_covering(scan, required),
+        is_primary,
+    )
 
 
 def _provides_order(scan: plan.Scan, required: RequiredProperties) -> bool:
@@ -102,7 +116,7 @@ def _provides_order(scan: plan.Scan, required: RequiredProperties) -> bool:
 
 
 def _is_covering(scan: plan.Scan, required: RequiredProperties) -> bool:
-    """Does no row have to be fetched behind its entry?"""
+    """Return whether the index holds all required columns, so that no table row has to be fetched."""
     if scan.index.is_primary:
         return True
     needed = None if required.outputs is None else nodes.referenced_fields(*required.outputs, scan.original_condition)
@@ -110,65 +124,68 @@ def _is_covering(scan: plan.Scan, required: RequiredProperties) -> bool:
 
 
 def _constrain_scan(scan: plan.Scan, index: Index) -> plan.Scan:
-    """The scan by this index."""
+    """Return the scan rewritten to use `index`, with as much of the condition as possible turned into a span."""
     residual = list(split_conjuncts(scan.condition))
     equal: list[tuple[Expression, ...]] = []
-    ends: dict[str, plan.Bound] = {}
+    bounds: dict[str, plan.Bound] = {}
     fixed_width = True
     for position in index.key_columns:
         field = scan.fields[position]
         fixed_width = fixed_width and field.type in FIXED_WIDTH_CODES
-        found = _best_equality(residual, field, SPANS_MAX // prod(map(_span_count, equal)))
-        if found is not None:
-            equal.append(found[0])
-            _consume_conjunct(residual, found[1], field, fixed_width)
+        equality = _best_equality(residual, field, SPANS_MAX // prod(map(_span_count, equal)))
+        if equality is not None:
+            equal.append(equality[0])
+            _consume_conjunct(residual, equality[1], field, fixed_width)
             continue
         for name, value, conjunct in _comparisons(residual, field):
             side = "low" if name[0] == ">" else "high"
-            if side not in ends:
-                ends[side] = plan.Bound(value, name.endswith("="))
+            if side not in bounds:
+                bounds[side] = plan.Bound(value, name.endswith("="))
                 _consume_conjunct(residual, conjunct, field, fixed_width)
         break
-    span = plan.Span(tuple(equal), **ends)
+    span = plan.Span(tuple(equal), **bounds)
     condition = scan.condition if span.has_subquery else conjoin(*residual)
     return replace(scan, span=span, index=index, condition=condition, original_condition=scan.condition)
 
 
 def _span_count(values: Sequence[Expression]) -> int:
-    """How many parts these values make; a subquery as many as there may be, so that there is none beside it."""
+    """Return the number of spans for `values`. A subquery counts as SPANS_MAX, which excludes any other list."""
     return SPANS_MAX if any(map(plan.is_subquery_values, values)) else len(values)
 
 
 def _consume_conjunct(residual: list[Expression], conjunct: Expression, field: Field, fixed_width: bool) -> None:
-    """The span stands for this part; but where a bound may be too long or is rounded, the part is looked at again.
+    """Remove a conjunct that the span implies, unless its bound may be truncated or rounded.
 
-    `fixed`: all columns of the key up to this field have values of limited length. A bound that is too long for a key
-    loses its end, and with it what it says of this field.
+    `fixed_width` is true if all key columns up to `field` have a fixed width. Otherwise the bound may be too long for a
+    key, and truncating it would lose the constraint on `field`.
     """
-    others = {each for each in NUMBER_TYPES if each is not field.type} if field.type in NUMBER_TYPES else ()
-    if fixed_width and not any(each.type in others for each in nodes.walk(conjunct)):
+    other_types = {each for each in NUMBER_TYPES if each is not field.type} if field.type in NUMBER_TYPES else ()
+    if fixed_width and not any(each.type in other_types for each in nodes.walk(conjunct)):
         residual.remove(conjunct)
 
 
 def _best_equality(
     conjuncts: Iterable[Expression], field: Field, max_spans: int
 ) -> tuple[tuple[Expression, ...], Expression] | None:
-    """The values that a field may have, and the part that says so: the part with the fewest, if it has not too many."""
-    found = [(values, conjunct) for conjunct in conjuncts if (values := _equality_values(conjunct, field))]
-    best = min(found, key=lambda each: _span_count(each[0]), default=None)
+    """Return the shortest list of values that a conjunct allows for `field`, together with that conjunct.
+
+    Returns None if there is no such conjunct, or if it would produce more than `max_spans` spans.
+    """
+    candidates = [(values, conjunct) for conjunct in conjuncts if (values := _equality_values(conjunct, field))]
+    best = min(candidates, key=lambda each: _span_count(each[0]), default=None)
     return None if best is None or _span_count(best[0]) > max_spans else best
 
 
 def _equality_values(conjunct: Expression, field: Field) -> tuple[Expression, ...]:
-    """The values of `field = value`, `field IN …` and `field IS NULL`, or of such parts with OR between them.
+    """Return the values of `field = value`, `field IN …`, `field IS NULL`, or an OR of those.
 
-    None of them if it is another part.
+    Returns an empty tuple for any other conjunct.
     """
     if not isinstance(conjunct, Operation):
         return ()
     if conjunct.name == "or":
-        some = [_equality_values(each, field) for each in conjunct.arguments]
-        return tuple(value for values in some for value in values) if all(some) else ()
+        branch_values = [_equality_values(each, field) for each in conjunct.arguments]
+        return tuple(value for values in branch_values for value in values) if all(branch_values) else ()
     if conjunct.name == "in" and conjunct.arguments[0] is field:
         values = [_coerce_to_field(each, field) for each in conjunct.arguments[1:]]
         return tuple(each for each in values if each is not None) if None not in values else ()
@@ -185,25 +202,25 @@ def _equality_values(conjunct: Expression, field: Field) -> tuple[Expression, ..
 
 
 def _subquery_values(subquery_result: Parameter, field: Field) -> Expression:
-    """All values of a subquery, as such of the field's type."""
+    """Return an expression for all values of an IN subquery, converted to the type of `field`."""
     nearest = NEAREST_VALUE_CASTS.get(field.type)
 
-    def values(found: Any) -> list[Any]:
-        some = unwrap_subquery_result(found).values
-        return list(some) if nearest is None else list(map(nearest, some))
+    def values(result: Any) -> list[Any]:
+        members = unwrap_subquery_result(result).values
+        return list(members) if nearest is None else list(map(nearest, members))
 
     return Operation(plan.SUBQUERY_VALUES, (subquery_result,), field.type, False, values)
 
 
 def _comparisons(conjuncts: Iterable[Expression], field: Field) -> list[tuple[str, Expression, Expression]]:
-    """What is said of a field: comparison, value, and the part that says it. The value has the field's type.
+    """Return the comparisons on `field` as (operator, value, conjunct), with the value in the field's type.
 
-    A bound that is rounded belongs to the span: no other value of that type lies between the two.
+    A rounded bound becomes inclusive. No value of the field's type lies between the rounded and the exact bound.
     """
-    found: list[tuple[str, Expression, Expression]] = []
+    comparisons: list[tuple[str, Expression, Expression]] = []
     for conjunct in conjuncts:
         if not isinstance(conjunct, Operation) or conjunct.name not in COMMUTED_OPERATORS:
-            found += _like_prefix_bounds(conjunct, field)
+            comparisons += _like_prefix_bounds(conjunct, field)
             continue
         left, right = conjunct.arguments
         name = conjunct.name
@@ -211,26 +228,26 @@ def _comparisons(conjuncts: Iterable[Expression], field: Field) -> list[tuple[st
             left, right, name = right, left, COMMUTED_OPERATORS[name]
         value = None if left is not field or nodes.referenced_fields(right) else _coerce_to_field(right, field)
         if value is not None:
-            found.append((name if value is right else name[0] + "=" * (name != "="), value, conjunct))
-    return found
+            comparisons.append((name if value is right else name[0] + "=" * (name != "="), value, conjunct))
+    return comparisons
 
 
 def _like_prefix_bounds(conjunct: Expression, field: Field) -> list[tuple[str, Expression, Expression]]:
-    """What `field LIKE 'ab%'` says of the field: it is at or above 'ab', and below 'ac'."""
+    """Return the bounds that a LIKE prefix implies: `field LIKE 'ab%'` gives `field >= 'ab'` and `field < 'ac'`."""
     if not isinstance(conjunct, Operation) or conjunct.name != "like" or conjunct.arguments[0] is not field:
         return []
     pattern, *escape = conjunct.arguments[1:]
     if escape or not isinstance(pattern, Constant) or not pattern.value:
         return []
-    text = LIKE_WILDCARD.split(pattern.value, maxsplit=1)[0]
-    if not text or text[-1] in CHARS_WITHOUT_SUCCESSOR:
+    prefix = LIKE_WILDCARD.split(pattern.value, maxsplit=1)[0]
+    if not prefix or prefix[-1] in CHARS_WITHOUT_SUCCESSOR:
         return []
-    ends = {">=": text, "<": text[:-1] + chr(ord(text[-1]) + 1)}
-    return [(name, Constant(end, Type.TEXT), conjunct) for name, end in ends.items()]
+    bounds = {">=": prefix, "<": prefix[:-1] + chr(ord(prefix[-1]) + 1)}
+    return [(name, Constant(end, Type.TEXT), conjunct) for name, end in bounds.items()]
 
 
 def _coerce_to_field(value: Expression, field: Field) -> Expression | None:
-    """The value as one of the field's type, to which a number is rounded; None if there is none."""
+    """Convert `value` to the field's type, rounding a number if necessary. Returns None if that is impossible."""
     if value.type is field.type:
         return value
     if value.type not in NUMBER_TYPES or field.type not in NUMBER_TYPES:
@@ -242,5 +259,5 @@ def _coerce_to_field(value: Expression, field: Field) -> Expression | None:
 
 
 assert set(NEAREST_VALUE_CASTS) - set(FIXED_WIDTH_CODES) == {Type.NUMERIC}, (
-    "a REAL and an INTEGER have keys of limited length"
+    "NUMERIC must be the only number type with a variable-width key"
 )

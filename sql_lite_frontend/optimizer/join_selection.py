@@ -1,7 +1,4 @@
-"""Joins: by which keys, and in which way.
-
-Owns choose_joins. Read next: sql_lite_frontend/optimizer/sort_limit.py.
-"""
+"""The rule that chooses the keys and the method of each join."""
 
 from dataclasses import replace
 from typing import Any
@@ -16,7 +13,7 @@ KeyPair = tuple[Expression, Expression]
 
 
 def select_joins(root: Any) -> Any:
-    """Equal fields of both sides become the keys of a join, and the way of the join is chosen."""
+    """Turn equalities between the two sides of each join into join keys, and choose the join method."""
     return transform_up(root, lambda node: _plan_join(node) if isinstance(node, plan.Join) else node)
 
 
@@ -29,18 +26,18 @@ def _plan_join(node: plan.Join) -> plan.Join:
             residual.append(conjunct)
         else:
             pairs.append(pair)
-    made = replace(
+    join = replace(
         node,
         condition=conjoin(*residual),
         left_keys=tuple(left for left, _ in pairs),
         right_keys=tuple(right for _, right in pairs),
     )
-    made = _try_lookup_join(made) or made
-    return made if made.lookup else _add_left_lookup(made)
+    join = _try_lookup_join(join) or join
+    return join if join.lookup else _add_left_lookup(join)
 
 
 def _equi_join_pair(node: plan.Join, conjunct: Expression) -> KeyPair | None:
-    """Of an equality that of the left side, and that of the right one."""
+    """Return the (left, right) operands of an equality between the two sides of the join, or None."""
     return next(
         (
             pair
@@ -52,42 +49,44 @@ def _equi_join_pair(node: plan.Join, conjunct: Expression) -> KeyPair | None:
 
 
 def _try_lookup_join(node: plan.Join) -> plan.Join | None:
-    """Fetch right rows one by one where keys are known and the left side is only a part of a table.
+    """Plan lookups of right rows by join key, or return None if no index is suitable.
 
-    Otherwise both tables are read from end to end, which costs less for each row; unless the left side turns out to
-    have few rows. A whole key is preferred, then more leading columns of one, then the primary key; what is equal
-    beside them is asked of the pairs. Where the right side's own span has as many, that is read.
+    If the left side reads only part of a table, the join becomes a lookup join. Otherwise scanning both tables costs
+    less per row, so lookups are only an option for the case that the left side turns out to be small.
+
+    A unique key is preferred, then a longer index prefix, then the primary key. Equalities that the index does not
+    cover are evaluated on the joined rows. A non-unique prefix must be longer than that of the right scan's own span.
     """
     right = node.right
     if not isinstance(right, plan.Scan):
         return None
     best: tuple[Any, ...] | None = None
     for index in right.table.readable_indexes:
-        used = _index_prefix_pairs(list(zip(node.left_keys, node.right_keys, strict=True)), right, index)
-        is_unique = index.is_unique_prefix(len(used))
-        rank = (is_unique and index.is_primary, is_unique, len(used))
-        narrower = is_unique or len(used) > len(right.span.equal)
-        if used and narrower and (best is None or rank > best[0]):
-            best = (rank, index, used)
+        index_pairs = _index_prefix_pairs(list(zip(node.left_keys, node.right_keys, strict=True)), right, index)
+        is_unique = index.is_unique_prefix(len(index_pairs))
+        rank = (is_unique and index.is_primary, is_unique, len(index_pairs))
+        narrower = is_unique or len(index_pairs) > len(right.span.equal)
+        if index_pairs and narrower and (best is None or rank > best[0]):
+            best = (rank, index, index_pairs)
     if best is None:
         return None
-    (_, is_unique, _), index, used = best
+    (_, is_unique, _), index, index_pairs = best
     lookup_scan = replace(right, span=plan.Span(), index=index, condition=right.original_condition)
-    both = list(zip(node.left_keys, node.right_keys, strict=True))
-    residual = [pair for pair in both if pair not in used]
-    made = replace(
+    key_pairs = list(zip(node.left_keys, node.right_keys, strict=True))
+    residual = [pair for pair in key_pairs if pair not in index_pairs]
+    join = replace(
         node,
         condition=conjoin(node.condition, *(bind_comparison("=", *pair, -1) for pair in residual)),
-        left_keys=tuple(left for left, _ in used),
-        right_keys=tuple(key for _, key in used),
+        left_keys=tuple(left for left, _ in index_pairs),
+        right_keys=tuple(key for _, key in index_pairs),
     )
     if _is_constrained(node.left):
-        return replace(made, right=lookup_scan, lookup=True)
-    return replace(made, right_lookup=lookup_scan) if is_unique or (not residual and _is_filtered(node.left)) else None
+        return replace(join, right=lookup_scan, lookup=True)
+    return replace(join, right_lookup=lookup_scan) if is_unique or (not residual and _is_filtered(node.left)) else None
 
 
 def _add_left_lookup(node: plan.Join) -> plan.Join:
-    """The right side's keys, if they turn out to be few, say which rows of a whole table on the left are read."""
+    """Let a hash join replace a full scan on its left side with lookups if the right side has few keys."""
     left, pairs = node.left, list(zip(node.right_keys, node.left_keys, strict=True))
     if (
         node.outer
@@ -104,15 +103,15 @@ def _add_left_lookup(node: plan.Join) -> plan.Join:
 
 
 def _index_prefix_pairs(pairs: list[KeyPair], scan: plan.Scan, index: Index) -> list[KeyPair]:
-    """The pairs, of another expression and a column, whose columns lead an index of the table."""
-    used: list[KeyPair] = []
+    """Return the pairs of (expression, column) whose columns form a prefix of `index`, in index order."""
+    prefix_pairs: list[KeyPair] = []
     for position in index.key_columns:
         field = scan.fields[position]
-        found = next((pair for pair in pairs if pair[1] is field and pair[0].type is field.type), None)
-        if found is None:
+        matching_pair = next((pair for pair in pairs if pair[1] is field and pair[0].type is field.type), None)
+        if matching_pair is None:
             break
-        used.append(found)
-    return used
+        prefix_pairs.append(matching_pair)
+    return prefix_pairs
 
 
 def _is_constrained(node: Any) -> bool:
@@ -122,7 +121,7 @@ def _is_constrained(node: Any) -> bool:
 
 
 def _is_filtered(node: Any) -> bool:
-    """Is anything said of which rows are wanted?"""
+    """Return whether the subtree contains a filter, a limit or a scan with a condition."""
     if isinstance(node, plan.Filter | plan.Limit) or (
         isinstance(node, plan.Scan) and node.original_condition is not None
     ):

@@ -1,7 +1,4 @@
-"""Keeping: a table that a subquery would read anew for each row around it is read once.
-
-Owns keep_tables. Read next: sql_lite_frontend/executor/materialize.py.
-"""
+"""The rule that caches scans which a correlated subquery would otherwise repeat for every outer row."""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -12,13 +9,13 @@ from argosy.sql.expression.nodes import Expression, Parameter, conjoin, split_co
 from argosy.sql.optimizer.visitor import equality_operands, map_children
 from argosy.sql.planner import plan
 
-OuterParams = frozenset[int]  # of the parameters that a row around the subquery gives
+OuterParams = frozenset[int]  # positions of the parameters that hold columns of an outer row
 
 
 def materialize_scans(root: Any) -> Any:
-    """In a subquery for many rows, a scan whose span is the same for all of them keeps its rows.
+    """Materialize each scan in a correlated subquery whose span is the same for all outer rows.
 
-    Where the rows around give the span, they are read by a key, and where there is one row around, they are read once.
+    A scan is left alone if it is a point read, if the outer row determines its span, or if there is only one outer row.
     """
     return _materialize(root, frozenset())
 
@@ -33,7 +30,8 @@ def _materialize(node: Any, outer_params: OuterParams) -> Any:
             return replace(node, left=_materialize(node.left, outer_params))
         case plan.Apply():
             source = _materialize(node.source, outer_params)
-            once = not outer_params and _is_one_row(source)  # one row here is another one for each row further out
+            # Inside another correlated subquery, even a single row differs for each outer row.
+            once = not outer_params and _is_one_row(source)
             inner_params = outer_params if once else outer_params | frozenset(node.positions)
             return replace(node, source=source, query=_materialize(node.query, inner_params))
     return map_children(node, lambda each: _materialize(each, outer_params))
@@ -65,7 +63,7 @@ def _materialize_scan(scan: plan.Scan, outer_params: OuterParams) -> Any:
 
 
 def _correlated_equality(part: Expression, outer_params: OuterParams) -> tuple[Expression, Expression] | None:
-    """Of `key = value`: the key is the table's alone, the value has nothing of it."""
+    """Return the operands of `key = value` if the key depends only on the table and the value not at all."""
     for key, value in equality_operands(part):
         if (
             nodes.referenced_fields(key)
@@ -77,8 +75,8 @@ def _correlated_equality(part: Expression, outer_params: OuterParams) -> tuple[E
 
 
 def _span_expressions(span: plan.Span) -> Iterable[Expression]:
-    ends = (each.value for each in (span.low, span.high) if each is not None)
-    return (*(value for values in span.equal for value in values), *ends)
+    bounds = (each.value for each in (span.low, span.high) if each is not None)
+    return (*(value for values in span.equal for value in values), *bounds)
 
 
 def _is_correlated(expressions: Iterable[Expression], outer_params: OuterParams) -> bool:

@@ -1,9 +1,6 @@
-"""The planner: named rules, applied in a stated order, each from a plan to a plan with the same rows.
+"""The optimizer's entry point, which applies the rewrite rules in a fixed order.
 
-Owns the order of the rules, which are in sql_lite_frontend/rules. There are no statistics: what a rule chooses depends
-on the statement and the keys alone, so the same text has the same plan. Does not own the literal plan
-(sql_lite_frontend/planner/select.py) nor its execution (sql_lite_frontend/executor/operators.py). Read next:
-sql_lite_frontend/optimizer/__init__.py.
+There are no statistics. A plan depends only on the statement and the schema, so the same text gets the same plan.
 """
 
 from typing import Any
@@ -19,22 +16,22 @@ from argosy.sql.optimizer.sort_limit import eliminate_sorts, optimize_min_max, p
 from argosy.sql.optimizer.visitor import Rule
 
 RULES: tuple[Rule, ...] = (
-    fold_constants,  # first: what the others look at is then as plain as it can be
-    propagate_constants,  # before filters go down, so that what is new goes with them
-    push_filters,  # before spans and joins, which look at conditions where they have arrived
-    merge_projections,  # conditions have gone through; what follows looks for the scan below a projection
-    optimize_min_max,  # before spans, which may choose an index for the order that this wants
-    select_indexes,  # before joins: a lookup is for a left side that is a part of a table
+    fold_constants,  # First, so that the other rules see simplified expressions.
+    propagate_constants,  # Before pushdown, so that derived predicates are pushed down too.
+    push_filters,  # Before index and join selection, which use the conditions on scans and joins.
+    merge_projections,  # Before the rules that look for a scan directly below a projection.
+    optimize_min_max,  # Before index selection, which can then choose an index for the order that it needs.
+    select_indexes,  # Before join selection, because a narrowed left scan favors a lookup join.
     select_joins,
-    eliminate_sorts,  # before limits: a limit goes through where no sort is left
+    eliminate_sorts,  # Before limit pushdown, so that a limit can reach the scan.
     push_limits,
-    materialize_scans,  # after all that looks for a scan where it stands
-    prune_columns,  # last: conditions that became spans need their columns no more
+    materialize_scans,  # After all rules that expect a scan in its original position.
+    prune_columns,  # Last, because conditions that became spans do not need their columns.
 )
 
 
 def optimize(root: Any) -> Any:
-    """The plan after all rules."""
+    """Apply all rules to a plan."""
     for rule in RULES:
         root = rule(root)
     return root

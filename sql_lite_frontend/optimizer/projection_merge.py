@@ -1,7 +1,4 @@
-"""Projections: one over another that only picks columns is one.
-
-Owns merge_projections. Read next: sql_lite_frontend/optimizer/filter_pushdown.py.
-"""
+"""The rule that merges a projection with a trivial projection below it."""
 
 from dataclasses import replace
 from typing import Any
@@ -13,7 +10,7 @@ from argosy.sql.planner import plan
 
 
 def merge_projections(root: Any) -> Any:
-    """What a query of FROM picks is picked by the query around it; so rules see the scan."""
+    """Merge trivial projections, such as those of subqueries in FROM, so that later rules can see the scan."""
     return transform_up(root, _merge)
 
 
@@ -31,7 +28,7 @@ def _merge(node: Any) -> Any:
 
 
 def trivial_outputs(node: plan.Project) -> dict[Expression, Expression]:
-    """Of a projection's fields those that stand for what costs nothing to have twice."""
+    """Map the projection's output fields to their expressions, for those that cost nothing to duplicate."""
     return {
         field: each
         for field, each in zip(node.fields, node.expressions, strict=True)

@@ -1,7 +1,4 @@
-"""Orders and limits: sorts that need not be, and how little is wanted.
-
-Owns find_extremes, drop_sorts and push_limits. Read next: sql_lite_frontend/optimizer/column_pruning.py.
-"""
+"""The rules for MIN and MAX on key columns, sort elimination and limit pushdown."""
 
 from dataclasses import replace
 from typing import Any
@@ -11,13 +8,13 @@ from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, 
 from argosy.sql.optimizer.visitor import transform_up
 from argosy.sql.planner import plan
 
-FILTERED_MIN_MAX_LIMIT = 2  # of a key
+FILTERED_MIN_MAX_LIMIT = 2  # most MIN and MAX aggregates that are rewritten over a filtered scan
 
 
 def optimize_min_max(root: Any) -> Any:
-    """MIN or MAX of the first column of a key is that of the first row, from one end or the other.
+    """Rewrite MIN or MAX of a key's first column to read one row from the start or the end of that index.
 
-    Of several such, each is that of its own first row: they are aggregates of these few.
+    With several such aggregates, each reads its own row, and the aggregation runs over the union of those rows.
     """
     return transform_up(root, lambda node: _rewrite_min_max(node) if isinstance(node, plan.GroupBy) else node)
 
@@ -26,11 +23,11 @@ def _rewrite_min_max(group: plan.GroupBy) -> plan.GroupBy:
     scan, aggregates = group.source, group.aggregates
     if group.keys or not aggregates or not isinstance(scan, plan.Scan):
         return group
-    # each may read all, if the condition never holds
+    # If no row satisfies the condition, each aggregate scans the whole table.
     if scan.condition is not None and len(aggregates) > FILTERED_MIN_MAX_LIMIT:
         return group
-    some = [each.argument for each in aggregates if each.name in ("min", "max")]
-    fields = [each for each in some if isinstance(each, Field) and _is_leading_key_column(each, scan)]
+    arguments = [each.argument for each in aggregates if each.name in ("min", "max")]
+    fields = [each for each in arguments if isinstance(each, Field) and _is_leading_key_column(each, scan)]
     if len(fields) < len(aggregates):
         return group
     output_fields = tuple(replace(each, nullable=True) for each in fields)
@@ -40,12 +37,12 @@ def _rewrite_min_max(group: plan.GroupBy) -> plan.GroupBy:
     )
     for other in others:
         source = plan.SetOperation("union", True, source, other, output_fields)
-    changed = tuple(replace(each, argument=field) for each, field in zip(aggregates, output_fields, strict=True))
-    return replace(group, source=source, aggregates=changed)
+    new_aggregates = tuple(replace(each, argument=field) for each, field in zip(aggregates, output_fields, strict=True))
+    return replace(group, source=source, aggregates=new_aggregates)
 
 
 def _is_leading_key_column(field: Field, scan: plan.Scan) -> bool:
-    """Is it the first column of the primary key, or of an index where all rows count?"""
+    """Return whether `field` is the first column of the primary key or, for an unfiltered scan, of any index."""
     indexes = scan.table.readable_indexes if scan.condition is None else (scan.table.primary_index,)
     return any(each.columns[0] == field.position for each in indexes)
 
@@ -53,11 +50,13 @@ def _is_leading_key_column(field: Field, scan: plan.Scan) -> bool:
 def _first_row_plan(
     scan: plan.Scan, field: Field, descending: bool, output_fields: tuple[Field, ...], position: int
 ) -> Any:
-    """The first row by a field, which stands in this place; in the others there is NULL."""
-    if field.nullable and not descending:  # NULL comes first
+    """Return a plan for the first row in `field` order, with the field at `position` and NULL in other columns."""
+    if field.nullable and not descending:  # NULL sorts first, so MIN has to skip it.
         not_null = Operation("not", (Operation("is_null", (field,), Type.BOOLEAN, False),), Type.BOOLEAN, False)
         scan = replace(scan, condition=conjoin(scan.condition, not_null))
-    values = tuple(field if each == position else Constant(None, one.type) for each, one in enumerate(output_fields))
+    values = tuple(
+        field if each == position else Constant(None, output.type) for each, output in enumerate(output_fields)
+    )
     rows = plan.Sort(
         plan.Project(scan, values, output_fields), (plan.SortKey(output_fields[position], descending, not descending),)
     )
@@ -65,7 +64,7 @@ def _first_row_plan(
 
 
 def eliminate_sorts(root: Any) -> Any:
-    """Rows that come in the wanted order from a scan, forwards or backwards, are not sorted again."""
+    """Remove each sort whose order a forward or reverse scan already provides."""
     return transform_up(root, lambda node: _eliminate_sort(node) if isinstance(node, plan.Sort) else node)
 
 
@@ -84,30 +83,33 @@ Ordering = tuple[tuple[Expression, plan.SortKey], ...]
 
 
 def required_ordering(sort: plan.Sort, project: plan.Project) -> Ordering:
-    """What a sort sorts by, as expressions over what is under the projection."""
+    """Return the sort keys as expressions over the projection's input."""
     values = dict(zip(project.fields, project.expressions, strict=True))
     return tuple((values[key.field], key) for key in sort.keys)
 
 
 def scan_direction(scan: plan.Scan, ordering: Ordering) -> bool | None:
-    """Must the scan go backwards to bring rows in this order? None: it cannot. A column with one value is in order."""
+    """Return whether the scan must run in reverse to provide `ordering`, or None if it cannot provide it.
+
+    Columns that the span fixes to a single value are ignored.
+    """
     fixed = {
         position
         for position, values in zip(scan.index.entry_columns, scan.span.equal, strict=False)
         if plan.is_single(values)
     }
     positions = [position for position in scan.index.entry_columns if position not in fixed]
-    left = [(each, key) for each, key in ordering if not any(each is scan.fields[position] for position in fixed)]
-    if len(left) > len(positions) or len({key.descending for _, key in left}) > 1:
+    sort_keys = [(each, key) for each, key in ordering if not any(each is scan.fields[position] for position in fixed)]
+    if len(sort_keys) > len(positions) or len({key.descending for _, key in sort_keys}) > 1:
         return None
-    for (each, key), position in zip(left, positions, strict=False):
+    for (each, key), position in zip(sort_keys, positions, strict=False):
         if each is not scan.fields[position] or (each.nullable and key.nulls_first is key.descending):
             return None
-    return bool(left) and left[0][1].descending
+    return bool(sort_keys) and sort_keys[0][1].descending
 
 
 def push_limits(root: Any) -> Any:
-    """A limit tells a sort to keep no more rows than that, and a scan to read no more at once."""
+    """Pass each limit down as a hint, so that sorts keep fewer rows and scans start with smaller pages."""
     return transform_up(root, lambda node: _push_limit(node) if isinstance(node, plan.Limit) else node)
 
 

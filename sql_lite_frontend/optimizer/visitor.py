@@ -1,7 +1,4 @@
-"""Walking over plans: what all rules use.
-
-Does not own any rule. Read next: sql_lite_frontend/optimizer/filter_pushdown.py.
-"""
+"""Plan traversal and expression helpers shared by the optimizer rules."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -15,24 +12,24 @@ Rule = Callable[[Any], Any]
 
 
 def transform_up(node: Any, rule: Rule) -> Any:
-    """The plan, with `change` applied to every node, sources first."""
+    """Apply `rule` to every node of a plan, children first."""
     return rule(map_children(node, lambda each: transform_up(each, rule)))
 
 
 def map_children(node: Any, rule: Rule) -> Any:
-    """The node, with its sources changed."""
+    """Return `node` with `rule` applied to each of its children."""
     children = {name: rule(getattr(node, name)) for name in plan.CHILD_ATTRIBUTES if hasattr(node, name)}
     return replace(node, **children) if children else node
 
 
 def is_bound_by(expression: Expression, node: Any) -> bool:
-    """Does it need fields of this node, and no others?"""
+    """Return whether `expression` uses at least one field, and only fields of `node`."""
     used = nodes.referenced_fields(expression)
     return bool(used) and all(each in node.fields for each in used)
 
 
 def equality_operands(conjunct: Expression) -> tuple[Any, ...]:
-    """The pair of `one = other`, in both orders, as either may be written first; nothing of another expression."""
+    """Return the operands of an equality in both orders, or an empty tuple for any other expression."""
     return (
         (conjunct.arguments, conjunct.arguments[::-1])
         if isinstance(conjunct, Operation) and conjunct.name == "="

@@ -1,1 +1,9 @@
-"""The parser package."""
+"""The SQL parser, which converts sqlglot's parse tree into Argosy's AST and rejects unsupported syntax.
+
+parser.py       the entry point, the sqlglot dialect, INSERT, UPDATE, DELETE and utility statements
+select.py       SELECT, VALUES, set operations and WITH
+expression.py   expressions, types and identifiers
+ddl.py          CREATE and DROP
+ast.py          the AST classes
+parameters.py   matching of supplied values to `?` and `:name` parameters
+"""

@@ -1,6 +1,6 @@
-"""Statements and expressions as they were written: what the parser hands on, before any name is looked up.
+"""The abstract syntax tree: statements and expressions as written, before name resolution.
 
-Owns their forms; `at` is where one stands in the text, -1 if that is not known. Read next: sql_lite_frontend/parser/parser.py.
+`location` is a node's offset in the statement text, or -1 if unknown.
 """
 
 from dataclasses import dataclass
@@ -20,7 +20,7 @@ class Constant:
 
 @dataclass(frozen=True, slots=True)
 class Parameter:
-    """`?` by its number from 0, or `:name` by its name."""
+    """A parameter: `?` with its 0-based position, or `:name` with its name."""
 
     name: int | str
     location: int = -1
@@ -28,7 +28,7 @@ class Parameter:
 
 @dataclass(frozen=True, slots=True)
 class ParsedStatement:
-    """A text's one statement, and all parameters that stand in the text, in their order, needed or not."""
+    """A statement and all parameters in its text, in order, including those that it never evaluates."""
 
     statement: Any
     parameters: tuple[Parameter, ...]
@@ -36,7 +36,7 @@ class ParsedStatement:
 
 @dataclass(frozen=True, slots=True)
 class Column:
-    """`name` or `table.name`."""
+    """A column reference: `name` or `table.name`."""
 
     table: str
     name: str
@@ -45,7 +45,7 @@ class Column:
 
 @dataclass(frozen=True, slots=True)
 class Star:
-    """`*` or `table.*`."""
+    """A wildcard: `*` or `table.*`."""
 
     table: str
     location: int = -1
@@ -53,7 +53,7 @@ class Star:
 
 @dataclass(frozen=True, slots=True)
 class ResolvedColumn:
-    """A column that `*` stands for, found already: another one may have the same name."""
+    """A column from the expansion of `*`. It is already resolved, because its name may be ambiguous."""
 
     field: Any
     location: int = -1
@@ -61,10 +61,10 @@ class ResolvedColumn:
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """An operator or a function, by its lower name, and its arguments.
+    """An operator or a function call, with its name in lower case.
 
-    Operators: `and` `or` `not` `=` `<>` `<` `<=` `>` `>=` `+` `-` `*` `/` `%` `||` `neg` `is_null` `is_true`
-    `is_false` `distinct_from` `in` `like` `ilike` `case` (condition, value, …, else).
+    The operators are `and` `or` `not` `=` `<>` `<` `<=` `>` `>=` `+` `-` `*` `/` `%` `||` `neg` `is_null` `is_true`
+    `is_false` `distinct_from` `in` `like` `ilike` and `case`. The arguments of `case` are (condition, value, …, else).
     """
 
     name: str
@@ -85,7 +85,7 @@ class Cast:
 
 @dataclass(frozen=True, slots=True)
 class Subquery:
-    """A query in an expression. Forms: `scalar`, its one value; `exists`; `in`, with the `test` that is looked for."""
+    """A subquery in an expression. `kind` is `scalar`, `exists` or `in`; `test` is the left operand of IN."""
 
     kind: str
     query: "Query"
@@ -95,7 +95,7 @@ class Subquery:
 
 @dataclass(frozen=True, slots=True)
 class TableName:
-    """A table of FROM, and the name that its columns go by."""
+    """A table reference. `alias` qualifies its columns and defaults to the table name."""
 
     name: str
     alias: str
@@ -104,9 +104,9 @@ class TableName:
 
 @dataclass(frozen=True, slots=True)
 class DerivedTable:
-    """A query of FROM, and the name that its columns go by; `columns`: their own names, as far as given.
+    """A subquery in FROM, with its alias and any column aliases.
 
-    `closed`: it was named by WITH, and sees no columns from outside.
+    If `is_cte` is true, the query was defined by WITH and cannot refer to outer columns.
     """
 
     query: "Query"
@@ -118,7 +118,7 @@ class DerivedTable:
 
 @dataclass(frozen=True, slots=True)
 class Join:
-    """A join to what stands before it. `using`: names instead of a condition."""
+    """A join with the preceding FROM items, on either `condition` or the `using` columns."""
 
     kind: str  # "inner", "left" or "right"
     table: TableName | DerivedTable
@@ -128,7 +128,7 @@ class Join:
 
 @dataclass(frozen=True, slots=True)
 class SelectItem:
-    """A column of the result."""
+    """An item of a select list or of RETURNING."""
 
     expression: Any
     alias: str
@@ -145,7 +145,7 @@ class OrderByItem:
 
 @dataclass(frozen=True, slots=True)
 class Select:
-    """A query of one SELECT."""
+    """A single SELECT."""
 
     outputs: tuple[SelectItem, ...]
     source: TableName | DerivedTable | None
@@ -161,7 +161,7 @@ class Select:
 
 @dataclass(frozen=True, slots=True)
 class Values:
-    """A query whose rows are listed."""
+    """A VALUES list used as a query."""
 
     rows: tuple[tuple[Any, ...], ...]
     order_by: tuple[OrderByItem, ...] = ()
@@ -172,7 +172,7 @@ class Values:
 
 @dataclass(frozen=True, slots=True)
 class SetOperation:
-    """One query made of several by `union`, `intersect` or `except`, from the left. `all`: equal rows are not one."""
+    """A `union`, `intersect` or `except` of several queries, from left to right. `all` keeps duplicates."""
 
     operator: str
     all: bool
@@ -188,7 +188,7 @@ Query = Select | Values | SetOperation
 
 @dataclass(frozen=True, slots=True)
 class OnConflict:
-    """ON CONFLICT. `target` empty: none was given. `changes` None: DO NOTHING."""
+    """An ON CONFLICT clause. `target` may be empty, and `assignments` is None for DO NOTHING."""
 
     target: tuple[Column, ...]
     assignments: tuple[tuple[Column, Any], ...] | None
@@ -198,7 +198,10 @@ class OnConflict:
 
 @dataclass(frozen=True, slots=True)
 class Insert:
-    """Rows into a table: listed, or those of a query. `columns` empty: all, in their order; None: DEFAULT VALUES."""
+    """An INSERT of `rows` or of the result of `query`.
+
+    Empty `columns` means all columns in table order, and None means DEFAULT VALUES.
+    """
 
     table: TableName
     columns: tuple[Column, ...] | None
@@ -210,7 +213,7 @@ class Insert:
 
 @dataclass(frozen=True, slots=True)
 class Update:
-    """New values in the rows that a condition finds."""
+    """An UPDATE statement."""
 
     table: TableName
     assignments: tuple[tuple[Column, Any], ...]
@@ -220,7 +223,7 @@ class Update:
 
 @dataclass(frozen=True, slots=True)
 class Delete:
-    """The rows that a condition finds, away."""
+    """A DELETE statement."""
 
     table: TableName
     where: Any | None
@@ -229,7 +232,7 @@ class Delete:
 
 @dataclass(frozen=True, slots=True)
 class ColumnDef:
-    """A column of CREATE TABLE. `digits` and `scale` of a NUMERIC, 0 and 0 if it has none."""
+    """A column definition. `digits` and `scale` are those of NUMERIC(p, s), and are 0 otherwise."""
 
     name: str
     type: Type
@@ -242,7 +245,7 @@ class ColumnDef:
 
 @dataclass(frozen=True, slots=True)
 class IndexDef:
-    """A UNIQUE constraint or an index. The name may be empty where it is a constraint."""
+    """An index or a UNIQUE constraint. The name of a constraint may be empty."""
 
     name: str
     columns: tuple[Column, ...]
@@ -252,7 +255,7 @@ class IndexDef:
 
 @dataclass(frozen=True, slots=True)
 class CheckDef:
-    """A CHECK constraint, whose name may be empty, and its text with the brackets around it."""
+    """A CHECK constraint. The name may be empty, and `text` includes the enclosing parentheses."""
 
     name: str
     condition: Any
@@ -262,7 +265,7 @@ class CheckDef:
 
 @dataclass(frozen=True, slots=True)
 class CreateTable:
-    """A new table."""
+    """A CREATE TABLE statement."""
 
     table: TableName
     columns: tuple[ColumnDef, ...]
@@ -274,7 +277,7 @@ class CreateTable:
 
 @dataclass(frozen=True, slots=True)
 class DropTable:
-    """A table away, with its rows."""
+    """A DROP TABLE statement."""
 
     table: TableName
     if_exists: bool
@@ -282,7 +285,7 @@ class DropTable:
 
 @dataclass(frozen=True, slots=True)
 class CreateIndex:
-    """A new index on a table."""
+    """A CREATE INDEX statement."""
 
     table: TableName
     index: IndexDef
@@ -291,7 +294,7 @@ class CreateIndex:
 
 @dataclass(frozen=True, slots=True)
 class DropIndex:
-    """An index away."""
+    """A DROP INDEX statement."""
 
     name: str
     if_exists: bool
@@ -300,7 +303,7 @@ class DropIndex:
 
 @dataclass(frozen=True, slots=True)
 class Explain:
-    """How a statement would be carried out; `analyze`: how it was, since it is."""
+    """An EXPLAIN statement. With `analyze`, the inner statement is also executed."""
 
     statement: Any
     analyze: bool = False
@@ -308,7 +311,7 @@ class Explain:
 
 @dataclass(frozen=True, slots=True)
 class Show:
-    """What there is: `tables`, `nodes` or `ranges`, maybe those of one table."""
+    """A SHOW statement. `subject` is `tables`, `nodes` or `ranges`; `table` restricts the ranges to one table."""
 
     subject: str
     table: TableName | None = None
@@ -316,6 +319,6 @@ class Show:
 
 @dataclass(frozen=True, slots=True)
 class TransactionStmt:
-    """`begin`, `commit` or `rollback`."""
+    """A transaction control statement. `action` is `begin`, `commit` or `rollback`."""
 
     action: str

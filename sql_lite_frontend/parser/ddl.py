@@ -1,7 +1,7 @@
-"""CREATE and DROP as statements (sql_lite_frontend/parser/ast.py), out of what sqlglot read.
+"""Conversion of CREATE and DROP statements, including column and table constraints, from sqlglot to the AST.
 
-Owns which constraints a column and a table may have. Does not own what they mean (sql_lite_frontend/statements/table.py).
-Read next: sql_lite_frontend/statements/table.py.
+sqlglot accepts options that Argosy does not implement, such as DEFERRABLE, INCLUDE and NULLS LAST in an index. They are
+rejected here, so that they are never silently dropped.
 """
 
 from typing import Any
@@ -24,7 +24,10 @@ Columns = tuple[ast.Column, ...]
 
 
 class StoredExpressionParser(ExpressionParser):
-    """Takes expressions that the catalog keeps: no query and no parameter may stand in `what`."""
+    """A parser for expressions that are stored in the catalog, which cannot contain subqueries or parameters.
+
+    `context` names the clause in error messages.
+    """
 
     def __init__(self, context: str) -> None:
         super().__init__(self._reject_subquery)
@@ -43,7 +46,7 @@ class StoredExpressionParser(ExpressionParser):
 
 
 def parse_create(expressions: ExpressionParser, parsed: Any) -> ast.CreateTable | ast.CreateIndex:
-    """CREATE TABLE or CREATE INDEX. Raises SqlError."""
+    """Convert CREATE TABLE or CREATE INDEX. Raises SqlError."""
     match parsed.args.get("kind"):
         case "TABLE":
             return _CreateTableParser(expressions, parsed).parse()
@@ -54,7 +57,7 @@ def parse_create(expressions: ExpressionParser, parsed: Any) -> ast.CreateTable 
 
 
 def parse_drop(parsed: Any) -> ast.DropTable | ast.DropIndex:
-    """DROP TABLE or DROP INDEX. Raises SqlError."""
+    """Convert DROP TABLE or DROP INDEX. Raises SqlError."""
     kind, exists = parsed.args.get("kind"), bool(parsed.args.get("exists"))
     check_args(parsed, f"DROP {kind}", "this", "kind", "exists")
     if kind == "TABLE":
@@ -68,19 +71,21 @@ def _parse_create_index(parsed: Any) -> ast.CreateIndex:
     check_args(parsed, "CREATE INDEX", "this", "kind", "unique", "exists")
     index = parsed.this
     if index.this is None:
-        raise SqlError("42601", "CREATE INDEX without a name", location_of(parsed))
+        raise SqlError("42601", "CREATE INDEX requires an index name", location_of(parsed))
     check_args(index, "CREATE INDEX", "this", "table", "params")
     params = index.args.get("params")
     if params is None or not params.args.get("columns"):
-        raise SqlError("42601", "CREATE INDEX without columns", location_of(parsed))
+        raise SqlError("42601", "CREATE INDEX requires a column list", location_of(parsed))
     check_args(params, "CREATE INDEX", "columns")
     columns = tuple(_key_column(each, "an index") for each in params.args["columns"])
-    made = ast.IndexDef(parse_identifier(index.this), columns, bool(parsed.args.get("unique")), location_of(index.this))
-    return ast.CreateIndex(parse_table_name(index.args["table"]), made, bool(parsed.args.get("exists")))
+    definition = ast.IndexDef(
+        parse_identifier(index.this), columns, bool(parsed.args.get("unique")), location_of(index.this)
+    )
+    return ast.CreateIndex(parse_table_name(index.args["table"]), definition, bool(parsed.args.get("exists")))
 
 
 class _CreateTableParser:
-    """CREATE TABLE, part by part."""
+    """A converter that collects the columns and constraints of one CREATE TABLE."""
 
     def __init__(self, expressions: ExpressionParser, parsed: Any) -> None:
         self._expressions = expressions
@@ -92,12 +97,12 @@ class _CreateTableParser:
         self._check_parser = StoredExpressionParser("CHECK")
 
     def parse(self) -> ast.CreateTable:
-        """Raises SqlError."""
+        """Convert the statement. Raises SqlError."""
         parsed = self._parsed
         check_args(parsed, "CREATE TABLE", "this", "kind", "exists")
         schema = parsed.this
         if not isinstance(schema, exp.Schema):
-            raise SqlError("42601", "CREATE TABLE without columns", location_of(parsed))
+            raise SqlError("42601", "CREATE TABLE requires a column list", location_of(parsed))
         for each in schema.expressions:
             if isinstance(each, exp.Identifier):
                 raise SqlError("42601", f"column {parse_identifier(each)} has no type", location_of(each))
@@ -134,12 +139,12 @@ class _CreateTableParser:
 
     def _set_primary_key(self, columns: Columns) -> None:
         if self._primary_key:
-            raise SqlError("42P16", "more than one PRIMARY KEY", columns[0].location)
+            raise SqlError("42P16", "a table can have only one primary key", columns[0].location)
         self._primary_key = columns
 
     def _add_unique(self, name: str, columns: Columns) -> None:
         if not columns:
-            raise SqlError("42601", "UNIQUE without columns")
+            raise SqlError("42601", "UNIQUE requires a column list")
         self._indexes.append(ast.IndexDef(name, columns, True, columns[0].location))
 
     def _add_check(self, name: str, parsed: Any) -> None:
@@ -156,7 +161,7 @@ class _CreateTableParser:
         kind, digits, scale = self._expressions.parse_type(parsed.args["kind"], location)
         if kind is Type.NULL:
             raise SqlError("42601", f"column {name} has no type", location)
-        own = (ast.Column("", name, location),)
+        key_columns = (ast.Column("", name, location),)
         not_null, default = False, None
         for each in parsed.args.get("constraints") or ():
             if not isinstance(each, exp.ColumnConstraint):
@@ -164,16 +169,16 @@ class _CreateTableParser:
             constraint_name = "" if each.this is None else parse_identifier(each.this)
             match each.kind:
                 case exp.PrimaryKeyColumnConstraint() as constraint:
-                    if said := [word for word, value in constraint.args.items() if value]:
-                        raise unsupported(parsed, f"{said[0].upper()} in a PRIMARY KEY")
-                    self._set_primary_key(own)
+                    if options := [word for word, value in constraint.args.items() if value]:
+                        raise unsupported(parsed, f"{options[0].upper()} in a PRIMARY KEY")
+                    self._set_primary_key(key_columns)
                 case exp.NotNullColumnConstraint() as constraint:
                     not_null = not constraint.args.get("allow_null")
                 case exp.DefaultColumnConstraint() as constraint:
                     default = StoredExpressionParser("DEFAULT").parse(constraint.this)
                 case exp.UniqueColumnConstraint() as constraint:
                     check_args(constraint, "UNIQUE")
-                    self._add_unique(constraint_name, own)
+                    self._add_unique(constraint_name, key_columns)
                 case exp.CheckColumnConstraint() as constraint:
                     self._add_check(constraint_name, constraint)
                 case constraint:
@@ -181,13 +186,13 @@ class _CreateTableParser:
         self._columns.append(ast.ColumnDef(name, kind, not_null, default, digits, scale, location))
 
     def _add_length_check(self, parsed: Any, name: str, location: int) -> None:
-        """VARCHAR(50) is TEXT with a CHECK of its length."""
+        """Convert VARCHAR(n) to TEXT with a CHECK constraint on the length."""
         kind = parsed.args.get("kind")
         if kind is None or kind.this is not exp.DataType.Type.VARCHAR or len(kind.expressions) != 1:
             return
         max_length = str(kind.expressions[0].this)
         if not max_length.isdigit():
-            raise SqlError("42601", "VARCHAR(letters)", location)
+            raise SqlError("42601", "VARCHAR length must be an integer, as in VARCHAR(50)", location)
         kind.set("expressions", [])
         length = ast.Call("length", (ast.Column("", name, location),), location)
         condition = ast.Call("<=", (length, ast.Constant(int(max_length), Type.INTEGER, location)), location)

@@ -1,9 +1,4 @@
-"""Expressions of sqlglot as ours, and what both parts of the parser use: names, places, refusals.
-
-Owns which operators exist and how a literal becomes a value. Does not own functions by name
-(sql_lite_frontend/functions/scalar.py), nor which modules see sqlglot (tests/tidy/owners.py).
-Read next: sql_lite_frontend/planner/binder.py.
-"""
+"""Conversion of expressions from sqlglot to the AST, and helpers shared by the other parser modules."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -20,26 +15,26 @@ from argosy.sql.functions.exact import from_literal
 from argosy.sql.parser import ast
 
 try:
-    from sqlglot import exp as exp  # for the other parts of the parser, too
+    from sqlglot import exp as exp  # also imported from here by the other parser modules
 except ImportError as error:
-    raise ImportError("SQL needs sqlglot: pip install 'argosy[sql]'") from error
+    raise ImportError("SQL support requires sqlglot: run pip install '.[sql]' in a clone of Argosy") from error
 
 COMPARISONS = {exp.EQ: "=", exp.NEQ: "<>", exp.LT: "<", exp.LTE: "<=", exp.GT: ">", exp.GTE: ">="}
 ARITHMETIC = {exp.Add: "+", exp.Sub: "-", exp.Mul: "*", exp.Div: "/", exp.Mod: "%", exp.DPipe: "||"}
 BINARY_OPERATORS = COMPARISONS | ARITHMETIC
-# no functions, but a tree.Call
+# Internal operator names of `ast.Call`, which users must not be able to call as functions.
 OPERATOR_NAMES = ("neg", "is_null", "is_true", "is_false", "distinct_from", "like", "ilike")
-IGNORED_ARGS = ("typed", "safe", "big_int")  # what sqlglot notes for itself
+IGNORED_ARGS = ("typed", "safe", "big_int")  # sqlglot's internal annotations
 
 
 def location_of(parsed: Any) -> int:
-    """Where a node stands: its own place, or the first inside it; -1 if there is none."""
+    """Return the offset of the first token in a sqlglot node, or -1 if unknown."""
     starts = [each.meta["start"] for each in parsed.walk() if "start" in each.meta]
     return min(starts, default=-1)
 
 
 def unsupported(parsed: Any, feature: str) -> SqlError:
-    """The error of what is not supported."""
+    """Return the 0A000 error for an unsupported feature, with a hint if there is an alternative."""
     return SqlError(
         "0A000",
         f"{FEATURE_NAMES.get(feature, feature)} is not supported",
@@ -49,12 +44,12 @@ def unsupported(parsed: Any, feature: str) -> SqlError:
 
 
 def node_name(parsed: Any) -> str:
-    """What sqlglot calls it."""
+    """Return the upper-case class name of a sqlglot node."""
     return type(parsed).__name__.upper()
 
 
 def check_args(parsed: Any, context: str, *allowed: str) -> None:
-    """Refuse any part of a node that is there and not understood."""
+    """Raise 0A000 if the node has an argument that is not in `allowed`, so that no syntax is silently ignored."""
     for name, value in parsed.args.items():
         if value and name not in allowed and name not in IGNORED_ARGS:
             culprit = value if isinstance(value, exp.Expression) and location_of(value) >= 0 else parsed
@@ -63,19 +58,19 @@ def check_args(parsed: Any, context: str, *allowed: str) -> None:
 
 
 def parse_identifier(parsed: Any) -> str:
-    """A name: as it is in quotes, else in small letters."""
+    """Return an identifier, folded to lower case unless it is quoted."""
     if parsed is None:
-        raise SqlError("42601", "a name is missing")
+        raise SqlError("42601", "expected a name")
     if not isinstance(parsed, exp.Identifier):
         raise unsupported(parsed, f"{type(parsed).__name__} instead of a name")
     name = str(parsed.this) if parsed.args.get("quoted") else str(parsed.this).lower()
     if not name or len(name.encode("utf-8")) > NAME_BYTES_MAX:
-        raise SqlError("54000", f"a name has 1 to {NAME_BYTES_MAX} bytes", location_of(parsed))
+        raise SqlError("54000", f"a name must be 1 to {NAME_BYTES_MAX} bytes long", location_of(parsed))
     return name
 
 
 def parse_table_name(parsed: Any) -> ast.TableName:
-    """A plain table, with an alias or without."""
+    """Convert a plain table reference with an optional alias."""
     if not isinstance(parsed, exp.Table):
         raise unsupported(parsed, f"{node_name(parsed)} instead of a table's name")
     check_args(parsed, "a table", "this", "alias")
@@ -89,9 +84,10 @@ def parse_table_name(parsed: Any) -> ast.TableName:
 
 
 class ExpressionParser:
-    """Takes the expressions of one statement, in the order of the text, in which it counts their `?`.
+    """A converter for the expressions of one statement.
 
-    `query` takes a query in an expression. `parameters`: all that have been taken.
+    Expressions must be converted in text order, because that order numbers the `?` parameters. `parameters` lists those
+    seen so far. `parse_query` converts subqueries.
     """
 
     def __init__(self, parse_query: Callable[[Any], ast.Query]) -> None:
@@ -100,15 +96,17 @@ class ExpressionParser:
         self.parameters: list[ast.Parameter] = []
 
     def parse_optional(self, parsed: Any | None) -> Any | None:
-        """The expression of a WHERE or HAVING, if it is there."""
+        """Convert the condition of an optional WHERE or HAVING clause."""
         return None if parsed is None else self.parse(parsed.this)
 
     def parse(self, parsed: Any) -> Any:
-        """One expression. Raises 54001 where it is too deep."""
+        """Convert one expression. Raises 54001 if it is too deep or the statement has too many expressions."""
         self._depth += 1
         self._max_depth = max(self._max_depth, self._depth)
         if self._depth > EXPRESSION_DEPTH_MAX:
-            raise SqlError("54001", f"an expression more than {EXPRESSION_DEPTH_MAX} deep", location_of(parsed))
+            raise SqlError(
+                "54001", f"expression is nested more than {EXPRESSION_DEPTH_MAX} levels deep", location_of(parsed)
+            )
         self._count_nodes(1)
         try:
             return self._parse_node(parsed)
@@ -117,32 +115,35 @@ class ExpressionParser:
 
     @contextmanager
     def measure(self) -> Iterator[Callable[[], tuple[int, int]]]:
-        """Gives what is taken meanwhile its size: how many expressions, and how deep."""
+        """Yield a function that returns the node count and depth of the expressions converted inside the context."""
         before, deepest, self._max_depth = self._node_count, self._max_depth, self._depth
         yield lambda: (self._node_count - before, self._max_depth - self._depth)
         self._max_depth = max(deepest, self._max_depth)
 
     def count_reuse(self, size: tuple[int, int], location: int) -> None:
-        """What has this size will stand here once more. Raises 54001."""
+        """Count another use of expressions whose `size` came from `measure`. Raises 54001 if that exceeds a limit."""
         nodes, depth = size
         self._count_nodes(nodes)
         if self._depth + depth > EXPRESSION_DEPTH_MAX:
-            raise SqlError("54001", f"an expression more than {EXPRESSION_DEPTH_MAX} deep", location)
+            raise SqlError("54001", f"expression is nested more than {EXPRESSION_DEPTH_MAX} levels deep", location)
         self._max_depth = max(self._max_depth, self._depth + depth)
 
     def _count_nodes(self, nodes: int) -> None:
         self._node_count += nodes
         if self._node_count > EXPRESSION_NODES_MAX:
             raise SqlError(
-                "54001", f"a statement has at most {EXPRESSION_NODES_MAX} expressions, repeated ones counted again"
+                "54001", f"statement has more than {EXPRESSION_NODES_MAX} expressions, counting each repetition"
             )
 
     def _parse_repeated(self, parsed: Any, times: int) -> Any:
-        """What will stand in several places; so nested BETWEENs double each time."""
+        """Convert an expression that appears `times` times in the AST, and count every copy.
+
+        This bounds nested BETWEENs, whose size doubles with each level.
+        """
         before = self._node_count
-        made = self.parse(parsed)
+        expression = self.parse(parsed)
         self._count_nodes((self._node_count - before) * (times - 1))
-        return made
+        return expression
 
     def _parse_node(self, parsed: Any) -> Any:
         kind = type(parsed)
@@ -162,12 +163,15 @@ class ExpressionParser:
         return method(self, parsed)
 
     def _interval_arithmetic(self, parsed: Any, interval: Any) -> ast.Call:
-        """time + INTERVAL '2 hours', or minus that."""
+        """Convert the addition or subtraction of an interval, as in `time + INTERVAL '2 hours'`."""
         check_args(interval, "INTERVAL", "this", "unit")
         time, count, unit = self.parse(parsed.this), self.parse(interval.this), interval.args.get("unit")
-        if not isinstance(unit, exp.Var):  # DAY TO HOUR is none
+        if not isinstance(unit, exp.Var):  # This rejects DAY TO HOUR, for example.
             raise SqlError(
-                "42601", "INTERVAL is one number and one unit", location_of(interval), "INTERVAL '90 minutes'"
+                "42601",
+                "INTERVAL requires one number and one unit",
+                location_of(interval),
+                "write, for example, INTERVAL '90 minutes'",
             )
         if isinstance(count, ast.Constant) and count.type is Type.TEXT:
             count = ast.Cast(count, Type.INTEGER, count.location)
@@ -177,15 +181,15 @@ class ExpressionParser:
         return ast.Call("later", (time, count, name), location_of(parsed))
 
     def _boolean_chain(self, parsed: Any) -> ast.Call:
-        """a AND b AND c, which sqlglot hangs one into the other, as one call."""
+        """Flatten sqlglot's nested tree for `a AND b AND c` into one call."""
         kind, parts = type(parsed), []
         node = parsed
         while type(node) is kind:
             parts.append(node.expression)
             node = node.this
         parts.append(node)
-        made = tuple(self.parse(each) for each in reversed(parts))
-        return ast.Call("and" if kind is exp.And else "or", made, -1)
+        operands = tuple(self.parse(each) for each in reversed(parts))
+        return ast.Call("and" if kind is exp.And else "or", operands, -1)
 
     def _literal(self, parsed: Any) -> ast.Constant:
         text, location = str(parsed.this), location_of(parsed)
@@ -195,18 +199,22 @@ class ExpressionParser:
             if len(text) <= 19 and int(text) <= INTEGER_MAX:
                 return ast.Constant(int(text), Type.INTEGER, location)
             if len(text) > NUMERIC_DIGITS_MAX:
-                raise SqlError("22003", f"a number of {len(text)} digits", location)
+                raise SqlError(
+                    "22003", f"number has {len(text)} digits, more than the limit of {NUMERIC_DIGITS_MAX}", location
+                )
             return ast.Constant(Decimal(text), Type.NUMERIC, location)
         try:
             return ast.Constant(from_literal(text), Type.EXACT_REAL, location)
         except (InvalidOperation, ValueError):
-            raise SqlError("42601", f"{text[:40]!r} is no number", location) from None
+            raise SqlError("42601", f"{text[:40]!r} is not a valid number", location) from None
 
     def _hex(self, parsed: Any) -> ast.Constant:
         try:
             return ast.Constant(bytes.fromhex(str(parsed.this)), Type.BLOB, location_of(parsed))
         except ValueError:
-            raise SqlError("42601", "x'…' holds pairs of hexadecimal digits", location_of(parsed)) from None
+            raise SqlError(
+                "42601", "a BLOB literal x'…' must contain pairs of hexadecimal digits", location_of(parsed)
+            ) from None
 
     def _boolean(self, parsed: Any) -> ast.Constant:
         return ast.Constant(bool(parsed.this), Type.BOOLEAN, location_of(parsed))
@@ -215,7 +223,7 @@ class ExpressionParser:
         return ast.Constant(None, Type.NULL, location_of(parsed))
 
     def _column(self, parsed: Any) -> Any:
-        check_args(parsed, "a column's name", "this", "table")
+        check_args(parsed, "a column name", "this", "table")
         table = parsed.args.get("table")
         name = "" if table is None else parse_identifier(table)
         if isinstance(parsed.this, exp.Star):
@@ -228,13 +236,13 @@ class ExpressionParser:
         return ast.Star("", location_of(parsed))
 
     def _parameter(self, parsed: Any) -> ast.Parameter:
-        name, known = parsed.args.get("this"), self.parameters
-        if known and (name is None) is isinstance(known[0].name, str):
-            raise SqlError("42601", "? and :name in one statement", location_of(parsed))
-        if len(known) == PARAMETERS_MAX:
-            raise SqlError("54000", f"a statement has at most {PARAMETERS_MAX} parameters", location_of(parsed))
-        known.append(ast.Parameter(len(known) if name is None else str(name), location_of(parsed)))
-        return known[-1]
+        name, parameters = parsed.args.get("this"), self.parameters
+        if parameters and (name is None) is isinstance(parameters[0].name, str):
+            raise SqlError("42601", "cannot mix ? and :name parameters in one statement", location_of(parsed))
+        if len(parameters) == PARAMETERS_MAX:
+            raise SqlError("54000", f"statement has more than {PARAMETERS_MAX} parameters", location_of(parsed))
+        parameters.append(ast.Parameter(len(parameters) if name is None else str(name), location_of(parsed)))
+        return parameters[-1]
 
     def _not(self, parsed: Any) -> ast.Call:
         return ast.Call("not", (self.parse(parsed.this),), location_of(parsed))
@@ -254,13 +262,16 @@ class ExpressionParser:
         names = {exp.Null: "is_null", exp.Boolean: "is_true" if other.this else "is_false"}
         if type(other) not in names:
             raise SqlError(
-                "42601", "IS takes NULL, TRUE or FALSE", location_of(parsed), "IS NOT DISTINCT FROM compares"
+                "42601",
+                "IS must be followed by NULL, TRUE or FALSE",
+                location_of(parsed),
+                "use IS NOT DISTINCT FROM to compare two values",
             )
         return ast.Call(names[type(other)], (self.parse(parsed.this),), location_of(parsed))
 
     def _distinct_from(self, parsed: Any) -> ast.Call:
-        made = ast.Call("distinct_from", (self.parse(parsed.this), self.parse(parsed.expression)), location_of(parsed))
-        return ast.Call("not", (made,), made.location) if isinstance(parsed, exp.NullSafeEQ) else made
+        call = ast.Call("distinct_from", (self.parse(parsed.this), self.parse(parsed.expression)), location_of(parsed))
+        return ast.Call("not", (call,), call.location) if isinstance(parsed, exp.NullSafeEQ) else call
 
     def _scalar_subquery(self, parsed: Any) -> ast.Subquery:
         return ast.Subquery("scalar", self._parse_query(parsed), None, location_of(parsed))
@@ -295,8 +306,8 @@ class ExpressionParser:
     def _escape(self, parsed: Any) -> ast.Call:
         if not isinstance(parsed.this, exp.Like | exp.ILike):
             raise unsupported(parsed, "ESCAPE without LIKE")
-        made = self._like(parsed.this)
-        return replace(made, arguments=(*made.arguments, self.parse(parsed.expression)))
+        call = self._like(parsed.this)
+        return replace(call, arguments=(*call.arguments, self.parse(parsed.expression)))
 
     def _case(self, parsed: Any) -> ast.Call:
         check_args(parsed, "CASE", "this", "ifs", "default")
@@ -314,33 +325,33 @@ class ExpressionParser:
         check_args(parsed, "CAST", "this", "to")
         location = location_of(parsed)
         kind, *sizes = self.parse_type(parsed.args["to"], location)
-        made = ast.Cast(self.parse(parsed.this), kind, location, bytea="bytea" in parsed.args["to"].meta)
+        cast = ast.Cast(self.parse(parsed.this), kind, location, bytea="bytea" in parsed.args["to"].meta)
         return (
-            ast.Call("fit", (made, *(ast.Constant(each, Type.INTEGER, location) for each in sizes)), location)
+            ast.Call("fit", (cast, *(ast.Constant(each, Type.INTEGER, location) for each in sizes)), location)
             if sizes[0]
-            else made
+            else cast
         )
 
     def _filter(self, parsed: Any) -> ast.Call:
-        """f(x) FILTER (WHERE c) is f of x where c is true, else of NULL, which no aggregate counts."""
-        made = self.parse(parsed.this)
-        if not isinstance(made, ast.Call) or made.name not in AGGREGATES or not made.arguments:
-            raise SqlError("42601", "FILTER stands behind an aggregate", location_of(parsed))
+        """Rewrite `f(x) FILTER (WHERE c)` as `f(CASE WHEN c THEN x END)`, since aggregates ignore NULL."""
+        call = self.parse(parsed.this)
+        if not isinstance(call, ast.Call) or call.name not in AGGREGATES or not call.arguments:
+            raise SqlError("42601", "FILTER is only allowed after an aggregate function", location_of(parsed))
         check_args(parsed.expression, "FILTER", "this")
-        first, *rest = made.arguments
+        first, *rest = call.arguments
         value = (
-            ast.Constant(1, Type.INTEGER, made.location) if isinstance(first, ast.Star) and not first.table else first
+            ast.Constant(1, Type.INTEGER, call.location) if isinstance(first, ast.Star) and not first.table else first
         )
         condition = self.parse(parsed.expression.this)
-        some = ast.Call("case", (condition, value, ast.Constant(None, Type.NULL)), made.location)
-        return replace(made, arguments=(some, *rest))
+        filtered = ast.Call("case", (condition, value, ast.Constant(None, Type.NULL)), call.location)
+        return replace(call, arguments=(filtered, *rest))
 
     def _extract(self, parsed: Any) -> ast.Call:
         name = ast.Constant(str(parsed.this.name).lower(), Type.TEXT, location_of(parsed))
         return ast.Call("date_part", (name, self.parse(parsed.expression)), location_of(parsed))
 
     def _call(self, parsed: Any) -> ast.Call:
-        check_args(parsed, "a call", "this", "expressions")
+        check_args(parsed, "a function call", "this", "expressions")
         arguments, distinct = list(parsed.expressions), False
         if str(parsed.this).lower() == "position" and len(arguments) == 1 and isinstance(arguments[0], exp.In):
             check_args(arguments[0], "POSITION", "this", "field")
@@ -351,31 +362,33 @@ class ExpressionParser:
             arguments, distinct = list(arguments[0].expressions), True
         name = str(parsed.this).lower()
         if name in OPERATOR_NAMES:
-            raise SqlError("42883", f"no function {name}", location_of(parsed))
+            raise SqlError("42883", f"function {name} does not exist", location_of(parsed))
         return ast.Call(name, tuple(self.parse(each) for each in arguments), location_of(parsed), distinct)
 
     def parse_type(self, parsed: Any, location: int) -> tuple[Type, int, int]:
-        """A type, and the digits and scale of a NUMERIC. Raises 0A000."""
+        """Convert a type name to (type, digits, scale). The last two are 0 except for NUMERIC(p, s). Raises 0A000."""
         name = parsed.this.name if hasattr(parsed.this, "name") else str(parsed.this)
         kind = TYPES_BY_NAME.get(name)
         check_args(parsed, "a type", "this", "expressions", "nested" if not parsed.args.get("nested") else "")
         sizes = [str(each.this) for each in parsed.expressions]
         if kind is None or (sizes and kind is not Type.NUMERIC):
             hint = (
-                "TEXT, BLOB and INTEGER have one size"
+                "write the type without a length or precision"
                 if kind
-                else "there are " + ", ".join(sorted(set(map(str, TYPES_BY_NAME.values()))))
+                else "supported types are " + ", ".join(sorted(set(map(str, TYPES_BY_NAME.values()))))
             )
             title = name + f"({', '.join(sizes)})" * bool(sizes)
             raise SqlError("0A000", f"type {title[:40]} is not supported", location, hint)
         if not sizes:
             return kind, 0, 0
         if not all(each.isdigit() for each in sizes) or len(sizes) > 2:
-            raise SqlError("42601", "NUMERIC(digits, scale)", location)
+            raise SqlError("42601", "NUMERIC precision and scale must be integers, as in NUMERIC(10, 2)", location)
         digits, scale = int(sizes[0]), int(sizes[1]) if len(sizes) == 2 else 0
         if not 1 <= digits <= NUMERIC_DIGITS_MAX or scale > digits:
             raise SqlError(
-                "42601", f"NUMERIC has 1 to {NUMERIC_DIGITS_MAX} digits, and no more behind the point", location
+                "42601",
+                f"NUMERIC precision must be 1 to {NUMERIC_DIGITS_MAX}, and the scale cannot exceed it",
+                location,
             )
         return kind, digits, scale
 

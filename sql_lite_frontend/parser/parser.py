@@ -1,9 +1,13 @@
-"""From text to statements (sql_lite_frontend/parser/ast.py): sqlglot reads the text, after limits; what we lack is refused.
+"""The parser's entry point and sqlglot dialect, and the conversion of DML and utility statements to the AST.
 
-Owns the dialect and what may stand where in a statement: each node that is taken up names the parts it understands,
-and any other part that is there is refused with 0A000, by its name and place. Expressions: sql_lite_frontend/parser/expression.py;
-CREATE and DROP: sql_lite_frontend/parser/ddl.py. Does not own names and types of columns
-(sql_lite_frontend/planner/binder.py). Read next: sql_lite_frontend/parser/expression.py.
+The text is checked against the limits, parsed by sqlglot and converted node by node. Each conversion lists the
+arguments that it understands, and any other argument is rejected with 0A000, by name and position.
+
+sqlglot silently accepts or drops some invalid or unsupported syntax, such as a second WHERE or SET, empty list items,
+an empty ON or LIMIT, joins in UPDATE or DELETE, `1_000` and `0x10`. The parser must reject all of it. The dialect also
+corrects sqlglot's precedence of `%`, IS, ISNULL, NOTNULL and IS DISTINCT FROM.
+
+sqlglot 28 or later is required. With version 27, every FROM clause is rejected.
 """
 
 import re
@@ -32,35 +36,36 @@ try:
     from sqlglot.errors import ParseError, TokenError
     from sqlglot.tokens import Token, TokenType
 except ImportError as error:
-    raise ImportError("SQL needs sqlglot: pip install 'argosy[sql]'") from error
+    raise ImportError("SQL support requires sqlglot: run pip install '.[sql]' in a clone of Argosy") from error
 
 
 def _parse_check(sql_parser: Any) -> Any:
-    """A CHECK, which keeps its text: the catalog has it by that."""
+    """Parse a CHECK constraint and record its source text, which is what the catalog stores."""
     first = sql_parser._curr
-    made = parser.Parser.CONSTRAINT_PARSERS["CHECK"](sql_parser)
-    if made is not None:
-        made.meta.update(start=first.start, text=sql_parser.sql[first.start : sql_parser._prev.end + 1])
-    return made
+    constraint = parser.Parser.CONSTRAINT_PARSERS["CHECK"](sql_parser)
+    if constraint is not None:
+        constraint.meta.update(start=first.start, text=sql_parser.sql[first.start : sql_parser._prev.end + 1])
+    return constraint
 
 
 def _parse_substring(sql_parser: Any) -> Any:
-    """SUBSTRING(x FROM 2 FOR 3) is SUBSTRING(x, 2, 3)."""
+    """Parse `SUBSTRING(x FROM 2 FOR 3)` as `SUBSTRING(x, 2, 3)`."""
     name = sql_parser._tokens[sql_parser._index - 2]
     arguments = sql_parser._parse_function_args()
     for word in (TokenType.FROM, TokenType.FOR):
         if not sql_parser._match(word):
             break
-        arguments.append(sql_parser._parse_bitwise() or sql_parser.raise_error("something is missing"))
+        arguments.append(sql_parser._parse_bitwise() or sql_parser.raise_error("expected an expression"))
     return exp.Anonymous(this="substring", expressions=arguments).update_positions(name)
 
 
 class Argosy(Dialect):
-    """The words that we understand. All functions are calls by name, so that ours are a table of our own."""
+    """Argosy's sqlglot dialect. Functions are parsed as plain calls by name, and the binder resolves them."""
 
     class Tokenizer(tokens.Tokenizer):  # noqa: D106
         HEX_STRINGS: list[Any] = [("x'", "'"), ("X'", "'")]  # noqa: RUF012
-        COMMANDS: set[TokenType] = set()  # noqa: RUF012  (what is behind such a word would be one text)
+        # sqlglot would treat everything after a command keyword as one string.
+        COMMANDS: set[TokenType] = set()  # noqa: RUF012
         KEYWORDS: dict[str, TokenType] = {  # noqa: RUF012
             **tokens.Tokenizer.KEYWORDS, "ISNULL": TokenType.IS, "NOTNULL": TokenType.IS, "INT8": TokenType.BIGINT,
         }  # fmt: skip
@@ -74,43 +79,48 @@ class Argosy(Dialect):
         NO_PAREN_FUNCTIONS: dict[TokenType, Any] = {}  # noqa: RUF012
         CONSTRAINT_PARSERS: dict[str, Any] = {**parser.Parser.CONSTRAINT_PARSERS, "CHECK": _parse_check}  # noqa: RUF012
         TERM: dict[TokenType, Any] = {  # noqa: RUF012
-            sign: made for sign, made in parser.Parser.TERM.items() if sign is not TokenType.MOD
+            token: node_type for token, node_type in parser.Parser.TERM.items() if token is not TokenType.MOD
         }
         FACTOR: dict[TokenType, Any] = {**parser.Parser.FACTOR, TokenType.MOD: exp.Mod}  # noqa: RUF012
         RANGE_PARSERS: dict[TokenType, Any] = {  # noqa: RUF012
-            word: reads for word, reads in parser.Parser.RANGE_PARSERS.items() if word is not TokenType.IS
+            token: handler for token, handler in parser.Parser.RANGE_PARSERS.items() if token is not TokenType.IS
         }
-        FUNC_TOKENS: set[TokenType] = {*parser.Parser.FUNC_TOKENS, TokenType.IS}  # noqa: RUF012  (ISNULL(x): no such)
+        # ISNULL(x) must parse as a call, so that it is reported as an unknown function.
+        FUNC_TOKENS: set[TokenType] = {*parser.Parser.FUNC_TOKENS, TokenType.IS}  # noqa: RUF012
         TABLE_ALIAS_TOKENS: set[TokenType] = parser.Parser.TABLE_ALIAS_TOKENS - {TokenType.LIMIT}
-        NESTED_TYPE_TOKENS: set[TokenType] = set()  # noqa: RUF012  (`range < 5` would begin a type)
+        # sqlglot would read `range < 5` as the start of a parameterized type.
+        NESTED_TYPE_TOKENS: set[TokenType] = set()  # noqa: RUF012
         _backtracks = 0
 
         def _parse_equality(self: Any) -> Any:
-            """Comparisons from the left, IS, ISNULL and NOTNULL like the rest: `a = b IS NULL` is `(a = b) IS NULL`."""
+            """Parse comparisons, IS, ISNULL and NOTNULL from left to right: `a = b IS NULL` is `(a = b) IS NULL`."""
             this = parser.Parser._parse_equality(self)
             while self._match(TokenType.IS) or self._match_pair(TokenType.NOT, TokenType.NULL):
                 word = self._prev.text.upper()
                 if word == "IS":
                     this = self._parse_distinct(this) or parser.Parser._parse_is(self, this)
-                    this = this or self.raise_error("IS of nothing")
+                    this = this or self.raise_error("incomplete IS condition")
                 else:
                     this = self.expression(exp.Is, this=this, expression=exp.Null())
                     this = self.expression(exp.Not, this=this) if word != "ISNULL" else this
                 while self._match_set(_COMPARISONS):
-                    sign = self._prev.token_type
-                    reads = self._parse_comparison if sign in parser.Parser.EQUALITY else self._parse_range
-                    this = self.expression(_COMPARISONS[sign], this=this, expression=reads())
+                    operator = self._prev.token_type
+                    parse_operand = self._parse_comparison if operator in parser.Parser.EQUALITY else self._parse_range
+                    this = self.expression(_COMPARISONS[operator], this=this, expression=parse_operand())
             return this
 
         def _parse_distinct(self: Any, this: Any) -> Any:
-            """`a IS DISTINCT FROM b < c` asks for b < c; None if IS has something else behind it."""
+            """Parse IS [NOT] DISTINCT FROM, or return None. In `a IS DISTINCT FROM b < c`, the operand is `b < c`."""
             for words, kind in _DISTINCT.items():
                 if self._match_text_seq(*words):
                     return self.expression(kind, this=this, expression=self._parse_comparison())
             return None
 
         def _parse_range(self: Any, this: Any = None) -> Any:
-            """sqlglot would have NOT NULL, too, bind more tightly than a comparison, and take any other NOT here."""
+            """Parse IN, LIKE or BETWEEN, and leave any other NOT to the caller.
+
+            sqlglot would consume it here, which makes NOT NULL bind more tightly than a comparison.
+            """
             this = this or self._parse_bitwise()
             following = self._next and self._next.token_type
             if self._curr and self._curr.token_type is TokenType.NOT and following not in parser.Parser.RANGE_PARSERS:
@@ -118,28 +128,28 @@ class Argosy(Dialect):
             return parser.Parser._parse_range(self, this)
 
         def _parse_interval(self: Any, match_interval: bool = True) -> Any:
-            """Where no text, number or unit follows, `interval` is the name of a column."""
+            """Parse an interval. Unless a string, a number or a unit follows, `interval` is a column name."""
             index, following = self._index, self._next and self._next.token_type
             if following in self.FACTOR or following is TokenType.NOT:
                 return None
-            made = parser.Parser._parse_interval(self, match_interval)
-            if isinstance(made, exp.Interval) and following not in (TokenType.STRING, TokenType.NUMBER):
-                unit = made.args.get("unit")
+            interval = parser.Parser._parse_interval(self, match_interval)
+            if isinstance(interval, exp.Interval) and following not in (TokenType.STRING, TokenType.NUMBER):
+                unit = interval.args.get("unit")
                 if not unit or unit.name.upper() not in _dialect.VALID_INTERVAL_UNITS:
                     self._retreat(index)
                     return None
-            return made
+            return interval
 
         def _parse_types(self: Any, *arguments: Any, **options: Any) -> Any:
             """Parse a type, and mark it if it is spelled BYTEA: sqlglot does not distinguish that from BLOB."""
             first = self._curr
-            made = parser.Parser._parse_types(self, *arguments, **options)
-            if made is not None and first.text.upper() == "BYTEA":
-                made.meta["bytea"] = True
-            return made
+            data_type = parser.Parser._parse_types(self, *arguments, **options)
+            if data_type is not None and first.text.upper() == "BYTEA":
+                data_type.meta["bytea"] = True
+            return data_type
 
         def _parse_update(self: Any) -> Any:
-            """Each part once and in its place: of two WHERE sqlglot would take the last one alone."""
+            """Parse UPDATE with each clause once and in order. sqlglot would keep only the last of two WHEREs."""
             return self.expression(
                 exp.Update,
                 this=self._parse_table(joins=True, alias_tokens=self.UPDATE_ALIAS_TOKENS),
@@ -152,23 +162,23 @@ class Argosy(Dialect):
             )
 
         def _parse_is(self: Any, this: Any) -> Any:
-            """sqlglot would have IS bind more tightly than a comparison: it is left to `_parse_equality`."""
+            """Leave IS to `_parse_equality`, because sqlglot would bind it more tightly than a comparison."""
             self._retreat(self._index - 1)
             if self._prev.token_type is TokenType.NOT:
-                self.raise_error("NOT stands behind IS")
+                self.raise_error("NOT must follow IS, not precede it")
             return this
 
         def _parse_as_command(self, start: Token) -> Any:
-            """What cannot be read is an error; sqlglot would log it, and take it for a text."""
+            """Raise a syntax error where sqlglot would log a warning and accept the statement as opaque text."""
             near = self._curr or start
-            raise SqlError("42601", f"{near.text[:40]!r} is not expected here", near.start)
+            raise SqlError("42601", f"unexpected {near.text[:40]!r}", near.start)
 
         def _retreat(self, index: int) -> None:
-            """Try again from an earlier word. After some mistakes that had no end: (a, NOT) was read for ever."""
+            """Backtrack, within a limit. Some invalid input, such as `(a, NOT)`, makes sqlglot loop forever."""
             self._backtracks += 1
             if self._backtracks > BACKTRACKS_PER_TOKEN_MAX * len(self._tokens):
                 near = self._curr or self._tokens[-1]
-                raise SqlError("42601", f"no way to read this near {near.text[:40]!r}", near.start)
+                raise SqlError("42601", f"invalid syntax near {near.text[:40]!r}", near.start)
             super()._retreat(index)
 
 
@@ -201,17 +211,17 @@ _SHOW_SUBJECTS = ("TABLES", "NODES", "RANGES")
 
 
 def parse(text: str) -> ast.ParsedStatement:
-    """The one statement of a text. Raises SqlError, which knows its place in the text."""
+    """Parse a text that contains one statement. Raises SqlError with the position in the text."""
     try:
         tokens = _tokenize(text)
         while tokens and tokens[-1].token_type is TokenType.SEMICOLON:
             tokens.pop()
         for token, following in pairwise([*tokens, _END]):
             if token.token_type is TokenType.SEMICOLON:
-                raise SqlError("42601", "one statement at a time", following.start)
-            # sqlglot takes that for nothing at all
+                raise SqlError("42601", "only one statement can be executed at a time", following.start)
+            # sqlglot would silently ignore the missing operand.
             if token.token_type in _NEEDS_OPERAND and following.token_type in _ENDS_OPERAND:
-                raise SqlError("42601", f"nothing stands behind {token.text.upper()}", token.start)
+                raise SqlError("42601", f"expected an expression or a name after {token.text.upper()!r}", token.start)
         query_parser = QueryParser()
         return ast.ParsedStatement(
             _parse_statement(text, tokens, query_parser), tuple(query_parser.expressions.parameters)
@@ -225,22 +235,30 @@ def _tokenize(text: str) -> list[Token]:
     try:
         tokens: list[Token] = _dialect.tokenize(text)
     except TokenError:
-        whole = _TERMINATED_PREFIX.match(text)
-        location = whole.end() if whole else 0
+        terminated = _TERMINATED_PREFIX.match(text)
+        location = terminated.end() if terminated else 0
         raise SqlError(
-            "42601", "a text or a comment is not closed", location, "'' within a text stands for '"
+            "42601",
+            "unterminated string, quoted name or comment",
+            location,
+            "write '' for a single quote inside a string",
         ) from None
     check_tokens((token.text.upper(), token.token_type in _TYPE_OR_FUNCTION_TOKENS, token.start) for token in tokens)
     for token in tokens:
-        named = token.token_type is TokenType.NUMBER and text[token.end + 1 : token.end + 2].isidentifier()
-        if named or (token.token_type is TokenType.HEX_STRING and text[token.start] == "0"):
-            raise SqlError("42601", "letters in a number", token.start, "1000 for 1_000, 16 for 0x10, x'10' for a BLOB")
+        followed_by_letter = token.token_type is TokenType.NUMBER and text[token.end + 1 : token.end + 2].isidentifier()
+        if followed_by_letter or (token.token_type is TokenType.HEX_STRING and text[token.start] == "0"):
+            raise SqlError(
+                "42601",
+                "invalid characters in a number",
+                token.start,
+                "write 1000 instead of 1_000 and 16 instead of 0x10, or x'10' for a BLOB",
+            )
     return tokens
 
 
 def _parse_statement(text: str, tokens: list[Token], query_parser: QueryParser) -> Any:
     if not tokens:
-        raise SqlError("42601", "there is no statement")
+        raise SqlError("42601", "statement is empty")
     words = tuple(token.text.upper() for token in tokens)
     if words in _TRANSACTION_STATEMENTS:
         return ast.TransactionStmt(_TRANSACTION_STATEMENTS[words])
@@ -253,53 +271,48 @@ def _parse_statement(text: str, tokens: list[Token], query_parser: QueryParser) 
     if words[0] == "SHOW":
         return _parse_show(tokens, words)
     if words[0] not in _STATEMENT_KEYWORDS:
-        near = get_close_matches(words[0], _STATEMENT_KEYWORDS, 1, SUGGESTION_CUTOFF)
-        said = " ".join(words) if words[:1] in _TRANSACTION_STATEMENTS else words[0]
+        suggestions = get_close_matches(words[0], _STATEMENT_KEYWORDS, 1, SUGGESTION_CUTOFF)
+        feature = " ".join(words) if words[:1] in _TRANSACTION_STATEMENTS else words[0]
         raise SqlError(
             "0A000",
-            f"{said[:40]} is not supported",
+            f"{feature[:40]} is not supported",
             tokens[0].start,
-            f"{near[0]}?" if near else UNSUPPORTED_HINTS.get(words[0], ""),
+            f"did you mean {suggestions[0]}?" if suggestions else UNSUPPORTED_HINTS.get(words[0], ""),
         )
     try:
         (parsed,) = _dialect.parser().parse(tokens, text)
     except ParseError as error:
         raise _syntax_error(error, text) from None
     except RecursionError:
-        raise SqlError("54001", "this statement is nested too deep") from None
-    except (
-        AttributeError,
-        LookupError,
-        TypeError,
-        ValueError,
-    ) as error:  # of sqlglot, which met what it does not expect
-        raise SqlError("42601", "no way to read this") from error
+        raise SqlError("54001", "statement is nested too deeply") from None
+    except (AttributeError, LookupError, TypeError, ValueError) as error:  # sqlglot raises these on some invalid input.
+        raise SqlError("42601", "statement could not be parsed") from error
     return _convert_statement(query_parser, parsed)
 
 
 def _parse_show(tokens: list[Token], words: tuple[str, ...]) -> ast.Show:
     if len(words) == 1 or words[1] not in _SHOW_SUBJECTS:
-        raise SqlError("0A000", "SHOW shows TABLES, NODES or RANGES", tokens[-1].start)
+        raise SqlError("0A000", "only SHOW TABLES, SHOW NODES and SHOW RANGES are supported", tokens[-1].start)
     subject, rest = words[1].lower(), words[2:]
     if not rest:
         return ast.Show(subject)
     if subject != "ranges" or len(rest) != 3 or rest[:2] != ("FROM", "TABLE"):
-        raise SqlError("42601", "SHOW RANGES may have FROM TABLE and a name behind it", tokens[2].start)
-    name = tokens[4]
-    title = name.text if name.token_type is TokenType.IDENTIFIER else name.text.lower()
-    return ast.Show(subject, ast.TableName(title, title, name.start))
+        raise SqlError("42601", "expected SHOW TABLES, SHOW NODES or SHOW RANGES [FROM TABLE name]", tokens[2].start)
+    name_token = tokens[4]
+    table_name = name_token.text if name_token.token_type is TokenType.IDENTIFIER else name_token.text.lower()
+    return ast.Show(subject, ast.TableName(table_name, table_name, name_token.start))
 
 
 def _syntax_error(error: ParseError, text: str) -> SqlError:
-    found = error.errors[0] if error.errors else {}
-    description = str(found.get("description") or error).split(" for <class")[0].split(" but got ")[0].rstrip(".")
-    line, column = int(found.get("line") or 1), int(found.get("col") or 1)
+    details = error.errors[0] if error.errors else {}
+    description = str(details.get("description") or error).split(" for <class")[0].split(" but got ")[0].rstrip(".")
+    line, column = int(details.get("line") or 1), int(details.get("col") or 1)
     start = sum(len(each) + 1 for each in text.split("\n")[: line - 1])
     if description.startswith("Required keyword"):
-        description = "something is missing"
-    word = str(found.get("highlight") or "")
-    offset = max(0, start + column - max(1, len(word)))  # sqlglot counts to the last letter of the word
-    hint = "a parameter is ? or :name" if "%s" in text else ""
+        description = "incomplete clause or expression"
+    word = str(details.get("highlight") or "")
+    offset = max(0, start + column - max(1, len(word)))  # sqlglot reports the column of the token's last character.
+    hint = "write parameters as ? or :name" if "%s" in text else ""
     return SqlError("42601", f"{description} near {word[:40]!r}", offset, hint)
 
 
@@ -312,7 +325,7 @@ def _convert_statement(query_parser: QueryParser, parsed: Any) -> Any:
 
 
 def _convert_non_query(query_parser: QueryParser, parsed: Any) -> Any:
-    """A statement that is no query."""
+    """Convert an INSERT, UPDATE, DELETE, CREATE or DROP statement."""
     match parsed:
         case exp.Insert():
             return _insert(query_parser, parsed)
@@ -332,29 +345,30 @@ def _convert_non_query(query_parser: QueryParser, parsed: Any) -> Any:
 def _insert(query_parser: QueryParser, parsed: Any) -> ast.Insert:
     check_args(parsed, "INSERT", "this", "expression", "default", "conflict", "returning")
     target = parsed.this
-    named = target.expressions if isinstance(target, exp.Schema) else ()
+    column_names = target.expressions if isinstance(target, exp.Schema) else ()
     target = target.this if isinstance(target, exp.Schema) else target
     alias = target.args.get("alias")
-    if alias is not None and alias.args.get("columns"):  # t AS u (a, b) are no names for t's columns
-        named = alias.args["columns"]
+    # In `t AS u (a, b)`, sqlglot takes the target columns for column aliases.
+    if alias is not None and alias.args.get("columns"):
+        column_names = alias.args["columns"]
         alias.set("columns", None)
-    columns: tuple[ast.Column, ...] | None = _column_list(named)
+    columns: tuple[ast.Column, ...] | None = _column_list(column_names)
     values, query = parsed.expression, None
     rows: tuple[tuple[Any, ...], ...] = ()
     if parsed.args.get("default"):
         if columns:
-            raise SqlError("42601", "columns in front of DEFAULT VALUES", columns[0].location)
+            raise SqlError("42601", "DEFAULT VALUES cannot have a column list", columns[0].location)
         columns, rows = None, ((),)
     elif values is None:
-        raise unsupported(parsed, "INSERT of nothing")
+        raise unsupported(parsed, "INSERT without VALUES or a query")
     elif isinstance(values, exp.Values):
         check_args(values, "VALUES", "expressions")
         rows = query_parser.parse_rows(values)
     else:
         query = query_parser.parse(values)
     conflict = parsed.args.get("conflict")
-    made = None if conflict is None else _on_conflict(query_parser.expressions, conflict)
-    return ast.Insert(parse_table_name(target), columns, rows, query, made, _returning(query_parser, parsed))
+    on_conflict = None if conflict is None else _on_conflict(query_parser.expressions, conflict)
+    return ast.Insert(parse_table_name(target), columns, rows, query, on_conflict, _returning(query_parser, parsed))
 
 
 def _column_list(parsed: Any) -> tuple[ast.Column, ...]:
@@ -365,7 +379,7 @@ def _on_conflict(expressions: ExpressionParser, parsed: Any) -> ast.OnConflict:
     target = _column_list(parsed.args.get("conflict_keys") or ())
     action = parsed.args.get("action")
     if action is None:
-        raise SqlError("42601", "ON CONFLICT without DO", location_of(parsed))
+        raise SqlError("42601", "ON CONFLICT requires DO NOTHING or DO UPDATE", location_of(parsed))
     if action.name == "DO NOTHING":
         check_args(parsed, "ON CONFLICT DO NOTHING", "action", "conflict_keys")
         return ast.OnConflict(target, None, None, location_of(parsed))
@@ -377,23 +391,23 @@ def _on_conflict(expressions: ExpressionParser, parsed: Any) -> ast.OnConflict:
 
 
 def _assignments(expressions: ExpressionParser, parsed: Any) -> tuple[tuple[ast.Column, Any], ...]:
-    """What SET says."""
+    """Convert the assignments of a SET clause."""
     assignments = []
     for each in parsed:
         if not isinstance(each, exp.EQ) or not isinstance(each.this, exp.Column):
-            raise SqlError("42601", "SET takes column = value", location_of(each))
+            raise SqlError("42601", "expected column = value in SET", location_of(each))
         assignments.append((expressions.parse(each.this), expressions.parse(each.expression)))
     if not assignments:
-        raise SqlError("42601", "SET of nothing")
+        raise SqlError("42601", "SET requires at least one assignment")
     return tuple(assignments)
 
 
 def _returning(query_parser: QueryParser, parsed: Any) -> tuple[ast.SelectItem, ...]:
-    found = parsed.args.get("returning")
-    if found is None:
+    clause = parsed.args.get("returning")
+    if clause is None:
         return ()
-    check_args(found, "RETURNING", "expressions")
-    return query_parser.parse_select_list(found.expressions)
+    check_args(clause, "RETURNING", "expressions")
+    return query_parser.parse_select_list(clause.expressions)
 
 
 def _update(query_parser: QueryParser, parsed: Any) -> ast.Update:

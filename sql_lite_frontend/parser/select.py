@@ -1,8 +1,6 @@
-"""Queries of sqlglot as ours: SELECT, VALUES, what UNION and its kin make of them, and names of WITH.
+"""Conversion of queries from sqlglot to the AST: SELECT, VALUES, set operations and WITH.
 
-Owns what may stand in a query, and that a name of WITH stands for its query wherever it is used; each use counts as
-if the query were written there. Does not own expressions (sql_lite_frontend/parser/expression.py) nor other statements
-(sql_lite_frontend/parser/parser.py). Read next: sql_lite_frontend/parser/expression.py.
+A WITH query is inlined at each use, and each use counts towards the statement's limits as if it were written out there.
 """
 
 from collections.abc import Iterator
@@ -30,7 +28,7 @@ TRAILING_CLAUSES = ("order", "limit", "offset")
 
 @dataclass(frozen=True, slots=True)
 class Cte:
-    """A query that WITH names, and what it costs to write it out once more: its queries, their depth, its terms."""
+    """A WITH query and the cost of one use of it: its query count, query depth and expression size."""
 
     query: ast.Query
     columns: tuple[str, ...]
@@ -40,17 +38,17 @@ class Cte:
 
 
 class QueryParser:
-    """Takes the queries of one statement, and all expressions in it by its `terms`."""
+    """A converter for the queries of one statement. `expressions` converts the expressions in them."""
 
     def __init__(self) -> None:
         self.expressions = ExpressionParser(self.parse)
         self._ctes: dict[str, Cte] = {}
         self._count = self._depth = self._max_depth = 0
 
-    # -- a query ------------------------------------------------------------------------------------------------------
+    # -- queries ------------------------------------------------------------------------------------------------------
 
     def parse(self, parsed: Any) -> ast.Query:
-        """A query, whatever it begins with."""
+        """Convert a query of any kind."""
         self._count_queries(1, 1, location_of(parsed))
         self._depth += 1
         try:
@@ -60,14 +58,14 @@ class QueryParser:
             self._depth -= 1
 
     def _count_queries(self, count: int, depth: int, location: int) -> None:
-        """So many more queries, so deep inside each other. Raises 54000 or 54001."""
+        """Count `count` more queries, nested `depth` deep. Raises 54000 or 54001 if that exceeds a limit."""
         self._count += count
         if self._count > QUERIES_MAX:
             raise SqlError(
-                "54000", f"a statement has at most {QUERIES_MAX} queries, those of WITH at each use", location
+                "54000", f"statement has more than {QUERIES_MAX} queries, counting each use of a WITH query", location
             )
         if self._depth + depth > QUERY_DEPTH_MAX:
-            raise SqlError("54001", f"queries more than {QUERY_DEPTH_MAX} deep inside each other", location)
+            raise SqlError("54001", f"queries are nested more than {QUERY_DEPTH_MAX} levels deep", location)
         self._max_depth = max(self._max_depth, self._depth + depth)
 
     def _parse_node(self, parsed: Any) -> ast.Query:
@@ -80,7 +78,7 @@ class QueryParser:
             case exp.SetOperation():
                 return self._set_operation(parsed)
             case exp.Subquery():
-                check_args(parsed, "brackets around a query", "this", "with_", *TRAILING_CLAUSES)
+                check_args(parsed, "a parenthesized query", "this", "with_", *TRAILING_CLAUSES)
                 inner = self.parse(parsed.this)
                 if not any(parsed.args.get(name) for name in TRAILING_CLAUSES):
                     return inner
@@ -88,7 +86,7 @@ class QueryParser:
         raise unsupported(parsed, f"{node_name(parsed)} as a query")
 
     def parse_rows(self, parsed: Any) -> tuple[tuple[Any, ...], ...]:
-        """What VALUES lists."""
+        """Convert the rows of a VALUES list."""
         return tuple(
             tuple(
                 self.expressions.parse(cell)
@@ -98,7 +96,7 @@ class QueryParser:
         )
 
     def _set_operation(self, parsed: Any) -> ast.SetOperation:
-        """a UNION b UNION c, which sqlglot hangs one into the other, as one of three parts."""
+        """Flatten sqlglot's nested tree for `a UNION b UNION c` into one node with three operands."""
         kind, distinct = type(parsed), bool(parsed.args.get("distinct"))
         operator = SET_OPERATORS[kind]
         parts = []
@@ -112,14 +110,17 @@ class QueryParser:
             node = node.this
         parts.append(node)
         if len(parts) > QUERIES_MAX:
-            raise SqlError("54000", f"a statement has at most {QUERIES_MAX} queries", location_of(parts[0]))
+            raise SqlError("54000", f"statement has more than {QUERIES_MAX} queries", location_of(parts[0]))
         for each in parts:
             if any(each.args.get(name) for name in TRAILING_CLAUSES) and not isinstance(each, exp.Subquery):
                 raise SqlError(
-                    "42601", f"ORDER BY or LIMIT inside of {operator.upper()}", location_of(each), "use brackets"
+                    "42601",
+                    f"ORDER BY, LIMIT and OFFSET are not allowed on an operand of {operator.upper()}",
+                    location_of(each),
+                    "put the operand in parentheses",
                 )
-        made = tuple(self.parse(each) for each in reversed(parts))
-        return ast.SetOperation(operator, not distinct, made, *self._trailing_clauses(parsed), location_of(parsed))
+        operands = tuple(self.parse(each) for each in reversed(parts))
+        return ast.SetOperation(operator, not distinct, operands, *self._trailing_clauses(parsed), location_of(parsed))
 
     def _trailing_clauses(self, parsed: Any) -> tuple[tuple[ast.OrderByItem, ...], Any | None, Any | None]:
         return (
@@ -132,20 +133,20 @@ class QueryParser:
 
     @contextmanager
     def cte_scope(self, parsed: Any) -> Iterator[None]:
-        """While the statement is taken, the names of its WITH stand for their queries."""
+        """Make the names defined by the WITH clause of `parsed` visible inside the context."""
         outer_ctes = self._ctes
-        found = parsed.args.get("with_")
-        if found is not None:
+        with_clause = parsed.args.get("with_")
+        if with_clause is not None:
             self._ctes = dict(outer_ctes)
-            if found.args.get("recursive"):
-                raise unsupported(found, "WITH RECURSIVE")
-            check_args(found, "WITH", "expressions")
-            taken: set[str] = set()
-            for each in found.expressions:
+            if with_clause.args.get("recursive"):
+                raise unsupported(with_clause, "WITH RECURSIVE")
+            check_args(with_clause, "WITH", "expressions")
+            names: set[str] = set()
+            for each in with_clause.expressions:
                 name = parse_identifier(each.args["alias"].this)
-                if name in taken:
-                    raise SqlError("42701", f"WITH names {name} twice", location_of(each))
-                taken.add(name)
+                if name in names:
+                    raise SqlError("42701", f"WITH query name {name} is used more than once", location_of(each))
+                names.add(name)
                 self._ctes[name] = self._define_cte(each)
         try:
             yield
@@ -163,7 +164,7 @@ class QueryParser:
             query = self.parse(parsed.this)
             cost = size()
         depth, self._max_depth = self._max_depth - self._depth, max(max_depth, self._max_depth)
-        count, self._count = self._count - before, before  # only what is used will be carried out
+        count, self._count = self._count - before, before  # A WITH query counts only where it is used.
         return Cte(query, columns, count, depth, cost)
 
     def _expand_cte(self, cte: Cte, alias: str, location: int) -> ast.DerivedTable:
@@ -174,18 +175,17 @@ class QueryParser:
     # -- SELECT -------------------------------------------------------------------------------------------------------
 
     def _select(self, parsed: Any) -> ast.Select:
-        check_args(
-            parsed, "SELECT", "expressions", "from_", "joins", "where", "group", "having", "distinct", "with_", *TRAILING_CLAUSES
-        )  # fmt: skip
+        clauses = ("expressions", "from_", "joins", "where", "group", "having", "distinct", "with_")
+        check_args(parsed, "SELECT", *clauses, *TRAILING_CLAUSES)
         distinct = parsed.args.get("distinct")
         if distinct is not None:
             check_args(distinct, "DISTINCT")
         source = parsed.args.get("from_")
         joins = parsed.args.get("joins") or ()
         if len(joins) > JOINS_MAX:
-            raise SqlError("54000", f"a query has at most {JOINS_MAX} joins", location_of(joins[JOINS_MAX]))
+            raise SqlError("54000", f"query has more than {JOINS_MAX} joins", location_of(joins[JOINS_MAX]))
         if not parsed.expressions:
-            raise SqlError("42601", "SELECT of nothing", location_of(parsed))
+            raise SqlError("42601", "SELECT requires at least one output column", location_of(parsed))
         expressions = self.expressions
         outputs = self.parse_select_list(parsed.expressions)
         first = None if source is None else self._from_item(source.this)
@@ -198,10 +198,10 @@ class QueryParser:
         )
 
     def parse_select_list(self, parsed: Any) -> tuple[ast.SelectItem, ...]:
-        """The columns of a result, with their names as far as given."""
+        """Convert a select list or a RETURNING list."""
         excess = parsed[COLUMNS_MAX:]
         if excess:
-            raise SqlError("54000", f"a result has at most {COLUMNS_MAX} columns", location_of(excess[0]))
+            raise SqlError("54000", f"result has more than {COLUMNS_MAX} columns", location_of(excess[0]))
         return tuple(self._select_item(each) for each in parsed)
 
     def _select_item(self, parsed: Any) -> ast.SelectItem:
@@ -211,15 +211,15 @@ class QueryParser:
         return ast.SelectItem(self.expressions.parse(parsed), "")
 
     def _from_item(self, parsed: Any) -> ast.TableName | ast.DerivedTable:
-        """What stands in FROM: a table, a name of WITH, or a query with an alias."""
+        """Convert an item of FROM: a table, a WITH name or a subquery."""
         if isinstance(parsed, exp.Table):
-            found = parse_table_name(parsed)
-            cte = self._ctes.get(found.name)
-            return found if cte is None else self._expand_cte(cte, found.alias, found.location)
+            table = parse_table_name(parsed)
+            cte = self._ctes.get(table.name)
+            return table if cte is None else self._expand_cte(cte, table.alias, table.location)
         if not isinstance(parsed, exp.Subquery | exp.Values):
             raise unsupported(parsed, f"{node_name(parsed)} in FROM")
         if isinstance(parsed.this, exp.Table):
-            raise unsupported(parsed, "a join in brackets")
+            raise unsupported(parsed, "a parenthesized join")
         location = location_of(parsed)
         alias, columns = _parse_alias(parsed)
         if isinstance(parsed, exp.Values):
@@ -244,10 +244,10 @@ class QueryParser:
         if side == "RIGHT" and using:
             raise unsupported(parsed, "RIGHT JOIN with USING")
         if (side or "using" in parsed.args) and condition is None and not using:
-            raise SqlError("42601", f"{side} JOIN without ON or USING".strip(), location_of(parsed))
+            raise SqlError("42601", f"{side} JOIN requires ON or USING".strip(), location_of(parsed))
         table = self._from_item(parsed.this)
-        made = None if condition is None else self.expressions.parse(condition)
-        return ast.Join(side.lower() or "inner", table, made, using)
+        on_condition = None if condition is None else self.expressions.parse(condition)
+        return ast.Join(side.lower() or "inner", table, on_condition, using)
 
     def _group_by(self, parsed: Any) -> tuple[Any, ...]:
         if parsed is None:
@@ -262,8 +262,8 @@ class QueryParser:
         items = []
         for each in parsed.expressions:
             check_args(each, "ORDER BY", "this", "desc", "nulls_first")
-            made = self.expressions.parse(each.this)
-            items.append(ast.OrderByItem(made, bool(each.args.get("desc")), bool(each.args["nulls_first"])))
+            expression = self.expressions.parse(each.this)
+            items.append(ast.OrderByItem(expression, bool(each.args.get("desc")), bool(each.args["nulls_first"])))
         return tuple(items)
 
     def _limit_or_offset(self, parsed: Any, name: str) -> Any | None:
@@ -276,7 +276,7 @@ class QueryParser:
 
 
 def _parse_alias(parsed: Any) -> tuple[str, tuple[str, ...]]:
-    """The alias of a query in FROM or WITH, empty if it has none, and the names of its columns."""
+    """Return the alias of a query in FROM or WITH, which may be empty, and its column aliases."""
     alias = parsed.args.get("alias")
     if alias is None:
         return "", ()

@@ -1,1 +1,9 @@
-"""The planner package."""
+"""The planner, which resolves names, checks types and builds the unoptimized plan of a statement.
+
+plan.py                the plan node classes
+binder.py              name resolution and type checking of expressions
+select.py              SELECT, VALUES and set operations
+subquery.py            subqueries in expressions, and the planning context
+dml.py                 INSERT, UPDATE and DELETE
+check_constraints.py   CHECK constraints
+"""

@@ -1,8 +1,4 @@
-"""From written expressions to bound ones: names become fields, every part gets a type, types that do not fit are told.
-
-Owns scopes and the typing of operators, calls and parameters. Does not own what a clause makes of its expressions
-(sql_lite_frontend/planner/select.py). Read next: sql_lite_frontend/expression/compiler.py.
-"""
+"""The binder, which resolves the names in AST expressions, assigns types and reports type errors."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
@@ -14,8 +10,7 @@ from argosy.sql.base.types import NUMBER_TYPES, TEMPORAL_TYPES, Type, TypeInfo, 
 from argosy.sql.base.values import ARITHMETIC, CASTS, can_cast, ilike, like, parse_bytea
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
-from argosy.sql.functions import date_time as times
-from argosy.sql.functions import exact, scalar
+from argosy.sql.functions import date_time, exact, scalar
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
 
@@ -24,9 +19,11 @@ BindHook = Callable[[Any], Expression | None]
 
 
 class Scope:
-    """The fields that names can mean. `hidden`: of a USING, those that only a name with a table finds.
+    """The fields that column names can refer to.
 
-    `outside`: what a name means around this query, if anything. `results`: names that mean something only later.
+    Fields in `hidden`, such as the right-hand columns of USING, need a qualified name. `resolve_outer` looks up names
+    in the enclosing query. `output_aliases` holds the aliases of the select list, which are only used for an error
+    hint.
     """
 
     def __init__(self, resolve_outer: Callable[[ast.Column], Expression | None] | None = None) -> None:
@@ -37,50 +34,56 @@ class Scope:
         self.output_aliases: set[str] = set()
 
     def add_table(self, table: str, fields: Sequence[Field]) -> None:
-        """Names can mean the columns of this table, too."""
+        """Add the columns of a table to the scope."""
         self.tables.append(table)
         self.fields += fields
 
     def try_resolve(self, column: ast.Column) -> Expression | None:
-        """Raises 42702."""
-        found = [
+        """Resolve a column here or in an outer scope, or return None. Raises 42702 if it is ambiguous."""
+        matches = [
             each
             for each in self.fields
             if each.name == column.name and (each.table == column.table if column.table else each not in self.hidden)
         ]
-        if len(found) == 1:
-            return found[0]
-        if found:
-            tables = " or ".join(each.table for each in found)
+        if len(matches) == 1:
+            return matches[0]
+        if matches:
+            tables = " or ".join(each.table for each in matches)
             raise SqlError(
-                "42702", f"{column.name} of {tables}?", column.location, "write the table and a point before it"
+                "42702",
+                f"column {column.name} is ambiguous: it could belong to {tables}",
+                column.location,
+                "qualify it, as in table.column",
             )
         return None if self._resolve_outer is None else self._resolve_outer(column)
 
     def resolve(self, column: ast.Column) -> Expression:
-        """Raises 42703, 42702 or 42P01."""
-        found = self.try_resolve(column)
-        if found is not None:
-            return found
+        """Resolve a column. Raises 42703, 42702 or 42P01."""
+        expression = self.try_resolve(column)
+        if expression is not None:
+            return expression
         if column.table and column.table not in self.tables:
-            raise SqlError("42P01", f"no table {column.table} in this statement", column.location)
+            raise SqlError("42P01", f"{column.table} is not a table or alias in this statement", column.location)
         name = f"{column.table}.{column.name}" if column.table else column.name
-        hint = "there are: " + ", ".join(dict.fromkeys(each.name for each in self.fields)) if self.fields else ""
-        if column.name != column.name.lower() or not column.name.isidentifier():  # it stands in double quotes
-            hint = f"a text stands in single quotes: '{column.name}'"
+        hint = (
+            "available columns: " + ", ".join(dict.fromkeys(each.name for each in self.fields)) if self.fields else ""
+        )
+        # Such a name must have been double-quoted.
+        if column.name != column.name.lower() or not column.name.isidentifier():
+            hint = f"use single quotes for a string: '{column.name}'"
         for each in self.fields:
             if each.name.lower() == column.name != each.name:
-                hint = f'a name with large letters stands in double quotes: "{each.name}"'
+                hint = f'a name with upper-case letters needs double quotes: "{each.name}"'
         if column.name in self.output_aliases:
-            hint = "it is a name of the result: write what it stands for"
+            hint = "an output alias cannot be used here; repeat its expression instead"
         hint = UNSUPPORTED_HINTS.get(column.name.upper(), hint)
-        raise SqlError("42703", f"no column {name}", column.location, hint[:200])
+        raise SqlError("42703", f"column {name} does not exist", column.location, hint[:200])
 
 
 class Binder:
-    """Binds the expressions of one statement, for parameters of given kinds.
+    """A binder for the expressions of one statement, given the types of its parameters.
 
-    `special` sees each written expression first: so a query puts aggregates and group keys in their places.
+    `hook` sees each AST node first and may supply its bound form. The planner uses it for aggregates and subqueries.
     """
 
     def __init__(
@@ -92,10 +95,10 @@ class Binder:
         self._hook = hook
 
     def bind(self, node: Any) -> Expression:
-        """Raises SqlError with the place."""
-        found = self._hook(node)
-        if found is not None:
-            return found
+        """Bind an AST expression. Raises SqlError with the position in the text."""
+        expression = self._hook(node)
+        if expression is not None:
+            return expression
         match node:
             case ast.Constant(value, sql_type):
                 return Constant(value, sql_type)
@@ -110,39 +113,47 @@ class Binder:
             case ast.Cast():
                 return _explicit_cast(self.bind(node.argument), node)
             case ast.Star():
-                raise SqlError("42601", "* stands for all columns, not for a value", node.location)
-        assert isinstance(node, ast.Call), f"{node!r} is no expression"
+                raise SqlError("42601", "* cannot be used as a value", node.location)
+        assert isinstance(node, ast.Call), f"unknown expression node: {node!r}"
         if node.name in AGGREGATES and (len(node.arguments) == 1 or node.name not in ("min", "max")):
-            raise SqlError("42803", f"{node.name} may stand in SELECT, HAVING and ORDER BY only", node.location)
+            raise SqlError(
+                "42803",
+                f"aggregate function {node.name} is only allowed in SELECT, HAVING and ORDER BY, and cannot be nested",
+                node.location,
+            )
         if node.distinct:
-            raise SqlError("42601", f"DISTINCT in {node.name}, which is no aggregate", node.location)
+            raise SqlError(
+                "42601", f"DISTINCT is not allowed in {node.name}, which is not an aggregate function", node.location
+            )
         bind = self.bind_condition if node.name in ("and", "or", "not") else self.bind
         return bind_call(node.name, tuple(bind(each) for each in node.arguments), node.location)
 
     def bind_condition(self, node: Any) -> Expression:
-        """An expression that must be true."""
+        """Bind an expression that must be BOOLEAN."""
         return require_boolean(self.bind(node), node.location)
 
 
 def no_hook(_: Any) -> None:
-    """For expressions that no clause sees in another way."""
+    """Leave every node to the binder."""
 
 
 def require_boolean(expression: Expression, location: int) -> Expression:
-    """The expression, if it is a BOOLEAN. Raises 42804."""
+    """Return `expression`, or raise 42804 if it is not BOOLEAN."""
     if expression.type not in (Type.BOOLEAN, Type.NULL):
-        raise SqlError("42804", f"a condition is BOOLEAN, this is {expression.type}", location, "compare it: x <> 0")
+        raise SqlError(
+            "42804", f"condition must be BOOLEAN, not {expression.type}", location, "use a comparison, such as x <> 0"
+        )
     return expression
 
 
 def cast(expression: Expression, sql_type: Type, location: int) -> Expression:
-    """CAST. Raises 42804 where there is none."""
+    """Cast `expression` to `sql_type`. Raises 42804 if there is no such cast."""
     if expression.type is sql_type:
         return expression
     if sql_type is Type.NUMERIC and isinstance(expression, Operation) and expression.exact is not None:
         expression = expression.exact
     if not can_cast(expression.type, sql_type):
-        raise SqlError("42804", f"{expression.type} cannot be made {sql_type}", location)
+        raise SqlError("42804", f"cannot cast {expression.type} to {sql_type}", location)
     if expression.type is not Type.EXACT_REAL:
         function = exact.from_number if sql_type is Type.EXACT_REAL else CASTS[sql_type]
     else:
@@ -168,17 +179,20 @@ def to_client_type(expression: Expression) -> Expression:
 
 def replace_with_fields(expression: Expression, fields: Mapping[Expression, Field]) -> Expression:
     """Replace each part of the expression that is already computed, such as a group key, by the field that holds it."""
-    known: dict[Expression, Expression] = {
+    replacements: dict[Expression, Expression] = {
         each.exact: cast(field, Type.EXACT_REAL, -1)
         for each, field in fields.items()
         if isinstance(each, Operation) and each.exact is not None
     }
-    known.update(fields)
-    return nodes.substitute(expression, known.get)
+    replacements.update(fields)
+    return nodes.substitute(expression, replacements.get)
 
 
 def assignment_cast(expression: Expression, sql_type: Type, context: str, location: int) -> Expression:
-    """The expression as a value of a column: numbers become any other number, a constant text a date."""
+    """Apply the implicit cast for storing a value in a column, or raise 42804.
+
+    Numbers convert to any number type, DATE and TIMESTAMP convert to each other, and a text literal converts to either.
+    """
     source_type = expression.type
     if source_type is sql_type:
         return expression
@@ -190,15 +204,15 @@ def assignment_cast(expression: Expression, sql_type: Type, context: str, locati
     if not fits and not (_is_text_literal(expression) and sql_type in TEMPORAL_TYPES):
         raise SqlError(
             "42804",
-            f"{context} is {sql_type}, not {source_type}",
+            f"{context} expects {sql_type}, but the value is {source_type}",
             location,
-            f"CAST(… AS {sql_type}) where that is meant",
+            f"use CAST(… AS {sql_type}) to convert it",
         )
     return cast(expression, sql_type, location)
 
 
 def _is_text_literal(expression: Expression) -> bool:
-    """A text that was written or given, here or in a query inside: it may stand for a date or a time."""
+    """Return whether the expression is a text literal or parameter, which may stand for a date or a timestamp."""
     return expression.type is Type.TEXT and nodes.is_literal(expression)
 
 
@@ -207,33 +221,36 @@ def _strict(name: str, arguments: tuple[Expression, ...], sql_type: Type, functi
 
 
 def unify_types(expressions: Sequence[Expression], location: int, context: str) -> tuple[tuple[Expression, ...], Type]:
-    """The expressions with one type that fits all. Raises 42804."""
+    """Cast the expressions to their common type, and return them with that type. Raises 42804 if there is none."""
     sql_type = Type.NULL
     numeric = next((each for each in expressions if each.type is Type.NUMERIC), None)
     if numeric is not None:
         expressions = [coerce_number(each, numeric) for each in expressions]
-    times = next((each.type for each in expressions if each.type in TEMPORAL_TYPES), None)
+    temporal_type = next((each.type for each in expressions if each.type in TEMPORAL_TYPES), None)
     for each in expressions:
-        source_type = times if times is not None and _is_text_literal(each) else each.type
-        found = common_type(sql_type, source_type)
-        if found is None:
+        source_type = temporal_type if temporal_type is not None and _is_text_literal(each) else each.type
+        unified = common_type(sql_type, source_type)
+        if unified is None:
             raise SqlError(
-                "42804", f"{sql_type} and {source_type} do not fit in {context}", location, "CAST one of them"
+                "42804",
+                f"incompatible types {sql_type} and {source_type} in {context}",
+                location,
+                "cast one of them to the other's type",
             )
-        sql_type = found
+        sql_type = unified
     if sql_type is Type.NULL:
         return tuple(expressions), sql_type
     return tuple(each if each.type is Type.NULL else cast(each, sql_type, location) for each in expressions), sql_type
 
 
 def bind_comparison(name: str, left: Expression, right: Expression, location: int) -> Expression:
-    """A comparison."""
+    """Bind a comparison, coercing its operands to comparable types."""
     left, right = _coerce_operands(name, left, right, location)
     return Operation(name, (left, right), Type.BOOLEAN, left.nullable or right.nullable)
 
 
 def _coerce_operands(name: str, left: Expression, right: Expression, location: int) -> tuple[Expression, Expression]:
-    """Both sides with types that compare. Numbers of all types do so exactly, without a cast."""
+    """Coerce both operands to comparable types. Numbers of different types compare exactly, without a cast."""
     if left.type in NUMBER_TYPES and right.type in NUMBER_TYPES:
         return coerce_number(left, right), coerce_number(right, left)
     (left, right), sql_type = unify_types((left, right), location, name)
@@ -241,7 +258,7 @@ def _coerce_operands(name: str, left: Expression, right: Expression, location: i
 
 
 def _infer_parameter_type(expression: Expression, sql_type: Type) -> Expression:
-    """A parameter of which no more is known than that it is NULL has the type of what it is compared with."""
+    """Give a NULL parameter the type of the value that it is compared with."""
     if isinstance(expression, nodes.Parameter) and expression.type is Type.NULL:
         return replace(expression, type=sql_type)
     return expression
@@ -311,39 +328,37 @@ def _unknown_function_error(name: str, args: tuple[Expression, ...], location: i
     types = ", ".join(str(each.type) for each in args)
     overloads = scalar.FUNCTIONS.get(name)
     if overloads is None:
-        near = get_close_matches(name, (*scalar.FUNCTIONS, *AGGREGATES, *SPECIAL_FORMS), 1, SUGGESTION_CUTOFF)
-        hint = UNSUPPORTED_HINTS.get(f"{name.upper()}()", f"{near[0]}?" if near else "\\df in argosy sql lists all")
-        return SqlError("42883", f"no function {name[:60]}", location, hint)
+        suggestions = get_close_matches(name, (*scalar.FUNCTIONS, *AGGREGATES, *SPECIAL_FORMS), 1, SUGGESTION_CUTOFF)
+        hint = f"did you mean {suggestions[0]}?" if suggestions else "list the functions with \\df in argosy sql"
+        hint = UNSUPPORTED_HINTS.get(f"{name.upper()}()", hint)
+        return SqlError("42883", f"function {name[:60]} does not exist", location, hint)
     hint = " or ".join(f"{name}({', '.join(map(str, overload.argument_types))})" for overload in overloads)
-    return SqlError("42883", f"no {name}({types})", location, f"there is {hint}"[:200])
+    return SqlError("42883", f"function {name}({types}) does not exist", location, f"use {hint}"[:200])
 
 
 DATE_ARITHMETIC: dict[tuple[str, Type, Type], tuple[Type, Callable[..., Any]]] = {
-    ("+", Type.DATE, Type.INTEGER): (Type.DATE, times.add_days),
-    ("-", Type.DATE, Type.INTEGER): (Type.DATE, times.subtract_days),
-    ("-", Type.DATE, Type.DATE): (Type.INTEGER, times.days_between),
+    ("+", Type.DATE, Type.INTEGER): (Type.DATE, date_time.add_days),
+    ("-", Type.DATE, Type.INTEGER): (Type.DATE, date_time.subtract_days),
+    ("-", Type.DATE, Type.DATE): (Type.INTEGER, date_time.days_between),
 }
 
 
 def _arithmetic(name: str, left: Expression, right: Expression, location: int) -> Expression:
     if name == "-" and Type.DATE in (left.type, right.type):
         left, right = (cast(each, Type.DATE, location) if _is_text_literal(each) else each for each in (left, right))
-    days = DATE_ARITHMETIC.get((name, left.type, right.type))
-    if days is not None:
-        return _strict(name, (left, right), *days)
+    date_operator = DATE_ARITHMETIC.get((name, left.type, right.type))
+    if date_operator is not None:
+        return _strict(name, (left, right), *date_operator)
     left, right = coerce_number(left, right), coerce_number(right, left)
     sql_type = common_type(left.type, right.type)
     if sql_type is Type.NULL:
         return Constant(None, Type.INTEGER)
     if sql_type not in NUMBER_TYPES:
-        hint = (
-            "EXTRACT(EPOCH FROM …) are seconds, and INTERVAL '1 hour' can be added"
-            if sql_type in TEMPORAL_TYPES
-            else ""
-        )
-        raise SqlError(
-            "42804", f"{left.type} {name} {right.type}", location, hint or "it takes numbers; || joins texts"
-        )
+        if sql_type in TEMPORAL_TYPES:
+            hint = "add an interval such as INTERVAL '1 hour', or use EXTRACT(EPOCH FROM …) to get seconds"
+        else:
+            hint = "arithmetic requires numbers; use || to concatenate text"
+        raise SqlError("42804", f"operator {name} cannot be applied to {left.type} and {right.type}", location, hint)
     if sql_type is Type.REAL:
         left, right = (
             each if each.type is not Type.NUMERIC else cast(each, sql_type, location) for each in (left, right)
@@ -360,13 +375,18 @@ def _concat_operator(args: tuple[Expression, ...], location: int) -> Expression:
     kinds = {each.type for each in args} - {Type.NULL}
     sql_type = Type.BLOB if kinds == {Type.BLOB} else Type.TEXT
     if Type.BLOB in kinds and sql_type is Type.TEXT:
-        raise SqlError("42804", "BLOB || TEXT", location, "CAST one of them")
+        raise SqlError(
+            "42804",
+            "operator || cannot combine BLOB with another type",
+            location,
+            "cast one operand to the other's type",
+        )
     parts = tuple(each if each.type is Type.NULL else cast(each, sql_type, location) for each in args)
     return _strict("||", parts, sql_type, scalar.CONCAT[sql_type])
 
 
 def _concat_function(args: tuple[Expression, ...], location: int) -> Expression:
-    """CONCAT, which takes NULL for an empty text, where || is NULL."""
+    """Bind CONCAT, which treats NULL as empty text, unlike `||`."""
     parts = (_coalesce((cast(each, Type.TEXT, location), Constant("", Type.TEXT)), location) for each in args)
     return _strict("concat", tuple(parts), Type.TEXT, scalar.CONCAT[Type.TEXT])
 
@@ -374,7 +394,9 @@ def _concat_function(args: tuple[Expression, ...], location: int) -> Expression:
 def _cast_form(name: str, sql_type: Type) -> Callable[[tuple[Expression, ...], int], Expression]:
     def form(args: tuple[Expression, ...], location: int) -> Expression:
         if len(args) != 1:
-            raise SqlError("42883", f"{name} takes one value", location, "x + INTERVAL '1 month'")
+            raise SqlError(
+                "42883", f"{name} takes exactly one argument", location, "to shift a date, write x + INTERVAL '1 month'"
+            )
         return cast(args[0], sql_type, location)
 
     return form
@@ -382,20 +404,22 @@ def _cast_form(name: str, sql_type: Type) -> Callable[[tuple[Expression, ...], i
 
 def _mod(args: tuple[Expression, ...], location: int) -> Expression:
     if len(args) != 2:
-        raise SqlError("42883", "MOD takes two values", location)
+        raise SqlError("42883", "MOD takes exactly two arguments", location)
     return _arithmetic("%", args[0], args[1], location)
 
 
 def _iif(args: tuple[Expression, ...], location: int) -> Expression:
     if len(args) != 3:
-        raise SqlError("42883", "IIF takes a condition and two values", location)
+        raise SqlError("42883", "IIF takes three arguments: a condition and two values", location)
     return _case(args, location)
 
 
 def _like_form(name: str, function: Callable[..., bool]) -> Callable[[tuple[Expression, ...], int], Expression]:
     def form(args: tuple[Expression, ...], location: int) -> Expression:
         if any(each.type not in (Type.TEXT, Type.NULL) for each in args):
-            raise SqlError("42804", "LIKE compares TEXT", location, "CAST the rest")
+            raise SqlError(
+                "42804", "the operands of LIKE must be TEXT", location, "use CAST(… AS TEXT) to convert them"
+            )
         return _strict(name, args, Type.BOOLEAN, function)
 
     return form
@@ -416,15 +440,15 @@ def _distinct_from(args: tuple[Expression, ...], location: int) -> Expression:
 
 
 def _in(args: tuple[Expression, ...], location: int) -> Expression:
-    """A set where all are constants, else one comparison after another."""
+    """Bind IN as a set lookup if all values are non-NULL constants, and otherwise as an OR of comparisons."""
     if len(args) == 1:
         return Constant(False, Type.BOOLEAN)
     parts = [bind_comparison("=", args[0], each, location) for each in args[1:]]
     pairs = [part.arguments for part in parts if isinstance(part, Operation)]
     if all(isinstance(right, Constant) and right.value is not None and left is pairs[0][0] for left, right in pairs):
         values = frozenset(right.value for _, right in pairs)
-        shown = tuple(right for _, right in pairs)
-        return Operation("in", (pairs[0][0], *shown), Type.BOOLEAN, args[0].nullable, values.__contains__)
+        constants = tuple(right for _, right in pairs)
+        return Operation("in", (pairs[0][0], *constants), Type.BOOLEAN, args[0].nullable, values.__contains__)
     return Operation("or", tuple(parts), Type.BOOLEAN, any(each.nullable for each in parts))
 
 
@@ -437,24 +461,24 @@ def _case(args: tuple[Expression, ...], location: int) -> Expression:
 
 def _coalesce(args: tuple[Expression, ...], location: int) -> Expression:
     if not args:
-        raise SqlError("42883", "COALESCE of nothing", location)
+        raise SqlError("42883", "COALESCE takes at least one argument", location)
     parts, sql_type = unify_types(args, location, "COALESCE")
     return Operation("coalesce", parts, sql_type, all(each.nullable for each in parts))
 
 
 def _nullif(args: tuple[Expression, ...], location: int) -> Expression:
     if len(args) != 2:
-        raise SqlError("42883", "NULLIF takes two values", location)
+        raise SqlError("42883", "NULLIF takes exactly two arguments", location)
     condition = bind_comparison("=", args[0], args[1], location)
     return Operation("case", (condition, Constant(None, Type.NULL), args[0]), args[0].type, True)
 
 
 def _least_greatest_form(name: str) -> Callable[[tuple[Expression, ...], int], Expression]:
-    """The least or greatest of several values; NULL if one of them is."""
+    """Return the binding function for LEAST or GREATEST, which are NULL if any argument is NULL."""
 
     def form(args: tuple[Expression, ...], location: int) -> Expression:
         if len(args) < 2:
-            raise SqlError("42883", f"{name} takes two values or more", location)
+            raise SqlError("42883", f"{name} takes at least two arguments", location)
         parts, sql_type = unify_types(args, location, name)
         return _strict(name, parts, sql_type, min if name == "least" else max)
 

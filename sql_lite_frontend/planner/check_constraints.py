@@ -1,9 +1,8 @@
-"""CHECK constraints: from their text in the catalog to a function that finds rows which break them.
+"""Naming, planning and evaluation of CHECK constraints.
 
-The catalog keeps a condition as it was written. It is read and bound anew, in the way in which CREATE TABLE did both,
-for each plan that writes. Nothing outside of a row can be in it, so a row that was written well stays so: an UPDATE
-looks only at constraints on columns that it changes. NULL breaks none.
-Owns their names, and the error 23514. Read next: sql_lite_frontend/executor/write.py.
+The catalog stores a condition as source text, which is parsed and bound again for each write plan, just as CREATE TABLE
+did. A condition depends only on its own row, so a valid row stays valid, and an UPDATE evaluates only the constraints
+on columns that it changes. A NULL result is not a violation.
 """
 
 from collections.abc import Callable, Container
@@ -35,14 +34,14 @@ def _bind_check(table: Table, fields: tuple[Field, ...], condition: Any) -> Expr
 
 
 def add_check(table: Table, definition: ast.CheckDef) -> Table:
-    """The table with one constraint more. Raises 42703, 42804, 42803, 42710 and others, with the place."""
+    """Return `table` with the constraint added, naming it if necessary. Raises 42703, 42804, 42710 and others."""
     used = nodes.referenced_fields(_bind_check(table, table_fields(table, table.name), definition.condition))
     positions = [each.position for each in used] if len(used) == 1 else []
-    others = [*(each.name for each in table.checks), *(each.name for each in table.indexes)]
+    existing_names = [*(each.name for each in table.checks), *(each.name for each in table.indexes)]
     name, count = definition.name, 0
-    while not name or name in others:
+    while not name or name in existing_names:
         if definition.name:
-            raise SqlError("42710", f"table {table.name} has a constraint {name} already", definition.location)
+            raise SqlError("42710", f"constraint {name} already exists on table {table.name}", definition.location)
         name = table.constraint_name(positions, "check", count)
         count += 1
     return replace(table, checks=(*table.checks, Check(name, definition.text)))
@@ -55,7 +54,7 @@ def _parse_check(text: str) -> Any:
 
 
 def plan_checks(table: Table, changed: Container[int] | None = None) -> plan.CheckConstraints | None:
-    """What rows of this table are held to, or rows in which these columns change; None: to nothing."""
+    """Bind the table's constraints, or only those that use a `changed` column. Returns None if there are none."""
     fields = table_fields(table, table.name)
     conditions = [(each, _bind_check(table, fields, _parse_check(each.text))) for each in table.checks]
     if changed is not None:
@@ -68,7 +67,7 @@ def plan_checks(table: Table, changed: Container[int] | None = None) -> plan.Che
 
 
 def compile_checks(table: Table, constraints: plan.CheckConstraints | None) -> Callable[[Rows], None]:
-    """What raises 23514 if a row, whole as it is to be written, makes a constraint false."""
+    """Return a function that raises 23514 if any of the complete rows passed to it violates a constraint."""
     if constraints is None:
         return lambda rows: None
     filters = [
@@ -76,19 +75,21 @@ def compile_checks(table: Table, constraints: plan.CheckConstraints | None) -> C
     ]
     key_values = tuple_getter(table.primary_key)
 
-    def look(rows: Rows) -> None:
+    def check_rows(rows: Rows) -> None:
         for check, find_violations in filters:
             for row in find_violations(rows, ()):
                 raise _violation_error(table, check, key_values(row))
 
-    return look
+    return check_rows
 
 
 def _is_false(condition: Expression) -> Expression:
-    """Is it false? NULL is not."""
+    """Return the expression `condition IS FALSE`."""
     return Operation("is_false", (condition,), Type.BOOLEAN, False)
 
 
 def _violation_error(table: Table, check: Check, key: tuple[Any, ...]) -> SqlError:
-    message = f"a row of table {table.name} breaks CHECK {check.name}: {format_key(table, table.primary_key, key)}"
+    message = (
+        f"row {format_key(table, table.primary_key, key)} violates check constraint {check.name} of table {table.name}"
+    )
     return SqlError("23514", message, hint=f"CHECK {check.text}"[:HINT_CHARS_MAX])

@@ -1,7 +1,7 @@
-"""From INSERT, UPDATE and DELETE to plans: whole new rows, with defaults, types and NOT NULL seen to.
+"""Planning of INSERT, UPDATE and DELETE.
 
-Owns which expression each column gets. Does not own keys and duplicates (sql_lite_frontend/executor/write_buffer.py).
-Read next: sql_lite_frontend/executor/write_buffer.py.
+The plan computes complete new rows, including defaults, assignment casts and NOT NULL checks. Uniqueness is checked at
+run time, in sql_lite_frontend/executor/write_buffer.py.
 """
 
 from collections.abc import Mapping, Sequence
@@ -22,17 +22,17 @@ from argosy.sql.storage.catalog import Column, Index, Table
 from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.sql.storage.row_encoding import row_layout
 
-EXCLUDED = "excluded"  # the name of the row that could not be inserted
+EXCLUDED = "excluded"  # the alias of the proposed row in ON CONFLICT DO UPDATE
 
 
 class DmlPlanner:
-    """Makes the plan of one statement that writes."""
+    """The planner for one INSERT, UPDATE or DELETE."""
 
     def __init__(self, context: PlanContext) -> None:
         self._context = context
 
     def build(self, statement: ast.Insert | ast.Update | ast.Delete) -> QueryPlan:
-        """Raises SqlError with the place."""
+        """Build the plan. Raises SqlError with the position in the text."""
         match statement:
             case ast.Insert():
                 root: Any = self._insert(statement)
@@ -43,16 +43,16 @@ class DmlPlanner:
         return QueryPlan(root, () if root.returning is None else root.returning.names)
 
     def _returning(self, statement: ast.Insert | ast.Update | ast.Delete, scan: plan.Scan) -> plan.Returning | None:
-        """What is given of each row of the table; names of columns are the columns of one row."""
+        """Bind the RETURNING clause, if there is one, over the columns of a single row of the table."""
         if not statement.returning:
             return None
         scope = Scope()
         scope.add_table(scan.alias, scan.fields)
         clause = ClauseBinder(self._context, scope)
         outputs = expand_stars(statement.returning, scope)
-        made = tuple(to_client_type(clause.bind(each.expression)) for each in outputs)
+        expressions = tuple(to_client_type(clause.bind(each.expression)) for each in outputs)
         clause.reject_correlated("RETURNING", outputs[0].expression.location)
-        return plan.Returning(scan.fields, made, output_names(outputs))
+        return plan.Returning(scan.fields, expressions, output_names(outputs))
 
     # -- insert ------------------------------------------------------------------------------------------------------
 
@@ -64,8 +64,8 @@ class DmlPlanner:
         else:
             positions = [column_position(table, each) for each in statement.columns] or list(range(len(table.columns)))
         if len(set(positions)) != len(positions):
-            assert statement.columns, "columns that are not named are different"
-            raise SqlError("42701", "INSERT names a column twice", statement.columns[0].location)
+            assert statement.columns, "an implicit column list cannot contain duplicates"
+            raise SqlError("42701", "INSERT lists a column more than once", statement.columns[0].location)
         source = self._source(statement, table, positions)
         conflict = self._on_conflict(statement.conflict, scan)
         return plan.Insert(table, source, plan_checks(table), conflict, self._returning(statement, scan))
@@ -89,29 +89,29 @@ class DmlPlanner:
         return plan.Values(_output_fields(rows[0]), tuple(rows))
 
     def _on_conflict(self, on_conflict: ast.OnConflict | None, scan: plan.Scan) -> plan.OnConflict | None:
-        """ON CONFLICT. A name without a table is of the row that is there."""
+        """Plan the ON CONFLICT clause. An unqualified column name refers to the existing row."""
         if on_conflict is None:
             return None
         table, targets = scan.table, _conflict_targets(scan.table, on_conflict)
         if on_conflict.assignments is None:
             return plan.OnConflict(targets)
         scope = Scope()
-        other = [replace(each, table=EXCLUDED) for each in scan.fields]
+        excluded_fields = [replace(each, table=EXCLUDED) for each in scan.fields]
         scope.add_table(scan.alias, scan.fields)
-        scope.add_table(EXCLUDED, other)
-        scope.hidden = set(other)
+        scope.add_table(EXCLUDED, excluded_fields)
+        scope.hidden = set(excluded_fields)
         clause = ClauseBinder(self._context, scope)
-        new = _bind_assignments(scan, on_conflict.assignments, clause)
+        assigned = _bind_assignments(scan, on_conflict.assignments, clause)
         condition = None if on_conflict.where is None else clause.bind_condition(on_conflict.where)
         clause.reject_correlated("ON CONFLICT", on_conflict.location)
-        indexes = _affected_indexes(table, new)
-        old = old_column_positions(table, indexes)
-        made = (
-            *(scan.fields[position] for position in old),
-            *(new.get(i, field) for i, field in enumerate(scan.fields)),
+        indexes = _affected_indexes(table, assigned)
+        old_positions = old_column_positions(table, indexes)
+        row = (
+            *(scan.fields[position] for position in old_positions),
+            *(assigned.get(i, field) for i, field in enumerate(scan.fields)),
         )
         update = plan.OnConflictUpdate(
-            tuple(scope.fields), condition, made, old, tuple(new), indexes, plan_checks(table, new)
+            tuple(scope.fields), condition, row, old_positions, tuple(assigned), indexes, plan_checks(table, assigned)
         )
         return plan.OnConflict(targets, update)
 
@@ -126,7 +126,7 @@ class DmlPlanner:
     # -- update and delete ---------------------------------------------------------------------------------------------
 
     def _target_rows(self, statement: ast.Update | ast.Delete) -> tuple[plan.Scan, Scope, Any]:
-        """The scan of the table, and the rows that the condition finds."""
+        """Return the table scan, its scope, and the plan for the rows that match the WHERE clause."""
         scan, scope = table_scan(statement.table, self._context.tables), Scope()
         scope.add_table(scan.alias, scan.fields)
         if statement.where is None:
@@ -138,112 +138,128 @@ class DmlPlanner:
     def _project_old_and_new(
         self, scan: plan.Scan, source: Any, old_positions: Sequence[int], row: tuple[Expression, ...]
     ) -> plan.Project:
-        made = (*(scan.fields[position] for position in old_positions), *row)
-        return plan.Project(source, made, _output_fields(made))
+        expressions = (*(scan.fields[position] for position in old_positions), *row)
+        return plan.Project(source, expressions, _output_fields(expressions))
 
     def _update(self, statement: ast.Update) -> plan.Update:
         scan, scope, source = self._target_rows(statement)
         clause = ClauseBinder(self._context, scope)
-        new = _bind_assignments(scan, statement.assignments, clause)
-        row = tuple(new.get(position, field) for position, field in enumerate(scan.fields))
-        indexes = _affected_indexes(scan.table, new)
-        old = old_column_positions(scan.table, indexes)
-        made = self._project_old_and_new(scan, clause.attach_applies(source), old, row)
+        assigned = _bind_assignments(scan, statement.assignments, clause)
+        row = tuple(assigned.get(position, field) for position, field in enumerate(scan.fields))
+        indexes = _affected_indexes(scan.table, assigned)
+        old_positions = old_column_positions(scan.table, indexes)
+        projection = self._project_old_and_new(scan, clause.attach_applies(source), old_positions, row)
         return plan.Update(
-            scan.table, made, old, indexes, plan_checks(scan.table, new), self._returning(statement, scan)
+            scan.table,
+            projection,
+            old_positions,
+            indexes,
+            plan_checks(scan.table, assigned),
+            self._returning(statement, scan),
         )
 
     def _delete(self, statement: ast.Delete) -> plan.Delete:
         scan, _, source = self._target_rows(statement)
         returning = self._returning(statement, scan)
-        old = old_column_positions(scan.table, scan.table.indexes)
+        old_positions = old_column_positions(scan.table, scan.table.indexes)
         if returning is not None:
             used = nodes.referenced_fields(*returning.expressions)
-            old = tuple(dict.fromkeys((*old, *(each.position for each in used))))
-            returning = replace(returning, fields=tuple(scan.fields[position] for position in old))
-        return plan.Delete(scan.table, self._project_old_and_new(scan, source, old, ()), old, returning)
+            old_positions = tuple(dict.fromkeys((*old_positions, *(each.position for each in used))))
+            returning = replace(returning, fields=tuple(scan.fields[position] for position in old_positions))
+        return plan.Delete(
+            scan.table, self._project_old_and_new(scan, source, old_positions, ()), old_positions, returning
+        )
 
 
 def _bind_assignments(
     scan: plan.Scan, assignments: Sequence[tuple[ast.Column, Any]], clause: ClauseBinder
 ) -> dict[int, Expression]:
-    """What SET says, by the places of the columns. Raises 42701 and others."""
-    new = dict[int, Expression]()
+    """Bind a SET clause to a mapping from column position to new value. Raises 42701 and others."""
+    assigned = dict[int, Expression]()
     for column, node in assignments:
         if column.table not in ("", scan.alias):
-            raise SqlError("42P01", f"SET changes columns of {scan.alias}, not of {column.table}", column.location)
+            raise SqlError(
+                "42P01", f"SET can only assign to columns of {scan.alias}, not of {column.table}", column.location
+            )
         position = column_position(scan.table, column)
-        if position in new:
-            raise SqlError("42701", f"SET names {column.name} twice", column.location)
-        new[position] = coerce_to_column(scan.table.columns[position], clause.bind(node), column.location)
-    return new
+        if position in assigned:
+            raise SqlError("42701", f"column {column.name} is assigned more than once", column.location)
+        assigned[position] = coerce_to_column(scan.table.columns[position], clause.bind(node), column.location)
+    return assigned
 
 
 def _affected_indexes(table: Table, assigned: Mapping[int, Expression]) -> tuple[Index, ...]:
-    """The indexes whose entries change with these columns."""
+    """Return the indexes whose entries contain an assigned column."""
     return tuple(each for each in table.indexes if not assigned.keys().isdisjoint(each.entry_columns))
 
 
 def _conflict_targets(table: Table, on_conflict: ast.OnConflict) -> tuple[Index, ...]:
-    """The keys that ON CONFLICT means. Raises 42P10, 42703 and 42601."""
+    """Return the unique indexes that an ON CONFLICT clause applies to. Raises 42P10, 42703 or 42601."""
     if not on_conflict.target:
         if on_conflict.assignments is None:
             return table.unique_indexes
-        message = "ON CONFLICT DO UPDATE without the columns of a key"
+        message = "ON CONFLICT DO UPDATE requires a conflict target"
         raise SqlError(
-            "42601", message, on_conflict.location, f"ON CONFLICT ({table.column_names(table.primary_key)}) DO UPDATE"
+            "42601",
+            message,
+            on_conflict.location,
+            f"name the key, as in ON CONFLICT ({table.column_names(table.primary_key)}) DO UPDATE",
         )
-    wanted = {column_position(table, each) for each in on_conflict.target}
-    found = tuple(each for each in table.unique_indexes if set(each.columns) == wanted and not each.building)
-    if not found:
+    positions = {column_position(table, each) for each in on_conflict.target}
+    indexes = tuple(each for each in table.unique_indexes if set(each.columns) == positions and not each.building)
+    if not indexes:
         keys = dict.fromkeys(each.columns for each in table.unique_indexes)
-        message = f"({table.column_names(sorted(wanted))}) is no unique key of table {table.name}"
-        hint = "there are: " + ", ".join(f"({table.column_names(each)})" for each in keys)
+        message = (
+            f"({table.column_names(sorted(positions))}) is not the primary key or a unique index of table {table.name}"
+        )
+        hint = "use one of: " + ", ".join(f"({table.column_names(each)})" for each in keys)
         raise SqlError("42P10", message, on_conflict.target[0].location, hint[:200])
-    return found
+    return indexes
 
 
 def old_column_positions(table: Table, indexes: Sequence[Index]) -> tuple[int, ...]:
-    """The places of what must be known of a row as it is: the primary key, then what entries of these indexes hold."""
+    """Return the positions of the old values that a write needs: the primary key, then the index columns."""
     return tuple(
         dict.fromkeys((*table.primary_key, *(position for each in indexes for position in each.entry_columns)))
     )
 
 
 def column_position(table: Table, column: ast.Column) -> int:
-    """Where a table has a column. Raises 42703."""
+    """Return the position of a column in `table`. Raises 42703 if it does not exist."""
     for position, each in enumerate(table.columns):
         if each.name == column.name:
             return position
-    raise SqlError("42703", f"table {table.name} has no column {column.name}", column.location)
+    raise SqlError("42703", f"column {column.name} does not exist in table {table.name}", column.location)
 
 
 def coerce_to_column(column: Column, value: Expression, location: int) -> Expression:
-    """A value as the column takes it."""
-    made = assignment_cast(value, column.type, f"column {column.name}", location)
+    """Convert `value` to the column's type and precision, and enforce NOT NULL."""
+    expression = assignment_cast(value, column.type, f"column {column.name}", location)
     if column.digits:
 
         def fit(number: Any, digits: int = column.digits, scale: int = column.scale) -> Any:
             return fit_numeric(number, digits, scale)
 
-        made = Operation(f"fit_{column.digits}_{column.scale}", (made,), column.type, made.nullable, fit)
-    return enforce_not_null(column, made)
+        expression = Operation(
+            f"fit_{column.digits}_{column.scale}", (expression,), column.type, expression.nullable, fit
+        )
+    return enforce_not_null(column, expression)
 
 
 def enforce_not_null(column: Column, value: Expression) -> Expression:
-    """The value, and an error instead of NULL where the column takes none."""
+    """Wrap `value` so that a NULL raises 23502 if the column is NOT NULL."""
     if not column.not_null or not value.nullable:
         return value
 
     def refuse(_: bool) -> None:
-        raise SqlError("23502", f"column {column.name} is NOT NULL")
+        raise SqlError("23502", f"column {column.name} cannot be NULL")
 
-    failing = Operation("refuse_null", (Constant(True, value.type),), value.type, False, refuse)
-    return Operation("coalesce", (value, failing), value.type, False)
+    violation = Operation("refuse_null", (Constant(True, value.type),), value.type, False, refuse)
+    return Operation("coalesce", (value, violation), value.type, False)
 
 
 def column_default(column: Column) -> Constant:
-    """The column's default, or NULL."""
+    """Return the column's default value, or NULL if it has none."""
     if not column.default:
         return Constant(None, column.type)
     field = Field(column.name, column.type, True, position=0)
@@ -257,4 +273,6 @@ def _output_fields(row: Sequence[Expression]) -> tuple[Field, ...]:
 
 def _check_width(actual: int, expected: int, location: int) -> None:
     if actual != expected:
-        raise SqlError("21000", f"{actual} values for {expected} columns", location)
+        raise SqlError(
+            "21000", f"number of values ({actual}) does not match the number of target columns ({expected})", location
+        )

@@ -1,13 +1,8 @@
-"""Plans: what is to be done with rows, as a tree of nodes that say which fields their rows have.
+"""Plan nodes: an immutable tree that describes how a statement produces or writes rows.
 
-Owns the nodes that give rows. Does not own those that write them (sql_lite_frontend/planner/plan.py). The rules
-(sql_lite_frontend/optimizer/optimizer.py) turn a tree into a better one; sql_lite_frontend/executor/operators.py carries it out.
-Read next: sql_lite_frontend/planner/select.py.
-
-Plans of writes: what becomes of the rows that a source gives, in a table and its indexes.
-
-Owns the nodes that stand at the root of a plan that writes. Does not own those below them (sql_lite_frontend/planner/plan.py)
-nor how they are carried out. Read next: sql_lite_frontend/executor/write.py.
+A node that produces rows lists their columns in `fields`. `Insert`, `Update` and `Delete` appear only at the root,
+where they consume the rows of their source. The optimizer rewrites the tree, and the executor compiles it into
+operators.
 """
 
 from collections.abc import Sequence
@@ -23,7 +18,7 @@ from argosy.sql.storage.key_encoding import index_prefix
 
 @dataclass(frozen=True, slots=True)
 class CheckConstraints:
-    """What no row that is written may make false; conditions are over `fields`, the columns of a whole row."""
+    """The CHECK constraints for written rows. The conditions use `fields`, the columns of a complete row."""
 
     fields: tuple[Field, ...]
     conditions: tuple[tuple[Check, Expression], ...]
@@ -31,10 +26,11 @@ class CheckConstraints:
 
 @dataclass(frozen=True, slots=True)
 class OnConflictUpdate:
-    """How a row changes that is in the way of one to be inserted, where `condition` holds.
+    """The DO UPDATE action, which updates a conflicting row if `condition` holds.
 
-    `fields` are the columns of the row that is there, then those of the other. `row`, `old` and `indexes`: as what the
-    source of an Update gives, and as there. `places`: the columns that change.
+    `fields` holds the columns of the existing row, followed by those of the proposed row. `row` has the layout of an
+    `Update`'s source rows, and `old_positions` and `indexes` mean the same as there. `set_positions` lists the assigned
+    columns.
     """
 
     fields: tuple[Field, ...]
@@ -48,10 +44,7 @@ class OnConflictUpdate:
 
 @dataclass(frozen=True, slots=True)
 class OnConflict:
-    """What becomes of a row whose key is taken: it is left out, or the row that is there is renewed.
-
-    `targets`: the keys that are meant.
-    """
+    """An ON CONFLICT clause on the unique indexes in `targets`. `update` is None for DO NOTHING."""
 
     targets: tuple[Index, ...]
     update: OnConflictUpdate | None = None
@@ -59,9 +52,9 @@ class OnConflict:
 
 @dataclass(frozen=True, slots=True)
 class Returning:
-    """What a write gives of each row: `expressions` over `fields`, the row as it is then, or was where it went.
+    """A RETURNING clause with the result column names `names`.
 
-    `names` are those of the result's columns.
+    `expressions` use `fields`, which hold the new row, or the old row for a DELETE.
     """
 
     fields: tuple[Field, ...]
@@ -71,7 +64,7 @@ class Returning:
 
 @dataclass(frozen=True, slots=True)
 class Insert:
-    """Whole rows of a table, in the order of its columns."""
+    """An INSERT. The source produces complete rows in table column order."""
 
     table: Table
     source: Any
@@ -87,9 +80,9 @@ class Insert:
 
 @dataclass(frozen=True, slots=True)
 class Update:
-    """The source's rows are: columns as they are, in the places `old`, then the whole row as it will be.
+    """An UPDATE. Each source row has the old values at `old_positions`, followed by the complete new row.
 
-    `old` begins with the primary key, and has what entries of `indexes`, those that change, hold.
+    `indexes` lists the indexes whose entries change. `old_positions` has the primary key, then their columns.
     """
 
     table: Table
@@ -102,7 +95,7 @@ class Update:
 
 @dataclass(frozen=True, slots=True)
 class Delete:
-    """The source's rows are columns in the places `old`: the primary key, what entries of indexes hold, then others."""
+    """A DELETE. Each source row has the values at `old_positions`: primary key, index and RETURNING columns."""
 
     table: Table
     source: Any
@@ -115,32 +108,32 @@ class Delete:
         return self.table.indexes
 
 
-NULL = Constant(None, Type.NULL)  # among the values of a span: rows in which the column is NULL
-# the name of an operation that stands among the values of a span for all that a subquery gives
+NULL = Constant(None, Type.NULL)  # As a value of a span, it selects the rows in which the column is NULL.
+# The name of the operation that represents all values of an IN subquery in a span.
 SUBQUERY_VALUES = "all of"
 
 
 @dataclass(frozen=True, slots=True)
 class Bound:
-    """An end of a span, on the column behind the equal ones."""
+    """A lower or upper bound of a span, on the column that follows the equality columns."""
 
     value: Expression
     inclusive: bool
 
 
 def is_subquery_values(value: Expression) -> bool:
-    """Does it stand for any number of values?"""
+    """Return whether a span value represents all values of a subquery."""
     return isinstance(value, Operation) and value.name == SUBQUERY_VALUES
 
 
 def is_single(values: Sequence[Expression]) -> bool:
-    """Is it one value?"""
+    """Return whether `values` is exactly one value."""
     return len(values) == 1 and not is_subquery_values(values[0])
 
 
 @dataclass(frozen=True, slots=True)
 class Span:
-    """Parts of a table or an index: values that each of its leading columns may have, and ends on the next column."""
+    """The parts of an index to read: the allowed values of each leading column, and bounds on the next column."""
 
     equal: tuple[tuple[Expression, ...], ...] = ()
     low: Bound | None = None
@@ -148,31 +141,31 @@ class Span:
 
     @property
     def is_full(self) -> bool:
-        """Is it the whole table?"""
+        """Whether the span covers the whole index."""
         return not (self.equal or self.low or self.high)
 
     @property
     def is_single(self) -> bool:
-        """Is it one part at most?"""
+        """Whether the span is at most one contiguous run of keys."""
         return all(map(is_single, self.equal))
 
     @property
     def has_subquery(self) -> bool:
-        """Does a subquery say how many parts there are? Then what lies between them may be read, too."""
+        """Whether a subquery supplies values. If so, the scan may also read the keys between those values."""
         return any(is_subquery_values(value) for values in self.equal for value in values)
 
     @property
     def has_null(self) -> bool:
-        """Are there columns that may be NULL? Any number of rows may have that in common."""
+        """Whether the span selects NULLs, which any number of rows can share even in a unique index."""
         return any(NULL in values for values in self.equal)
 
 
 @dataclass(frozen=True, slots=True)
 class Scan:
-    """Rows of a table for which `condition` holds, found by an index and in its order, or in reverse.
+    """A scan that produces the rows of a table that satisfy `condition`, in the order of `index` or its reverse.
 
-    `few`: about so many are wanted, the rest is not asked for at once. `said`: the condition as it was before the span
-    took its part.
+    `limit_hint` estimates how many rows are needed, and sets the size of the first page. `original_condition` is the
+    condition before part of it was turned into `span`.
     """
 
     table: Table
@@ -187,23 +180,23 @@ class Scan:
 
     @property
     def prefix(self) -> bytes:
-        """What all keys of the index begin with."""
+        """The prefix of all keys of the index."""
         return index_prefix(self.table.id, self.index.id)
 
     @property
     def is_point(self) -> bool:
-        """Is it one row at most for each combination of values?"""
+        """Whether each combination of equality values matches at most one row."""
         return self.index.is_unique_prefix(len(self.span.equal)) and not self.span.has_null
 
     @property
     def is_covering(self) -> bool:
-        """Does the index hold all that is needed?"""
+        """Whether the index holds all columns that the scan needs."""
         stored = self.table.stored_columns(self.index)
         return all(each.position in stored for each in (*self.fields, *nodes.referenced_fields(self.condition)))
 
 
 def table_fields(table: Table, alias: str = "", nullable: bool = False) -> tuple[Field, ...]:
-    """The columns of a whole row; `nullable`: the row itself may be missing."""
+    """Return new fields for all columns of a table. `nullable` makes them all nullable, for an outer join."""
     return tuple(
         Field(each.name, each.type, nullable or not each.not_null, alias, position)
         for position, each in enumerate(table.columns)
@@ -212,45 +205,47 @@ def table_fields(table: Table, alias: str = "", nullable: bool = False) -> tuple
 
 @dataclass(frozen=True, slots=True)
 class Values:
-    """Rows that the statement lists."""
+    """The rows of a VALUES list."""
 
     fields: tuple[Field, ...]
     rows: tuple[tuple[Expression, ...], ...]
 
 
 class PassThrough:
-    """A node that hands on rows of its source, as they are."""
+    """The base class of nodes whose output has the same fields as their source."""
 
     __slots__ = ()
     source: Any
 
     @property
     def fields(self) -> tuple[Field, ...]:
-        """Its rows' fields."""
+        """The output fields."""
         return tuple(self.source.fields)
 
 
 @dataclass(frozen=True, slots=True)
 class Filter(PassThrough):
-    """The rows for which a condition is true."""
+    """The source rows for which `condition` is true."""
 
     source: Any
     condition: Expression
 
 
 def with_filter(source: Any, condition: Expression | None) -> Any:
-    """The rows for which a condition is true; all, if there is none."""
+    """Return `source` under a Filter, or unchanged if `condition` is None."""
     return source if condition is None else Filter(source, condition)
 
 
 @dataclass(frozen=True, slots=True)
 class Join:
-    """Pairs of rows for which `condition` holds; `outer`: left rows without a partner stand with NULLs.
+    """A join. If `outer` is true, left rows without a match are padded with NULLs.
 
-    `left_keys` and `right_keys` are equal in a pair, beside the condition. `lookup`: the right side is a table, whose
-    primary key or index begins with the right keys, and its rows are fetched as they are needed; else the right side is
-    held in memory. `few`, where it could be either: the right side to fetch from, if the left one has few rows.
-    `turned`: the left side to fetch from, if the right one has few.
+    A pair of rows matches if `left_keys` equal `right_keys` and `condition` holds. If `lookup` is true, the right side
+    is a scan of an index that starts with the right keys, and its rows are fetched on demand. Otherwise the right side
+    is held in memory, with two alternatives that are chosen at run time:
+
+    - `right_lookup` is the scan for looking up right rows if the left side has few rows.
+    - `left_lookup` is the scan for looking up left rows if the right side has few keys.
     """
 
     left: Any
@@ -265,13 +260,13 @@ class Join:
 
     @property
     def fields(self) -> tuple[Field, ...]:
-        """Its rows' fields."""
+        """The output fields: those of the left side, then those of the right side."""
         return (*self.left.fields, *self.right.fields)
 
 
 @dataclass(frozen=True, slots=True)
 class Aggregate:
-    """An aggregate of one expression; None: of rows, COUNT(*). `separator` of what joins texts."""
+    """An aggregate call. `argument` is None for COUNT(*), and `separator` is set for string aggregates."""
 
     name: str
     argument: Expression | None
@@ -281,7 +276,7 @@ class Aggregate:
 
 @dataclass(frozen=True, slots=True)
 class GroupBy:
-    """One row for each combination of keys: the keys, then the aggregates. Without keys: exactly one row."""
+    """An aggregation with one row per group: the keys, then the aggregates. Without keys it has exactly one row."""
 
     source: Any
     keys: tuple[Expression, ...]
@@ -291,7 +286,7 @@ class GroupBy:
 
 @dataclass(frozen=True, slots=True)
 class Project:
-    """Each row's values of expressions."""
+    """A projection, which evaluates `expressions` for each source row."""
 
     source: Any
     expressions: tuple[Expression, ...]
@@ -300,20 +295,20 @@ class Project:
 
 @dataclass(frozen=True, slots=True)
 class Distinct(PassThrough):
-    """Each row once, as it first comes."""
+    """The source rows without duplicates, in order of first appearance."""
 
     source: Any
 
 
 @dataclass(frozen=True, slots=True)
 class Apply:
-    """Each row with a subquery's answer as one more field.
+    """A correlated subquery, whose result is appended to each source row as `result_field`.
 
-    The query's plan takes the `arguments`, values of the row, as parameters at `places`.
+    The plan `query` receives `arguments`, which are evaluated on the source row, as the parameters at `positions`.
     """
 
     source: Any
-    kind: str  # as that of a tree.Subquery
+    kind: str  # as in `ast.Subquery`
     query: Any
     arguments: tuple[Expression, ...]
     positions: tuple[int, ...]
@@ -321,16 +316,16 @@ class Apply:
 
     @property
     def fields(self) -> tuple[Field, ...]:
-        """Its rows' fields."""
+        """The output fields: those of the source, then the subquery result."""
         return (*self.source.fields, self.result_field)
 
 
 @dataclass(frozen=True, slots=True)
 class Materialize(PassThrough):
-    """Rows of a scan within a subquery, where `keys` equal `values`; the latter need rows around the subquery.
+    """A cached scan inside a correlated subquery, which produces the rows whose `keys` equal `values`.
 
-    The source needs none, so its rows are read once for all of them, and kept. `condition` is all that the scan's rows
-    must fulfil, for when they cannot be kept.
+    `values` may depend on the outer row, but `source` does not, so it is read once for all outer rows. `condition` is
+    the scan's complete condition, which is used if the rows cannot be cached.
     """
 
     source: Scan
@@ -341,7 +336,7 @@ class Materialize(PassThrough):
 
 @dataclass(frozen=True, slots=True)
 class InitPlan:
-    """A subquery that needs no row around it: its answer is a parameter of the statement."""
+    """An uncorrelated subquery, whose result becomes the statement's parameter at `position`."""
 
     name: str
     kind: str
@@ -351,9 +346,10 @@ class InitPlan:
 
 @dataclass(frozen=True, slots=True)
 class SetOperation:
-    """`union`: rows of both sides; `intersect`, `except`: those of the left that are on the right, too, or are not.
+    """A `union`, `intersect` or `except` of two inputs.
 
-    Without `all` each row is there once; with it as often as the sum, the least or the difference of its counts.
+    Without `all`, each row appears once. With `all`, its count is the sum, the minimum or the difference of its counts
+    in the two inputs.
     """
 
     operator: str
@@ -365,7 +361,7 @@ class SetOperation:
 
 @dataclass(frozen=True, slots=True)
 class SortKey:
-    """What rows are sorted by."""
+    """One key of a sort."""
 
     field: Field
     descending: bool
@@ -374,7 +370,7 @@ class SortKey:
 
 @dataclass(frozen=True, slots=True)
 class Sort(PassThrough):
-    """Rows in order. `few`: no more than so many are wanted."""
+    """A sort. If `limit_hint` is set, only that many leading rows are needed."""
 
     source: Any
     keys: tuple[SortKey, ...]
@@ -383,26 +379,26 @@ class Sort(PassThrough):
 
 @dataclass(frozen=True, slots=True)
 class Limit(PassThrough):
-    """Some rows from the start, after an offset. A limit of None or NULL is none."""
+    """LIMIT and OFFSET. A limit that is None or evaluates to NULL means no limit."""
 
     source: Any
     limit: Expression | None
     offset: Expression | None
 
 
-CHILD_ATTRIBUTES = ("source", "left", "right", "query")  # the attributes that hold other nodes
+CHILD_ATTRIBUTES = ("source", "left", "right", "query")  # the attributes that hold child nodes
 
 
 def children(node: Any) -> list[Any]:
-    """The nodes that a node takes rows from."""
+    """Return the child nodes of `node`."""
     return [getattr(node, name) for name in CHILD_ATTRIBUTES if hasattr(node, name)]
 
 
 @dataclass(frozen=True, slots=True)
 class PreparedPlan:
-    """A statement that can be carried out: the plan, and the names of its result's columns, if it has one.
+    """An optimized plan, with the names of its result columns.
 
-    `answers` are subqueries to be answered first; `more` is the number of parameters beside those that are given.
+    `init_plans` are evaluated first. `extra_params` is the number of internal parameters that follow the caller's.
     """
 
     root: Any
@@ -412,5 +408,5 @@ class PreparedPlan:
 
     @property
     def is_write(self) -> bool:
-        """Does it change rows?"""
+        """Whether the statement modifies rows."""
         return isinstance(self.root, Insert | Update | Delete)

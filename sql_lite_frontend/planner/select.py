@@ -1,18 +1,8 @@
-"""From a query to the plan that it literally says; the planner's rules come after.
+"""Planning of queries: SELECT, VALUES, UNION, INTERSECT and EXCEPT.
 
-Owns what each clause of a SELECT means, and where names and aggregates may stand. Does not own typing
-(sql_lite_frontend/planner/binder.py), ORDER BY and LIMIT (sql_lite_frontend/planner/select.py), UNION and VALUES
-(sql_lite_frontend/planner/select.py) nor writes (sql_lite_frontend/planner/dml.py). Read next: sql_lite_frontend/planner/select.py.
-
-What all queries have: the columns of a result; and what they end with: DISTINCT, ORDER BY, LIMIT and OFFSET.
-
-Owns the last nodes of a query's plan. Does not own what stands before them
-(sql_lite_frontend/planner/select.py, sql_lite_frontend/planner/select.py). Read next: sql_lite_frontend/planner/select.py.
-
-VALUES as a query, and UNION, INTERSECT and EXCEPT: columns by their places, each with one type that fits all parts.
-
-Owns the plans of both. Does not own their parts (sql_lite_frontend/planner/select.py) nor the rows at work
-(sql_lite_frontend/executor/operators.py). Read next: sql_lite_frontend/optimizer/optimizer.py.
+The plan is a direct translation of the clauses, which the optimizer improves afterwards. All kinds of query share
+`finish_query`, which adds the output columns, DISTINCT, ORDER BY, LIMIT and OFFSET. VALUES and set operations match
+columns by position and cast each column to one common type.
 """
 
 from collections.abc import Callable, Sequence
@@ -41,40 +31,45 @@ from argosy.sql.planner.subquery import ClauseBinder, OuterScope, PlanContext, Q
 
 
 def output_field(expression: Expression, name: str) -> Field:
-    """A new field with an expression's values."""
+    """Return a new field that holds the values of `expression`."""
     return Field(name, expression.type, expression.nullable, literal=nodes.is_literal(expression))
 
 
 def resolve_ordinal(node: Any, count: int) -> int | None:
-    """The place, from 0, of the column that a number in GROUP BY or ORDER BY stands for. Raises 42703."""
+    """Return the 0-based position for a column number in GROUP BY or ORDER BY, or None for any other expression.
+
+    Raises 42703 if the number is out of range.
+    """
     if not isinstance(node, ast.Constant) or node.type is not Type.INTEGER:
         return None
     if not 1 <= node.value <= count:
-        raise SqlError("42703", f"there is no column number {node.value}", node.location)
+        raise SqlError("42703", f"column number {node.value} is not in the select list", node.location)
     return int(node.value) - 1
 
 
 def expand_stars(outputs: Sequence[ast.SelectItem], scope: Scope) -> list[ast.SelectItem]:
-    """The result's columns, with every * written out. Raises 42P01 or 54000."""
-    made: list[ast.SelectItem] = []
+    """Return the select list with each `*` expanded. Raises 42P01 or 54000."""
+    expanded: list[ast.SelectItem] = []
     for each in outputs:
         if not isinstance(each.expression, ast.Star):
-            made.append(each)
+            expanded.append(each)
             continue
         star = each.expression
         fields = [
             field for field in scope.fields if (field.table == star.table if star.table else field not in scope.hidden)
         ]
         if not fields:
-            raise SqlError("42P01", f"no columns for {star.table + '.' if star.table else ''}*", star.location)
-        made += [ast.SelectItem(ast.ResolvedColumn(field, star.location), field.name) for field in fields]
-    if len(made) > COLUMNS_MAX:
-        raise SqlError("54000", f"a result has at most {COLUMNS_MAX} columns")
-    return made
+            raise SqlError(
+                "42P01", f"{star.table + '.' if star.table else ''}* does not match any table in FROM", star.location
+            )
+        expanded += [ast.SelectItem(ast.ResolvedColumn(field, star.location), field.name) for field in fields]
+    if len(expanded) > COLUMNS_MAX:
+        raise SqlError("54000", f"result has more than {COLUMNS_MAX} columns")
+    return expanded
 
 
 def output_names(outputs: Sequence[ast.SelectItem]) -> tuple[str, ...]:
-    """The names of the result's columns."""
+    """Return the names of the result columns."""
     return tuple(_output_name(each, position) for position, each in enumerate(outputs))
 
 
@@ -97,12 +92,12 @@ def finish_query(
     query: Any,
     clause: ClauseBinder,
 ) -> QueryPlan:
-    """Columns of a result over their source, then DISTINCT, ORDER BY and LIMIT; order has the terms' expressions."""
-    positions = [next((i for i, one in enumerate(outputs) if one == each), -1) for each in order]
+    """Add the output projection, DISTINCT, ORDER BY, LIMIT and OFFSET. `order` holds the bound sort expressions."""
+    positions = [next((i for i, output in enumerate(outputs) if output == each), -1) for each in order]
     extra = [each for each, position in zip(order, positions, strict=True) if position < 0]
     fields = [output_field(each, name) for each, name in zip(outputs, names, strict=True)]
     distinct = isinstance(query, ast.Select) and query.distinct
-    if distinct and extra:  # they are made of rows that are there once
+    if distinct and extra:  # The extra sort keys are computed from the deduplicated rows.
         source = plan.Distinct(plan.Project(source, tuple(outputs), tuple(fields)))
         mapping = dict(zip(outputs, fields, strict=True))
         locations = [
@@ -114,9 +109,9 @@ def finish_query(
     node: Any = plan.Project(source, (*outputs, *extra), (*fields, *hidden))
     if distinct:
         node = plan.Distinct(node)
-    rest = iter(hidden)
+    hidden_fields = iter(hidden)
     keys = tuple(
-        plan.SortKey(fields[position] if position >= 0 else next(rest), each.descending, each.nulls_first)
+        plan.SortKey(fields[position] if position >= 0 else next(hidden_fields), each.descending, each.nulls_first)
         for position, each in zip(positions, query.order_by, strict=True)
     )
     if keys:
@@ -141,36 +136,41 @@ def with_client_types(query: QueryPlan) -> QueryPlan:
 
 
 def _rebind_to_outputs(expression: Expression, mapping: dict[Expression, Field], location: int) -> Expression:
-    """What ORDER BY says behind DISTINCT, over the result's columns. Raises 42601 if it needs others."""
-    made = replace_with_fields(expression, mapping)
-    if any(each not in mapping.values() for each in nodes.referenced_fields(made)):
+    """Rewrite an ORDER BY expression of SELECT DISTINCT over the output columns. Raises 42601 if it needs others."""
+    rebound = replace_with_fields(expression, mapping)
+    if any(each not in mapping.values() for each in nodes.referenced_fields(rebound)):
         raise SqlError(
-            "42601", "with DISTINCT, ORDER BY takes columns of the result only", location, "add it to SELECT"
+            "42601",
+            "ORDER BY of a SELECT DISTINCT can only use columns of the select list",
+            location,
+            "add the expression to the select list",
         )
-    return made
+    return rebound
 
 
 def _bind_row_count(node: Any, clause_name: str, clause: ClauseBinder) -> Expression | None:
     if node is None:
         return None
-    made = assignment_cast(clause.bind(node), Type.INTEGER, clause_name, node.location)
+    row_count = assignment_cast(clause.bind(node), Type.INTEGER, clause_name, node.location)
     clause.reject_correlated(clause_name, node.location)
-    if nodes.referenced_fields(made):
-        raise SqlError("42601", f"{clause_name} cannot depend on a row", node.location)
-    return made
+    if nodes.referenced_fields(row_count):
+        raise SqlError("42601", f"{clause_name} cannot refer to columns", node.location)
+    return row_count
 
 
 def plan_values(context: PlanContext, query: ast.Values, outer_scope: OuterScope | None) -> QueryPlan:
-    """The plan of VALUES."""
+    """Plan a VALUES query."""
     clause = ClauseBinder(context, Scope(None if outer_scope is None else outer_scope.resolve))
     rows = [tuple(clause.bind(each) for each in row) for row in query.rows]
     clause.reject_correlated("VALUES", query.location)
     width = len(rows[0])
     if width > COLUMNS_MAX:
-        raise SqlError("54000", f"a result has at most {COLUMNS_MAX} columns", query.location)
-    for terms in query.rows:
-        if len(terms) != width:
-            raise SqlError("42601", f"a row of {len(terms)} values behind one of {width}", terms[0].location)
+        raise SqlError("54000", f"result has more than {COLUMNS_MAX} columns", query.location)
+    for cells in query.rows:
+        if len(cells) != width:
+            raise SqlError(
+                "42601", f"VALUES rows must have the same length: expected {width}, got {len(cells)}", cells[0].location
+            )
     columns = [
         unify_types(
             [row[position] for row in rows], query.rows[0][position].location, f"column {position + 1} of VALUES"
@@ -191,13 +191,16 @@ def _values_field(column: Sequence[Expression], name: str) -> Field:
 def plan_set_operation(
     context: PlanContext, query: ast.SetOperation, plan_operand: Callable[[Any], QueryPlan]
 ) -> QueryPlan:
-    """The plan of a UNION, INTERSECT or EXCEPT of queries, each of which `make` makes."""
+    """Plan a UNION, INTERSECT or EXCEPT, using `plan_operand` for each operand."""
     parts = [plan_operand(each) for each in query.operands]
     names = parts[0].columns
     for part in parts[1:]:
         if len(part.columns) != len(names):
             raise SqlError(
-                "42601", f"{query.operator.upper()} of {len(names)} columns and {len(part.columns)}", query.location
+                "42601",
+                f"{query.operator.upper()} operands have different numbers of columns: {len(names)} and "
+                f"{len(part.columns)}",
+                query.location,
             )
     operands = _unify_operands([part.root for part in parts], query)
     if query.operator != "union":
@@ -208,7 +211,7 @@ def plan_set_operation(
 
 
 def _coerce_literals(root: Any, numerics: Sequence[Field | None]) -> Any:
-    """A part whose written numbers are NUMERIC in the columns where another part has a NUMERIC."""
+    """Convert an operand's number literals to NUMERIC in the columns where another operand has a NUMERIC."""
     if not isinstance(root, plan.Project):
         return root
     columns = list(zip(root.expressions, root.fields, numerics, strict=True))
@@ -218,44 +221,46 @@ def _coerce_literals(root: Any, numerics: Sequence[Field | None]) -> Any:
 
 
 def _unify_operands(roots: list[Any], query: ast.SetOperation) -> list[Any]:
-    """The parts, each column of one type in all of them."""
+    """Cast the operands so that each column has the same type in all of them."""
     columns = zip(*(root.fields for root in roots), strict=True)
     numerics = [next((each for each in column if each.type is Type.NUMERIC), None) for column in columns]
     roots = [_coerce_literals(root, numerics) for root in roots]
-    what = f"of {query.operator.upper()}"
-    kinds = [
-        unify_types([root.fields[position] for root in roots], query.location, f"column {position + 1} {what}")[1]
+    context_suffix = f"of {query.operator.upper()}"
+    column_types = [
+        unify_types(
+            [root.fields[position] for root in roots], query.location, f"column {position + 1} {context_suffix}"
+        )[1]
         for position in range(len(roots[0].fields))
     ]
-    made = []
+    operands = []
     for root in roots:
         cells = [
-            field if Type.NULL in (field.type, kind) else cast(field, kind, query.location)
-            for field, kind in zip(root.fields, kinds, strict=True)
+            field if Type.NULL in (field.type, column_type) else cast(field, column_type, query.location)
+            for field, column_type in zip(root.fields, column_types, strict=True)
         ]
         if any(cell is not field for cell, field in zip(cells, root.fields, strict=True)):
             root = plan.Project(root, tuple(cells), tuple(output_field(cell, "") for cell in cells))
-        made.append(root)
-    return made
+        operands.append(root)
+    return operands
 
 
 def _set_operation_node(operator: str, all_rows: bool, left: Any, right: Any) -> plan.SetOperation:
     fields = tuple(
         replace(
-            one,
-            type=other.type if one.type is Type.NULL else one.type,
-            nullable=one.nullable or (operator == "union" and other.nullable),
+            left_field,
+            type=right_field.type if left_field.type is Type.NULL else left_field.type,
+            nullable=left_field.nullable or (operator == "union" and right_field.nullable),
             table="",
             position=-1,
-            literal=one.literal and other.literal,
+            literal=left_field.literal and right_field.literal,
         )
-        for one, other in zip(left.fields, right.fields, strict=True)
+        for left_field, right_field in zip(left.fields, right.fields, strict=True)
     )
     return plan.SetOperation(operator, all_rows, left, right, fields)
 
 
 def _balanced_union(operands: Sequence[Any]) -> Any:
-    """UNION ALL of many, in a tree that is not deep."""
+    """Combine the operands with UNION ALL in a balanced tree, which keeps the plan shallow."""
     if len(operands) == 1:
         return operands[0]
     half = len(operands) // 2
@@ -272,7 +277,7 @@ def _left_deep_tree(operands: Sequence[Any], query: ast.SetOperation) -> Any:
 def _apply_order_and_limit(
     context: PlanContext, node: Any, names: tuple[str, ...], query: ast.Values | ast.SetOperation
 ) -> QueryPlan:
-    """ORDER BY of the whole takes the names of its columns, or their numbers."""
+    """Add ORDER BY and LIMIT to VALUES or a set operation. ORDER BY uses output column names or numbers."""
     scope = Scope()
     scope.fields = [replace(each, name=name, table="") for each, name in zip(node.fields, names, strict=True)]
     clause = ClauseBinder(context, scope)
@@ -283,20 +288,20 @@ def _apply_order_and_limit(
     clause.reject_correlated(
         f"ORDER BY of {query.operator.upper() if isinstance(query, ast.SetOperation) else 'VALUES'}", query.location
     )
-    named = plan.Project(node, tuple(node.fields), tuple(scope.fields))
-    return finish_query(named, scope.fields, names, order, query, clause)
+    projection = plan.Project(node, tuple(node.fields), tuple(scope.fields))
+    return finish_query(projection, scope.fields, names, order, query, clause)
 
 
 def table_scan(name: ast.TableName, tables: Tables, nullable: bool = False) -> plan.Scan:
-    """A whole table. Raises 42P01."""
+    """Return a full scan of a table. Raises 42P01 if it does not exist."""
     table = tables[name.name]
     if table is None:
-        raise SqlError("42P01", f"no table {name.name}", name.location, UNKNOWN_TABLE_HINT)
+        raise SqlError("42P01", f"table {name.name} does not exist", name.location, UNKNOWN_TABLE_HINT)
     return plan.Scan(table, name.alias, plan.table_fields(table, name.alias, nullable), table.primary_index)
 
 
 def plan_query(context: PlanContext, query: ast.Query, outer_scope: OuterScope | None) -> QueryPlan:
-    """The plan of a query, maybe inside of another. Raises SqlError with the place."""
+    """Plan a query or, with `outer_scope`, a subquery. Raises SqlError with the position in the text."""
     match query:
         case ast.Select():
             return SelectPlanner(context, query, outer_scope).build()
@@ -306,7 +311,7 @@ def plan_query(context: PlanContext, query: ast.Query, outer_scope: OuterScope |
 
 
 class SelectPlanner:
-    """The plan of one SELECT, made clause by clause in the order in which they happen."""
+    """The planner for one SELECT, which processes the clauses in their logical order of evaluation."""
 
     def __init__(self, context: PlanContext, select: ast.Select, outer_scope: OuterScope | None) -> None:
         self._context = context
@@ -322,7 +327,7 @@ class SelectPlanner:
         self._subquery_fields: list[Field] = []
 
     def build(self) -> QueryPlan:
-        """Raises SqlError with the place."""
+        """Build the plan. Raises SqlError with the position in the text."""
         select = self._select
         source = self._from()
         if select.where is not None:
@@ -336,7 +341,7 @@ class SelectPlanner:
             )
             self._group_keys.setdefault(key, output_field(key, "key"))
         self._group_binder.bound_subqueries |= self._row_binder.bound_subqueries
-        made = [self._group_binder.bind(each.expression) for each in outputs]
+        expressions = [self._group_binder.bind(each.expression) for each in outputs]
         having = (
             None
             if select.having is None
@@ -346,10 +351,11 @@ class SelectPlanner:
             self._group_binder.bind(self._resolve_output_ref(each.expression, outputs)) for each in select.order_by
         ]
         if grouped or self._aggregates or having is not None:
-            self._add_dependent_keys(*made, *order, having and having[0])
+            self._add_dependent_keys(*expressions, *order, having and having[0])
             source = self._group_by(self._row_binder.attach_applies(source))
-            made = [
-                self._rebind_to_groups(each, node.expression.location) for each, node in zip(made, outputs, strict=True)
+            expressions = [
+                self._rebind_to_groups(each, node.expression.location)
+                for each, node in zip(expressions, outputs, strict=True)
             ]
             order = [
                 self._rebind_to_groups(each, node.expression.location)
@@ -360,7 +366,7 @@ class SelectPlanner:
                 source = plan.Filter(source, self._rebind_to_groups(*having))
         source = self._group_binder.attach_applies(source)
         names = output_names(outputs)
-        return finish_query(source, made, names, order, select, self._row_binder)
+        return finish_query(source, expressions, names, order, select, self._row_binder)
 
     def _from(self) -> Any:
         first = self._select.source
@@ -382,9 +388,10 @@ class SelectPlanner:
         return source
 
     def _join(self, left: Any, right: Any, join: ast.Join, condition: Expression | None) -> Any:
-        """A join; RIGHT is LEFT with the sides changed.
+        """Plan a join. A RIGHT JOIN becomes a LEFT JOIN with the sides swapped.
 
-        What subqueries of ON need of a row is around both sides, or around the side that may be missing.
+        Correlated subqueries in ON are evaluated above an inner join. In an outer join they are evaluated on the
+        nullable side, so they can refer only to that side.
         """
         if join.kind == "right":
             left, right = right, left
@@ -393,81 +400,94 @@ class SelectPlanner:
             return plan.Join(left, right, outer, condition)
         if not outer:
             return plan.with_filter(self._row_binder.attach_applies(plan.Join(left, right, False, None)), condition)
-        assert join.condition is not None, "USING has no subqueries"
+        assert join.condition is not None, "a USING clause cannot contain subqueries"
         if any(field not in right.fields for each in self._row_binder.pending_applies for field in each.arguments):
             self._row_binder.reject_correlated(
-                f"ON of a {join.kind.upper()} JOIN for both sides", join.condition.location
+                f"ON of a {join.kind.upper()} JOIN if it refers to the preserved side", join.condition.location
             )
         return plan.Join(left, self._row_binder.attach_applies(right), True, condition)
 
     def _from_item(self, item: ast.TableName | ast.DerivedTable, nullable: bool = False) -> Any:
-        """A table of FROM, or a query with the names that it has here."""
+        """Plan a table or a subquery in FROM, applying its aliases."""
         if isinstance(item, ast.TableName):
             return table_scan(item, self._context.tables, nullable)
-        made = plan_query(self._context, item.query, None if item.is_cte else self._outer_scope)
-        if len(item.columns) > len(made.columns):
-            raise SqlError("42601", f"{len(item.columns)} names for {len(made.columns)} columns", item.location)
-        names = item.columns + made.columns[len(item.columns) :]
+        subquery = plan_query(self._context, item.query, None if item.is_cte else self._outer_scope)
+        if len(item.columns) > len(subquery.columns):
+            raise SqlError(
+                "42601",
+                f"too many column aliases: got {len(item.columns)}, but the query has {len(subquery.columns)}",
+                item.location,
+            )
+        names = item.columns + subquery.columns[len(item.columns) :]
         fields = (
             Field(name, each.type, nullable or each.nullable, item.alias, literal=each.literal)
-            for name, each in zip(names, made.root.fields, strict=True)
+            for name, each in zip(names, subquery.root.fields, strict=True)
         )
-        return plan.Project(made.root, tuple(made.root.fields), tuple(fields))
+        return plan.Project(subquery.root, tuple(subquery.root.fields), tuple(fields))
 
     def _add_to_scope(self, name: ast.TableName | ast.DerivedTable, scan: Any) -> None:
         if name.alias in self._scope.tables:
             raise SqlError(
-                "42701", f"two tables by the name {name.alias}", name.location, "give one of them another: t AS u"
+                "42701",
+                f"table name {name.alias} appears more than once in FROM",
+                name.location,
+                "give one of them an alias, as in t AS u",
             )
         self._scope.add_table(name.alias, scan.fields)
         if isinstance(scan, plan.Scan):
             self._primary_keys[name.alias] = scan.table.primary_key
 
     def _make_nullable(self, source: Any) -> Any:
-        """The left side of a RIGHT JOIN, whose rows may be missing: its fields may be NULL from here on."""
-        new = {each: replace(each, nullable=True) for each in source.fields}
-        self._scope.fields = [new[each] for each in self._scope.fields]
-        self._scope.hidden = {new[each] for each in self._scope.hidden}
-        return plan.Project(source, tuple(new), tuple(new.values()))
+        """Make the fields of the left side of a RIGHT JOIN nullable, in both the plan and the scope."""
+        nullable_fields = {each: replace(each, nullable=True) for each in source.fields}
+        self._scope.fields = [nullable_fields[each] for each in self._scope.fields]
+        self._scope.hidden = {nullable_fields[each] for each in self._scope.hidden}
+        return plan.Project(source, tuple(nullable_fields), tuple(nullable_fields.values()))
 
     def _using(self, column: ast.Column, left_fields: list[Field], right: Any) -> Expression:
-        left = [each for each in left_fields if each.name == column.name and each not in self._scope.hidden]
-        mine = [each for each in right.fields if each.name == column.name]
-        if len(left) != 1 or len(mine) != 1:
-            raise SqlError("42703", f"USING({column.name}) needs that column once on both sides", column.location)
-        self._scope.hidden.add(mine[0])
-        return bind_comparison("=", left[0], mine[0], column.location)
+        left_matches = [each for each in left_fields if each.name == column.name and each not in self._scope.hidden]
+        right_matches = [each for each in right.fields if each.name == column.name]
+        if len(left_matches) != 1 or len(right_matches) != 1:
+            raise SqlError(
+                "42703",
+                f"USING column {column.name} must appear exactly once on each side of the join",
+                column.location,
+            )
+        self._scope.hidden.add(right_matches[0])
+        return bind_comparison("=", left_matches[0], right_matches[0], column.location)
 
     def _is_input_column(self, node: Any) -> bool:
-        """Is it a column of FROM? In GROUP BY that comes before an output of the same name."""
+        """Return whether `node` names a column of FROM, which in GROUP BY takes precedence over an output alias."""
         return isinstance(node, ast.Column) and any(each.name == node.name for each in self._scope.fields)
 
     def _resolve_output_ref(self, node: Any, outputs: list[ast.SelectItem]) -> Any:
-        """In GROUP BY and ORDER BY: the number or the name of an output stands for it."""
+        """Replace an output's number or alias in GROUP BY or ORDER BY with that output's expression."""
         position = resolve_ordinal(node, len(outputs))
         if position is not None:
             return outputs[position].expression
         if isinstance(node, ast.Column) and not node.table:
-            named = [each for each in outputs if each.alias == node.name]
-            if named:
-                return named[0].expression
+            matches = [each for each in outputs if each.alias == node.name]
+            if matches:
+                return matches[0].expression
         return node
 
     # -- groups ------------------------------------------------------------------------------------------------------
 
     def _bind_aggregate(self, node: Any) -> Expression | None:
-        """The field of an aggregate that is called here."""
+        """Register an aggregate call and return its result field. Returns None for any other node."""
         if not isinstance(node, ast.Call) or node.name not in AGGREGATES:
             return None
         if len(node.arguments) != 1 + (node.name in STRING_AGGREGATES and len(node.arguments) > 1):
             if node.name in ("min", "max") and node.arguments:
-                return None  # the least or greatest of several values
-            raise SqlError("42883", f"{node.name} takes one value", node.location)
+                return None  # With several arguments, these mean LEAST and GREATEST.
+            raise SqlError("42883", f"wrong number of arguments for aggregate function {node.name}", node.location)
         inner, *rest = node.arguments
         separator = _aggregate_separator(node, rest)
         if isinstance(inner, ast.Star):
             if node.name != "count" or node.distinct or inner.table:
-                raise SqlError("42601", f"* in {node.name}", inner.location)
+                raise SqlError(
+                    "42601", f"* is only allowed in count(*), not in this call of {node.name}", inner.location
+                )
             return self._aggregates.setdefault(
                 plan.Aggregate("count", None, False), Field("count", Type.INTEGER, False)
             )
@@ -477,24 +497,29 @@ class SelectPlanner:
             and not nodes.referenced_fields(argument)
             and any(map(self._outer_scope.is_outer_ref, nodes.walk(argument)))
         ):
-            raise SqlError(
-                "0A000", "an aggregate of columns from outside of a subquery is not supported", node.location
-            )
+            raise SqlError("0A000", "an aggregate over columns of an outer query is not supported", node.location)
         kind = aggregate_type(node.name, argument.type)
         if kind is None:
-            raise SqlError("42883", f"no {node.name}({argument.type})", node.location, "CAST it to a number")
+            raise SqlError(
+                "42883",
+                f"function {node.name}({argument.type}) does not exist",
+                node.location,
+                "cast the argument to a type that the function accepts",
+            )
         if separator is not None:
             argument = cast(argument, Type.TEXT, node.location)
         aggregate = plan.Aggregate(node.name, argument, node.distinct, separator)
         return self._aggregates.setdefault(aggregate, Field(node.name, kind, node.name != "count"))
 
     def _add_dependent_keys(self, *needed: Expression | None) -> None:
-        """Where a table's primary key is grouped, its other columns are keys as well: in a group each has one value."""
+        """Also group by the needed columns of each table whose primary key is grouped: they are constant per group."""
         positions = {(each.table, each.position) for each in self._group_keys if isinstance(each, Field)}
-        whole = {table for table, key in self._primary_keys.items() if all((table, each) in positions for each in key)}
-        around = (field for each in self._group_binder.pending_applies for field in each.arguments)
-        for each in nodes.referenced_fields(*needed, *around):
-            if each.table in whole:
+        grouped_tables = {
+            table for table, key in self._primary_keys.items() if all((table, each) in positions for each in key)
+        }
+        correlated_fields = (field for each in self._group_binder.pending_applies for field in each.arguments)
+        for each in nodes.referenced_fields(*needed, *correlated_fields):
+            if each.table in grouped_tables:
                 self._group_keys.setdefault(each, output_field(each, "key"))
 
     def _group_by(self, source: Any) -> plan.GroupBy:
@@ -511,22 +536,22 @@ class SelectPlanner:
         )
 
     def _rebind_to_groups(self, expression: Expression, location: int) -> Expression:
-        """The expression over a group's fields. Raises 42803 if it needs another."""
-        made = replace_with_fields(expression, self._group_keys)
-        known = {*self._group_keys.values(), *self._aggregates.values(), *self._subquery_fields}
-        for each in nodes.referenced_fields(made):
-            if each not in known:
-                message = f"{each} is neither grouped nor aggregated"
-                raise SqlError("42803", message, location, "add it to GROUP BY")
-        return made
+        """Rewrite `expression` over the output of the GroupBy node. Raises 42803 if it uses an ungrouped column."""
+        rebound = replace_with_fields(expression, self._group_keys)
+        group_fields = {*self._group_keys.values(), *self._aggregates.values(), *self._subquery_fields}
+        for each in nodes.referenced_fields(rebound):
+            if each not in group_fields:
+                message = f"column {each} is neither in GROUP BY nor inside an aggregate function"
+                raise SqlError("42803", message, location, "add it to GROUP BY, or aggregate it")
+        return rebound
 
 
 def _aggregate_separator(node: ast.Call, rest: list[Any]) -> str | None:
-    """What stands between joined texts; None of another aggregate."""
+    """Return the separator of a string aggregate, or None for any other aggregate."""
     if node.name not in STRING_AGGREGATES:
         return None
     if not rest:
         return ","
     if not isinstance(rest[0], ast.Constant) or rest[0].type is not Type.TEXT:
-        raise SqlError("0A000", f"{node.name} with a separator that is no written text is not supported", node.location)
+        raise SqlError("0A000", f"the separator of {node.name} must be a string literal", node.location)
     return str(rest[0].value)

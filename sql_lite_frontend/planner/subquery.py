@@ -1,10 +1,9 @@
-"""Subqueries in expressions: which columns from outside they need, and where their answers stand.
+"""Planning of subqueries in expressions.
 
-A subquery that needs nothing from outside is answered once, before the statement, and its answer is one more
-parameter. One that does is answered for the rows around it by a node `Apply`, below the clause that it stands in; what
-it needs of them is one more parameter of its own plan. So spans, gets and limits know both as they know any parameter.
-Owns `Clause`, which binds the expressions of one clause. Does not own how they are answered
-(sql_lite_frontend/executor/subquery.py). Read next: sql_lite_frontend/executor/subquery.py.
+An uncorrelated subquery becomes an `InitPlan`. It is evaluated once before the statement, and its result becomes an
+extra parameter. A correlated subquery becomes an `Apply` node below the clause that contains it, and each outer column
+that it uses becomes an extra parameter of its plan. Spans, point reads and limits can therefore treat both like any
+other parameter.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -24,7 +23,7 @@ Tables = Mapping[str, Table | None]
 
 @dataclass(frozen=True, slots=True)
 class QueryPlan:
-    """The plan of a statement, and the names of its result's columns."""
+    """A plan and the names of its result columns."""
 
     root: Any
     columns: tuple[str, ...]
@@ -32,9 +31,9 @@ class QueryPlan:
 
 @dataclass(slots=True)
 class PlanContext:
-    """What is known where a statement is bound: tables by name, the kinds of parameters, the places of named ones.
+    """The state for planning one statement: its tables, its parameters and its uncorrelated subqueries.
 
-    `make` plans a query inside of another. `answers` are the subqueries to be answered first, in this order.
+    `plan_query` plans a nested query. `init_plans` collects the uncorrelated subqueries in evaluation order.
     """
 
     tables: Tables
@@ -46,18 +45,22 @@ class PlanContext:
     _subquery_count: int = 0
 
     def new_parameter(self, field: Field, name: str) -> Parameter:
-        """A parameter beside those that are given, for a field's value."""
+        """Allocate an internal parameter that holds a value of `field`."""
         self.extra_params += 1
         return Parameter(len(self.param_types) + self.extra_params - 1, field.type, field.nullable, name, field.literal)
 
     def next_subquery_number(self) -> int:
-        """The next subquery's number, for people."""
+        """Return the next number for labelling a subquery in EXPLAIN."""
         self._subquery_count += 1
         return self._subquery_count
 
 
 class OuterScope:
-    """The columns around one subquery. `needed`: those of the query right around it, and the parameters they are."""
+    """The outer columns that are visible to one subquery.
+
+    `correlated` maps the columns that it uses from the directly enclosing query to their parameters. `inherited` holds
+    the parameter positions of the columns that it uses from queries further out.
+    """
 
     def __init__(self, context: PlanContext, scope: Scope) -> None:
         self._context = context
@@ -66,27 +69,28 @@ class OuterScope:
         self.inherited: set[int] = set()
 
     def resolve(self, column: ast.Column) -> Expression | None:
-        """What a name means there, as a parameter; None if it means nothing."""
-        found = self._scope.try_resolve(column)
-        if isinstance(found, Field):
-            if found not in self.correlated:
-                self.correlated[found] = self._context.new_parameter(found, f"outer {found}")
-            return self.correlated[found]
-        if isinstance(found, Parameter):
-            self.inherited.add(found.position)
-        return found
+        """Resolve a column of an enclosing query to a parameter, or return None if there is no such column."""
+        expression = self._scope.try_resolve(column)
+        if isinstance(expression, Field):
+            if expression not in self.correlated:
+                self.correlated[expression] = self._context.new_parameter(expression, f"outer {expression}")
+            return self.correlated[expression]
+        if isinstance(expression, Parameter):
+            self.inherited.add(expression.position)
+        return expression
 
     def is_outer_ref(self, expression: Expression) -> bool:
-        """Is it a column from outside?"""
+        """Return whether `expression` is a reference to an outer column."""
         return isinstance(expression, Parameter) and (
             expression.position in self.inherited or expression in self.correlated.values()
         )
 
 
 class ClauseBinder:
-    """Binds the expressions of one clause; `around` puts below it what its subqueries need.
+    """A binder for the expressions of one clause, including their subqueries.
 
-    `special` sees each written expression first, then subqueries are seen to. `known` are answers by their terms.
+    `hook` sees each AST node first. `bound_subqueries` caches bound subqueries by the identity of their AST node.
+    Correlated subqueries wait in `pending_applies` until `attach_applies` adds them to the plan.
     """
 
     def __init__(self, context: PlanContext, scope: Scope, hook: BindHook | None = None) -> None:
@@ -100,30 +104,30 @@ class ClauseBinder:
         self.pending_applies: list[plan.Apply] = []
 
     def attach_applies(self, source: Any) -> Any:
-        """The source, whose rows have the answers beside their fields."""
+        """Wrap `source` in the pending Apply nodes, so that its rows carry the subquery results."""
         for each in self.pending_applies:
             source = replace(each, source=source)
         self.pending_applies = []
         return source
 
     def reject_correlated(self, clause_name: str, location: int) -> None:
-        """Raises 0A000 if a subquery needs the row around it where there is none."""
+        """Raise 0A000 if a correlated subquery is pending. This is for clauses that cannot evaluate one."""
         if self.pending_applies:
-            raise SqlError("0A000", f"a subquery with columns from outside is not supported in {clause_name}", location)
+            raise SqlError("0A000", f"a correlated subquery is not supported in {clause_name}", location)
 
     def _intercept(self, node: Any) -> Expression | None:
-        found = None if self._hook is None else self._hook(node)
-        if found is None and isinstance(node, ast.Subquery):
-            found = self.bound_subqueries.get(id(node))
-            if found is None:
-                found = self.bound_subqueries[id(node)] = self._bind_subquery(node)
-        return found
+        expression = None if self._hook is None else self._hook(node)
+        if expression is None and isinstance(node, ast.Subquery):
+            expression = self.bound_subqueries.get(id(node))
+            if expression is None:
+                expression = self.bound_subqueries[id(node)] = self._bind_subquery(node)
+        return expression
 
     def _bind_subquery(self, node: ast.Subquery) -> Expression:
         outer_scope = OuterScope(self._context, self._scope)
         root = self._context.plan_query(self._context, node.query, outer_scope).root
         if node.kind != "exists" and len(root.fields) != 1:
-            raise SqlError("42601", f"a subquery of {len(root.fields)} columns where one is needed", node.location)
+            raise SqlError("42601", f"subquery must return one column, not {len(root.fields)}", node.location)
         if node.kind == "exists":
             limited = plan.Limit(plan.Project(root, (), ()), Constant(1, Type.INTEGER), None)
             return _subquery_result(
@@ -139,7 +143,7 @@ class ClauseBinder:
         return Operation("among", (test, holder), Type.BOOLEAN, test.nullable or root.fields[0].nullable)
 
     def _register_subquery(self, kind: str, root: Any, outer_scope: OuterScope, value: Field) -> Field | Parameter:
-        """What holds the answer: a parameter, or a field beside each row."""
+        """Register a subquery and return the holder of its result: a field if it is correlated, or else a parameter."""
         name = f"subquery {self._context.next_subquery_number()}"
         if outer_scope.correlated or outer_scope.inherited:
             holder = replace(value, name=name)
@@ -156,7 +160,7 @@ def _subquery_result(holder: Field | Parameter) -> Operation:
 
 
 def _coerce_in_operands(test: Expression, root: Any, location: int) -> tuple[Expression, Any]:
-    """What is looked for, and the query, with types that compare."""
+    """Coerce the left operand of IN and the subquery's column to comparable types."""
     (column,) = root.fields
     if test.type in NUMBER_TYPES and column.type in NUMBER_TYPES:
         test, cell = coerce_number(test, column), coerce_number(column, test)

@@ -1,8 +1,4 @@
-"""Many rows of parameters for one statement: checked column by column, and cut where a column's type changes.
-
-Owns `Portion` and what is checked of parameters in bulk. Does not own the check of one value
-(sql_lite_frontend/base/values.py). Read next: sql_lite_frontend/session/session.py.
-"""
+"""Parameter rows for `executemany`, validated column by column and split where a column's type changes."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -23,21 +19,25 @@ PYTHON_TYPES = {kind: each for each, kind in SQL_TYPES.items()}
 
 @dataclass(frozen=True, slots=True)
 class ParameterBatch:
-    """Rows of parameters, one after another, that one plan stands for."""
+    """Consecutive parameter rows that have the same types and can therefore share one plan."""
 
     param_types: tuple[TypeInfo, ...]
     param_rows: ParamRows
 
 
 def batch_parameters(param_spec: ParameterSpec, rows: Iterable[Parameters]) -> list[ParameterBatch]:
-    """All rows in as few portions as keep their order. Raises SqlError for a value that is none of SQL's."""
+    """Validate the rows and split them, in order, into as few batches as possible. Raises SqlError."""
     param_rows = [tuple(param_spec.to_positional(row)) for row in islice(rows, TRANSACTION_KEYS_MAX + 1)]
     if len(param_rows) > TRANSACTION_KEYS_MAX:
-        raise SqlError("54000", f"at most {TRANSACTION_KEYS_MAX} rows of parameters at once", hint="give them in parts")
+        raise SqlError(
+            "54000",
+            f"executemany accepts at most {TRANSACTION_KEYS_MAX} parameter rows",
+            hint="split the rows across several transactions",
+        )
     columns = list(zip(*param_rows, strict=True))
     python_types = [set(map(type, column)) for column in columns]
     checked = list(map(_check_column, columns, python_types))
-    if any(map(is_not, checked, columns)):  # mostly all are as they were given
+    if any(map(is_not, checked, columns)):  # Usually no column needs conversion.
         param_rows = list(zip(*checked, strict=True))
         python_types = [set(map(type, column)) for column in checked]
     mixed = [position for position, seen_types in enumerate(python_types) if len(seen_types - {type(None)}) > 1]
@@ -49,22 +49,22 @@ def batch_parameters(param_spec: ParameterSpec, rows: Iterable[Parameters]) -> l
 def _split_by_type(
     param_rows: ParamRows, python_types: Sequence[set[type]], mixed: Sequence[int]
 ) -> Iterator[ParameterBatch]:
-    """Portions with one type in each column of those that have several."""
-    known = [_type_info(seen_types) for seen_types in python_types]
+    """Yield batches in which each of the `mixed` columns has a single type."""
+    param_types = [_type_info(seen_types) for seen_types in python_types]
     for types, run in groupby(param_rows, lambda params: [type(params[position]) for position in mixed]):
         for position, kind in zip(mixed, types, strict=True):
-            known[position] = _type_info({kind})
-        yield ParameterBatch(tuple(known), list(run))
+            param_types[position] = _type_info({kind})
+        yield ParameterBatch(tuple(param_types), list(run))
 
 
 def _type_info(seen_types: set[type]) -> TypeInfo:
-    """What is known of a column in which these types were found, one beside None at most."""
+    """Return the type of a column, given the Python types in it. At most one of them may be other than NoneType."""
     types = [SQL_TYPES[each] for each in seen_types if each is not type(None)]
     return TypeInfo(types[0] if types else Type.NULL, len(types) < len(seen_types))
 
 
 def _check_column(column: tuple[Any, ...], seen_types: set[type]) -> tuple[Any, ...]:
-    """The values as `check_parameter` gives them, with its errors; the frequent types are looked at all at once."""
+    """Apply `check_parameter` to a column, with a fast path that validates the common types in bulk."""
     python_types = seen_types - {type(None), bool}
     values = column if len(seen_types) == 1 else [each for each in column if each is not None]
     if python_types == {int}:

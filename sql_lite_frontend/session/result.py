@@ -1,7 +1,4 @@
-"""What a statement gave: rows, as they are asked for, or an error.
-
-Owns `Result`, and what an error of `txn` is called in SQL. Read next: sql_lite_frontend/session/session.py.
-"""
+"""Statement results, and the translation of key-value errors to SQL errors."""
 
 from typing import TypeVar
 
@@ -17,17 +14,17 @@ T = TypeVar("T")
 
 
 def translate_errors(coroutine: Coro[T], text: str = "") -> Coro[T]:
-    """The flow; its errors as SQL calls them."""
+    """Run `coroutine`, converting key-value errors to SqlError and attaching `text` to SQL errors."""
     try:
         return (yield from coroutine)
     except SqlError as error:
         raise error.with_text(text) from None
     except Aborted as error:
-        what = "a table or an index was made or dropped" if error.key == VERSION_KEY else "a row was changed"
-        reason = f"{what} by somebody else after it was read" if error.key else str(error)
-        raise SqlError("40001", reason, hint="nothing happened: run the transaction again") from error
+        change = "changed the schema" if error.key == VERSION_KEY else "changed a row"
+        reason = f"a concurrent transaction {change} after this transaction read it" if error.key else str(error)
+        raise SqlError("40001", reason, hint="nothing was written; retry the transaction") from error
     except OutcomeUnknown as error:
-        raise SqlError("40003", str(error), hint="look before you try again") from error
+        raise SqlError("40003", str(error), hint="check whether the writes were applied before retrying") from error
     except Unavailable as error:
         raise SqlError("08006", str(error)) from error
     except BadInput as error:
@@ -35,10 +32,10 @@ def translate_errors(coroutine: Coro[T], text: str = "") -> Coro[T]:
 
 
 class Result:
-    """What a statement gave: `columns`, their `kinds` and rows; of a write the `count` of its rows.
+    """The result of a statement: its column names, column types and rows, and the row `count` of a write.
 
-    1. Rows come in batches, as they are asked for, all from the snapshot of the statement.
-    2. A write has columns and rows where it says RETURNING. Its changes are handed over before.
+    1. Rows are fetched in batches on demand, all from the statement's snapshot.
+    2. A write has columns and rows only with RETURNING. Its changes reach the transaction before any row is returned.
     """
 
     def __init__(
@@ -49,7 +46,9 @@ class Result:
         source: Operator | None = None,
         column_types: tuple[TypeInfo, ...] = (),
     ) -> None:
-        assert len(column_types) == len(columns), f"{len(columns)} columns, and {len(column_types)} kinds of columns"
+        assert len(column_types) == len(columns), (
+            f"result has {len(columns)} columns but {len(column_types)} column types"
+        )
         self.columns = columns
         self.column_types = column_types
         self.count = count
@@ -58,11 +57,11 @@ class Result:
 
     @property
     def exhausted(self) -> bool:
-        """Has every row been handed out?"""
+        """Whether all rows have been returned."""
         return self._first_batch is None and self._source is None
 
     def next(self) -> Coro[Rows | None]:
-        """The next rows, maybe none; None at the end. Raises SqlError."""
+        """Return the next batch of rows, which may be empty, or None at the end. Raises SqlError."""
         rows = self.next_nowait()
         if rows is None and self._source is not None:
             rows = yield from translate_errors(self._source.next())
@@ -71,6 +70,6 @@ class Result:
         return rows
 
     def next_nowait(self) -> Rows | None:
-        """The rows that came with the answer; None if the next ones have to be fetched, or there are none."""
+        """Return the batch that is already in memory, or None if there is none. More rows may remain to be fetched."""
         rows, self._first_batch = self._first_batch, None
         return rows

@@ -1,8 +1,7 @@
-"""Sessions: statements in, results out, and which transaction a statement runs in.
+"""SQL sessions: statement execution, transaction control, and the caches of parsed and compiled statements.
 
-Owns BEGIN, COMMIT and ROLLBACK, and the caches of parsed and prepared statements. A statement outside of BEGIN is a
-transaction of its own; one that writes is tried again while it is certainly aborted. Does not own who runs the flows,
-nor what a statement gave (sql_lite_frontend/session/result.py). Read next: sql_lite_frontend/executor/builder.py.
+Outside BEGIN, each statement is its own transaction, and a write is retried after a definite abort. Methods that need
+I/O return coroutines, which the caller runs.
 """
 
 from collections import OrderedDict
@@ -43,9 +42,10 @@ PointQuery = tuple[Schema, Executable, bytes]
 
 
 class SqlEngine:
-    """SQL over the space of a database that is kept for it. Shared by any number of sessions.
+    """The SQL engine of one database, shared by any number of sessions.
 
-    `now`, in seconds, is what EXPLAIN ANALYZE measures by; without it that of the router, which stands during a step.
+    `now` is the clock for EXPLAIN ANALYZE, in seconds. It defaults to the router's clock, which does not advance during
+    a step of the event loop.
     """
 
     def __init__(self, router: Router, nearest: bool = False, now: Callable[[], float] | None = None) -> None:
@@ -56,29 +56,30 @@ class SqlEngine:
         self._statement_cache: OrderedDict[str, CachedStatement] = OrderedDict()
 
     def session(self) -> "Session":
-        """A session, in no transaction."""
+        """Create a session with no open transaction."""
         return Session(self)
 
     def parse(self, text: str) -> CachedStatement:
-        """The statement of a text. Raises SqlError."""
-        compiled = self._statement_cache.get(text)
-        if compiled is None:
-            written = parse(text)
-            compiled = self._statement_cache[text] = CachedStatement(
-                text, written.statement, parameter_spec(written.parameters)
+        """Parse a statement, or return it from the cache. Raises SqlError."""
+        cached = self._statement_cache.get(text)
+        if cached is None:
+            parsed = parse(text)
+            cached = self._statement_cache[text] = CachedStatement(
+                text, parsed.statement, parameter_spec(parsed.parameters)
             )
             if len(self._statement_cache) > STATEMENT_CACHE_SIZE:
                 self._statement_cache.popitem(last=False)
-        return compiled
+        return cached
 
 
 class Session:
-    """One user's statements, one after another.
+    """A sequence of statements from one client.
 
-    1. `transaction` is that of BEGIN; None outside of it. Once it has `failed` it only takes ROLLBACK (or COMMIT,
-       which then rolls back and says so).
-    2. A statement that fails has changed nothing; a transaction goes on after it.
-    3. `progress` is told of statements that take several transactions: how much is done, and of how much if known.
+    1. `transaction` is the transaction opened by BEGIN, or None. Once `failed` is set, it accepts only ROLLBACK, or
+       COMMIT, which rolls back and raises an error.
+    2. A failed statement changes nothing. The transaction continues unless it was aborted or the database was
+       unavailable.
+    3. `progress` is called during statements that take several transactions, with the rows done and the total if known.
     """
 
     def __init__(self, engine: SqlEngine) -> None:
@@ -90,9 +91,9 @@ class Session:
         self._backfill: Backfill | None = None
 
     def execute(self, text: str, parameters: Parameters = ()) -> Coro[Result]:
-        """The statement's result. The text is parsed at once, the rest is the flow. EXPLAIN alone needs no parameters.
+        """Parse a statement and return the coroutine that executes it. Raises SqlError.
 
-        Raises SqlError.
+        The text and the parameters are checked immediately. EXPLAIN without ANALYZE does not need parameter values.
         """
         parsed, params = self._parse_and_bind(text, parameters)
         statement = parsed.statement
@@ -100,17 +101,19 @@ class Session:
             return translate_errors(self._execute_transaction_stmt(statement.action), text)
         if isinstance(statement, ast.Query):
             return self._execute_query(parsed, params)
-        done = statement.statement if isinstance(statement, ast.Explain) and statement.analyze else statement
-        writes = not isinstance(done, READ_ONLY_STATEMENTS)
+        executed_statement = (
+            statement.statement if isinstance(statement, ast.Explain) and statement.analyze else statement
+        )
+        writes = not isinstance(executed_statement, READ_ONLY_STATEMENTS)
         return translate_errors(
             self._run_in_transaction(lambda transaction: self._execute_statement(parsed, params, transaction), writes),
             text,
         )
 
     def execute_nowait(self, text: str, parameters: Parameters, send_nowait: Callable[[Send], Any]) -> Result | None:
-        """The result of a query for one row by its key, outside of a transaction, if `ask` knows it at once.
+        """Execute a point query outside a transaction, if `send_nowait` can answer it without waiting.
 
-        Else None, and nothing has happened. Raises SqlError.
+        Returns None, with no side effects, if that is not possible. Raises SqlError.
         """
         if self.transaction is not None:
             return None
@@ -123,7 +126,7 @@ class Session:
         return self._point_result(parsed, params, point, database.values_from_reply(send_nowait(instruction)))
 
     def _parse_and_bind(self, text: str, parameters: Parameters) -> tuple[CachedStatement, tuple[Any, ...]]:
-        """The statement of a text, and its parameters."""
+        """Return the parsed statement and its validated parameters in positional order."""
         parsed = self._engine.parse(text)
         try:
             return parsed, tuple(map(check_parameter, parsed.to_positional(parameters)))
@@ -131,17 +134,17 @@ class Session:
             raise error.with_text(text) from None
 
     def execute_many(self, text: str, rows: Iterable[Parameters]) -> Coro[int]:
-        """Carry an INSERT, UPDATE or DELETE out for every row of parameters, in one transaction; the number of rows.
+        """Return a coroutine that runs an INSERT, UPDATE or DELETE for each parameter row and returns the row count.
 
-        An UPDATE or DELETE meets what it did for earlier rows of parameters. All is done or, if it fails, nothing.
-        Text and parameters are checked at once, the rest is the flow. Raises SqlError.
+        All rows are applied atomically in one transaction. An UPDATE or DELETE sees its changes for earlier parameter
+        rows. The text and the parameters are checked immediately. Raises SqlError.
         """
         parsed = self._engine.parse(text)
         if not isinstance(parsed.statement, ast.Insert | ast.Update | ast.Delete):
-            raise SqlError("0A000", "only INSERT, UPDATE and DELETE take many rows of parameters")
+            raise SqlError("0A000", "executemany supports only INSERT, UPDATE and DELETE")
         try:
             if returning := parsed.statement.returning:
-                message = "RETURNING is not supported for many rows of parameters"
+                message = "RETURNING is not supported in executemany"
                 raise SqlError("0A000", message, returning[0].expression.location)
             batches = batch_parameters(parsed.param_spec, rows)
         except SqlError as error:
@@ -151,7 +154,10 @@ class Session:
         )
 
     def end_if_read_only(self) -> bool:
-        """End the open transaction as COMMIT does, if it has only read: that asks nobody (C0). Whether it did."""
+        """Commit the open transaction if it is read-only, and return whether it was committed.
+
+        A read-only transaction commits without sending a request (rule C0).
+        """
         transaction = self.transaction
         if transaction is None or self.failed or transaction.has_writes or self._needs_cleanup:
             return False
@@ -160,22 +166,26 @@ class Session:
         return True
 
     def rollback(self) -> None:
-        """End the open transaction, if there is one: nothing of it happens. Asks nobody."""
+        """Roll back the open transaction, if there is one. This sends no request."""
         if self.transaction is not None:
             self.transaction.rollback()
         self.transaction, self.failed = None, False
 
     def begin(self) -> None:
-        """Begin a transaction, which reads the snapshot of its first read. Raises 25001."""
+        """Begin a transaction, whose first read fixes its snapshot. Raises 25001 if one is already open."""
         if self.transaction is not None:
-            raise SqlError("25001", "a transaction is open already", hint="COMMIT or ROLLBACK first")
+            raise SqlError("25001", "a transaction is already open", hint="run COMMIT or ROLLBACK first")
         self.transaction = self._engine.database.begin()
         self._needs_cleanup, self._backfill = False, None
 
     def _run_in_transaction(self, body: Callable[[KvTransaction], Coro[T]], writes: bool = True) -> Coro[T]:
-        """What a statement does, in the open transaction or one of its own."""
+        """Run `body` in the open transaction, or else in a transaction of its own."""
         if self.failed:
-            raise SqlError("25P02", "this transaction was aborted", hint="ROLLBACK ends it")
+            raise SqlError(
+                "25P02",
+                "the current transaction was aborted and accepts no more statements",
+                hint="run ROLLBACK, then retry the transaction",
+            )
         if self.transaction is not None:
             try:
                 return (yield from body(self.transaction))
@@ -184,7 +194,7 @@ class Session:
                 raise
         if not writes:
             return (yield from body(self._engine.database.begin()))
-        self._needs_cleanup, self._backfill = False, None  # one that failed before has left nothing to be done
+        self._needs_cleanup, self._backfill = False, None  # Discard follow-up work left by a failed statement.
         result = yield from self._engine.database.run(body)
         yield from self._after_commit()
         return result
@@ -193,24 +203,26 @@ class Session:
         transaction = self.transaction
         if action == "begin":
             self.begin()
-            assert self.transaction is not None, "it has just begun"
+            assert self.transaction is not None, "begin() must open a transaction"
             yield from self.transaction.ensure_start_ts()
             return Result(())
         if transaction is None:
-            raise SqlError("25P01", f"{action.upper()} without BEGIN")
+            raise SqlError("25P01", f"cannot {action.upper()}: no transaction is open")
         if action == "rollback":
             self.rollback()
             return Result(())
         if self.failed:
             self.rollback()
-            raise SqlError("25P02", "this transaction was aborted, so COMMIT has rolled back", hint="begin again")
+            raise SqlError(
+                "25P02", "the transaction was aborted earlier, so COMMIT rolled it back", hint="retry the transaction"
+            )
         self.transaction = None
         yield from transaction.commit()
         yield from self._after_commit()
         return Result(())
 
     def _after_commit(self) -> Coro[None]:
-        """What a commit leaves to be done."""
+        """Do the work that follows a committed schema change: purge dropped data and backfill a new index."""
         if self._needs_cleanup:
             yield from purge_dropped(self._engine.database, self.progress)
         if self._backfill is not None:
@@ -218,20 +230,20 @@ class Session:
             yield from run_backfill(self._backfill, engine.database, engine.schemas, engine.rng, self.progress)
 
     def _execute_query(self, parsed: CachedStatement, params: tuple[Any, ...]) -> Coro[Result]:
-        """A query. One row by its key, outside of a transaction, is one message, which brings the version, too."""
+        """Execute a query. Outside a transaction, a point query reads the row and catalog version in one request."""
         point = self._cached_point_query(parsed, params) if self.transaction is None else None
         if point is not None:
             values = yield from self._engine.database.get_pair(VERSION_KEY, point[2])
             result = self._point_result(parsed, params, point, values)
             if result is not None:
                 return result
-        carried = self._run_in_transaction(
+        coroutine = self._run_in_transaction(
             lambda transaction: self._execute_statement(parsed, params, transaction), writes=False
         )
-        return (yield from translate_errors(carried, parsed.text))
+        return (yield from translate_errors(coroutine, parsed.text))
 
     def _cached_point_query(self, parsed: CachedStatement, params: tuple[Any, ...]) -> PointQuery | None:
-        """What was seen last of the catalog, its plan for this query, and the key, if it is for one row by its key."""
+        """Return the latest known schema, the cached plan and the row key if this is a point query, or else None."""
         schema = self._engine.schemas.latest
         compiled: Executable | None = schema.plans.get((parsed.text, tuple(map(type, params))))
         if compiled is None or compiled.point_plan is None:
@@ -242,7 +254,7 @@ class Session:
     def _point_result(
         self, parsed: CachedStatement, params: tuple[Any, ...], point: PointQuery, values: Any
     ) -> Result | None:
-        """The result, if the catalog is still what it was."""
+        """Return the result of a point query, or None if the read failed or the catalog version has changed."""
         schema, compiled, key = point
         if values is None or values[0] != schema.version or compiled.point_plan is None:
             return None
@@ -255,21 +267,22 @@ class Session:
     def _execute_statement(
         self, parsed: CachedStatement, params: tuple[Any, ...], transaction: KvTransaction
     ) -> Coro[Result]:
-        """A statement in a transaction. The row that it most likely reads first comes along with the version."""
-        name = parsed.text, tuple(map(type, params))
-        likely: Executable | None = self._engine.schemas.latest.plans.get(name)
-        prefetch_key = None if likely is None else likely.first_key(params)
+        """Execute a statement in `transaction`, prefetching its likely first key together with the catalog version."""
+        cache_key = parsed.text, tuple(map(type, params))
+        last_plan: Executable | None = self._engine.schemas.latest.plans.get(cache_key)
+        prefetch_key = None if last_plan is None else last_plan.first_key(params)
         schema = yield from self._engine.schemas.current(transaction, prefetch_key)
-        # the catalog is written key by key, and any may be one too many
+        # A schema change writes key by key, and any of them may exceed the transaction's limit, so it needs a
+        # savepoint.
         if not isinstance(parsed.statement, PLANNED_STATEMENTS):
             return (yield from transaction.with_savepoint(self._execute_utility(parsed, params, schema, transaction)))
-        compiled: Executable | None = schema.plans.get(name)
+        compiled: Executable | None = schema.plans.get(cache_key)
         if compiled is None:
             prepared = yield from _prepare_statement(
                 parsed.statement, parsed.param_spec, schema, transaction, _param_types(params)
             )
-            compiled = schema.cache_plan(name, compile_plan(prepared))
-        if compiled.point_plan is not None and compiled is likely and prefetch_key is not None:
+            compiled = schema.cache_plan(cache_key, compile_plan(prepared))
+        if compiled.point_plan is not None and compiled is last_plan and prefetch_key is not None:
             value = yield from transaction.get(prefetch_key)
             return Result(
                 compiled.prepared.columns,
@@ -279,17 +292,19 @@ class Session:
         execution = yield from compiled.start(transaction, params)
         source = compiled.factory(execution)
         if compiled.writer is not None:
-            written = yield from compiled.writer.execute(source, execution)
+            write_result = yield from compiled.writer.execute(source, execution)
             columns = compiled.prepared.columns
-            return Result(columns, written.count, written.rows if columns else None, column_types=compiled.column_types)
+            return Result(
+                columns, write_result.count, write_result.rows if columns else None, column_types=compiled.column_types
+            )
         rows = yield from source.next()
-        left = None if rows is None or source.exhausted else source
-        return Result(compiled.prepared.columns, first_batch=rows, source=left, column_types=compiled.column_types)
+        remaining = None if rows is None or source.exhausted else source
+        return Result(compiled.prepared.columns, first_batch=rows, source=remaining, column_types=compiled.column_types)
 
     def _execute_utility(
         self, parsed: CachedStatement, params: tuple[Any, ...], schema: Schema, transaction: KvTransaction
     ) -> Coro[Result]:
-        """A statement about the catalog, or about a plan."""
+        """Execute a schema change, EXPLAIN or SHOW."""
         match parsed.statement:
             case ast.CreateTable() as statement:
                 yield from create_table(statement, schema, transaction, self._engine.rng)
@@ -315,45 +330,45 @@ class Session:
         return Result(())
 
     def _explain(self, prepared: Any, params: tuple[Any, ...], _: KvTransaction) -> Coro[list[str]]:
-        """The plan, with the ranges that its scans go through."""
+        """Return the lines of EXPLAIN, with the ranges that each scan reads."""
         range_notes = yield from locate_scans(prepared, self._engine.database, params)
         return format_plan(prepared, lambda node: range_notes.get(id(node), ""))
 
     def _explain_analyze(self, prepared: Any, params: tuple[Any, ...], transaction: KvTransaction) -> Coro[list[str]]:
-        """The statement carried out, with what each operator did."""
+        """Execute the statement and return the lines of EXPLAIN ANALYZE, with statistics for each operator."""
         engine = self._engine
         range_notes = yield from locate_scans(prepared, engine.database, params)
         profiler, started = Profiler(engine.now), engine.now()
-        made = compile_plan(prepared, profiler.instrument)
-        execution = yield from made.start(transaction, params)
-        source = made.factory(execution)
-        if made.writer is None:
+        executable = compile_plan(prepared, profiler.instrument)
+        execution = yield from executable.start(transaction, params)
+        source = executable.factory(execution)
+        if executable.writer is None:
             count = yield from count_rows(source)
         else:
-            count = (yield from made.writer.execute(source, execution)).count
+            count = (yield from executable.writer.execute(source, execution)).count
         elapsed = engine.now() - started
 
         def note(node: Any) -> str:
             return "; ".join(filter(None, (range_notes.get(id(node)), profiler.annotation(node))))
 
-        what = "gave" if made.writer is None else "wrote"
-        return [*format_plan(prepared, note), f"{what} {count:,} rows in {elapsed * 1000:.1f} ms, without the commit"]
+        verb = "gave" if executable.writer is None else "wrote"
+        return [*format_plan(prepared, note), f"{verb} {count:,} rows in {elapsed * 1000:.1f} ms, without the commit"]
 
     def _execute_batches(
         self, parsed: CachedStatement, batches: Sequence[ParameterBatch], transaction: KvTransaction
     ) -> Coro[int]:
-        """A write for all rows of parameters. What an INSERT lists is one list of rows."""
+        """Execute a write for all parameter rows. A plain INSERT ... VALUES is executed as one bulk insert."""
         schema = yield from self._engine.schemas.current(transaction)
         plans: list[tuple[Executable, WriteExecutor]] = []
         for batch in batches:
-            name = (parsed.text, batch.param_types)
-            compiled = schema.plans.get(name)
+            cache_key = (parsed.text, batch.param_types)
+            compiled = schema.plans.get(cache_key)
             if compiled is None:
                 prepared = yield from _prepare_statement(
                     parsed.statement, parsed.param_spec, schema, transaction, batch.param_types
                 )
-                compiled = schema.cache_plan(name, compile_bulk_plan(prepared))
-            assert compiled.writer is not None, "only what writes is carried out for many rows of parameters"
+                compiled = schema.cache_plan(cache_key, compile_bulk_plan(prepared))
+            assert compiled.writer is not None, "executemany requires a statement that writes"
             plans.append((compiled, compiled.writer))
         if plans and plans[0][0].bulk_rows is not None:
             rows = (
@@ -368,7 +383,7 @@ class Session:
 def _execute_each(
     plans: list[tuple[Executable, WriteExecutor]], batches: Sequence[ParameterBatch], transaction: KvTransaction
 ) -> Coro[int]:
-    """Carry a write out for one row of parameters after the other; the number of rows."""
+    """Execute a write once per parameter row, or per batch for an upsert, and return the total row count."""
     count = 0
     for (each, writer), batch in zip(plans, batches, strict=True):
         if each.bulk_batches is not None:
@@ -384,7 +399,7 @@ def _execute_each(
 
 
 def _ignore_progress(_: int, __: int | None) -> None:
-    """Nobody wants to know how far a statement is."""
+    """Ignore a progress report."""
 
 
 def _param_types(params: tuple[Any, ...]) -> tuple[TypeInfo, ...]:
@@ -399,9 +414,9 @@ def _prepare_statement(
     param_types: Sequence[TypeInfo],
 ) -> Coro[Any]:
     if not isinstance(statement, PLANNED_STATEMENTS):
-        raise SqlError("0A000", "only queries, INSERT, UPDATE and DELETE have a plan")
+        raise SqlError("0A000", "EXPLAIN supports only queries, INSERT, UPDATE and DELETE")
     tables = yield from load_tables(statement, schema, transaction)
     return prepare(statement, tables, param_types, param_spec.positions)
 
 
-assert issubclass(SqlError, ArgosyError), "whoever catches the database's errors catches SQL's"
+assert issubclass(SqlError, ArgosyError), "code that catches ArgosyError must also catch SqlError"

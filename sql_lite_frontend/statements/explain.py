@@ -1,13 +1,10 @@
-"""EXPLAIN: a plan as lines of text, sources below what uses them, further to the right.
+"""EXPLAIN and EXPLAIN ANALYZE.
 
-Owns the words for nodes and spans, and through which ranges of the cluster a span goes now. What an operator did, if
-it was carried out, is told by sql_lite_frontend/statements/explain.py. Read next: sql_lite_frontend/optimizer/optimizer.py.
+A plan is printed one node per line, with inputs indented below their parent. Each scan is annotated with the ranges
+that its spans currently cover.
 
-EXPLAIN ANALYZE: a statement is carried out with every operator watched: its rows, its batches, its own time.
-
-Owns what is counted. An operator's own time is that from a question for rows to its answer, without what its sources
-took of it; what it waits for counts. A statement that is not analysed knows nothing of this. Does not own the lines
-(sql_lite_frontend/statements/explain.py). Read next: sql_lite_frontend/statements/explain.py.
+EXPLAIN ANALYZE wraps every operator to count its rows, batches and time. The reported time includes waiting for I/O and
+excludes the time of the operator's inputs. Other statements are not instrumented and pay nothing for this.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -24,11 +21,11 @@ from argosy.sql.planner import plan
 from argosy.sql.storage.key_encoding import prefix_end
 from argosy.txn.client.database import KvDatabase
 
-Annotator = Callable[[Any], str]  # what is to be told of a node behind its line
+Annotator = Callable[[Any], str]  # Returns the annotation for a node's line.
 
 
 def format_plan(prepared: plan.PreparedPlan, annotate: Annotator) -> list[str]:
-    """The lines."""
+    """Format a plan and its uncorrelated subqueries as lines of text."""
     lines = list(_format_tree(prepared.root, 0, annotate))
     for each in prepared.init_plans:
         lines += [f"{each.name}: {each.kind}, once", *_format_tree(each.query, 1, annotate)]
@@ -43,38 +40,41 @@ def _format_tree(node: Any, depth: int, annotate: Annotator) -> Iterator[str]:
 
 
 def locate_scans(prepared: plan.PreparedPlan, database: KvDatabase, params: Sequence[Any]) -> Coro[dict[int, str]]:
-    """The ranges of each scan, by the node's identity; all of its table or index where rows or answers decide."""
-    found: dict[int, str] = {}
-    looked_up: set[int] = set()
-    waiting: list[Any] = [prepared.root, *(each.query for each in prepared.init_plans)]
-    while waiting:
-        node = waiting.pop()
-        waiting += plan.children(node)
+    """Describe the ranges that each scan reads, keyed by the `id` of the scan node.
+
+    If the spans depend on values that are known only at run time, the description covers the whole table or index.
+    """
+    descriptions: dict[int, str] = {}
+    lookup_scans: set[int] = set()
+    stack: list[Any] = [prepared.root, *(each.query for each in prepared.init_plans)]
+    while stack:
+        node = stack.pop()
+        stack += plan.children(node)
         if isinstance(node, plan.Join) and node.lookup:
-            looked_up.add(id(node.right))
+            lookup_scans.add(id(node.right))
         if isinstance(node, plan.Scan):
-            some = "some of " if id(node) in looked_up else ""
+            qualifier = "some of " if id(node) in lookup_scans else ""
             try:
                 bounds = SpanEvaluator(node).bounds(params)
-            except (IndexError, SqlError):  # a parameter that nobody knows yet, or one that is wrong
-                some, bounds = "some of ", [(node.prefix, prefix_end(node.prefix))]
-            found[id(node)] = some + (yield from _describe_ranges(bounds, database))
-    return found
+            except (IndexError, SqlError):  # A parameter is not known yet or is invalid.
+                qualifier, bounds = "some of ", [(node.prefix, prefix_end(node.prefix))]
+            descriptions[id(node)] = qualifier + (yield from _describe_ranges(bounds, database))
+    return descriptions
 
 
 def _describe_ranges(bounds: list[tuple[bytes, bytes]], database: KvDatabase) -> Coro[str]:
     group_ids: dict[int, None] = {}
     for start, end in bounds[:EXPLAIN_SPANS_MAX]:
         group_ids.update(dict.fromkeys((yield from database.group_ids_for_span(start, end))))
-    more = "or more " if len(bounds) > EXPLAIN_SPANS_MAX else ""
+    qualifier = "or more " if len(bounds) > EXPLAIN_SPANS_MAX else ""
     if not group_ids:
         return "no range"
-    if len(group_ids) == 1 and not more:
+    if len(group_ids) == 1 and not qualifier:
         return f"range {next(iter(group_ids))}"
-    named = ", ".join(map(str, list(group_ids)[:EXPLAIN_RANGES_MAX])) + (
+    id_list = ", ".join(map(str, list(group_ids)[:EXPLAIN_RANGES_MAX])) + (
         ", …" if len(group_ids) > EXPLAIN_RANGES_MAX else ""
     )
-    return f"{len(group_ids)} {more}ranges: {named}"
+    return f"{len(group_ids)} {qualifier}ranges: {id_list}"
 
 
 def _format_node(node: Any) -> str:
@@ -93,13 +93,14 @@ def _format_node(node: Any) -> str:
         case plan.Project():
             return f"project {_comma_list(node.expressions)}"
         case plan.Sort():
-            few = "" if node.limit_hint is None else f", keep {node.limit_hint}"
-            return "sort by " + ", ".join(_format_sort_key(key) for key in node.keys) + few
+            limit_note = "" if node.limit_hint is None else f", keep {node.limit_hint}"
+            return "sort by " + ", ".join(_format_sort_key(key) for key in node.keys) + limit_note
         case plan.Limit():
             offset = "" if node.offset is None else f" after {node.offset}"
             return f"limit {'all' if node.limit is None else node.limit}{offset}"
         case plan.Apply():
-            return f"{node.result_field}: {node.kind}, for each {_comma_list(node.arguments) or 'value from further outside'}"
+            arguments = _comma_list(node.arguments) or "value from further outside"
+            return f"{node.result_field}: {node.kind}, for each {arguments}"
         case plan.Materialize():
             pairs = [f"{key} = {value}" for key, value in zip(node.keys, node.values, strict=True)]
             return f"keep rows{f' by {_comma_list(pairs)}' if pairs else ''}"
@@ -117,14 +118,16 @@ def _format_on_conflict(node: plan.Insert) -> str:
     if conflict is None:
         return ""
     keys = (table.column_names(each.columns) for each in conflict.targets)
-    said = f" on conflict {', '.join(f'({each})' for each in keys)} do "
+    prefix = f" on conflict {', '.join(f'({each})' for each in keys)} do "
     update = conflict.update
     if update is None:
-        return f"{said}nothing"
-    new = update.row[len(update.old_positions) :]
-    sets = ", ".join(f"{table.columns[position].name} = {new[position]}" for position in update.set_positions)
+        return f"{prefix}nothing"
+    new_row = update.row[len(update.old_positions) :]
+    assignments = ", ".join(
+        f"{table.columns[position].name} = {new_row[position]}" for position in update.set_positions
+    )
     where = "" if update.condition is None else f" where {update.condition}"
-    return f"{said}update {sets}{where}"
+    return f"{prefix}update {assignments}{where}"
 
 
 def _format_returning(node: plan.Insert | plan.Update | plan.Delete) -> str:
@@ -147,16 +150,16 @@ def _format_aggregate(aggregate: plan.Aggregate) -> str:
 
 def _format_scan(scan: plan.Scan) -> str:
     names = [scan.table.columns[position].name for position in scan.index.entry_columns]
-    said = [_format_equality(name, values) for name, values in zip(names, scan.span.equal, strict=False)]
-    following = names[len(scan.span.equal)] if len(scan.span.equal) < len(names) else ""
+    constraints = [_format_equality(name, values) for name, values in zip(names, scan.span.equal, strict=False)]
+    next_column = names[len(scan.span.equal)] if len(scan.span.equal) < len(names) else ""
     for end, sign in ((scan.span.low, ">"), (scan.span.high, "<")):
         if end is not None:
-            said.append(f"{following} {sign}{'=' if end.inclusive else ''} {end.value}")
+            constraints.append(f"{next_column} {sign}{'=' if end.inclusive else ''} {end.value}")
     name = scan.table.name if scan.alias == scan.table.name else f"{scan.table.name} as {scan.alias}"
     method = "get" if scan.is_point else "scan"
     if not scan.index.is_primary:
         name += f" by index {scan.index.name}{' alone' if scan.is_covering else ''}"
-    parts = [f"{method} {name}", f"[{' and '.join(said)}]" if said else "[all]"]
+    parts = [f"{method} {name}", f"[{' and '.join(constraints)}]" if constraints else "[all]"]
     if scan.reverse:
         parts.append("backwards")
     if scan.limit_hint is not None:
@@ -178,11 +181,14 @@ def _format_equality(name: str, values: Any) -> str:
 def _format_join(join: plan.Join) -> str:
     method = "lookup" if join.lookup else "hash" if join.left_keys else "nested"
     keys = [f"{left} = {right}" for left, right in zip(join.left_keys, join.right_keys, strict=True)]
-    said = f" on {' and '.join(keys)}" if keys else ""
-    rest = "" if join.condition is None else f" where {join.condition}"
-    ways = (("; if few on the left, right", join.right_lookup), ("; if few on the right, left", join.left_lookup))
-    either = [f"{what} by {_index_label(scan)}" for what, scan in ways if scan is not None]
-    return f"{method} {'left ' if join.outer else ''}join{said}{rest}{''.join(either)}"
+    on_clause = f" on {' and '.join(keys)}" if keys else ""
+    where_clause = "" if join.condition is None else f" where {join.condition}"
+    alternatives = (
+        ("; if few on the left, right", join.right_lookup),
+        ("; if few on the right, left", join.left_lookup),
+    )
+    lookup_notes = [f"{label} by {_index_label(scan)}" for label, scan in alternatives if scan is not None]
+    return f"{method} {'left ' if join.outer else ''}join{on_clause}{where_clause}{''.join(lookup_notes)}"
 
 
 def _index_label(scan: plan.Scan) -> str:
@@ -191,7 +197,7 @@ def _index_label(scan: plan.Scan) -> str:
 
 @dataclass(slots=True)
 class OperatorStats:
-    """What one node of a plan did. `times`: how often it was begun; `seconds`: with its sources'."""
+    """The statistics of one plan node. `loops` counts its executions, and `seconds` includes its inputs."""
 
     loops: int = 0
     rows: int = 0
@@ -200,37 +206,39 @@ class OperatorStats:
 
 
 class Profiler:
-    """The figures of a plan's nodes, by the identity of the node; `now` in seconds."""
+    """A collector of operator statistics, keyed by the `id` of the plan node. `now` returns seconds."""
 
     def __init__(self, now: Callable[[], float]) -> None:
         self.now = now
         self.node_stats: dict[int, OperatorStats] = {}
 
     def instrument(self, node: Any, factory: OperatorFactory) -> OperatorFactory:
-        """The node's maker, watched."""
+        """Wrap a node's operator factory so that its operators record statistics."""
         stats = self.node_stats[id(node)] = OperatorStats()
 
-        def watched(execution: ExecutionContext) -> Operator:
+        def make_profiled(execution: ExecutionContext) -> Operator:
             stats.loops += 1
             return ProfiledOperator(factory(execution), stats, self.now)
 
-        return watched
+        return make_profiled
 
     def annotation(self, node: Any) -> str:
-        """What is told of a node; nothing of one whose rows another fetches."""
+        """Format a node's statistics. Returns "" if it never ran, as with the right scan of a lookup join."""
         stats = self.node_stats.get(id(node))
         if stats is None or not stats.loops:
             return ""
-        own = stats.seconds - sum(
+        own_seconds = stats.seconds - sum(
             [self.node_stats[id(each)].seconds for each in plan.children(node) if id(each) in self.node_stats]
         )
-        often = "" if stats.loops == 1 else f", {stats.loops:,} times"
+        loops_note = "" if stats.loops == 1 else f", {stats.loops:,} times"
         plural = "" if stats.batches == 1 else "es"
-        return f"rows {stats.rows:,} in {stats.batches:,} batch{plural}{often}, {max(0.0, own) * 1000:.1f} ms"
+        return (
+            f"rows {stats.rows:,} in {stats.batches:,} batch{plural}{loops_note}, {max(0.0, own_seconds) * 1000:.1f} ms"
+        )
 
 
 class ProfiledOperator:
-    """An operator, and a figure that counts what it does."""
+    """An operator wrapper that records rows, batches and elapsed time."""
 
     def __init__(self, operator: Operator, stats: OperatorStats, now: Callable[[], float]) -> None:
         self._operator = operator
@@ -239,7 +247,7 @@ class ProfiledOperator:
         self.exhausted = operator.exhausted
 
     def next(self) -> Coro[Rows | None]:
-        """The operator's rows."""
+        """Return the next batch of the wrapped operator."""
         started, stats = self._now(), self._stats
         rows = yield from self._operator.next()
         stats.seconds += self._now() - started
@@ -251,7 +259,7 @@ class ProfiledOperator:
 
 
 def count_rows(source: Operator) -> Coro[int]:
-    """How many rows come, all of which are thrown away."""
+    """Read and discard all rows of `source`, and return their number."""
     count = 0
     while (rows := (yield from source.next())) is not None:
         count += len(rows)

@@ -1,8 +1,4 @@
-"""SHOW: what there is, as rows: tables, the nodes of the cluster, its ranges.
-
-Owns the columns, and how keys look to a person. Nodes and ranges are as group 0 last heard of them.
-Read next: sql_lite_frontend/storage/catalog.py.
-"""
+"""SHOW TABLES, SHOW NODES and SHOW RANGES. Nodes and ranges are shown as last reported to the placement driver."""
 
 from typing import Any
 
@@ -21,7 +17,7 @@ from argosy.sql.storage.key_encoding import index_prefix, prefix_end, table_pref
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Unavailable
 
-REQUEST_TIMEOUT_SECONDS = 10.0  # for one answer of group 0
+REQUEST_TIMEOUT_SECONDS = 10.0  # per request to the placement driver
 RANGES_PAGE_SIZE = 256
 
 TEXT, NUMBER = TypeInfo(Type.TEXT, False), TypeInfo(Type.INTEGER, False)
@@ -47,14 +43,17 @@ SHOW_COLUMNS: dict[str, dict[str, TypeInfo]] = {
     },
 }
 Rows = list[tuple[Any, ...]]
-PrefixNames = list[tuple[bytes, str]]  # of tables and indexes, by what their keys begin with
+PrefixNames = list[tuple[bytes, str]]  # key prefixes of tables and indexes, with their names
 
 
 def execute_show(statement: ast.Show, router: Router, schema: Schema, transaction: KvTransaction) -> Coro[Rows]:
-    """The rows of SHOW. Raises 42P01 for a table that is not there, Unavailable where group 0 does not answer."""
+    """Return the rows of a SHOW statement.
+
+    Raises 42P01 for an unknown table, and Unavailable if the placement driver does not respond.
+    """
     if statement.subject == "nodes":
-        found = yield from _request(router, ListNodes())
-        return [_node_row(each) for each in found.nodes]
+        reply = yield from _request(router, ListNodes())
+        return [_node_row(each) for each in reply.nodes]
     tables = yield from all_tables(transaction)
     if statement.subject == "tables":
         return [(each.name,) for each in tables]
@@ -62,7 +61,7 @@ def execute_show(statement: ast.Show, router: Router, schema: Schema, transactio
     if statement.table is not None:
         table = yield from schema.table(transaction, statement.table.name)
         if table is None:
-            raise SqlError("42P01", f"there is no table {statement.table.name}", statement.table.location)
+            raise SqlError("42P01", f"table {statement.table.name} does not exist", statement.table.location)
         start, end = SQL_SPACE + table_prefix(table.id), SQL_SPACE + prefix_end(table_prefix(table.id))
     ranges = yield from _list_ranges(router, start, end)
     names = [pair for table in tables for pair in _prefix_names(table)]
@@ -72,18 +71,18 @@ def execute_show(statement: ast.Show, router: Router, schema: Schema, transactio
 def _request(router: Router, message: Any) -> Coro[Any]:
     reply = yield from router.call_pd(message, REQUEST_TIMEOUT_SECONDS)
     if reply is None or isinstance(reply, Refused):
-        raise Unavailable("group 0 does not answer: is a majority of its nodes running?")
+        raise Unavailable("the placement driver did not respond; check that a majority of its nodes are running")
     return reply
 
 
 def _list_ranges(router: Router, start: bytes, end: bytes) -> Coro[list[RangeStatus]]:
-    found: list[RangeStatus] = []
+    ranges: list[RangeStatus] = []
     key: bytes | None = start
     while key is not None and key < end:
         page = yield from _request(router, ListRanges(key, RANGES_PAGE_SIZE))
-        found += [each for each in page.ranges if each.descriptor.start < end]
+        ranges += [each for each in page.ranges if each.descriptor.start < end]
         key = page.resume_key
-    return found
+    return ranges
 
 
 def _node_row(node: NodeStatus) -> tuple[Any, ...]:
@@ -112,7 +111,7 @@ def _prefix_names(table: Table) -> PrefixNames:
 
 
 def _format_key(key: bytes, names: PrefixNames) -> str:
-    """A range key: behind the name of a table or an index the rest of it; else as `argosy ranges` has it."""
+    """Format a range boundary as a table or index name plus the remaining bytes, or else as `argosy ranges` does."""
     for prefix, name in names:
         if key.startswith(prefix):
             rest = key[len(prefix) :]

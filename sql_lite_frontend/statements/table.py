@@ -1,9 +1,8 @@
-"""Changes of the catalog: CREATE TABLE and DROP TABLE.
+"""CREATE TABLE, DROP TABLE, and the catalog updates that they share with the index statements.
 
-Each writes a new version of the catalog, which no other change ever writes (sql_lite_frontend/storage/catalog.py). A dropped
-table's rows cannot be found any more from the commit on; they are removed afterwards, in portions, and a mark in the
-catalog says until then that they are there: whoever drops a table or an index next goes on where somebody stopped.
-Does not own CREATE INDEX and DROP INDEX. Read next: sql_lite_frontend/statements/index.py.
+Each schema change writes a new, unique catalog version (see sql_lite_frontend/storage/catalog.py). A dropped table is
+unreachable as soon as the change commits, and its rows are purged afterwards in batches. A marker in the catalog
+records the pending purge, so the next DROP TABLE or DROP INDEX finishes one that was interrupted.
 """
 
 from collections.abc import Callable, Sequence
@@ -34,26 +33,30 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 
-FIRST_TABLE_ID = 16  # ids below are the catalog's own
+FIRST_TABLE_ID = 16  # Lower ids are reserved for the catalog.
 ID_BYTES = 8
-PURGE_BATCH_ROWS = 2_000  # rows, if one message brings as many
+# Most rows per batch. A batch is one scan page, which is also bounded by bytes and by keys visited.
+PURGE_BATCH_ROWS = 2_000
 
 Rng = Callable[[], float]
 ProgressCallback = Callable[[int, int | None], None]
 
 
 def create_table(statement: ast.CreateTable, schema: Schema, transaction: KvTransaction, rng: Rng) -> Coro[None]:
-    """Raises 42P07, 42P16 and others."""
+    """Execute CREATE TABLE. Raises 42P07, 42P16 and others."""
     name = statement.table.name
     if (yield from schema.table(transaction, name)) is not None:
         if statement.if_not_exists:
             return
         raise SqlError(
-            "42P07", f"table {name} is there already", statement.table.location, "CREATE TABLE IF NOT EXISTS"
+            "42P07",
+            f"table {name} already exists",
+            statement.table.location,
+            "use CREATE TABLE IF NOT EXISTS to ignore an existing table",
         )
     columns, key = _build_columns(statement)
-    last = yield from transaction.get(NEXT_ID_KEY)
-    table_id = FIRST_TABLE_ID if last is None else int.from_bytes(last, "big")
+    stored_id = yield from transaction.get(NEXT_ID_KEY)
+    table_id = FIRST_TABLE_ID if stored_id is None else int.from_bytes(stored_id, "big")
     transaction.put(NEXT_ID_KEY, (table_id + 1).to_bytes(ID_BYTES, "big"))
     table = Table(table_id, name, columns, key)
     for each in statement.indexes:
@@ -64,13 +67,18 @@ def create_table(statement: ast.CreateTable, schema: Schema, transaction: KvTran
 
 
 def drop_table(statement: ast.DropTable, schema: Schema, transaction: KvTransaction, rng: Rng) -> Coro[None]:
-    """Raises 42P01."""
+    """Execute DROP TABLE. Raises 42P01 if the table does not exist."""
     name = statement.table.name
     table = yield from schema.table(transaction, name)
     if table is None:
         if statement.if_exists:
             return
-        raise SqlError("42P01", f"no table {name}", statement.table.location, "DROP TABLE IF EXISTS")
+        raise SqlError(
+            "42P01",
+            f"table {name} does not exist",
+            statement.table.location,
+            "use DROP TABLE IF EXISTS to ignore a missing table",
+        )
     transaction.delete(table_key(name))
     for each in table.indexes:
         unregister_index(table, each, transaction)
@@ -79,24 +87,29 @@ def drop_table(statement: ast.DropTable, schema: Schema, transaction: KvTransact
 
 
 def add_index(table: Table, definition: ast.IndexDef, transaction: KvTransaction) -> Coro[Table]:
-    """The table with one index more. Raises 42P07, 42703, 42701 or 54000."""
+    """Return `table` with the index added, naming it if necessary. Raises 42P07, 42703, 42701 or 54000."""
     if len(table.indexes) == INDEXES_MAX:
-        raise SqlError("54000", f"a table has at most {INDEXES_MAX} indexes", definition.location)
+        raise SqlError("54000", f"a table can have at most {INDEXES_MAX} indexes", definition.location)
     columns = column_positions([each.name for each in table.columns], definition.columns, definition.name or "UNIQUE")
-    own = [each.name for each in table.indexes]
+    index_names = [each.name for each in table.indexes]
     name, count = definition.name, 0
-    while not name or name in own or (yield from transaction.get(index_key(name))) is not None:
+    while not name or name in index_names or (yield from transaction.get(index_key(name))) is not None:
         if definition.name:
-            raise SqlError("42P07", f"index {name} is there already", definition.location, "CREATE INDEX IF NOT EXISTS")
+            raise SqlError(
+                "42P07",
+                f"index {name} already exists",
+                definition.location,
+                "choose another name, or use CREATE INDEX IF NOT EXISTS",
+            )
         name = table.constraint_name(columns, "key", count)
         count += 1
-    rest = tuple(position for position in table.primary_key if position not in columns)
-    index = Index(table.next_index_id, name, columns, rest, definition.unique)
+    suffix_columns = tuple(position for position in table.primary_key if position not in columns)
+    index = Index(table.next_index_id, name, columns, suffix_columns, definition.unique)
     return replace(table, indexes=(*table.indexes, index), next_index_id=table.next_index_id + 1)
 
 
 def put_table(table: Table, transaction: KvTransaction, rng: Rng) -> None:
-    """A table's new descriptor."""
+    """Write a table's descriptor and index names, and change the catalog version."""
     transaction.put(table_key(table.name), encode_table(table))
     for each in table.indexes:
         transaction.put(index_key(each.name), table.name.encode())
@@ -104,19 +117,23 @@ def put_table(table: Table, transaction: KvTransaction, rng: Rng) -> None:
 
 
 def unregister_index(table: Table, index: Index, transaction: KvTransaction) -> None:
-    """An index has its name no more."""
+    """Delete an index's name and any backfill progress from the catalog."""
     transaction.delete(index_key(index.name))
     if index.building:
         transaction.delete(backfill_key(table.id, index.id))
 
 
 def mark_dropped(prefix: bytes, transaction: KvTransaction) -> None:
-    """What begins with this is to be removed afterwards."""
+    """Record that all keys with `prefix` are to be purged after the commit."""
     transaction.put(dropped_key(prefix), prefix)
 
 
 def _bump_catalog_version(transaction: KvTransaction, rng: Rng) -> None:
-    """64 bits by chance: also what was read under a change that was taken back is never taken for another one."""
+    """Write a new catalog version of 64 random bits.
+
+    Unlike a counter, a random version is not reused after a rollback, so descriptors and plans cached under a
+    rolled-back change are never mistaken for those of a later one.
+    """
     value = int(rng() * 2**32) << 32 | int(rng() * 2**32)
     transaction.put(VERSION_KEY, value.to_bytes(ID_BYTES, "big"))
 
@@ -124,56 +141,61 @@ def _bump_catalog_version(transaction: KvTransaction, rng: Rng) -> None:
 def _build_columns(statement: ast.CreateTable) -> tuple[tuple[Column, ...], tuple[int, ...]]:
     location = statement.table.location
     if len(statement.columns) > COLUMNS_MAX:
-        raise SqlError("54000", f"a table has at most {COLUMNS_MAX} columns", location)
+        raise SqlError("54000", f"a table can have at most {COLUMNS_MAX} columns", location)
     names = [each.name for each in statement.columns]
     for position, column in enumerate(statement.columns):
         if column.name in names[:position]:
-            raise SqlError("42701", f"column {column.name} stands twice", column.location)
+            raise SqlError("42701", f"column {column.name} is defined more than once", column.location)
     if not statement.primary_key:
-        raise SqlError("42P16", "a table without a PRIMARY KEY", location, "its rows lie in the order of that key")
-    key = column_positions(names, statement.primary_key, "the PRIMARY KEY")
+        raise SqlError(
+            "42P16",
+            "a table must have a primary key",
+            location,
+            "add PRIMARY KEY to a column, or PRIMARY KEY (a, b) to the table",
+        )
+    key = column_positions(names, statement.primary_key, "the primary key")
     return tuple(_build_column(each, position in key) for position, each in enumerate(statement.columns)), key
 
 
 def column_positions(names: Sequence[str], columns: Sequence[ast.Column], context: str) -> tuple[int, ...]:
-    """The places of these columns in a table that has these names. Raises 42703 or 42701."""
+    """Return the positions of `columns` within the column names `names`. Raises 42703 or 42701."""
     positions: list[int] = []
     for each in columns:
         if each.name not in names:
-            raise SqlError("42703", f"no column {each.name} for {context}", each.location)
+            raise SqlError("42703", f"column {each.name} named in {context} does not exist", each.location)
         if names.index(each.name) in positions:
-            raise SqlError("42701", f"column {each.name} stands twice in {context}", each.location)
+            raise SqlError("42701", f"column {each.name} appears more than once in {context}", each.location)
         positions.append(names.index(each.name))
     return tuple(positions)
 
 
 def _build_column(definition: ast.ColumnDef, is_key: bool) -> Column:
-    plain = Column(
+    column = Column(
         definition.name, definition.type, definition.not_null or is_key, b"", definition.digits, definition.scale
     )
     if definition.default is None:
-        return plain
+        return column
     binder = Binder(Scope(), (), {}, no_hook)
-    value = compile_scalar(coerce_to_column(plain, binder.bind(definition.default), definition.location))(())
+    value = compile_scalar(coerce_to_column(column, binder.bind(definition.default), definition.location))(())
     default = b"" if value is None else row_layout((definition.type,)).encode((value,))
-    return Column(definition.name, definition.type, plain.not_null, default, definition.digits, definition.scale)
+    return Column(definition.name, definition.type, column.not_null, default, definition.digits, definition.scale)
 
 
 def purge_dropped(database: KvDatabase, progress: ProgressCallback) -> Coro[None]:
-    """Remove what is left of all tables and indexes that were dropped; `progress` is told of how many rows.
+    """Delete the data of all dropped tables and indexes, reporting the number of rows to `progress`.
 
-    What cannot be removed now is left to whoever drops something next.
+    If a transaction fails, the remaining data is left for the next DROP to purge.
     """
     try:
         markers = yield from database.scan(DROPPED_PREFIX, prefix_end(DROPPED_PREFIX))
-        done = 0
+        rows_done = 0
         for marker_key, prefix in markers:
             start: bytes | None = prefix
             while start is not None:
                 count, start = yield from database.run(_purge_batch(start, prefix, marker_key))
-                done += count
+                rows_done += count
                 if start is not None:
-                    progress(done, None)
+                    progress(rows_done, None)
     except (Aborted, OutcomeUnknown, Unavailable):
         pass
 
@@ -181,7 +203,10 @@ def purge_dropped(database: KvDatabase, progress: ProgressCallback) -> Coro[None
 def _purge_batch(
     start: bytes, prefix: bytes, marker_key: bytes
 ) -> Callable[[KvTransaction], Coro[tuple[int, bytes | None]]]:
-    """A transaction that removes the next rows: how many, and where to go on, so that none walks over removed ones."""
+    """Return a transaction body that deletes one batch of rows and returns their number and the resume key.
+
+    Resuming from that key avoids scanning over the rows that were already deleted.
+    """
 
     def remove(transaction: KvTransaction) -> Coro[tuple[int, bytes | None]]:
         page = yield from transaction.scan_page(start, prefix_end(prefix), PURGE_BATCH_ROWS)

@@ -1,10 +1,9 @@
-"""Tables as the catalog describes them, and how a statement sees the catalog.
+"""Table descriptors, their encoding, and the schema cache.
 
-The catalog lies in the key space beside the rows (sql_lite_frontend/storage/key_encoding.py). Its version is a value that no two
-changes share; a statement reads it in its own transaction, so a change of the catalog conflicts with every statement
-that relied on the one before. What was read or planned under a version is kept with it: a `Schema` never changes.
-Owns descriptors, their bytes and their cache. Does not own the changes (sql_lite_frontend/statements/table.py).
-Read next: sql_lite_frontend/planner/select.py.
+The catalog is stored in the same key space as the rows (sql_lite_frontend/storage/key_encoding.py). Every schema change
+writes a unique catalog version. Each statement reads the version in its own transaction, so a change conflicts with
+every statement that relied on the previous version. Descriptors and plans are cached per version, so a `Schema` never
+needs invalidation.
 """
 
 from collections import OrderedDict
@@ -35,7 +34,11 @@ SCHEMA_CACHE_SIZE = 4
 
 @dataclass(frozen=True, slots=True)
 class Column:
-    """A column. `default`: its value stored as a row of one column; empty: NULL. `digits` 0: any NUMERIC."""
+    """A column descriptor.
+
+    `default` is the default value encoded as a one-column row, or empty for NULL. `digits` is 0 unless the type is
+    NUMERIC(p, s).
+    """
 
     name: str
     type: Type
@@ -47,11 +50,12 @@ class Column:
 
 @dataclass(frozen=True, slots=True)
 class Index:
-    """An index. `columns`: the places of its columns; `rest`: those of the primary key that are not among them.
+    """An index descriptor. The primary key is also an index, whose entries are the rows (`Table.primary_index`).
 
-    `unique`: no two rows have the same values in `columns`, where none of these is NULL. `number` is never used twice.
-    `building`: rows may lack their entries, so it is written and never read. The primary key is an index, too, whose
-    entries are the rows (`Table.primary`).
+    - `id` is never reused within the table.
+    - `columns` holds the positions of the indexed columns, and `suffix_columns` those of the other primary key columns.
+    - `unique` forbids two rows with equal values in `columns`, unless one of those values is NULL.
+    - `building` means that rows may lack entries, so the index is written but never read.
     """
 
     id: int
@@ -63,27 +67,27 @@ class Index:
 
     @property
     def entry_columns(self) -> tuple[int, ...]:
-        """The places of the columns in whose order its entries stand, the whole primary key among them."""
+        """The positions of the columns that order the entries. They include the whole primary key."""
         return self.columns + self.suffix_columns
 
     @property
     def key_columns(self) -> tuple[int, ...]:
-        """The places of the columns that every entry's key holds, in their order."""
+        """The positions of the columns that are part of every entry's key, in key order."""
         return self.columns if self.unique else self.entry_columns
 
     @property
     def is_primary(self) -> bool:
-        """Is it the primary key?"""
+        """Whether this index is the primary key."""
         return self.id == PRIMARY_INDEX_ID
 
     def is_unique_prefix(self, count: int) -> bool:
-        """Do values for so many leading columns name one row at most?"""
+        """Return whether values for the first `count` columns identify at most one row."""
         return self.unique and count == len(self.columns)
 
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """A CHECK constraint: `text` is its condition as it was written, in brackets (sql_lite_frontend/planner/check_constraints.py)."""
+    """A CHECK constraint. `text` is the source text of its condition, in parentheses."""
 
     name: str
     text: str
@@ -91,9 +95,9 @@ class Check:
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """A table. `key`: the places of the primary key's columns, in its order. `next_index`: the next index's number.
+    """A table descriptor.
 
-    `indexes` are those beside the primary key.
+    `primary_key` holds the positions of the key columns, in key order. `indexes` holds the secondary indexes.
     """
 
     id: int
@@ -106,46 +110,46 @@ class Table:
 
     @property
     def layout(self) -> RowLayout:
-        """How its rows are stored."""
+        """The storage layout of the table's rows."""
         return row_layout(tuple(each.type for each in self.columns))
 
     @property
     def prefix(self) -> bytes:
-        """What the keys of its rows begin with."""
+        """The key prefix of the table's rows."""
         return index_prefix(self.id, PRIMARY_INDEX_ID)
 
     @property
     def primary_index(self) -> Index:
-        """The primary key."""
+        """The primary key as an index."""
         return Index(PRIMARY_INDEX_ID, "", self.primary_key, (), unique=True)
 
     @property
     def unique_indexes(self) -> tuple[Index, ...]:
-        """The primary key, and the other indexes that are UNIQUE."""
+        """The primary index and all unique secondary indexes."""
         return (self.primary_index, *(each for each in self.indexes if each.unique))
 
     @property
     def readable_indexes(self) -> tuple[Index, ...]:
-        """The primary key, and the other indexes that may be read."""
+        """The primary index and all secondary indexes that are fully built."""
         return (self.primary_index, *(each for each in self.indexes if not each.building))
 
     def stored_columns(self, index: Index) -> tuple[int, ...]:
-        """The places of the columns that an entry's value holds, in their order."""
+        """Return the positions of the columns that an entry of `index` stores in its value, in order."""
         return tuple(range(len(self.columns))) if index.is_primary else index.entry_columns
 
     def column_names(self, positions: Sequence[int]) -> str:
-        """The names of the columns in these places, for people."""
+        """Return the names of the columns at `positions`, separated by commas."""
         return ", ".join(self.columns[position].name for position in positions)
 
     def constraint_name(self, positions: Sequence[int], kind: str, count: int) -> str:
-        """The name of a constraint on these columns that was given none; `count`: so many such names are taken."""
-        tail = f"_{kind}{count or ''}"
+        """Generate a name for an unnamed constraint. `count` is the number of earlier candidates that were taken."""
+        suffix = f"_{kind}{count or ''}"
         names = "_".join((self.name, *(self.columns[position].name for position in positions)))
-        return names.encode()[: NAME_BYTES_MAX - len(tail)].decode(errors="ignore") + tail
+        return names.encode()[: NAME_BYTES_MAX - len(suffix)].decode(errors="ignore") + suffix
 
 
 def encode_table(table: Table) -> bytes:
-    """The descriptor's bytes."""
+    """Encode a table descriptor."""
     columns = tuple(
         (each.name, each.type.value, each.not_null, each.default, each.digits, each.scale) for each in table.columns
     )
@@ -158,67 +162,77 @@ def encode_table(table: Table) -> bytes:
 
 
 def decode_table(stored: bytes) -> Table:
-    """The descriptor of these bytes."""
+    """Decode a table descriptor."""
     version, *parts = decode_plain(stored)
-    assert version == DESCRIPTOR_FORMAT, f"a table's descriptor of format {version}, which this version does not know"
-    number, name, columns, key, indexes, next_index, checks = parts
-    made = tuple(Column(title, Type(kind), *rest) for title, kind, *rest in columns)
-    found = tuple(Index(each, title, tuple(own), tuple(rest), *more) for each, title, own, rest, *more in indexes)
-    return Table(number, name, made, tuple(key), found, next_index, tuple(Check(*each) for each in checks))
+    assert version == DESCRIPTOR_FORMAT, (
+        f"table descriptor has format {version}, which this version of Argosy cannot read"
+    )
+    table_id, name, stored_columns, primary_key, stored_indexes, next_index_id, checks = parts
+    columns = tuple(Column(column_name, Type(type_name), *rest) for column_name, type_name, *rest in stored_columns)
+    indexes = tuple(
+        Index(index_id, index_name, tuple(positions), tuple(suffix), *flags)
+        for index_id, index_name, positions, suffix, *flags in stored_indexes
+    )
+    return Table(
+        table_id, name, columns, tuple(primary_key), indexes, next_index_id, tuple(Check(*each) for each in checks)
+    )
 
 
 @dataclass(eq=False)
 class Schema:
-    """What is known of the catalog at one version: tables by name (None: there is none), and plans."""
+    """The cached descriptors and plans of one catalog version. A None in `tables` records a missing table."""
 
     version: bytes | None = None
     tables: dict[str, Table | None] = field(default_factory=dict)
     plans: "OrderedDict[Any, Any]" = field(default_factory=OrderedDict)
 
     def cache_plan(self, key: Any, plan: T) -> T:
-        """Keep a plan under a name, and forget the oldest."""
+        """Cache `plan` under `key` and return it, evicting the oldest plan if the cache is full."""
         self.plans[key] = plan
         if len(self.plans) > PLAN_CACHE_SIZE:
             self.plans.popitem(last=False)
         return plan
 
     def table(self, transaction: KvTransaction, name: str) -> Coro[Table | None]:
-        """The table of this name."""
+        """Return the table called `name`, or None if it does not exist."""
         if name not in self.tables:
             stored = yield from transaction.get(table_key(name))
             self.tables[name] = None if stored is None else decode_table(stored)
         return self.tables[name]
 
     def index(self, transaction: KvTransaction, name: str) -> Coro[tuple[Table, Index] | None]:
-        """The index of this name, and its table."""
+        """Return the table and the descriptor of the index called `name`, or None if it does not exist."""
         stored = yield from transaction.get(index_key(name))
         if stored is None:
             return None
         table = yield from self.table(transaction, stored.decode())
-        assert table is not None, f"index {name} is on a table that is not there"
+        assert table is not None, f"index {name} belongs to a table that does not exist"
         return table, next(each for each in table.indexes if each.name == name)
 
 
 class SchemaCache:
-    """The last few versions. A flow holds on to the one that it began with. `latest` is what was seen last."""
+    """The schemas of the last few catalog versions. `latest` is the one seen most recently.
+
+    A running statement keeps its own reference to its schema, so eviction does not affect it.
+    """
 
     def __init__(self) -> None:
         self._versions: OrderedDict[bytes | None, Schema] = OrderedDict()
         self.latest = Schema()
 
     def current(self, transaction: KvTransaction, prefetch_key: bytes | None = None) -> Coro[Schema]:
-        """The schema that this transaction sees; `ahead` is a key that is likely to be read next."""
+        """Return the schema that `transaction` sees. `prefetch_key` is read along with the catalog version."""
         version = yield from transaction.get(VERSION_KEY, prefetch_key)
-        found = self._versions.get(version)
-        if found is None:
-            found = self._versions[version] = Schema(version)
+        schema = self._versions.get(version)
+        if schema is None:
+            schema = self._versions[version] = Schema(version)
             if len(self._versions) > SCHEMA_CACHE_SIZE:
                 self._versions.popitem(last=False)
-        self.latest = found
-        return found
+        self.latest = schema
+        return schema
 
 
 def all_tables(transaction: KvTransaction) -> Coro[list[Table]]:
-    """Every table, by name."""
+    """Return all tables, ordered by name."""
     rows = yield from transaction.scan(TABLES_PREFIX, prefix_end(TABLES_PREFIX))
     return [decode_table(value) for _, value in rows]

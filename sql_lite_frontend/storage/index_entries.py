@@ -1,11 +1,10 @@
-"""Entries: what a row leaves in an index, and its key in the table.
+"""The keys and values of secondary index entries.
 
-    table id, index id, the index's columns                          unique, and none of these is NULL
-    table id, index id, the index's columns, the rest of the primary key    else, as several rows may have these values
+    table id, index id, indexed columns                          in a unique index, if no indexed column is NULL
+    table id, index id, indexed columns, rest of primary key     otherwise, since rows can share the values
 
-An entry's value is a row (sql_lite_frontend/storage/row_encoding.py) of the columns that its key is of, in either case with the rest
-of the primary key: so a reader needs no key taken apart, and NUMERICs and the like come back as they were.
-Owns both, and the limit of a key. Read next: sql_lite_frontend/executor/write.py.
+In both cases the value is a row (sql_lite_frontend/storage/row_encoding.py) of the indexed columns and the rest of the
+primary key. Readers therefore never decode keys, and values such as NUMERICs come back exactly as they were written.
 """
 
 from collections.abc import Callable, Sequence
@@ -21,16 +20,16 @@ from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.sql.storage.row_encoding import RowLayout, row_layout
 
 Row = tuple[Any, ...]
-SHOWN_CHARS_MAX = 40  # characters of a value that an error names
+SHOWN_CHARS_MAX = 40  # characters of a value that an error message shows
 
 
 def is_key_too_long(key: bytes) -> bool:
-    """Is there no room for this key? Zero bytes count twice."""
+    """Return whether `key` exceeds the maximum key size, in which zero bytes count twice."""
     return len(key) + key.count(0) > KEY_BYTES_MAX
 
 
 def tuple_getter(positions: Sequence[int]) -> Callable[[Row], Row]:
-    """What takes the values in these places out of a row."""
+    """Return a function that extracts the values at `positions` from a row, always as a tuple."""
     if len(positions) == 1:
         (only,) = positions
         return lambda row: (row[only],)
@@ -38,19 +37,19 @@ def tuple_getter(positions: Sequence[int]) -> Callable[[Row], Row]:
 
 
 def entry_layout(table: Table, index: Index) -> RowLayout:
-    """How an index's entries are stored."""
+    """Return the storage layout of an index's entry values."""
     return row_layout(tuple(table.columns[position].type for position in table.stored_columns(index)))
 
 
 def format_key(table: Table, columns: Sequence[int], values: Row) -> str:
-    """The columns of a key and their values, for people: `(a, b) = (1, 'x')`."""
+    """Format key columns and their values for a message, as in `(a, b) = (1, 'x')`."""
     texts = [repr(each) if isinstance(each, str | bytes) else str(each) for each in values]
-    shown = (each if len(each) <= SHOWN_CHARS_MAX else f"{each[:SHOWN_CHARS_MAX]}…" for each in texts)
-    return f"({table.column_names(columns)}) = ({', '.join(shown)})"
+    truncated = (each if len(each) <= SHOWN_CHARS_MAX else f"{each[:SHOWN_CHARS_MAX]}…" for each in texts)
+    return f"({table.column_names(columns)}) = ({', '.join(truncated)})"
 
 
 def format_stored_key(table: Table, index: Index, stored: bytes) -> str:
-    """The same of an entry as it is stored."""
+    """Format the key columns of a stored row or index entry, as `format_key` does."""
     stored_columns = table.stored_columns(index)
     fields = [Field("", table.columns[each].type, False, position=stored_columns.index(each)) for each in index.columns]
     (values,) = compile_decoder(entry_layout(table, index), fields, None)([(b"", stored)], ())
@@ -58,7 +57,7 @@ def format_stored_key(table: Table, index: Index, stored: bytes) -> str:
 
 
 class IndexEncoder:
-    """The entries of one index, from the values of its columns and the rest of the primary key."""
+    """An encoder for the entries of one index. Its methods take the values of `index.entry_columns`."""
 
     def __init__(self, table: Table, index: Index) -> None:
         self.index = index
@@ -67,14 +66,14 @@ class IndexEncoder:
         self._layout = entry_layout(table, index)
 
     def key(self, values: Row) -> bytes:
-        """Where the entry stands. Raises 54000."""
+        """Return the entry's key. Raises 54000 if it is too long."""
         indexed = values[: self._width]
         key = self.prefix + encode_tuple(indexed if self.index.unique and None not in indexed else values)
         if is_key_too_long(key):
-            message = f"an entry of index {self.index.name} has a key of at most {KEY_BYTES_MAX} bytes"
-            raise SqlError("54000", message, hint="zero bytes count twice")
+            message = f"key of index {self.index.name} exceeds the limit of {KEY_BYTES_MAX} bytes"
+            raise SqlError("54000", message, hint="each zero byte counts as two bytes")
         return key
 
     def value(self, values: Row) -> bytes:
-        """What stands there."""
+        """Return the entry's value."""
         return self._layout.encode(values)

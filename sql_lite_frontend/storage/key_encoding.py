@@ -1,19 +1,19 @@
-"""Where rows and the catalog stand: keys whose bytes sort as the values in them do.
+"""The order-preserving encoding of value tuples, and the layout of the SQL key space.
 
-Owns the encoding of a tuple of values (NULL first; then by value) and the prefixes of tables. Keys live in the space
-`SQL` of the key space (ranges/base/keys.py), so no key of the key-value interface meets them.
+Keys sort in the order of their values, with NULL first. They live in `SQL_SPACE` (ranges/base/keys.py), so they never
+collide with keys of the key-value API.
 
-    table id, index id, value, value, …        index 1 holds the rows, by primary key; others: entries.py
-    0, 0                                       the catalog's version; a statement reads it in its transaction
+    table id, index id, value, value, …        a row (index 1) or an entry of a secondary index
+    0, 0                                       the catalog version, which every statement reads
     0, 1                                       the next table id
-    0, 2, name                                 a table's descriptor
-    0, 3, prefix                               a dropped table or index, whose rows or entries are still there
-    0, 4, name                                 the name of the table that an index is on
-    0, 5, table id, index id                   how far an index is built
+    0, 2, name                                 a table descriptor
+    0, 3, prefix                               a dropped table or index whose data is not yet purged
+    0, 4, name                                 the name of the table that an index belongs to
+    0, 5, table id, index id                   the progress of an index backfill
 
-Every value is self-delimiting: a tuple that is a prefix of another one is a prefix of its bytes, so the rows under a
-tuple of leading columns are one span. Zero bytes count twice in a key (ranges/base/keys.py), so text has none.
-Read next: sql_lite_frontend/storage/row_encoding.py.
+Every encoded value is self-delimiting. If one tuple is a prefix of another, so is its encoding, and the rows that share
+leading columns form one span. Zero bytes count twice towards the key size (ranges/base/keys.py), so encoded text
+contains none.
 """
 
 import struct
@@ -26,24 +26,24 @@ from argosy.sql.base.values import date_to_days, timestamp_to_micros
 
 NULL = b"\x01"
 FALSE, TRUE = b"\x02", b"\x03"
-INTEGER_ZERO = 0x20  # an integer of n bytes begins with 0x20 + n, or 0x20 - n below zero
+INTEGER_ZERO = 0x20  # An integer of n bytes starts with 0x20 + n, or with 0x20 - n if it is negative.
 TAG_BYTES = [bytes((each,)) for each in range(0x38)]
 REAL = b"\x38"
 NUMERIC_NEGATIVE, NUMERIC_ZERO, NUMERIC_POSITIVE = b"\x40", b"\x41", b"\x42"
 EXPONENT_ZERO = 0x8000
 TEXT, BLOB = b"\x48", b"\x49"
 ESCAPED_ZERO, ESCAPED_ONE, END = b"\x01\x02", b"\x01\x03", b"\x01\x01"
-MAX_BYTE = b"\xff"  # above the first byte of every value
+MAX_BYTE = b"\xff"  # greater than the first byte of every encoded value
 
 CATALOG_TABLE_ID = 0
-PRIMARY_INDEX_ID = 1  # the index of a table's rows
+PRIMARY_INDEX_ID = 1  # the index that holds a table's rows
 
 _uint64 = struct.Struct(">Q")
 _double = struct.Struct(">d")
 
 
 def encode_integer(value: int) -> bytes:
-    """A length, and the number."""
+    """Encode an integer as a tag for its sign and length, followed by its big-endian bytes."""
     size = (value.bit_length() + 7) >> 3
     if value >= 0:
         return TAG_BYTES[INTEGER_ZERO + size] + value.to_bytes(size, "big")
@@ -51,13 +51,13 @@ def encode_integer(value: int) -> bytes:
 
 
 def encode_real(value: float) -> bytes:
-    """IEEE bits, sign turned, and all bits below zero. -0.0 is 0.0."""
+    """Encode a float as its IEEE 754 bits with the sign bit flipped, or all bits if negative. -0.0 becomes 0.0."""
     (bits,) = _uint64.unpack(_double.pack(value + 0.0))
     return REAL + _uint64.pack(bits ^ (0xFFFFFFFFFFFFFFFF if bits >> 63 else 1 << 63))
 
 
 def encode_numeric(value: Decimal) -> bytes:
-    """Sign, the place of the first digit, the digits without trailing zeros; below zero all of it inverted."""
+    """Encode a decimal as its sign, exponent and digits without trailing zeros, inverted if it is negative."""
     if not value:
         return NUMERIC_ZERO
     digits = "".join(map(str, value.as_tuple().digits)).rstrip("0")
@@ -69,7 +69,7 @@ def encode_numeric(value: Decimal) -> bytes:
 
 
 def encode_bytes(value: bytes) -> bytes:
-    """Escaped, with an end that sorts before whatever may follow."""
+    """Escape the bytes 0 and 1, and append a terminator that sorts before any continuation."""
     return value.replace(b"\x01", ESCAPED_ONE).replace(b"\x00", ESCAPED_ZERO) + END
 
 
@@ -87,22 +87,22 @@ ENCODERS: dict[type, Callable[[Any], bytes]] = {
 
 
 def encode_value(value: Any) -> bytes:
-    """One value of any type, or None."""
+    """Encode one value of any SQL type, or None."""
     return ENCODERS[type(value)](value)
 
 
 def encode_tuple(values: Iterable[Any]) -> bytes:
-    """The values one after another."""
+    """Encode a sequence of values by concatenation."""
     return b"".join([ENCODERS[type(value)](value) for value in values])
 
 
 def index_prefix(table_id: int, index_id: int) -> bytes:
-    """What all keys of an index begin with."""
+    """Return the prefix of all keys of an index."""
     return encode_integer(table_id) + encode_integer(index_id)
 
 
 def prefix_end(prefix: bytes) -> bytes:
-    """Above every key that begins with these whole values, and below all others above them."""
+    """Return the exclusive end of the span of keys that start with `prefix`, which must consist of whole values."""
     return prefix + MAX_BYTE
 
 
@@ -112,7 +112,7 @@ TABLES_PREFIX = index_prefix(CATALOG_TABLE_ID, 2)
 
 
 def table_key(name: str) -> bytes:
-    """Where a table's descriptor stands."""
+    """Return the key of a table's descriptor."""
     return TABLES_PREFIX + encode_value(name)
 
 
@@ -120,12 +120,12 @@ DROPPED_PREFIX = index_prefix(CATALOG_TABLE_ID, 3)
 
 
 def table_prefix(table_id: int) -> bytes:
-    """What all keys of a table begin with, those of its indexes too."""
+    """Return the prefix of all keys of a table, including those of its indexes."""
     return encode_integer(table_id)
 
 
 def dropped_key(prefix: bytes) -> bytes:
-    """Where it is said that what begins with this was dropped, and is not removed yet."""
+    """Return the key of the marker that records a pending purge of `prefix`."""
     return DROPPED_PREFIX + encode_value(prefix)
 
 
@@ -133,10 +133,10 @@ INDEXES_PREFIX = index_prefix(CATALOG_TABLE_ID, 4)
 
 
 def index_key(name: str) -> bytes:
-    """Where it stands which table an index is on."""
+    """Return the key that maps an index name to its table name."""
     return INDEXES_PREFIX + encode_value(name)
 
 
 def backfill_key(table_id: int, index_id: int) -> bytes:
-    """Where it stands how far an index is built."""
+    """Return the key that stores the progress of an index backfill."""
     return index_prefix(CATALOG_TABLE_ID, 5) + index_prefix(table_id, index_id)

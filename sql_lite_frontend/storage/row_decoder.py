@@ -1,7 +1,7 @@
-"""The function of a scan: from stored rows to tuples of the wanted columns, for which the condition holds.
+"""Generated functions that decode stored rows into tuples and filter them.
 
-Owns taking a row apart in generated code: first what the condition needs, then, if it holds, the rest.
-Does not own the bytes (sql_lite_frontend/storage/row_encoding.py). Read next: sql_lite_frontend/planner/plan.py.
+A decoder first decodes the columns that the condition needs, and decodes the others only if the condition holds. The
+format is defined in sql_lite_frontend/storage/row_encoding.py.
 """
 
 import ast
@@ -19,18 +19,18 @@ RowDecoder = Callable[[KeyValues, Sequence[Any]], list[tuple[Any, ...]]]
 
 
 def null_bitmap(header: bytes) -> int:
-    """The bits of the columns that are NULL."""
-    assert header[0] == ROW_FORMAT, f"a row of format {header[0]}, which this version does not know"
+    """Return the NULL bitmap of a row header, with one bit per column."""
+    assert header[0] == ROW_FORMAT, f"row has format {header[0]}, which this version of Argosy cannot read"
     return int.from_bytes(header[1:], "little")
 
 
 def compile_decoder(layout: RowLayout, fields: Sequence[Field], condition: Expression | None) -> RowDecoder:
-    """(stored rows, parameters) -> tuples of these fields of a table."""
-    first = list(nodes.referenced_fields(condition))
-    wanted = first + [each for each in fields if each not in first]
-    positions = sorted({each.position for each in wanted})
+    """Compile a function of (key-value pairs, params) that returns `fields` of each row that satisfies `condition`."""
+    condition_fields = list(nodes.referenced_fields(condition))
+    all_fields = condition_fields + [each for each in fields if each not in condition_fields]
+    positions = sorted({each.position for each in all_fields})
     struct, parts = layout.unpacker(positions)
-    codegen = CodeGenerator({each: load(f"c{each.position}") for each in wanted})
+    codegen = CodeGenerator({each: load(f"c{each.position}") for each in all_fields})
 
     names: dict[int, str] = {0: HEADER_VAR}
     names |= {part: f"p{part}" for pair in parts.values() for part in pair if part > 0}
@@ -44,19 +44,19 @@ def compile_decoder(layout: RowLayout, fields: Sequence[Field], condition: Expre
     )
     body: list[ast.stmt] = [unpack, nulls]
 
-    def read(some: Sequence[Field]) -> None:
+    def read(columns: Sequence[Field]) -> None:
         body.extend(
             _assign(f"c{each.position}", _decode_column(codegen, layout, each, parts[each.position], names))
-            for each in some
+            for each in columns
         )
 
-    read(first)
+    read(condition_fields)
     if condition is not None:
         test = ast.UnaryOp(ast.Not(), codegen.is_true(condition))
         body.append(ast.If(test, [ast.Continue()], []))
-    read(wanted[len(first) :])
-    made = ast.Tuple([load(f"c{each.position}") for each in fields], ast.Load())
-    body.append(ast.Expr(call("append", made)))
+    read(all_fields[len(condition_fields) :])
+    row_code = ast.Tuple([load(f"c{each.position}") for each in fields], ast.Load())
+    body.append(ast.Expr(call("append", row_code)))
     target = ast.Tuple([ast.Name("key", ast.Store()), ast.Name(VALUE_VAR, ast.Store())], ast.Store())
     return codegen.compile_function(
         (ROWS_VAR, PARAMS_VAR),
@@ -76,19 +76,19 @@ def _assign(name: str, value: ast.expr) -> ast.Assign:
 def _decode_column(
     codegen: CodeGenerator, layout: RowLayout, field: Field, part: tuple[int, int], names: dict[int, str]
 ) -> ast.expr:
-    """A column's value from what was unpacked."""
+    """Return code that computes a column's value from the unpacked parts of the row."""
     end, start = part
     if layout.is_variable_width(field.position):
         data = ast.Constant(layout.data_offset)
         lower = data if start < 0 else ast.BinOp(data, ast.Add(), load(names[start]))
         upper = ast.BinOp(ast.Constant(layout.data_offset), ast.Add(), load(names[end]))
-        made: ast.expr = ast.Subscript(load(VALUE_VAR), ast.Slice(lower, upper), ast.Load())
+        code: ast.expr = ast.Subscript(load(VALUE_VAR), ast.Slice(lower, upper), ast.Load())
     else:
-        made = load(names[end])
+        code = load(names[end])
     decode = VALUE_DECODERS.get(field.type)
     if decode is not None:
-        made = call(codegen.add_global(decode), made)
+        code = call(codegen.add_global(decode), code)
     if not field.nullable:
-        return made
+        return code
     bit = ast.BinOp(load(NULLS_VAR), ast.BitAnd(), ast.Constant(1 << field.position))
-    return ast.IfExp(bit, ast.Constant(None), made)
+    return ast.IfExp(bit, ast.Constant(None), code)

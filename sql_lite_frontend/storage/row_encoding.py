@@ -1,12 +1,13 @@
-"""Row values: all columns of a row in bytes that one `struct` call takes apart.
+"""The format of row values, designed to be unpacked with a single `struct` call.
 
-    head: format, and a bit for each column that is NULL
-    a fixed part for each column: INTEGER, REAL, TIMESTAMP 8 bytes, DATE 4, BOOLEAN 1, others the end of their bytes, 4
-    the bytes of TEXT, BLOB and NUMERIC columns, one after another
+    header       the format byte, and one bit per column that is set for NULL
+    fixed part   per column: 8 bytes for INTEGER, REAL and TIMESTAMP, 4 for DATE, 1 for BOOLEAN,
+                 and for other types the 4-byte end offset of the column's data
+    data         the bytes of the TEXT, BLOB and NUMERIC columns, concatenated
 
-A reader takes the columns that it wants and skips the rest, so a scan costs one call and one comparison for a row
-without NULL. Columns of the primary key stand here, too: the key only orders. Owns the format; a generated scan
-(sql_lite_frontend/storage/row_decoder.py) knows its parts. Read next: sql_lite_frontend/storage/catalog.py.
+A reader unpacks the columns that it needs and skips the rest, so a row without NULLs costs one call and one comparison.
+Primary key columns are stored here too, and the key serves only for ordering. sql_lite_frontend/storage/row_decoder.py
+generates the readers.
 """
 
 from collections.abc import Callable, Sequence
@@ -28,7 +29,7 @@ def _decode_decimal(stored: bytes) -> Decimal:
     return Decimal(stored.decode("ascii"))
 
 
-# What makes a stored part a value; a type that is not here needs nothing.
+# Converters from stored form to value. Types that are not listed need no conversion.
 VALUE_DECODERS: dict[Type, Callable[[Any], Any]] = {
     Type.TEXT: bytes.decode,
     Type.NUMERIC: _decode_decimal,
@@ -42,7 +43,7 @@ VALUE_ENCODERS: dict[Type, Callable[[Any], Any]] = {
     Type.TIMESTAMP: timestamp_to_micros,
 }
 
-# What stands in the place of NULL; its bit says that it is none of it.
+# The filler that is stored for a NULL. Readers ignore it because the column's NULL bit is set.
 NULL_PLACEHOLDERS: dict[Type, Any] = {
     Type.BOOLEAN: False,
     Type.INTEGER: 0,
@@ -56,7 +57,7 @@ NULL_PLACEHOLDERS: dict[Type, Any] = {
 
 
 class RowLayout:
-    """The form of a table's rows. `heads` bytes of head; `plain` is the head of a row without NULL."""
+    """The storage layout for rows with given column types."""
 
     def __init__(self, types: Sequence[Type]) -> None:
         self.types = tuple(types)
@@ -71,11 +72,11 @@ class RowLayout:
         self._variable_positions = [position for position in range(len(self.types)) if self.is_variable_width(position)]
 
     def is_variable_width(self, position: int) -> bool:
-        """Has this column bytes of any length?"""
+        """Return whether the column at `position` has a variable width."""
         return self.types[position] not in FIXED_WIDTH_CODES
 
     def encode(self, row: Sequence[Any]) -> bytes:
-        """The bytes of a row; its values have their columns' types already."""
+        """Encode a row whose values already have the types of their columns."""
         parts, header = list(row), self.no_nulls_header
         if None in parts:
             nulls = 0
@@ -96,9 +97,11 @@ class RowLayout:
         return self._struct.pack(header, *parts) + b"".join(data)
 
     def unpacker(self, wanted: Sequence[int]) -> tuple[Struct, dict[int, tuple[int, int]]]:
-        """What unpacks the head and the wanted columns, and for each its part, and that of the column's start.
+        """Return a Struct that unpacks the header and the `wanted` columns, and where to find each column.
 
-        The start of a column's bytes is the end of the one before it; -1: at the beginning of the data.
+        Each column position maps to two indexes into the unpacked tuple: that of its value or end offset, and that of
+        its start offset. A variable-width column starts where the previous one ends. The second index is -1 if the
+        column starts at the beginning of the data or has a fixed width.
         """
         needed = set(wanted)
         starts = {
@@ -124,5 +127,5 @@ class RowLayout:
 
 @lru_cache(512)
 def row_layout(types: tuple[Type, ...]) -> RowLayout:
-    """The layout of these types."""
+    """Return the cached layout for these column types."""
     return RowLayout(types)

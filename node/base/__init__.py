@@ -1,1 +1,15 @@
-"""The base package."""
+"""Basic utilities of the node layer, which the higher layers use too.
+
+config.py         constants and settings of the node layer
+errors.py         exceptions of the node layer
+codec.py          the `Message` base class, and the MessagePack and CBOR encodings
+coroutine.py      generator-based coroutines that wait for replies and timers
+clock.py          the node's monotonic clock, and wall time
+files.py          portable sync, preallocation and atomic replacement of files
+child_process.py  starting and stopping a node's child processes
+fork.py           release of inherited resources in a forked child
+interrupts.py     deferral of exceptions from signal handlers
+intern.py         deduplication of equal values
+spans.py          sets of keys, stored as spans
+terminal.py       formatting of text for terminals
+"""

@@ -1,6 +1,6 @@
-"""Child processes of a node: which code they run, and that they end with it.
+"""Starting and stopping a node's child processes, and making them exit with their parent.
 
-Owns how they start and what signals mean to them. Does not own what they do. Read next: node/storage/state/writer_process.py, node/storage/state/snapshot_export.py.
+The children are node/storage/state/writer_process.py and node/storage/state/snapshot_export.py.
 """
 
 import ctypes
@@ -27,11 +27,11 @@ INTERPRETER_ADVICE = (
 
 
 def start_child(module: str, arguments: Sequence[str], descriptors: Sequence[int]) -> subprocess.Popen[bytes]:
-    """Start `python -m module` with this very package, whatever the working directory holds under its name.
+    """Start `python -m module` from this installation of Argosy, whatever the working directory contains.
 
-    It has a process group of its own, so that Ctrl-C at our terminal does not reach it while it still starts.
-    The child inherits `descriptors`, which must come from `private_descriptor`. Its standard input and output are
-    /dev/null, because a `sitecustomize` module or a wrapper script may use them. Raises `OSError`.
+    The child has its own process group, so that Ctrl-C in the terminal does not reach it while it starts. It inherits
+    `descriptors`, which must come from `private_descriptor`. Its standard input and output are /dev/null, because a
+    `sitecustomize` module or a wrapper script may use them. Raises `OSError`.
     """
     if not sys.executable:
         raise OSError(errno.ENOENT, f"sys.executable is {sys.executable!r}. {INTERPRETER_ADVICE}")
@@ -79,26 +79,26 @@ def private_pipe() -> tuple[int, int]:
 
 
 def child_environment(root: Path = PACKAGE_ROOT) -> dict[str, str]:
-    """In which `python -m` finds the package below `root`, this very one, and never what the working directory holds
-    under its name."""
+    """Return an environment in which `python -m` imports Argosy from `root`, never from the working directory."""
     inherited = os.environ.get("PYTHONPATH")
     path = str(root) if not inherited else os.pathsep.join((str(root), inherited))
     return {**os.environ, "PYTHONPATH": path, "PYTHONSAFEPATH": "1"}
 
 
 def exit_with_parent(parent_pid: int) -> None:
-    """End when the node's process ends, where the system can tell; an interrupt is for the node alone (traps 34).
+    """Make this child process ignore Ctrl-C and, on Linux, exit when its parent does.
 
-    The kernel's signal comes when the *thread* that started us ends: so we look whether the process is still there.
+    Ctrl-C can reach every process of the terminal, and only the node should handle it. The kernel sends the
+    parent-death signal when the *thread* that started the child ends, so the handler checks that the process is gone.
     """
 
-    def look(*_: Any) -> None:
+    def exit_if_orphaned(*_: Any) -> None:
         if os.getppid() != parent_pid:
             os._exit(1)
 
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    signal.signal(signal.SIGUSR1, look)
-    signal.pthread_sigmask(signal.SIG_SETMASK, ())  # the node's program may block signals, and we have its mask
+    signal.signal(signal.SIGUSR1, exit_if_orphaned)
+    signal.pthread_sigmask(signal.SIG_SETMASK, ())  # The mask is inherited, and the parent may block signals.
     if sys.platform == "linux":
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, int(signal.SIGUSR1), 0, 0, 0)
-    look()
+    exit_if_orphaned()

@@ -1,8 +1,8 @@
-"""Clocks: the only importer of `time` and `datetime`.
+"""The node's monotonic clock, and wall time. Other modules use these instead of `time` and `datetime`.
 
-Owns the node's clock, which counts suspended time too where the system can (leases compare rates, never
-readings: node/liveness/support.py), and wall time: for people, and for how long what they have overwritten is kept
-(txn/gc/safe_point.py). Does not own timers (node/replica/timers.py).
+The monotonic clock includes suspended time where the system offers that, so that a lease also expires during a suspend.
+Leases depend on its rate, never on its value (docs/internals/lease-protocol.md). Wall time is used for display,
+certificates and the retention of old versions (txn/gc/safe_point.py).
 """
 
 import time
@@ -13,33 +13,33 @@ _CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 
 
 class ClockPort(Protocol):
-    """A clock as a driver sees it."""
+    """The clock interface that drivers use."""
 
     def now(self) -> float:
-        """Seconds since some moment; never goes back."""
+        """Return the seconds since an arbitrary moment. The value never decreases."""
         ...
 
 
 class Clock:
-    """The clock of a living node."""
+    """The clock of a real node, as opposed to a simulated one."""
 
     __slots__ = ()
 
     def now(self) -> float:
-        """Seconds since the machine started, suspended time included."""
+        """Return the seconds since the machine booted, including suspended time."""
         return time.clock_gettime(_CLOCK)
 
 
 def wall_time() -> float:
-    """Seconds since 1970."""
+    """Return the seconds since the Unix epoch."""
     return time.time()
 
 
 def days_from_now(days: int) -> datetime:
-    """The date so many days from now, for certificates."""
+    """Return the UTC time `days` days from now."""
     return datetime.now(UTC) + timedelta(days=days)
 
 
 def days_until(date: datetime) -> int:
-    """Whole days until a date; negative if it is over."""
+    """Return the whole days until `date`, which are negative if it has passed."""
     return (date - datetime.now(UTC)) // timedelta(days=1)

@@ -1,10 +1,11 @@
-"""Messages to bytes and back, and plain values: the only importer of msgspec and cbor2.
+"""Encoding of messages and plain values. Other modules use this one instead of msgspec and cbor2.
 
-A `Message` class names its fields, their types and its tag; its bytes are the MessagePack array `[tag, field, …]`.
-msgspec makes them and, on the way back, checks every type, all in C: nearly every request passes here four times.
-`reader` does the same for what has no class. Plain values, which are made seldom and may lie on a disk for years, are
-CBOR; maps, CBOR's tags, indefinite lengths and depth are refused there: they multiply memory.
-Does not own frames (node/transport/frame.py) or what a message means. Read next: node/protocol/state_machine.py.
+A `Message` class declares its fields, their types and its tag, and is encoded as the MessagePack array `[tag, field,
+...]`. msgspec encodes, decodes and checks the types in C, which matters because nearly every request passes through
+here four times. `typed_decoder` does the same for values without a class.
+
+Plain values are written rarely and may stay on disk for years. They are encoded as CBOR. The decoder rejects maps, CBOR
+tags, indefinite lengths and deep nesting, with which a small input could take a lot of memory.
 """
 
 import os
@@ -27,15 +28,15 @@ _message_classes: list[type["Message"]] = []
 class Dispatchable:
     """The attributes that a node may read on any message, with their defaults.
 
-    A peer can send any decodable message as a request, including a reply, so every `Message` has these attributes.
-    The request base classes in node/protocol/requests.py derive from this class too, and add the attributes of each kind.
+    A peer can send any decodable message as a request, including a reply, so every `Message` has these attributes. The
+    request base classes in node/protocol/requests.py derive from this class too, and add the attributes of each kind.
     """
 
     __slots__ = ()
-    # The dispatch path, which the request base class sets. None for admin requests and for messages that are no
+    # The dispatch path, which the request base class sets. None for admin requests and for messages that are not
     # requests.
     kind: ClassVar[RequestKind | None] = None
-    # Whether the node fetches a timestamp into `Request.tick` before it evaluates this command or query.
+    # Whether the node fetches a timestamp into `Request.ts` before it evaluates this command or query.
     needs_timestamp: ClassVar[bool] = False
     # Whether this request must not be proxied through a third node, where it could overtake earlier frames.
     keeps_order: ClassVar[bool] = False
@@ -48,10 +49,10 @@ class Dispatchable:
 
 
 class Message(msgspec.Struct, Dispatchable, array_like=True, frozen=True, gc=False, forbid_unknown_fields=True):
-    """What somebody says to somebody else: `class Ping(Message, frozen=True, tag=300)`.
+    """The base class of messages, declared as `class Ping(Message, frozen=True, tag=Tag.PING)`.
 
-    A tag is never used for anything else again. What an own program makes is right already; what comes from outside
-    has fields of their types, and then has to pass `check`.
+    A tag is never reused. Messages built in this process are trusted. For a message from outside, `decode` checks the
+    field types and then calls `check`.
     """
 
     def __init_subclass__(cls, **settings: Any) -> None:
@@ -59,40 +60,40 @@ class Message(msgspec.Struct, Dispatchable, array_like=True, frozen=True, gc=Fal
         _message_classes.append(cls)
 
     def check(self) -> None:
-        """What must hold of the fields besides their types. Raises ValueError."""
+        """Validate the constraints that the field types do not express. Raises `ValueError`."""
 
     def replace(self, **changes: Any) -> Self:
-        """The same with other values in these fields."""
+        """Return a copy with the given fields changed."""
         return msgspec.structs.replace(self, **changes)
 
     def as_dict(self) -> dict[str, Any]:
-        """Its fields by their names."""
+        """Return the fields by name."""
         return msgspec.structs.asdict(self)
 
 
 class FastStruct(msgspec.Struct, array_like=True):
-    """Like a dataclass with slots, but made in C: for what each request or step needs."""
+    """A slotted record whose constructor runs in C, for objects that every request or step creates."""
 
 
 class _Decoder:
-    """Of every class that there is. `decode` is made at the first bytes, and again where more classes have come.
+    """The decoder for all message classes. It is built on first use, and rebuilt when more classes are defined.
 
-    Threads share it, each with a node or connections of its own: none may rely on what another has only begun.
+    Threads with their own nodes or connections share it, so none may see a half-finished rebuild.
     """
 
     def __init__(self) -> None:
         self.decode: Callable[[bytes | memoryview], Any] = self.rebuild_and_decode
 
     def rebuild_and_decode(self, body: bytes | memoryview) -> Any:
-        """The message of these bytes, with whatever classes have come since. Raises `msgspec.DecodeError`."""
+        """Decode a message with all classes defined so far. Raises `msgspec.DecodeError`."""
         self.decode = decode = _build_decoder(len(_message_classes))
         return decode(body)
 
 
 @lru_cache(1)
 def _build_decoder(count: int) -> Callable[[bytes | memoryview], Any]:
-    """That of the first classes, so many."""
-    return msgspec.msgpack.Decoder(Union[tuple(_message_classes[:count])]).decode  # noqa: UP007 - they are in a list
+    """Build a decoder for the first `count` message classes."""
+    return msgspec.msgpack.Decoder(Union[tuple(_message_classes[:count])]).decode  # noqa: UP007 - built at run time
 
 
 _decoder = _Decoder()
@@ -100,12 +101,12 @@ encode: Callable[[Any], bytes] = msgspec.msgpack.Encoder().encode
 
 
 def message_tags() -> dict[int, str]:
-    """The table of class tags, for the test that pins it."""
+    """Return the class name for each tag. A test pins this table."""
     return {each.__struct_config__.tag: each.__qualname__ for each in _message_classes}  # type: ignore[misc]
 
 
 def decode(body: bytes | memoryview) -> Any:
-    """The message of these bytes. Raises `Malformed` for anything that `encode` cannot have made, or should not."""
+    """Decode and validate an untrusted message. Raises `Malformed`."""
     try:
         message = _decoder.decode(body)
     except msgspec.DecodeError:
@@ -113,14 +114,14 @@ def decode(body: bytes | memoryview) -> Any:
     try:
         message.check()
     except ValueError as error:
-        raise Malformed(f"a {type(message).__name__} with wrong fields: {error}") from error
+        raise Malformed(f"invalid {type(message).__name__} message: {error}") from error
     return message
 
 
 def decode_trusted(body: bytes | memoryview) -> Any:
-    """The message of an entry in a log: it was checked when the leader took it, and is not checked again.
+    """Decode the message of a log entry without `check`, which ran when the leader accepted it.
 
-    Raises `Malformed` for bytes that are none, or that only another version knows.
+    Raises `Malformed` if the bytes are not a message of this version.
     """
     try:
         return _decoder.decode(body)
@@ -132,41 +133,41 @@ def _decode_with_new_classes(body: bytes | memoryview) -> Any:
     try:
         return _decoder.rebuild_and_decode(body)
     except msgspec.DecodeError as error:
-        raise Malformed(f"{len(body)} bytes are no message that this version knows: {error}") from error
+        raise Malformed(f"cannot decode {len(body)} bytes as a message of this version: {error}") from error
 
 
 def typed_decoder(schema: Any) -> Callable[[bytes | memoryview], Any]:
-    """What reads values of this type, and no others, from the bytes that `encode` made. It raises `Malformed`."""
+    """Return a function that decodes values of type `schema` and raises `Malformed` for anything else."""
     read = msgspec.msgpack.Decoder(schema).decode
 
     def checked(body: bytes | memoryview) -> Any:
         try:
             return read(body)
-        except (msgspec.DecodeError, RecursionError) as error:  # a form that contains `Any` does not limit nesting
-            raise Malformed(f"{len(body)} bytes do not have the promised form: {error}") from error
+        except (msgspec.DecodeError, RecursionError) as error:  # A schema with `Any` does not limit nesting.
+            raise Malformed(f"{len(body)} bytes do not have the expected format: {error}") from error
 
     return checked
 
 
 def max_length(count: int) -> msgspec.Meta:
-    """With `Annotated`, of a tuple that a `reader` takes: so many elements at most."""
+    """Return an `Annotated` constraint that limits a tuple in a `typed_decoder` schema to `count` elements."""
     return msgspec.Meta(max_length=count)
 
 
 def encode_plain(value: object) -> bytes:
-    """The bytes of tuples, integers, bytes, text, booleans and None."""
+    """Encode tuples, integers, bytes, strings, booleans and None as CBOR."""
     return cbor2.dumps(value, default=_reject_object)
 
 
-# cbor2 does not say where a value ended. So the bytes are read as the first of two elements, and the second, eight
-# bytes that no sender knows, must follow directly: what stands behind the value can never be passed over in silence.
+# cbor2 does not report where a value ends. The input is therefore decoded as the first element of a pair whose second
+# element is this secret sentinel, so trailing bytes cannot go unnoticed.
 _SENTINEL = os.urandom(8)
 _PAIR_HEADER, _ENCODED_SENTINEL = b"\x82", b"\x48" + _SENTINEL
-_DEPTH = DEPTH_MAX + 1  # the pair itself
+_DEPTH = DEPTH_MAX + 1  # The pair adds one level.
 
 
 def decode_plain(body: bytes | memoryview) -> Any:
-    """What `encode_plain` encoded; arrays come back as tuples. Raises `Malformed`."""
+    """Decode the output of `encode_plain`, with arrays as tuples. Raises `Malformed`."""
     try:
         value, sentinel = cbor2.loads(
             b"".join((_PAIR_HEADER, body, _ENCODED_SENTINEL)),
@@ -198,6 +199,6 @@ def _reject_map(*_: Any) -> Any:
     raise Malformed("a map is not allowed here")
 
 
-# Every tag with a built-in meaning: dates, big numbers, fractions, shared references, regular expressions, sets …
+# The tags that cbor2 decodes by default: dates, big numbers, shared references, regular expressions and others.
 _BUILTIN_TAGS = (0, 1, 2, 3, 4, 5, 25, 28, 29, 30, 35, 36, 37, 52, 54, 100, 256, 258, 260, 261, 1004, 43_000, 55_799)
 _REJECTED_TAGS = dict.fromkeys(_BUILTIN_TAGS, _reject_tag)

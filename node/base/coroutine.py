@@ -1,16 +1,17 @@
-"""Flows: work that waits for replies, as generators that a loop steps. Sans-IO.
+"""Coroutines that wait for replies and timers, written as generators that an event loop steps. Sans-IO.
 
-A flow yields a wish and is resumed with what came of it:
+A coroutine yields an instruction and is resumed with its result:
 
-    reply = yield Send(node, group, span, body, seconds)   # the reply's bytes decoded; None is silence
+    reply = yield Send(node, group_id, range_version, message, timeout)  # None if there is no reply
     yield Sleep(seconds)
-    replies = yield from Gather((flow, Send(…), …))         # all of them, in order
-    yield Behind(flow)                                      # start it and go on at once
+    results = yield from Gather((coroutine, Send(...), ...))             # all results, in order
+    yield Spawn(coroutine)                                               # starts it and continues at once
 
-and calls others with `yield from`. Who wants a flow no longer closes it between two steps: it asks for nothing more,
-and what still comes for it is dropped. What it has sent may be carried out all the same.
-The same flows run on nodes and in clients, under trio, threads or the simulator: nothing in them knows a socket or a
-clock. Read next: ranges/routing/router.py.
+It calls other coroutines with `yield from`. To cancel a coroutine, close it between two steps. Later replies to it are
+dropped, but requests that it has already sent may still be executed.
+
+Coroutines use no sockets or clocks, so the same code runs on nodes and in clients, under trio, threads or the
+simulator.
 """
 
 import heapq
@@ -25,19 +26,19 @@ from argosy.node.base.codec import Dispatchable
 T = TypeVar("T")
 Coro = Generator[Any, Any, T]
 DoneCallback = Callable[[Any, BaseException | None], None]
-LOCAL_NODE = 0  # as the node of a Send: the node that runs the flow
-TIMER_SWEEP_MIN = 64  # so few need no sweep
-INLINE_REPLIES_MAX = 64  # answers in a row without a wait; who asks on goes the ordinary way
-LARGE_TRANSFER_BYTES = 4 << 10  # at once; less takes no time worth counting
-BYTES_PER_SECOND_MIN = 8 << 20  # that a node takes or answers, at least
-BUSY_SECONDS_MAX = 4.0  # that a wait becomes longer by: for so long a dead node may be taken for a busy one
+LOCAL_NODE = 0  # As `Send.node`, the node that runs the coroutine.
+TIMER_SWEEP_MIN = 64  # The timer heap is not swept below this size.
+INLINE_REPLIES_MAX = 64  # After so many local replies in a row, the next request takes the normal path.
+LARGE_TRANSFER_BYTES = 4 << 10  # Smaller transfers do not extend timeouts.
+BYTES_PER_SECOND_MIN = 8 << 20  # The lowest transfer rate expected of a node.
+BUSY_SECONDS_MAX = 4.0  # The longest extension of a timeout, and so of mistaking a dead node for a busy one.
 
 
 @dataclass(slots=True)
 class Send:
-    """Send one copy of a message to a group at a node; resumed with the reply, or None after `seconds`.
+    """An instruction to send a request once to a group on a node. The result is the reply, or None after `timeout`.
 
-    Not frozen, and with an `__init__` in the open, either of which halves its price: there is one for each operation.
+    Every operation creates one. The class is not frozen and has an explicit `__init__`, each of which halves the cost.
     """
 
     node: int
@@ -58,16 +59,16 @@ class Send:
 
 @dataclass(slots=True)
 class Sleep:
-    """Resumed after so many seconds."""
+    """An instruction to resume the coroutine after `seconds`."""
 
     seconds: float
 
 
 @dataclass(slots=True)
 class Gather:
-    """Run several flows, and single Sends, at once; resumed with the tuple of what came of them when all have ended.
+    """An instruction to run coroutines and Sends concurrently. The result is the tuple of their results.
 
-    With `yield from` the flows are closed along with the one that waits for them.
+    When it is used with `yield from`, closing the waiting coroutine also closes the parts.
     """
 
     parts: tuple[Coro[Any] | Send, ...]
@@ -87,14 +88,17 @@ class Gather:
 
 @dataclass(frozen=True, slots=True)
 class Spawn:
-    """Start a flow that nobody waits for; resumed at once."""
+    """An instruction to start a coroutine in the background and continue at once."""
 
     coroutine: Coro[Any]
 
 
 class _GatherState:
-    """A Gather on its way, and whose. The first exception wins, after all have ended. `waits`: its flow has been left
-    waiting."""
+    """A Gather in progress, and the coroutine that yielded it.
+
+    The first exception is raised after all parts have finished. `suspended` is set if the parts did not all finish at
+    once, so that the last one has to resume the coroutine.
+    """
 
     __slots__ = ("coroutine", "done", "error", "remaining", "results", "suspended")
 
@@ -105,21 +109,24 @@ class _GatherState:
         self.suspended = False
 
 
-_SUSPENDED: Any = object()  # in place of what a flow goes on with: it goes on later
+_SUSPENDED: Any = object()  # The result of an instruction that completes later.
 
 
 class CoroutineRunner:
-    """Runs flows. `send(copy, wish)` is how a Send leaves; it never answers from within. `answer(wish)` is the reply
-    to a Send that needs not leave, None where it must.
+    """The scheduler of coroutines.
 
-    1. Each wait has a number, by which its reply or its time finds it, once. No number is ever used twice.
-    2. Most waits end long before their time. A timer holds the number alone, so that all else of a wait is free again
-       with its end; whenever the timers have doubled, those of waits that are over go.
-    3. What a flow raises reaches its own `done`, or without one whoever moves these flows; never another flow.
-    4. Where many bytes go to a node or come from it, its answers may take longer: who took that for silence would ask
-       again, and have all of them sent once more.
-    5. A sender that queues a request moves the start of its timeout (`start_timeout`). `on_silence(copy)` is called
-       just before a wait ends without a reply.
+    `send(request_id, instruction)` transmits a Send, and must not deliver the reply before it returns.
+    `answer_locally(instruction)` returns the reply to a Send that needs no transmission, or None.
+
+    1. Each wait has a unique id, and is completed once, by its reply or its timer.
+    2. Most waits end long before their timeout. A timer holds only the id, so the rest of a wait is freed when it ends.
+       Timers of finished waits are removed whenever the heap has doubled.
+    3. A coroutine's exception goes to its `done` callback or, without one, to the runner's caller. It never reaches
+       another coroutine.
+    4. Large transfers to or from a node extend the timeouts of its requests. Otherwise the callers would retry, and
+       send all those bytes again.
+    5. A sender that queues a request moves the start of its timeout (`start_timeout`). `on_no_reply(request_id)` is
+       called just before a wait ends without a reply.
     """
 
     def __init__(
@@ -127,24 +134,24 @@ class CoroutineRunner:
     ) -> None:
         self._send = send
         self._answer_locally = answer_locally
-        # A flow and its `done`, or a crowd and the place in it; the node, the seconds that it may take where that is
-        # not busy, and when it is taken for lost in any case.
+        # Each value holds a coroutine and its `done` callback (or a `_GatherState` and the part's index), the node, the
+        # timeout without extensions, and the final deadline.
         self._waiting: dict[int, tuple[Any, Any, int, float, float]] = {}
         self._sleeping: dict[int, tuple[Coro[Any], DoneCallback]] = {}
         self._timers: list[tuple[float, int]] = []
         self._sweep_threshold = TIMER_SWEEP_MIN
-        self._busy_until: dict[int, float] = {}  # until when a node is, with what is heavy
-        self._timeout_starts: dict[int, float] = {}  # the start of the timeout, for the waits whose request was queued
+        self._busy_until: dict[int, float] = {}  # The estimated end of each node's large transfers.
+        self._timeout_starts: dict[int, float] = {}  # The start of the timeout, for requests that were queued.
         self.on_no_reply: Callable[[int], None] = lambda request_id: None
-        self.last_wait_id = 0  # that have ever begun: the number of the last one
+        self.last_wait_id = 0  # The id of the latest wait, which is also the number of waits so far.
         self.now = 0.0
-        self.wake_at = inf  # when `step` must be called next, by the caller's clock; infinity if nothing waits
+        self.wake_at = inf  # The time at which `step` is due, or inf if nothing waits.
 
     def __len__(self) -> int:
         return len(self._waiting)
 
     def _update_wake_at(self) -> None:
-        """The wait whose time was to come first is over."""
+        """Discard the earliest timers whose waits have ended, and set `wake_at` from the next one."""
         timers = self._timers
         while timers:
             self.wake_at, wait_id = timers[0]
@@ -154,25 +161,26 @@ class CoroutineRunner:
         self.wake_at = inf
 
     def start(self, coroutine: Coro[Any], done: DoneCallback | None = None) -> None:
-        """Run a flow; `done(result, error)` is called at its end, maybe before this returns."""
+        """Start a coroutine. `done(result, error)` is called when it ends, possibly before this method returns."""
         self._resume(coroutine, done or _raise_on_error, None)
 
     def step(self, now: float) -> None:
-        """Time has come to `now`: resume what has waited long enough, with None.
+        """Advance the clock, and resume the coroutines whose timers have expired with None.
 
-        Who then sleeps again, be it for no time, sleeps until the next step: others have their turn between.
+        A coroutine that then sleeps again, even for zero seconds, waits until the next step, so it cannot starve
+        others.
         """
         self.now = now
-        timers, last = self._timers, self.last_wait_id
-        while timers and timers[0][0] <= now and timers[0][1] <= last:
+        timers, last_wait_id = self._timers, self.last_wait_id
+        while timers and timers[0][0] <= now and timers[0][1] <= last_wait_id:
             _, wait_id = heapq.heappop(timers)
             sleeper = self._sleeping.pop(wait_id, None)
             if sleeper is not None:
                 self._resume(sleeper[0], sleeper[1], None)
             elif wait_id in self._waiting:
-                _, _, node, seconds, latest = self._waiting[wait_id]
+                _, _, node, seconds, deadline = self._waiting[wait_id]
                 due = min(
-                    max(self._busy_until.get(node, 0.0), self._timeout_starts.get(wait_id, 0.0)) + seconds, latest
+                    max(self._busy_until.get(node, 0.0), self._timeout_starts.get(wait_id, 0.0)) + seconds, deadline
                 )
                 if due > now:
                     heapq.heappush(timers, (due, wait_id))
@@ -182,7 +190,7 @@ class CoroutineRunner:
         self._update_wake_at()
 
     def record_transfer(self, node: int, size: int) -> None:
-        """So many bytes have come from a node, or go there now (4)."""
+        """Extend a node's timeouts for `size` bytes that were sent to it or received from it."""
         if size >= LARGE_TRANSFER_BYTES:
             until = max(self._busy_until.get(node, 0.0), self.now) + size / BYTES_PER_SECOND_MIN
             self._busy_until[node] = min(until, self.now + BUSY_SECONDS_MAX)
@@ -192,18 +200,18 @@ class CoroutineRunner:
         self._busy_until[node] = max(self._busy_until.get(node, 0.0), self.now + seconds)
 
     def start_timeout(self, request_id: int, at: float) -> None:
-        """Count the timeout of a request from `at`. Until then the request has not left, so `lost` spares it."""
+        """Count the timeout of a request from `at`. Until then the request is unsent, so `on_disconnect` spares it."""
         row = self._waiting.get(request_id)
         if row is None:
             return
-        # its timer may have moved beyond the new timeout
+        # The existing timer may be later than the new timeout.
         if request_id in self._timeout_starts and at < self._timeout_starts[request_id]:
             heapq.heappush(self._timers, (at + row[3], request_id))
             self.wake_at = min(self.wake_at, at + row[3])
         self._timeout_starts[request_id] = at
 
     def is_abandoned(self, request_id: int) -> bool:
-        """Return whether the flow that sent a request has ended or was closed. A compiled flow does not reveal that."""
+        """Return whether the coroutine of a request has ended or was closed. Compiled ones never show that."""
         row = self._waiting.get(request_id)
         if row is None:
             return True
@@ -211,7 +219,7 @@ class CoroutineRunner:
         return getattr(coroutine, "gi_frame", coroutine) is None
 
     def on_reply(self, request_id: int, reply: Any) -> None:
-        """The reply to a copy has come; dropped if nobody waits for it any more."""
+        """Deliver the reply to a request. It is dropped if the wait has already ended."""
         row = self._waiting.pop(request_id, None)
         if row is None:
             return
@@ -226,7 +234,7 @@ class CoroutineRunner:
             self._resume(waiter, continuation, reply)
 
     def on_disconnect(self, node: int) -> None:
-        """The link to a node is gone: everything under way to it is silence."""
+        """End all requests in flight to a disconnected node without a reply."""
         for request_id in [request_id for request_id, row in self._waiting.items() if row[2] == node]:
             if self._timeout_starts.get(request_id, 0.0) > self.now:
                 continue
@@ -234,7 +242,7 @@ class CoroutineRunner:
             self.on_reply(request_id, None)
 
     def _resume(self, coroutine: Coro[Any], done: DoneCallback, value: Any, error: BaseException | None = None) -> None:
-        """Go on until the flow waits or ends. What it has arranged, and who is told of its end, runs outside of it."""
+        """Run a coroutine until it waits or ends. Its instructions and `done` run outside its exception handling."""
         remaining = INLINE_REPLIES_MAX
         while True:
             try:
@@ -264,7 +272,7 @@ class CoroutineRunner:
         done(value, error)
 
     def _dispatch(self, coroutine: Coro[Any], done: DoneCallback, instruction: Any) -> Any:
-        """Set any other wish up; what the flow goes on with (a complete crowd: its results or error), or `_WAITS`."""
+        """Execute a Gather or Spawn. Returns `_SUSPENDED`, None, or a finished `_GatherState` with results or error."""
         match instruction:
             case Gather():
                 return self._start_gather(_GatherState(coroutine, done, len(instruction.parts)), instruction.parts)
@@ -272,7 +280,7 @@ class CoroutineRunner:
                 self.start(instruction.coroutine)
                 return None
         failed = _GatherState(coroutine, done, 0)
-        failed.error = AssertionError(f"a flow yielded {instruction!r}, which is no wish")
+        failed.error = AssertionError(f"coroutine yielded {instruction!r}, which is not an instruction")
         return failed
 
     def _send_request(self, waiter: Any, continuation: Any, instruction: Send) -> None:
@@ -288,7 +296,7 @@ class CoroutineRunner:
         self._send(request_id, instruction)
 
     def _start_timer(self, seconds: float) -> int:
-        """That of a new wait, whose time is over after so many seconds."""
+        """Start the timer of a new wait, and return the wait's id."""
         if len(self._timers) >= self._sweep_threshold:
             self._sweep_timers()
         self.last_wait_id += 1
@@ -313,10 +321,11 @@ class CoroutineRunner:
             else:
                 self._send_request(gather, index, part)
         gather.suspended = gather.remaining > 0
-        return _SUSPENDED if gather.suspended else gather  # no deeper stack, however many in a row need not wait
+        # Returning instead of resuming keeps the stack flat when many Gathers in a row finish at once.
+        return _SUSPENDED if gather.suspended else gather
 
     def _on_part_done(self, gather: _GatherState, index: int, value: Any, error: BaseException | None) -> None:
-        """One of a crowd has: the last one resumes the flow that waits for all."""
+        """Record the result of one part of a Gather. The last part resumes the waiting coroutine."""
         gather.results[index] = value
         gather.error = gather.error or error
         gather.remaining -= 1

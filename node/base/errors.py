@@ -1,7 +1,6 @@
-"""Errors of floor 1: surprises, never expected outcomes (those are replies, values).
+"""Exceptions of the node layer, raised when a node cannot start or must stop.
 
-Owns the classes that a person may meet when a node cannot start or must stop.
-Does not own: `Aborted`, `OutcomeUnknown`, `Unavailable` (txn/protocol/errors.py). Read next: node/protocol/state_machine.py.
+Expected outcomes of requests are replies, not exceptions. The errors of transactions are in txn/protocol/errors.py.
 """
 
 # The advice that ends every report of damaged storage. A node cannot tell whether it holds the only copy of some data,
@@ -14,19 +13,19 @@ RECOVERY_ADVICE = (
 
 
 class NodeError(Exception):
-    """A node cannot go on or cannot start; the text says what happened, where, and what to do."""
+    """A node cannot start or continue. The message says what happened, where, and what to do."""
 
 
 class DirectoryError(NodeError):
-    """The directory belongs to another cluster or node, is in use, or is from a newer version."""
+    """The data directory belongs to another cluster or node, is in use, or was written by a newer version."""
 
 
 class DirectoryInUse(DirectoryError):
-    """Another process, or another part of this one, has the directory open."""
+    """The data directory is already open, in this process or another."""
 
 
 class DiskError(NodeError):
-    """A disk refused or lost something; the node stops, since what it holds can no longer be trusted."""
+    """A disk operation failed or lost data. The node stops, because its storage cannot be trusted."""
 
 
 class CorruptionError(DiskError):
@@ -42,12 +41,12 @@ class UpgradeNeeded(DiskError):
 
 
 class Malformed(NodeError):
-    """Bytes from outside (network, file) that do not have the promised form; nothing was done with them."""
+    """Bytes from the network or a file do not have the expected format. They had no effect."""
 
 
 class VersionMismatch(Malformed):
-    """They are frames of another version."""
+    """The peer sends frames of another protocol version."""
 
 
 class AddressError(NodeError):
-    """An address cannot be used: a port in use, a name that does not resolve, nobody who answers."""
+    """An address cannot be used: the port is taken, the name does not resolve, or no node answers."""

@@ -61,18 +61,20 @@ def preallocate(descriptor: int, count: int) -> None:
 
 
 def make_directory(path: Path) -> None:
-    """Make it if it is missing. Raises OSError; where it is a link to nothing, it says so."""
+    """Create a directory if it is missing. Raises `OSError`, with a specific message for a dangling symlink."""
     try:
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
     except FileExistsError as error:
         link = Path(error.filename)
         if link.exists():
             raise
-        raise OSError(f"{link} is a link to {link.readlink()}, which is not there: is its disk mounted?") from error
+        raise OSError(
+            f"{link} is a link to {link.readlink()}, which does not exist; check that its disk is mounted"
+        ) from error
 
 
 def write_atomic(directory: Path, name: str, content: bytes, mode: int = 0o600) -> None:
-    """The file has this content, or its old one, whenever we are killed (traps 38)."""
+    """Replace a file's content durably and atomically: after a crash it has either the old or the new content."""
     temporary = directory / f"{name}.new"
     fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, mode)
     try:
@@ -87,7 +89,7 @@ def write_atomic(directory: Path, name: str, content: bytes, mode: int = 0o600) 
 
 
 def sync_directory(directory: Path) -> None:
-    """Names in this folder that came or went are durable."""
+    """Make the creation, renaming and removal of a directory's entries durable."""
     fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         sync_file(fd)

@@ -1,6 +1,7 @@
-"""What a fork does: a child has its parent's sockets, files and locks, and of its threads only one (traps 26).
+"""Fork handlers that make a child process release the resources of its parent's database.
 
-Owns the wait before a fork, and the list of those who let go in the child. Does not own how each does it.
+A forked child shares its parent's sockets, files and locks, but has only the thread that called fork. Objects that hold
+such resources add themselves to `fork_registry`.
 """
 
 import os
@@ -16,10 +17,10 @@ POLLS_MAX = 1_000
 
 
 class ForkAware(Protocol):
-    """A driver, or what lies in a node's directory."""
+    """An object with resources that a forked child must not use, such as a driver or a store."""
 
     def release_after_fork(self) -> None:
-        """Nothing is to be had from it any more; what belongs to the parent stays as it is."""
+        """Make the object unusable in the child, without affecting the parent."""
         ...
 
 
@@ -27,7 +28,7 @@ fork_registry: WeakSet[ForkAware] = WeakSet()
 
 
 def _wait_for_codec() -> None:
-    """cbor2 holds a lock now and then, for which the child would wait for ever."""
+    """Wait until no other thread is in cbor2, which can hold a lock that the child would never see released."""
     current_thread, is_codec = threading.get_ident(), CODEC_FUNCTIONS.__contains__
     for _ in range(POLLS_MAX):
         if not any(
@@ -38,7 +39,7 @@ def _wait_for_codec() -> None:
 
 
 def _release_all() -> None:
-    """Once: a child of the child has nothing of them any more."""
+    """Release all registered objects, and clear the registry so that a grandchild does not release them again."""
     resources = list(fork_registry)
     fork_registry.clear()
     for each in resources:

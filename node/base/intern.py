@@ -1,7 +1,4 @@
-"""Equal values that many hold, as one object: ten thousand groups are placed, and sleep, in a few ways.
-
-Owns how many are remembered, and no meaning. Does not own who holds them.
-"""
+"""Deduplication of equal values. Ten thousand groups on a node have only a few distinct placements."""
 
 from typing import Generic, TypeVar
 
@@ -10,7 +7,7 @@ T = TypeVar("T")
 
 
 class Interner(Generic[T]):
-    """1. A value is remembered until there are too many: then all are forgotten, and those in use come again."""
+    """A bounded table of shared values. It is cleared when full, and the values in use then fill it again."""
 
     __slots__ = ("_values",)
 
@@ -18,7 +15,7 @@ class Interner(Generic[T]):
         self._values: dict[T, T] = {}
 
     def intern(self, value: T) -> T:
-        """The value, in the object that others have of it too."""
+        """Return the shared object that equals `value`."""
         if len(self._values) >= INTERNED_MAX:
             self._values.clear()
         return self._values.setdefault(value, value)

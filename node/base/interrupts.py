@@ -1,10 +1,11 @@
-"""Ctrl-C, and whatever else comes in the middle of a thread's work, while it moves a node or a connection.
+"""Deferral of exceptions from signal handlers, such as Ctrl-C, while a thread drives a node or a connection.
 
-An exception in the middle of a step ends the node: nobody could say what was done. So what handlers of signals raise,
-Python's own of Ctrl-C and those of the program, waits for the step's end, and ends the call. Only for Ctrl-C two kinds
-stay as they are: those of event loops, which look for theirs, and any `functools.partial`, as asyncio's is.
-Owns who is within such a method, which its frames say: so it costs nothing before it is asked.
-Does not own how a call is given up (node/drivers/blocking.py).
+An exception in the middle of a step stops the node, because its state is then unknown. An exception from a signal
+handler therefore waits for the end of the step, and then cancels the current call (node/drivers/blocking.py). Two kinds
+of SIGINT handler are left unwrapped, because event loops check that their own is installed: trio's, and any
+`functools.partial`, which asyncio uses.
+
+Uninterruptible methods are recognized by inspecting the stack when a signal arrives, so they cost nothing otherwise.
 """
 
 import signal
@@ -17,9 +18,9 @@ from weakref import WeakSet
 
 from argosy.node.base import codec
 
-REDELIVERY_SECONDS = 0.001  # after an interrupt in the middle of what does not take long
+REDELIVERY_SECONDS = 0.001  # The delay before a signal that hit short uninterruptible code is sent again.
 DEFAULT_INT_HANDLER = signal.default_int_handler
-TIMER_SIGNALS = (signal.SIGALRM, signal.SIGVTALRM, signal.SIGPROF)  # of time
+TIMER_SIGNALS = (signal.SIGALRM, signal.SIGVTALRM, signal.SIGPROF)
 DEFERRED_SIGNALS = (
     signal.SIGINT,
     *TIMER_SIGNALS,
@@ -31,13 +32,14 @@ DEFERRED_SIGNALS = (
 )
 CODEC_FUNCTIONS = frozenset(each.__code__ for each in (codec.encode_plain, codec.decode_plain))
 Method = TypeVar("Method", bound=Callable[..., Any])
-_WEAKSET_CALLBACK: CodeType = vars(WeakSet())["_remove"].__code__  # called when a member has ended
+_WEAKSET_CALLBACK: CodeType = vars(WeakSet())["_remove"].__code__  # Python calls this when a member is collected.
 _uninterruptible_code: set[CodeType] = set()
-_get_handler: Callable[[int], Any] = vars(signal)["_signal"].getsignal  # the public one takes ten times as long
+# The public `signal.getsignal` takes ten times as long.
+_get_handler: Callable[[int], Any] = vars(signal)["_signal"].getsignal
 
 
 def uninterruptible(method: Method) -> Method:
-    """Mark a method that has to come to its end. If it runs a flow it has a `call`, which can be given up."""
+    """Mark a method that signal handlers must not interrupt. If it has a local `call`, a signal cancels that call."""
     _uninterruptible_code.add(method.__code__)
     return method
 
@@ -45,26 +47,26 @@ def uninterruptible(method: Method) -> Method:
 def find_frame(
     frame: FrameType | None, matches: Callable[[CodeType], bool] = _uninterruptible_code.__contains__
 ) -> FrameType | None:
-    """The innermost of these methods, or of those that have to come to their end, in which this frame runs."""
+    """Return the innermost frame from `frame` outwards whose code matches, by default an uninterruptible method."""
     while frame is not None and not matches(frame.f_code):
         frame = frame.f_back
     return frame
 
 
 def _swallows_exceptions(code: CodeType) -> bool:
-    """May what is raised within this go nowhere? By cbor2, or by Python where an object ends."""
+    """Return whether an exception raised inside this code may be lost, as in cbor2 or a finalizer."""
     return code in CODEC_FUNCTIONS or code is _WEAKSET_CALLBACK or code.co_name == "__del__"
 
 
 class DeferredHandler:
-    """A handler whose exception comes as soon as it can: within a call that gives the call up."""
+    """A wrapper that delays a signal handler's exception until it is safe, or cancels the current call with it."""
 
     def __init__(self, wrapped: Callable[[int, FrameType | None], Any]) -> None:
         self.wrapped = wrapped
         self.pending: BaseException | None = None
 
     def __call__(self, signum: int, frame: FrameType | None) -> None:
-        """The signal has come, or comes again for what was raised too early."""
+        """Run the wrapped handler, or raise the exception that was deferred earlier."""
         inner = find_frame(frame, _swallows_exceptions) or find_frame(frame)
         call = inner and inner.f_locals.get("call")
         pending, self.pending = self.pending, None
@@ -82,7 +84,10 @@ class DeferredHandler:
             threading.Timer(REDELIVERY_SECONDS, self._redeliver, (threading.get_ident(), signum)).start()
 
     def _redeliver(self, thread: int, signum: int) -> None:
-        """Not where a time limit has been taken off meanwhile: its signal would meet another, or end the program."""
+        """Send the signal again, unless it is a timer signal whose handler has been replaced meanwhile.
+
+        Such a signal would reach an unrelated handler or terminate the program.
+        """
         if signum not in TIMER_SIGNALS or _get_handler(signum) is self:
             signal.pthread_kill(thread, signum)
         else:
@@ -90,12 +95,12 @@ class DeferredHandler:
 
 
 _deferred_int_handler = DeferredHandler(DEFAULT_INT_HANDLER)
-# types of handlers: ours, the system's, and those that are not Python's
+# The handler types that are not wrapped: this module's, SIG_DFL and SIG_IGN, and handlers installed from C.
 _NOT_DEFERRED = (DeferredHandler, int, type(None))
 
 
 def defer_signals() -> None:
-    """From now on exceptions of handlers wait for these methods. Said before each call: then time limits are set."""
+    """Wrap the installed signal handlers. This runs before each call, since a program may have just set a timeout."""
     _swap_int_handler(DEFAULT_INT_HANDLER, _deferred_int_handler)
     for signum in DEFERRED_SIGNALS:
         handler = _get_handler(signum)
@@ -108,7 +113,7 @@ def defer_signals() -> None:
 
 
 def restore_signals() -> None:
-    """The handlers are as they were, until somebody holds them again; but for one that has still something to raise."""
+    """Unwrap the signal handlers until the next `defer_signals`, except those with a pending exception."""
     _swap_int_handler(_deferred_int_handler, DEFAULT_INT_HANDLER)
     for signum in DEFERRED_SIGNALS:
         handler = _get_handler(signum)
@@ -117,7 +122,10 @@ def restore_signals() -> None:
 
 
 def _swap_int_handler(old: Any, new: Any) -> None:
-    """Also by name: asyncio and trio set handlers of their own only where they find `signal.default_int_handler`."""
+    """Replace the SIGINT handler, and also `signal.default_int_handler`.
+
+    asyncio and trio install their own handler only if they find the one of that name.
+    """
     if _get_handler(signal.SIGINT) is old and _is_main_thread():
         signal.signal(signal.SIGINT, new)
         vars(signal)["default_int_handler"] = new

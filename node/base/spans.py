@@ -9,7 +9,7 @@ class SpanSet:
     """A set of keys, stored as sorted and disjoint spans."""
 
     def __init__(self) -> None:
-        self._bounds: list[bytes] = []  # Starts are at even places, and ends at odd places.
+        self._bounds: list[bytes] = []  # Starts are at even indexes, and ends at odd indexes.
 
     def add(self, start: bytes, end: bytes) -> None:
         """Add the keys with `start <= key < end`."""

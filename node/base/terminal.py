@@ -1,13 +1,10 @@
-"""Text that a terminal prints and does not obey: what comes from data may hold control sequences.
-
-Owns nothing else. Every floor that shows text to a person uses it. Read next: node/base/errors.py.
-"""
+"""Formatting of text for terminals. Text from data may contain control sequences, and must be escaped."""
 
 from collections.abc import Iterable
 
 
 def escape_control_chars(text: str) -> str:
-    """The text with everything that a terminal might obey written out as an escape."""
+    """Return the text with all non-printable characters escaped."""
     if text.isprintable():
         return text
     return "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text)

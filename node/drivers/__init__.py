@@ -1,9 +1,7 @@
-"""Drivers: what carries a host's effects out, and brings it events. One loop body, several ways to wait.
+"""Drivers, which feed events to a store and perform its effects. They share one loop and differ in how they wait.
 
-engine.py     one turn: drain links, journal and state; step the host; send, dial, record
-trio.py       a task that waits for the one descriptor, for nodes and the async form
-blocking.py   the calling threads take turns themselves; a daemon thread only when something is due
-interrupts.py Ctrl-C waits for the end of a step
-resolver.py   names to addresses, in a thread of its own
-collector.py  when Python's garbage collector may stop the loop, for how long it did, which memory is given back
+event_loop.py  one iteration: collect network and disk events, step the store, perform its effects
+trio.py        runs the loop in a trio task, for server nodes and the async API
+blocking.py    runs the loop in the calling threads, and in a daemon thread between calls
+gc_tuning.py   tunes Python's garbage collector and malloc for a node's process
 """

@@ -1,16 +1,15 @@
-"""The blocking driver: the calling threads take an engine's turns; a daemon thread only when something is due.
+"""The blocking driver: calling threads run the event loop themselves, and a daemon thread runs it between calls.
 
-A client's connection is moved in the same way, without the daemon: nothing of it is due while nobody calls.
-
-Owns the lock of the turns and who holds it. Does not own the turn (node/drivers/event_loop.py).
-
-    driver = BlockingDriver(engine); driver.start()
-    value = driver.run(flow)              # from any thread
+    driver = BlockingDriver(loop)
+    driver.start()
+    value = driver.run(coroutine)  # from any thread
     driver.close()
 
-Flat combining: the thread that gets the lock leads. It begins for all that come meanwhile, takes turns until its
-own flow has ended, and hands the lock to one that still waits. So a caller alone never changes threads, and takes no
-turn for a flow that needs no wait.
+The driver uses flat combining. The thread that gets the lock is the combiner. It starts the calls of the threads that
+arrive meanwhile, runs the loop until its own coroutine ends, and hands the lock to a thread that still waits. A single
+caller therefore never switches threads, and runs no loop iteration for a coroutine that does not wait.
+
+A client's connection is driven in the same way but without the daemon, because it has no work between calls.
 """
 
 import sys
@@ -27,16 +26,17 @@ from argosy.node.base.interrupts import defer_signals, find_frame, uninterruptib
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE
 from argosy.node.transport.transport import Transport
 
-SOLE_CALLER_SECONDS = 0.1  # without calls of another thread: then nobody is kept waiting if a caller writes the journal
-STACK_HEADROOM_FRAMES = 100  # three times as many as a turn has ever taken
-POLL_SECONDS = 0.005  # of the daemon, while callers take the turns; and callers take one at least so often
+# After this long without calls from another thread, a caller writes the log inline, since that delays no other call.
+SOLE_CALLER_SECONDS = 0.1
+STACK_HEADROOM_FRAMES = 100  # Three times the deepest stack measured in a loop iteration.
+POLL_SECONDS = 0.005  # The daemon's sleep while callers run the loop, and the longest time between their polls.
 REENTRANT_CALL_MESSAGE = (
-    "the database is used in the middle of one of its own calls, by a handler of signals or by what ends an object's "
-    "life: have that set a flag, and do it after the call"
+    "the database was called from a signal handler or finalizer during another of its calls; set a flag "
+    "there, and use the database after the outer call returns"
 )
-FORKED_MESSAGE = "this process was forked from the one that opened the database: open it, or connect, after the fork"
+FORKED_MESSAGE = "this process was forked from the one that opened the database; open or connect after the fork"
 T = TypeVar("T")
-COMBINER_WAIT_SECONDS_MAX = 1.0  # one wait of a leader
+COMBINER_WAIT_SECONDS_MAX = 1.0  # The limit of one wait of the combiner.
 
 
 def _nested_tuple(depth: int) -> tuple[Any, ...]:
@@ -47,24 +47,30 @@ _DEPTH_PROBE, _DEPTH_PROBE_COPY = _nested_tuple(STACK_HEADROOM_FRAMES), _nested_
 
 
 def _check_stack_headroom() -> None:
-    """Raises RecursionError for a caller so deep in a recursion that a turn could meet the limit, and end half way.
+    """Raise `RecursionError` if the caller's stack is so deep that a loop iteration could hit the limit halfway.
 
-    C functions add to the depth, and no frame shows it: to compare what is nested takes as much room, but ten times as
-    long as a look at the stack, so who has few frames is spared it.
+    C functions add to the recursion depth without a frame. Comparing nested tuples tests the real headroom, but takes
+    ten times as long as checking the frame count, so shallow stacks skip it.
     """
     limit = sys.getrecursionlimit()
     try:
         sys._getframe(limit // 20)
         if _DEPTH_PROBE == _DEPTH_PROBE_COPY:
             sys._getframe(limit - STACK_HEADROOM_FRAMES)
-    except ValueError:  # there is none
+    except ValueError:  # The stack is not that deep.
         return
-    raise RecursionError("the database is used too deep in a recursion")
+    raise RecursionError("too little stack is left for a database call; reduce the depth of recursion")
 
 
 class _Call:
-    """A flow that one thread wants run. `gate` is locked while the thread waits; `leads`: it was woken to take over;
-    `given_up`: why it waits no more; `gone`: nobody serves it now; `over`: its thread has left the engine alone."""
+    """A coroutine that one thread wants to run.
+
+    - `wakeup` is locked while the thread waits.
+    - `is_combiner` means that the thread was woken to take over the loop.
+    - `cancel_error` is the exception that cancelled the call.
+    - `dequeued` means that no other thread serves the call any more.
+    - `returned` means that the thread has finished using the loop.
+    """
 
     __slots__ = (
         "cancel_error",
@@ -88,55 +94,55 @@ class _Call:
         self.cancel_error: BaseException | None = None
 
     def set_result(self, value: Any, error: BaseException | None) -> None:
-        """The flow has ended, or the node."""
+        """Record the coroutine's result, or the error that stopped the node."""
         self.value, self.error, self.finished = value, error, True
 
 
 class Drivable(Protocol):
-    """What the callers move: a node (node/drivers/event_loop.py:EventLoop), or a client's connection."""
+    """The loop that callers drive: a node's `EventLoop` or a client's connection."""
 
     stop_reason: str | None
     write_inline: bool
 
     @property
     def clock(self) -> ClockPort:
-        """Its clock."""
+        """The loop's clock."""
         ...
 
     @property
     def transport(self) -> Transport:
-        """Its links, whose wait ends when something comes."""
+        """The loop's transport, on which the driver waits for events."""
         ...
 
     @property
     def wake_at(self) -> float:
-        """When the next turn is due even if nothing becomes ready; 0 is now."""
+        """The time at which the next iteration is due even without I/O, or 0 for at once."""
         ...
 
     def spawn(self, coroutine: Coro[Any], done: DoneCallback) -> bool:
-        """Run a flow as far as it goes without a wait. Has it left anything to the turns?"""
+        """Run a coroutine until it has to wait. Returns whether it left work for the loop."""
         ...
 
     def try_read(self, now: float, instruction: Send) -> Any:
-        """The reply to a query, if it can be had at once; else None."""
+        """Return the reply to a query if it is available at once, or None."""
         ...
 
     def run_once(self, timeout: float = 0.0) -> bool:
-        """One turn; waits up to `seconds` for something to happen first. Whether anything happened."""
+        """Run one iteration, first waiting up to `timeout` for an event. Returns whether anything happened."""
         ...
 
     def run_without_poll(self) -> bool:
-        """A turn that does not look at sockets."""
+        """Run one iteration without polling the sockets."""
         ...
 
 
 class BlockingDriver:
-    """Runs an engine for plain threads.
+    """A driver that runs an event loop for ordinary threads.
 
-    1. Only the holder of `_lock` touches the engine. A waiting call is in `_coming` or `_waiting`, not in both.
-    2. Who gives the lock up looks at `_coming` afterwards: no call stays without a leader.
-    3. A caller that has been the only one for a while writes the journal itself (node/drivers/event_loop.py).
-    4. While callers come, sockets and timers are looked at every NAP_SECONDS, though no flow needs it.
+    1. Only the holder of `_lock` touches the loop. A waiting call is in `_incoming` or `_waiting`, never in both.
+    2. A thread checks `_incoming` after it releases the lock, so no call is left without a combiner.
+    3. A thread that has been the only caller for a while writes the log inline (node/drivers/event_loop.py).
+    4. While calls keep coming, sockets and timers are polled every POLL_SECONDS, even if no coroutine needs that.
     """
 
     def __init__(self, loop: Drivable) -> None:
@@ -146,9 +152,9 @@ class BlockingDriver:
         self._waiting: list[_Call] = []
         self._closed = threading.Event()
         self._daemon_wake_at = 0.0
-        self._last_caller = 0  # the thread that called last
-        self._sole_caller_at = 0.0  # when no other one has called for long enough
-        self._next_poll_at = 0.0  # when a caller that needs no turn takes one all the same
+        self._last_caller = 0  # The id of the thread that called last.
+        self._sole_caller_at = 0.0  # The time from which that thread counts as the only caller.
+        self._next_poll_at = 0.0  # The time from which even a call that needs no iteration runs one.
         self._daemon = threading.Thread(target=self._run_daemon, name="argosy node", daemon=True)
         fork_registry.add(self)
 
@@ -158,7 +164,7 @@ class BlockingDriver:
 
     @uninterruptible
     def run(self, coroutine: Coro[T]) -> T:
-        """The flow's result, or its exception. Raises `NodeError` if the node stops before its end."""
+        """Run a coroutine and return its result or raise its exception. Raises `NodeError` if the node stops first."""
         defer_signals()
         _check_stack_headroom()
         call = _Call(coroutine)
@@ -174,7 +180,7 @@ class BlockingDriver:
             wakeup = call.wakeup = threading.Lock()
             wakeup.acquire()
             self._incoming.append(call)
-            if self._lock.acquire(blocking=False):  # the leader left before it could see the call
+            if self._lock.acquire(blocking=False):  # The combiner left before it saw this call.
                 self._combine(call)
             else:
                 self._wait(call, wakeup)
@@ -190,7 +196,7 @@ class BlockingDriver:
 
     @uninterruptible
     def try_read(self, instruction: Send) -> Any:
-        """The reply to a query, if it can be had at once; None where a flow has to ask."""
+        """Return the reply to a query if it is available at once, or None if the caller must use `run`."""
         defer_signals()
         _check_stack_headroom()
         if threading.get_ident() != self._last_caller or self._incoming or not self._lock.acquire(blocking=False):
@@ -205,18 +211,18 @@ class BlockingDriver:
         return reply
 
     def cancel(self, call: _Call, error: BaseException) -> None:
-        """Have a call wait no longer; `run` then raises this. Its flow ends; what that has sent may still happen."""
+        """Cancel a call, so that `run` raises `error`. Requests that its coroutine has sent may still be executed."""
         call.cancel_error = error
         self.loop.transport.wake()
 
     def _wait(self, call: _Call, wakeup: threading.Lock) -> None:
-        """Until the call is served or leads. An interrupt gives it up, and with it a lead that came meanwhile."""
+        """Wait until the call finishes or becomes the combiner. An interrupt cancels it and passes that role on."""
         self.loop.transport.wake()
         try:
             wakeup.acquire()
         except BaseException as error:
             self.cancel(call, error)
-            while not call.dequeued:  # the interrupt may have come before or after the gate opened
+            while not call.dequeued:  # The interrupt may have come before or after `wakeup` was released.
                 wakeup.acquire(timeout=POLL_SECONDS)
             if call.is_combiner:
                 call.coroutine.close()
@@ -224,7 +230,7 @@ class BlockingDriver:
             raise
 
     def _is_reentrant(self) -> bool:
-        """Does the caller's caller move the engine already?"""
+        """Return whether this thread is already inside another call of this driver."""
         frame = find_frame(sys._getframe(2))
         while frame is not None and frame.f_locals["self"] is not self:
             frame = find_frame(frame.f_back)
@@ -232,9 +238,9 @@ class BlockingDriver:
 
     @uninterruptible
     def close(self, on_closed: Callable[[], None] = lambda: None) -> None:
-        """No more turns: every waiting caller gets `NodeError`. `then` the engine's owner closes it.
+        """Stop the loop, fail all waiting calls with `NodeError`, and call `on_closed`.
 
-        In the middle of a call, as when an object's life ends there, it is done by another thread, after the call.
+        If this is called during another call, for example by a finalizer, a new thread does the work after that call.
         """
         self._closed.set()
         if self._is_reentrant():
@@ -244,7 +250,7 @@ class BlockingDriver:
 
     def _shut_down(self, on_closed: Callable[[], None]) -> None:
         self.loop.transport.wake()
-        while self._daemon.is_alive():  # a leader's poll may take the wake that was meant for the daemon
+        while self._daemon.is_alive():  # A combiner's poll may consume the wakeup meant for the daemon.
             self.loop.transport.wake()
             self._daemon.join(POLL_SECONDS)
         with self._lock:
@@ -253,14 +259,14 @@ class BlockingDriver:
         on_closed()
 
     def release_after_fork(self) -> None:
-        """In a forked child no other thread holds the lock."""
+        """Fail all calls in a forked child. The lock is replaced, because its holder does not exist there."""
         self._lock = threading.Lock()
         self.loop.stop_reason = FORKED_MESSAGE
 
-    # -- leading ---------------------------------------------------------------------------------------------------
+    # -- combining ---------------------------------------------------------------------------------------------------
 
     def _try_fast_path(self, call: _Call) -> bool:
-        """Holding the lock: begin the call, and give the lock up if nothing else is to be done. Is it so?"""
+        """Start the call under the lock. If that leaves no work, release the lock and return True."""
         try:
             if self._start_call(call) or self.loop.clock.now() >= self._next_poll_at:
                 return False
@@ -271,7 +277,7 @@ class BlockingDriver:
         return True
 
     def _combine(self, own_call: _Call) -> None:
-        """Holding the lock: serve `own`, and whoever waits meanwhile; then give the lock up."""
+        """Run the loop under the lock until `own_call` ends, serving other calls meanwhile. Then release the lock."""
         try:
             if self._incoming:
                 self._start_incoming()
@@ -285,9 +291,9 @@ class BlockingDriver:
             self._release_lock()
 
     def _start_call(self, call: _Call) -> bool:
-        """What keeps a flow from beginning is told to the thread that wants it, never to the leader.
+        """Start a call, and return whether it left work for the loop.
 
-        Has the flow left anything to do?
+        An error in starting it is raised in the call's own thread, never in the combiner.
         """
         call.started = True
         try:
@@ -323,7 +329,7 @@ class BlockingDriver:
                 self._start_call(call)
 
     def _wake_finished(self) -> None:
-        """Let those go whose flow has ended, or who wait no longer."""
+        """Wake the threads whose calls have finished or were cancelled."""
         for call in list(self._waiting):
             if call.finished or call.cancel_error is not None:
                 call.coroutine.close()
@@ -331,14 +337,14 @@ class BlockingDriver:
 
     def _wake_caller(self, call: _Call) -> None:
         self._waiting.remove(call)
-        assert call.wakeup is not None, "who waits has a gate"
+        assert call.wakeup is not None, "waiting call has no wakeup lock"
         call.dequeued = True
         call.wakeup.release()
 
     def _release_lock(self, has_work: bool = True) -> None:
-        """Hand the lock to one that waits; else release it, and look whether one came in between.
+        """Hand the lock to a waiting thread, or release it and check for a call that arrived meanwhile.
 
-        Without anything `left` to do nobody waits, and nothing is due sooner than before.
+        If `has_work` is false, no call is waiting and no timer has moved earlier, so the hand-off is skipped.
         """
         while True:
             if has_work and self._hand_off_lock():
@@ -349,7 +355,7 @@ class BlockingDriver:
             has_work = True
 
     def _hand_off_lock(self) -> bool:
-        """Give the lock to one that waits; without one, see to it that the daemon wakes in time. Did one wait?"""
+        """Hand the lock to a waiting thread and return True. If there is none, make sure the daemon wakes in time."""
         loop = self.loop
         if loop.stop_reason is not None:
             self._fail_all()
@@ -365,7 +371,7 @@ class BlockingDriver:
         return False
 
     def _fail_all(self) -> None:
-        """The node has stopped: nobody waits any longer."""
+        """Fail all waiting calls, because the node has stopped."""
         reason = self.loop.stop_reason or "the node stopped"
         self._waiting += [call for call in self._incoming if not call.started]
         self._incoming.clear()
@@ -378,7 +384,7 @@ class BlockingDriver:
 
     @uninterruptible
     def _run_daemon(self) -> None:
-        """Take turns when something is due and no caller does; while callers do, nap."""
+        """Run the loop when work is due and no caller holds the lock."""
         while not self._closed.is_set() and self.loop.stop_reason is None:
             if not self._lock.acquire(blocking=False):
                 self._closed.wait(POLL_SECONDS)
@@ -386,13 +392,13 @@ class BlockingDriver:
             try:
                 seconds = self._run_until_idle()
             except NodeError:
-                return  # `stopped` says it to every caller
+                return  # Callers get the error from `stop_reason`.
             finally:
                 self._release_lock()
             self.loop.transport.wait(seconds)
 
     def _run_until_idle(self) -> float:
-        """Until nothing is left to do or a caller comes; returns for how many seconds nothing is due."""
+        """Run the loop until it is idle or a call arrives, and return the seconds until more work is due."""
         loop = self.loop
         while not self._incoming and not self._closed.is_set() and loop.run_once():
             pass

@@ -1,13 +1,13 @@
-"""One turn of a node's loop, the same under every driver.
+"""The body of a node's event loop, which all drivers share.
 
-Owns the order: drain links, journal and state; step the host; carry its effects out. Does not own when to wait.
+An iteration collects events from the transport, the log store and the state store, steps the store, and performs its
+effects. The driver decides when to wait and which thread runs the iteration.
 
-    engine = Engine(links, clock)
-    journal = Journal(path, engine.notify); state = State(path, engine.notify)
-    engine.attach(host, journal, state)
-    engine.begin(flow, done)                                 # a caller inside the process
-    while engine.stopped is None: engine.turn(seconds)       # one thread at a time
-Read next: node/drivers/trio.py, node/drivers/blocking.py.
+    loop = EventLoop(transport, clock)
+    loop.attach(store, log_store, state_store)  # background threads report through loop.notify
+    loop.spawn(coroutine, done)                 # for a caller in this process
+    while loop.stop_reason is None:
+        loop.run_once(timeout)                  # one thread at a time
 """
 
 from collections import deque
@@ -22,54 +22,54 @@ from argosy.node.protocol.ports import LocalStorePort, LogStorePort, StateStoreP
 from argosy.node.transport.sockets import READ, WRITE
 from argosy.node.transport.transport import Transport
 
-POLLS_MAX = 8  # before a step, as long as each brings something
-REWATCH_SECONDS = 0.5  # a writer that was started again may have taken the number of its predecessor's pipe
-CLOSED_MESSAGE = "the database was closed"  # as `stopped`, where nothing else has stopped it
+POLLS_MAX = 8  # The limit of polls before a step. Polling stops earlier when a poll returns nothing.
+# The interval for registering the writer's pipes again, since a restarted writer may reuse their descriptor numbers.
+REWATCH_SECONDS = 0.5
+CLOSED_MESSAGE = "the database was closed"  # The `stop_reason` of a normal shutdown.
 
 
 class PollableStateStore(StateStorePort, Protocol):
-    """A state whose pipes somebody must watch."""
+    """A state store whose pipes the event loop must watch."""
 
     def pump(self) -> Sequence[Any]:
-        """Move what moves without blocking; returns events."""
+        """Do the pipe I/O that is possible without blocking, and return the resulting events."""
         ...
 
     def filenos(self) -> tuple[int, ...]:
-        """Descriptors to watch for reading."""
+        """Return the descriptors to watch for reading."""
         ...
 
     def wants_write(self) -> bool:
-        """Whether `write_fileno` is to be watched for writing."""
+        """Return whether `write_fileno` must be watched for writing."""
         ...
 
     def write_fileno(self) -> int:
-        """The descriptor that is written to."""
+        """Return the descriptor that the state store writes to."""
         ...
 
 
 class InlineLogStore(LogStorePort, Protocol):
-    """A journal that its caller may write in its own thread."""
+    """A log store that can also write in the caller's thread."""
 
     def stage(self, record: LogRecord) -> bool:
-        """Like `submit`; True if `write_kept` is to be called."""
+        """Accept a record like `submit`, and return True if the caller must call `write_staged`."""
         ...
 
     def write_staged(self) -> LogSynced | DiskFailed | None:
-        """Write what is kept; what came of it, or None if that is told later. Blocks."""
+        """Write the staged records, blocking. Returns the resulting event, or None if it is reported later."""
         ...
 
 
 class EventLoop:
-    """A host, its links, its journal and its state, moved by turns.
+    """The loop that connects a store to its transport, log store and state store.
 
-    1. One thread takes a turn at a time; `notify` alone may be called from any thread.
-    2. Nothing that was notified before a turn began is left out of it.
-    3. An exception out of a turn ends the node, as a power cut would: `stopped` says why.
-    4. Where `lone`, set by who takes the turns, says that nobody else wants anything meanwhile, the turn after a record
-       writes it to the journal itself, which spares two changes of threads, and many a wait for Python's lock.
-       `disk_seconds` is how long that has taken.
-    5. A step's time is read after what came by the links: the process may have stood still before. With an earlier time
-       it would answer a new read under an old lease (P4), and end a promise too soon (P1).
+    1. One thread runs an iteration at a time. Only `notify` may be called from any thread.
+    2. An iteration handles every event that was notified before it started.
+    3. An exception in an iteration stops the node as a power cut would, and sets `stop_reason`.
+    4. The driver sets `write_inline` when a blocking write would delay no other work. The next iteration then writes
+       the log record itself, which saves two thread switches and waits for the GIL. `disk_seconds` sums that time.
+    5. A step's time is read after the network input, because the process may have been paused before. With an earlier
+       time, the node could answer a new read under an expired lease (rule P4) or end its support too soon (rule P1).
     """
 
     def __init__(self, transport: Transport, clock: ClockPort) -> None:
@@ -78,7 +78,7 @@ class EventLoop:
         self.stop_reason: str | None = None
         self.write_inline = False
         self.disk_seconds = 0.0
-        self._has_staged = False  # the journal holds a record for this thread
+        self._has_staged = False  # The log store holds a record that the loop must write.
         self._store: LocalStorePort | None = None
         self._log_store: InlineLogStore | None = None
         self._state_store: PollableStateStore | None = None
@@ -87,21 +87,21 @@ class EventLoop:
         self._rewatch_at = 0.0
 
     def attach(self, store: LocalStorePort, log_store: InlineLogStore, state_store: PollableStateStore) -> None:
-        """What the turns move; before the first of them."""
+        """Set the components to drive. Call this before the first iteration."""
         self._store, self._log_store, self._state_store = store, log_store, state_store
 
     def notify(self, event: Any) -> None:
-        """Something happened in another thread (the journal's): the next turn takes it, and comes at once."""
+        """Queue an event from another thread, such as the log store's, and wake the loop."""
         self._events.append(event)
         self.transport.wake()
 
     def spawn(self, coroutine: Coro[Any], done: DoneCallback) -> bool:
-        """Run a flow of a caller inside this process as far as it goes without a wait; turns do the rest (1, 3).
+        """Run a local caller's coroutine until it has to wait, and return whether it left work for the loop.
 
-        Has it left anything to them?
+        The threading and failure rules of an iteration apply.
         """
         store = self._store
-        assert store is not None, "attach first"
+        assert store is not None, "event loop is not attached"
         if self.stop_reason is not None:
             raise NodeError(self.stop_reason)
         try:
@@ -111,8 +111,8 @@ class EventLoop:
             raise
 
     def try_read(self, now: float, instruction: Send) -> Any:
-        """The reply to a query of a caller inside this process, if it can be had at once; else None (3)."""
-        assert self._store is not None, "attach first"
+        """Return the reply to a local caller's query if it is available at once, or None. An error stops the node."""
+        assert self._store is not None, "event loop is not attached"
         if self.stop_reason is not None:
             return None
         try:
@@ -123,16 +123,16 @@ class EventLoop:
 
     @property
     def wake_at(self) -> float:
-        """When the next turn is due even if nothing becomes ready; 0 is now."""
-        assert self._store is not None, "attach first"
+        """The time at which the next iteration is due even without I/O, or 0 for at once."""
+        assert self._store is not None, "event loop is not attached"
         if self._events or self._has_staged:
             return 0.0
         return min(self._store.wake_at, self.transport.wake_at)
 
     def run_once(self, timeout: float = 0.0) -> bool:
-        """One turn; waits up to `seconds` for something to happen first. Whether anything happened.
+        """Run one iteration, first waiting up to `timeout` for an event. Returns whether anything happened.
 
-        An interrupt of the wait leaves the node as it is; anything else that is raised ends it (3).
+        An interrupt during the wait leaves the node intact. Any other exception stops it.
         """
         clock, transport = self.clock, self.transport
         if self._has_staged:
@@ -144,7 +144,7 @@ class EventLoop:
         return self._guarded_step(self._poll_transport)
 
     def _write_staged(self) -> None:
-        assert self._log_store is not None, "attach first"
+        assert self._log_store is not None, "event loop is not attached"
         self._has_staged = False
         started_at = self.clock.now()
         written = self._log_store.write_staged()
@@ -153,7 +153,7 @@ class EventLoop:
             self._events.append(written)
 
     def _poll_transport(self) -> list[Any]:
-        """What has come by the links, and what came while it was read: one step for all of it."""
+        """Return the transport's events, including those that arrive while polling, for a single step."""
         poll, now = self.transport.poll, self.clock.now()
         events = more = poll(now)
         polls = 1
@@ -164,7 +164,7 @@ class EventLoop:
         return events
 
     def run_without_poll(self) -> bool:
-        """A turn that does not look at sockets: for a caller inside the process whose request needs none."""
+        """Run one iteration without polling the sockets, for a local request that does not need them."""
         return self._guarded_step(list)
 
     def _guarded_step(self, poll: Callable[[], list[Any]]) -> bool:
@@ -177,12 +177,16 @@ class EventLoop:
             raise
 
     def _record_failure(self, error: BaseException) -> None:
-        reason = str(error) if isinstance(error, CorruptionError) else f"the node stopped within a turn: {error!r}"
+        reason = (
+            str(error)
+            if isinstance(error, CorruptionError)
+            else f"the node stopped after an unexpected error: {error!r}"
+        )
         self.stop_reason = self.stop_reason or reason
 
     def _step(self, events: list[Any], now: float) -> bool:
         store, log_store, state_store = self._store, self._log_store, self._state_store
-        assert store is not None and log_store is not None and state_store is not None, "attach first"
+        assert store is not None and log_store is not None and state_store is not None, "event loop is not attached"
         if self.transport.watched_ready() or now >= self._rewatch_at:
             events += state_store.pump()
             self._watch_state_store(state_store, now, force=True)
@@ -216,7 +220,7 @@ class EventLoop:
         transport.flush(now)
 
     def _watch_state_store(self, state_store: PollableStateStore, now: float, force: bool = False) -> None:
-        """Have the descriptors of the state watched, as it names them now; `again`: even if the numbers are old."""
+        """Watch the state store's current descriptors. With `force`, register them even if they are unchanged."""
         read_fds = state_store.filenos()
         write_fd = state_store.write_fileno() if state_store.wants_write() else -1
         current = (*read_fds, write_fd)
@@ -234,6 +238,6 @@ class EventLoop:
         self._rewatch_at = now + REWATCH_SECONDS
 
     def close(self) -> None:
-        """Close the links. Journal and state belong to who made them."""
+        """Close the transport. The log store and state store are closed by their owner."""
         self.stop_reason = self.stop_reason or CLOSED_MESSAGE
         self.transport.close()

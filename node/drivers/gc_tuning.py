@@ -1,7 +1,7 @@
-"""When Python's garbage collector may stop the loop, and for how long it did (traps 29); which memory is given back.
+"""Tuning of Python's garbage collector and of malloc for a node's process.
 
-Owns the thresholds of a node's process. Not for a process that belongs to somebody else: an embedded node leaves
-the collector as it is.
+A full collection pauses the node for a time proportional to its number of objects. An embedded node does not own its
+process, and leaves these settings alone.
 """
 
 import ctypes
@@ -11,27 +11,28 @@ from dataclasses import dataclass
 
 from argosy.node.base.clock import ClockPort
 
-GEN0_THRESHOLD = 50_000  # allocations more than releases before a young collection
+GEN0_THRESHOLD = 50_000  # The net allocations that trigger a young collection.
 GEN1_THRESHOLD = 50
 GEN2_THRESHOLD = 100
-MMAP_THRESHOLD_BYTES = 128 << 10  # a block of so many goes back to the system when it is released
-TRIM_THRESHOLD_BYTES = 1 << 20  # what may stay free at the heap's end
-BULK_MMAP_THRESHOLD_BYTES = 32 << 20  # while large frames flow, blocks up to this size are reused; glibc's maximum
+MMAP_THRESHOLD_BYTES = 128 << 10  # Blocks of at least this size return to the system when freed.
+TRIM_THRESHOLD_BYTES = 1 << 20  # The free memory that may remain at the top of the heap.
+# During large transfers, blocks up to this size are reused. It is glibc's maximum.
+BULK_MMAP_THRESHOLD_BYTES = 32 << 20
 BULK_TRIM_THRESHOLD_BYTES = 64 << 20
-BULK_SECONDS = 1.0  # after the last large frame, the heap is given back
-_TRIM_THRESHOLD, _MMAP_THRESHOLD = -1, -3  # of glibc's mallopt(3)
+BULK_SECONDS = 1.0  # The heap is trimmed this long after the last large frame.
+_TRIM_THRESHOLD, _MMAP_THRESHOLD = -1, -3  # Parameters of glibc's mallopt(3).
 
 
 @dataclass(slots=True)
 class GcPauses:
-    """Collections since the start: how many, and the longest, in seconds."""
+    """The number of garbage collections since the start, and the longest pause."""
 
     count: int = 0
     longest_seconds: float = 0.0
 
 
 class GcTuner:
-    """Freezes what a started node holds, so that a full collection does not walk it, and counts the pauses."""
+    """A tuner that excludes the objects of a started node from garbage collection, and measures the pauses."""
 
     def __init__(self, clock: ClockPort) -> None:
         self.pauses = GcPauses()
@@ -40,8 +41,8 @@ class GcTuner:
         self._saved_thresholds: tuple[int, int, int] | None = None
 
     def install(self) -> None:
-        """After the start: what is there now stays for good. Interrupted, it leaves nothing to release."""
-        assert self._saved_thresholds is None, "settled twice"
+        """Freeze all existing objects and raise the thresholds. An interrupted call needs no `uninstall`."""
+        assert self._saved_thresholds is None, "already installed"
         gc.collect()
         gc.freeze()
         gc.callbacks.append(self._on_collection)
@@ -50,7 +51,7 @@ class GcTuner:
         _reset_thresholds()
 
     def uninstall(self) -> None:
-        """Put everything back as it was, but for what malloc gives back, which nobody can be asked for."""
+        """Restore the collector's settings. Those of malloc stay, because their previous values cannot be read."""
         if self._saved_thresholds is not None:
             gc.callbacks.remove(self._on_collection)
             gc.set_threshold(*self._saved_thresholds)
@@ -67,7 +68,7 @@ class GcTuner:
 
 
 class MallocTuner:
-    """Lets malloc reuse large blocks while large frames flow, and gives the memory back afterwards.
+    """A tuner that lets malloc reuse large blocks during large transfers, and returns the memory afterwards.
 
     A large value is copied several times on its way. If each copy gets fresh pages from the system, the page faults
     cost several times as much as all other work.
@@ -86,17 +87,17 @@ class MallocTuner:
             _set_thresholds(BULK_MMAP_THRESHOLD_BYTES, BULK_TRIM_THRESHOLD_BYTES)
         else:
             _reset_thresholds()
-            with suppress(AttributeError, OSError):  # another C library
+            with suppress(AttributeError, OSError):  # The C library may not be glibc.
                 ctypes.CDLL(None).malloc_trim(0)
 
 
 def _reset_thresholds() -> None:
-    """glibc begins like this, and then keeps the room of ever larger blocks: what a burst took, for ever."""
+    """Fix the thresholds near glibc's initial values. Otherwise glibc raises them and keeps the memory of a burst."""
     _set_thresholds(MMAP_THRESHOLD_BYTES, TRIM_THRESHOLD_BYTES)
 
 
 def _set_thresholds(mmap_bytes: int, trim_bytes: int) -> None:
-    with suppress(AttributeError, OSError):  # another C library
+    with suppress(AttributeError, OSError):  # The C library may not be glibc.
         mallopt = ctypes.CDLL(None).mallopt
         mallopt(_MMAP_THRESHOLD, mmap_bytes)
         mallopt(_TRIM_THRESHOLD, trim_bytes)

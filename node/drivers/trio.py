@@ -1,7 +1,6 @@
-"""The trio driver: one task that takes an engine's turns, for nodes and for the async form.
+"""The trio driver: one task that runs the event loop, for server nodes and the async API.
 
-Owns when the loop waits and when other tasks get their time. Does not own the turn (node/drivers/event_loop.py).
-No task per request and none per link: the task waits for one descriptor, behind which all sockets stand.
+There is no task per request or connection. The task waits on the transport's descriptor, which covers all sockets.
 """
 
 import trio
@@ -9,31 +8,34 @@ import trio
 from argosy.node.drivers.event_loop import EventLoop
 from argosy.node.drivers.gc_tuning import MallocTuner
 
-TIME_SLICE_SECONDS = 0.05  # of turns in a row, before other tasks get their time
-DIRECT_WAIT_SECONDS = 0.05  # that a loop with nobody beside it waits by itself, before it lets trio wait
-# of its time, that such a loop may wait for its disk; a slower disk is the journal's thread's
+TIME_SLICE_SECONDS = 0.05  # The loop yields to other tasks after running for this long.
+DIRECT_WAIT_SECONDS = 0.05  # An exclusive loop blocks for this long before it lets trio wait.
+# The fraction of its time that an exclusive loop may wait for the disk. A slower disk is left to the log store's
+# thread.
 DISK_WAIT_FRACTION = 0.25
-DISK_CREDIT_SECONDS = 0.25  # what it may wait at once, after it did not for a while
+DISK_CREDIT_SECONDS = 0.25  # The limit of the unused disk time that can be saved up.
 
 
 class TrioDriver:
-    """Runs an engine inside trio.
+    """A driver that runs an event loop inside trio.
 
-    1. All calls come from the thread that trio runs in.
-    2. `alone`: no other task needs its time soon. The loop then waits for sockets itself, which spares a wait of trio's
-       for every turn: that is a third of what an idle node does. Who waits for his time waits no longer than both of
-       the times above. It also writes the journal itself, as long as the disk is quick (node/drivers/event_loop.py).
+    1. All calls come from trio's thread.
+    2. `exclusive` means that no other task is sensitive to latency. The loop then blocks on the sockets itself, which
+       saves a trio wait per iteration, or a third of an idle node's work. Other tasks are delayed by at most
+       TIME_SLICE_SECONDS + DIRECT_WAIT_SECONDS.
+    3. An exclusive loop also writes the log inline while the disk is fast (node/drivers/event_loop.py). That is a fifth
+       faster for many clients over many ranges than handing each sync to a thread.
     """
 
     def __init__(self, loop: EventLoop, exclusive: bool = False) -> None:
         self.loop = loop
         self._exclusive = loop.write_inline = exclusive
-        self._disk_credit = DISK_CREDIT_SECONDS  # for which it may still wait for its disk
+        self._disk_credit = DISK_CREDIT_SECONDS  # The time that the loop may still spend waiting for the disk.
         self._wait_until = 0.0
         self._malloc_tuner = MallocTuner()
 
     async def run(self) -> None:
-        """Take turns until the node stops; returns why in `engine.stopped`. Cancelling it stops the turns."""
+        """Run the loop until the node stops or the task is cancelled. `loop.stop_reason` says why the node stopped."""
         loop, now = self.loop, self.loop.clock.now
         wait_seconds = DIRECT_WAIT_SECONDS if self._exclusive else 0.0
         slice_start = now()
@@ -46,14 +48,14 @@ class TrioDriver:
                     self._malloc_tuner.adapt(slice_start - loop.transport.large_frame_at)
 
     def _may_write_inline(self, elapsed: float) -> bool:
-        """Whether the loop has waited for its disk for no longer than it may, `seconds` after the last call."""
+        """Update the disk credit for the `elapsed` seconds since the last call, and return whether any is left."""
         loop = self.loop
         waited, loop.disk_seconds = loop.disk_seconds, 0.0
         self._disk_credit = min(DISK_CREDIT_SECONDS, self._disk_credit + DISK_WAIT_FRACTION * elapsed - waited)
         return self._disk_credit > 0.0
 
     async def _wait_for_work(self) -> None:
-        """Let others have their time, until there is something to do; not if the last turn has ended the node."""
+        """Yield to other tasks until there is work. Returns at once if the node has stopped."""
         loop = self.loop
         if loop.stop_reason is not None:
             return
@@ -67,7 +69,7 @@ class TrioDriver:
             self._wait_until = 0.0
 
     def step(self) -> None:
-        """Take turns now, inside the calling task, until nothing is left to do without waiting."""
+        """Run the loop in the calling task until all remaining work has to wait."""
         loop = self.loop
         while loop.stop_reason is None and loop.run_without_poll():
             pass

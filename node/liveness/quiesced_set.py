@@ -1,7 +1,7 @@
-"""Which groups sleep, by the two ends of each pair of nodes, and a sum by which the ends compare (Z3).
+"""The quiesced groups of a node, with checksums by which two nodes compare them (rule Z3).
 
-Owns the sums: 64 bits, independent of order, kept up to date with each group that falls asleep or wakes.
-Does not own when a group sleeps (node/raft/quiescence.py) nor the exchange (node/liveness/support.py).
+A checksum is the XOR of a 64-bit hash of each (group, term). It does not depend on order, and is updated incrementally
+whenever a group quiesces or wakes.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -10,11 +10,11 @@ from typing import NamedTuple
 from argosy.node.base.intern import Interner
 
 _MASK = (1 << 64) - 1
-GroupTerm = tuple[int, int]  # group, term
+GroupTerm = tuple[int, int]  # A group id and a term.
 
 
 def hash_group(group_id: int, term: int) -> int:
-    """64 bits that stand for one sleeping group."""
+    """Return the 64-bit hash of a quiesced group in a term."""
     mix = (group_id * 0x9E3779B97F4A7C15 + term * 0xC2B2AE3D27D4EB4F + 1) & _MASK
     mix = ((mix ^ (mix >> 30)) * 0xBF58476D1CE4E5B9) & _MASK
     mix = ((mix ^ (mix >> 27)) * 0x94D049BB133111EB) & _MASK
@@ -22,7 +22,7 @@ def hash_group(group_id: int, term: int) -> int:
 
 
 class _Quiescence(NamedTuple):
-    """How a group sleeps: led here or not, in which term, and the nodes at the other ends. Shared by all that do."""
+    """The role and term of a quiesced replica, and the nodes of its followers or its leader."""
 
     is_leader: bool
     term: int
@@ -30,35 +30,35 @@ class _Quiescence(NamedTuple):
 
 
 class QuiescedSet:
-    """The groups that sleep on this node.
+    """The quiesced groups on this node.
 
-    1. A group is led here, or follows a leader elsewhere, or is awake; what was said last counts.
-    2. A group costs one row; what is the same for many is held once.
+    1. A group is a quiesced leader, a quiesced follower, or absent. The latest update wins.
+    2. Each group costs one dict entry, because equal values are shared.
     """
 
     def __init__(self) -> None:
-        self.groups: dict[int, _Quiescence] = {}  # of each group that sleeps; only this class changes it
+        self.groups: dict[int, _Quiescence] = {}  # Other classes may read this but must not change it.
         self._interner = Interner[_Quiescence]()
-        self._checksums: dict[tuple[bool, int], int] = {}  # (led, node)
+        self._checksums: dict[tuple[bool, int], int] = {}  # The key is (is_leader, peer node).
 
     def __len__(self) -> int:
         return len(self.groups)
 
     def add_leader(self, group_id: int, term: int, nodes: Iterable[int]) -> None:
-        """A group that is led here in this term sleeps, with followers on these nodes."""
+        """Record a quiesced group that this node leads in `term`, with followers on `nodes`."""
         self._set(group_id, _Quiescence(True, term, tuple(sorted(nodes))))
 
     def has_leader(self, group_id: int, term: int) -> bool:
-        """Whether that is what was said last of the group."""
+        """Return whether the group is recorded as a quiesced leader in `term`."""
         entry = self.groups.get(group_id)
         return entry is not None and entry.is_leader and entry.term == term
 
     def add_follower(self, group_id: int, term: int, node: int) -> None:
-        """A group sleeps here that follows the leader of this term on `node`."""
+        """Record a quiesced group whose leader in `term` is on `node`."""
         self._set(group_id, _Quiescence(False, term, (node,)))
 
     def discard(self, group_id: int) -> None:
-        """A group is awake, or gone."""
+        """Remove a group that woke up or left this node."""
         entry = self.groups.pop(group_id, None)
         if entry is not None:
             self._toggle_checksums(group_id, entry)
@@ -73,25 +73,25 @@ class QuiescedSet:
         self._toggle_checksums(group_id, entry)
 
     def _toggle_checksums(self, group_id: int, entry: _Quiescence) -> None:
-        """Into the sums, or out of them: the same, twice is nothing."""
+        """XOR a group into the checksums. A second call removes it again."""
         mix = hash_group(group_id, entry.term)
         for node in entry.nodes:
             self._checksums[entry.is_leader, node] = self._checksums.get((entry.is_leader, node), 0) ^ mix
 
     def leader_checksum(self, node: int) -> int:
-        """The sum of those led here with a follower on `node`."""
+        """Return the checksum of the groups that this node leads with a follower on `node`."""
         return self._checksums.get((True, node), 0)
 
     def follower_checksum(self, node: int) -> int:
-        """The sum of those that follow a leader on `node`."""
+        """Return the checksum of the groups whose leader is on `node`."""
         return self._checksums.get((False, node), 0)
 
     def led_groups(self, node: int) -> tuple[GroupTerm, ...]:
-        """Those led here with a follower on `node`, in order."""
+        """Return the sorted (group, term) pairs that this node leads with a follower on `node`."""
         return tuple(sorted(self._iter_groups(True, node)))
 
     def mismatched_groups(self, node: int, listed: Sequence[GroupTerm]) -> tuple[int, ...]:
-        """The groups that follow a leader on `node` which does not list them, in order."""
+        """Return the sorted groups that follow a leader on `node` but are missing from that node's list."""
         known = set(listed)
         return tuple(sorted(row[0] for row in self._iter_groups(False, node) if row not in known))
 

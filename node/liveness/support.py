@@ -1,59 +1,24 @@
-"""Support between nodes: who promises whom not to vote against its leaders, and for how long. Sans-IO.
+"""Support between nodes: a node's timed commitment not to vote against another node's leaders. Sans-IO.
 
-Liveness is kept for each pair of nodes, never for each group: whatever the number of groups, a pair that shares some
-exchanges a few messages a second, idle groups none, and every leader still knows until when it may answer alone.
+Liveness is tracked per pair of nodes instead of per group. Two nodes that share any groups exchange about 20 messages a
+second, idle groups send nothing, and every leader can still compute the end of its lease.
 
-    asker (leads groups)                          giver (its replicas follow them)
-      Ask(stamp, heard, sleeping groups' sum)  →    promise: D from the arrival, on the giver's clock
-      lease: stamp + D·(1-ρ)/(1+ρ)             ←  Grant(the same stamp, number of the stretch)
+    requester (has the leaders)                  supporter (has their followers)
+      SupportRequest(sent_at, echo, checksum) ->   supports for D from the arrival, on its own clock
+      counts until sent_at + D(1-ρ)/(1+ρ)     <-   SupportGrant(sent_at, support_epoch)
 
-D is `Settings.support_seconds`, ρ `clock_rate_error`, the bound of how much clocks differ in rate; readings of two
-clocks are never compared. A node's *life* is the durable count of its starts. A replica *follows* the leader that it
-last took an Append, heartbeat or snapshot from, in that leader's term. [core] marks what node/raft/ does.
+D is `NodeSettings.support_seconds`, and ρ is `clock_rate_error`, the bound on each clock's rate error. Readings of
+different clocks are never compared.
 
-P1. A grant promises: until D has passed since the ask arrived here, no replica of ours that follows a leader on the
-    asker's node (in this life of it) votes or pre-votes for another node, or campaigns.
-P2. Promises that follow each other without a gap are one stretch, and stretches are numbered. A gap, or a new life of
-    either side, begins a new one, and our replicas follow nobody there until they hear the leader again. A grant
-    names its stretch, and so does an acknowledgement sent while the promise runs; a leader counts a voter whose
-    acknowledgement of its term and whose node's latest grant name the same one. [core: acknowledgements, counting]
-    A promise is kept until it is declared lapsed, never before D has passed: until then every replica here acts as
-    bound, whatever the clock says. So an ask that comes late, but before that, leaves no gap in what was kept, and
-    goes on with the stretch: a node that stood still for a moment costs its partners' groups nothing.
-P3. What is followed outlives the term: only a newer leader's Append, its own stop (Z2), the end of the promise or a
-    vote under TimeoutNow ends it. Requests that the promise forbids are dropped before the term gate, and terms in
-    rejections are not heeded; a vote for the promised node is allowed. [core]
-P4. A lease runs while a quorum of voters (each half of a joint configuration) is counted by P2, each from the moment
-    its ask was stamped, before any queue, shortened by ρ; our own node counts for ever. [core: the quorum]
-    A request is answered under it if it still runs at a time that was read after the request had come: up to then
-    nobody else has committed anything, however long the answer takes from there.
-P5. Who hands leadership over gives its lease up first; TimeoutNow alone may then be voted for, in the term after the
-    one it names, once. A hand-over not done in a second ends in an election of our own. [core]
-P6. A restarted node gives no support, no vote and does not campaign for one D: it may have promised before. [core:
-    votes, campaigns]
-    A replica that is its own only voter need not wait, if it is so in the configuration that it has applied and in all
-    that its log has after that. Who led before has then applied that one too (M2), and with it left office. Of one that
-    is only in the log this is not known: who leaves itself out leads on, under a lease, until that is committed.
-    One that has no term on disk is as quiet as its node: it may have followed a leader before its first was durable.
-P7. An ask must show that its sender has heard us lately; else a leader that hears nobody would be kept for ever.
-    Who asks us and cannot have heard us, since we share no group and never ask it, is asked back.
+This module implements the node-level parts of the protocol:
 
-Z1. An idle leader whose members have caught up puts its group to sleep; a follower sleeps only with nothing missing,
-    and follows nobody again in a term for which a stop was heard. [core]
-Z2. A leader that stops without a successor says so, finally for that term. [core]
-Z3. An ask carries a sum over the (group, term) that sleep under its sender with us. If ours differs we ask for the
-    list, and only a list that answers our question counts; what sleeps here and is not on it asks its leader (Z4).
-Z4. A bound follower that is awake and hears nothing asks "do you lead in this term?"; no is final. A request wakes a
-    sleeping follower. [core]
-Z5. When our promise to a node ends, what it led wakes and campaigns, spread in time, if a quorum is in reach: the
-    more groups, the wider, so that elections never cost more than the loop can do beside its promises. [core]
-Z6. A leader, asleep too, that lacks a quorum's support for half a second steps down: `Unsupported` lets it count. A
-    sleeping one sleeps on meanwhile: heartbeats of all groups at once would be the next reason to lack support. [core]
-Z7. A returned node is greeted by the leaders that it lacks an acknowledgement to, and nobody else [core]. After a
-    pause of its own a node takes in what has come before it acts on promises that ended meanwhile.
+- It grants support (rule P1), numbers each unbroken period of support with an epoch, and withdraws it (rule P2).
+- It counts a grant from the time at which the request was sent (rule P4), and reports its expiry (rule Z6).
+- It grants nothing just after a restart (rule P6), or to a node that has not heard from this one recently (rule P7).
+- It compares checksums of the quiesced groups with each peer (rule Z3).
+- After a pause of this process, it lets queued messages arrive before it withdraws support (rule Z7).
 
-Left out: promises on disk, which would spare P6's wait; a change of D while nodes run (an ask for more than our own D
-is not granted).
+The rules and their safety argument are in docs/internals/lease-protocol.md.
 """
 
 from collections.abc import Iterable
@@ -67,14 +32,18 @@ from argosy.node.protocol.tags import Tag
 from argosy.node.raft.lease import SupportTable
 from argosy.node.raft.messages import SupportGranted, SupportWithdrawn
 
-ECHO_AGE_FACTOR = 1.5  # P7: "lately" is so many promises ago
-PAUSE_GRACE_SECONDS = 0.01  # Z7: from the tick that shows a pause to the next one
-INCARNATION_SHIFT = 32  # stretches of one life; a number never comes again in another one
+ECHO_AGE_FACTOR = 1.5  # An echo is recent if it is at most this many support durations old (rule P7).
+PAUSE_GRACE_SECONDS = 0.01  # The delay between detecting a pause and acting on expired support (rule Z7).
+INCARNATION_SHIFT = 32  # An epoch has the incarnation in its upper bits, so it is never reused after a restart.
 
 
 class SupportRequest(Message, frozen=True, tag=Tag.SUPPORT_REQUEST):
-    """Support us for `seconds`. `stamp` is our clock's; `heard` the newest stamp of yours that reached us, in your
-    life `heard_life` (0: none yet); `asleep` sums what sleeps under us with you."""
+    """A request for `duration` seconds of support.
+
+    `sent_at` is a time on the sender's clock. `echo_sent_at` is the newest `sent_at` that the sender has received from
+    the receiver, in the receiver's incarnation `echo_incarnation` (0 if none). `quiesced_checksum` covers the quiesced
+    groups that the sender leads with a follower on the receiver.
+    """
 
     incarnation: int
     sent_at: float
@@ -85,7 +54,7 @@ class SupportRequest(Message, frozen=True, tag=Tag.SUPPORT_REQUEST):
 
 
 class SupportGrant(Message, frozen=True, tag=Tag.SUPPORT_GRANT):
-    """You are promised support, in answer to the ask of your life and stamp, in this stretch."""
+    """A grant of support in `support_epoch`. It echoes the incarnation and send time of the request."""
 
     requester_incarnation: int
     request_sent_at: float
@@ -93,13 +62,13 @@ class SupportGrant(Message, frozen=True, tag=Tag.SUPPORT_GRANT):
 
 
 class GetQuiesced(Message, frozen=True, tag=Tag.GET_QUIESCED):
-    """Which of the groups that you lead with us sleep? `question` comes back with the answer."""
+    """A request for the quiesced groups that the receiver leads with a follower on the sender (rule Z3)."""
 
     query_id: int
 
 
 class QuiescedResponse(Message, frozen=True, tag=Tag.QUIESCED_RESPONSE):
-    """(group, term) of all that sleep under us with you."""
+    """The reply to the GetQuiesced with this `query_id`. `groups` are (group, term) pairs."""
 
     query_id: int
     groups: tuple[tuple[int, int], ...]
@@ -107,14 +76,14 @@ class QuiescedResponse(Message, frozen=True, tag=Tag.QUIESCED_RESPONSE):
 
 @dataclass(frozen=True, slots=True)
 class SupportExpired:
-    """A node's promise to us has run out: sleeping groups that we lead with it wake and count again (Z6)."""
+    """A notice that the support from `node` expired, so quiesced leaders must check their quorum (rule Z6)."""
 
     node: int
 
 
 @dataclass(frozen=True, slots=True)
 class QuiescenceMismatch:
-    """These groups sleep here, and their leader's node does not list them: let them ask it (Z3, Z4)."""
+    """Groups that are quiesced here but not listed by their leader's node. They must probe it (rules Z3 and Z4)."""
 
     node: int
     groups: tuple[int, ...]
@@ -126,7 +95,7 @@ SupportInput = SupportGranted | SupportWithdrawn | SupportExpired | QuiescenceMi
 
 @dataclass(slots=True)
 class SupportReady:
-    """What is to be done: `messages` are (node, message); `inputs` are for the groups that share that node, now."""
+    """Pending work: `messages` to send, as (node, message), and `inputs` for the affected groups."""
 
     messages: list[tuple[int, SupportMessage]] = field(default_factory=list)
     inputs: list[SupportInput] = field(default_factory=list)
@@ -134,24 +103,24 @@ class SupportReady:
 
 @dataclass(slots=True)
 class _Peer:
-    """Another node, as far as support goes."""
+    """The support state between this node and one peer."""
 
-    incarnation: int = 0  # of the asks that we heed
-    last_sent_at: float = 0.0  # the newest stamp in them
-    supporting_until: float = inf  # infinity: no promise runs
-    withdrawing: bool = False  # and not all groups have heard of it: no new stretch
-    last_requested_at: float = -inf  # our newest stamp to it
-    supported_until: float = inf  # infinity: no promise of it runs, and that is known
-    query_id: int = 0  # the one under way
-    queried_checksums: tuple[int, int] = (0, 0)  # the sums (theirs, ours) that it is about
-    accepted_checksums: tuple[int, int] = (0, 0)  # sums that differ, but a list gave no reason for doubt
+    incarnation: int = 0  # The newest incarnation seen in the peer's requests.
+    last_sent_at: float = 0.0  # The newest `sent_at` in those requests, which this node echoes.
+    supporting_until: float = inf  # The end of this node's support for the peer, or inf if there is none.
+    withdrawing: bool = False  # Some groups have not seen the withdrawal yet, so no new epoch may start.
+    last_requested_at: float = -inf  # The `sent_at` of this node's latest request to the peer.
+    supported_until: float = inf  # The end of the peer's support, or inf if there is no expiry left to report.
+    query_id: int = 0  # The id of the outstanding GetQuiesced, or 0.
+    queried_checksums: tuple[int, int] = (0, 0)  # The (peer, local) checksums that caused that query.
+    accepted_checksums: tuple[int, int] = (0, 0)  # Differing checksums for which a query found no mismatched group.
 
 
 class SupportManager:
-    """All promises of one node, given and got.
+    """The support that one node gives and receives.
 
-    1. `table.promised` holds a node from the start of a stretch until its `Lapsed` is among the inputs.
-    2. No new stretch begins before `told`: groups hear of the lapse first, all of them.
+    1. `table.supporting` holds a node from the start of an epoch until its SupportWithdrawn is queued.
+    2. No new epoch starts before `finish_withdrawal`, so every group sees the withdrawal first.
     """
 
     def __init__(
@@ -163,8 +132,11 @@ class SupportManager:
         now: float,
         restarted: bool = True,
     ) -> None:
-        """`table` is the one that the cores read; `restarted`: an earlier life may have promised something (P6)."""
-        assert 0 < incarnation < 1 << (64 - INCARNATION_SHIFT), "a life is a small count that begins at 1"
+        """Start without support. With `restarted`, wait out an earlier incarnation's grants first (rule P6).
+
+        `table` is the one that the node's Raft cores read.
+        """
+        assert 0 < incarnation < 1 << (64 - INCARNATION_SHIFT), "incarnation must be a positive 32-bit number"
         self.node = node
         self.incarnation = incarnation
         self.quiesced = QuiescedSet()
@@ -178,35 +150,35 @@ class SupportManager:
         self._request_targets: tuple[int, ...] = ()
         self._next_request_at = now
         self._last_tick_at = now
-        self.wake_at = inf  # when `tick` is due; infinity if nobody is asked and no promise runs
+        self.wake_at = inf  # The time at which `tick` is due, or inf if there is nothing to request or expire.
         self._epoch_counter = 0
         self._query_counter = 0
         self._ready = SupportReady()
 
     def set_peers(self, nodes: Iterable[int]) -> None:
-        """The nodes with which this one shares groups: those are asked."""
+        """Set the nodes to request support from, which are those that share a group with this node."""
         self._request_targets = tuple(sorted(set(nodes) - {self.node}))
         if self._request_targets:
             self.wake_at = min(self.wake_at, self._next_request_at)
 
     def finish_withdrawal(self, node: int) -> None:
-        """All groups have heard of this node's lapse: a new stretch may begin (P2)."""
+        """Allow a new epoch for `node`, because all groups have seen the withdrawal (rule P2)."""
         self._peer(node).withdrawing = False
 
     def ready(self) -> SupportReady:
-        """What is to be done since the last call; taken once."""
+        """Take the work that has accumulated since the last call."""
         ready, self._ready = self._ready, SupportReady()
         return ready
 
     def tick(self, now: float) -> None:
-        """Time is now: ask who is to be asked, and act on promises that have ended. After the step's messages (Z7)."""
+        """Send the requests that are due, and handle expired support. Call this after the step's messages (rule Z7)."""
         paused = now - self._last_tick_at > self._duration / 2 and bool(self._peers)
         self._last_tick_at = now
         if now >= self._next_request_at:
             self._next_request_at = now + self._interval
             for node in self._request_targets:
                 self._request_support(node, now)
-        if paused:  # what came meanwhile may not all be taken in yet
+        if paused:  # Requests that arrived during the pause may still be unread.
             self.wake_at = now + PAUSE_GRACE_SECONDS
             return
         self.wake_at = self._next_request_at if self._request_targets else inf
@@ -219,7 +191,7 @@ class SupportManager:
             self.wake_at = min(self.wake_at, peer.supporting_until, peer.supported_until)
 
     def receive(self, source: int, message: SupportMessage, now: float) -> None:
-        """A message of another node's support has come."""
+        """Handle a support message from another node."""
         match message:
             case SupportRequest():
                 self.on_request(source, message, now)
@@ -230,13 +202,17 @@ class SupportManager:
             case QuiescedResponse():
                 self.on_quiesced_response(source, message)
 
-    # -- giving ----------------------------------------------------------------------------------------------------
+    # -- granting support --------------------------------------------------------------------------------------------
 
     def on_request(self, source: int, request: SupportRequest, now: float) -> None:
-        """P1: promise, unless P6 or P7 forbid it."""
+        """Grant support (rule P1), unless this node just restarted (rule P6) or the echo is stale (rule P7).
+
+        A request that arrives after `supporting_until`, but before the withdrawal, continues the epoch. The replicas
+        kept fortifying meanwhile, so there was no gap (rule P2).
+        """
         peer, supporting = self._peer(source), self._table.supporting
         if request.incarnation < peer.incarnation:
-            return  # late, from a former life
+            return  # The request is from an earlier incarnation.
         if request.incarnation > peer.incarnation:
             if source in supporting:
                 self._withdraw(source, peer)
@@ -245,6 +221,7 @@ class SupportManager:
         self._compare_checksums(source, peer, request.quiesced_checksum)
         has_echo = self._has_recent_echo(request, now)
         if not has_echo and now - peer.last_requested_at > self._duration / 2:
+            # The peer needs a recent `sent_at` to echo, and may not be a regular target of requests.
             self._request_support(source, now)
         if now < self.grace_until or not request.duration <= self._duration or not has_echo:
             return
@@ -258,22 +235,22 @@ class SupportManager:
         self._send(source, SupportGrant(request.incarnation, request.sent_at, supporting[source]))
 
     def _has_recent_echo(self, request: SupportRequest, now: float) -> bool:
-        """P7; the stamp that comes back is of our own clock, so it can be compared."""
+        """Return whether the request echoes a recent time of this node's own clock (rule P7)."""
         return (
             request.echo_incarnation == self.incarnation
             and 0.0 <= now - request.echo_sent_at <= ECHO_AGE_FACTOR * self._duration
         )
 
     def _withdraw(self, node: int, peer: _Peer) -> None:
-        """P2: the stretch is over."""
+        """End the current support epoch for `node` (rule P2)."""
         peer.supporting_until, peer.withdrawing = inf, True
         del self._table.supporting[node]
         self._ready.inputs.append(SupportWithdrawn(node))
 
-    # -- asking ----------------------------------------------------------------------------------------------------
+    # -- requesting support ------------------------------------------------------------------------------------------
 
     def _request_support(self, node: int, now: float) -> None:
-        """P4: the stamp is taken here, before the message meets any queue."""
+        """Request support. The send time is taken before the message enters any queue (rule P4)."""
         peer = self._peer(node)
         peer.last_requested_at = now
         checksum = self.quiesced.leader_checksum(node)
@@ -282,7 +259,10 @@ class SupportManager:
         )
 
     def on_grant(self, source: int, grant: SupportGrant, now: float) -> None:
-        """P4: count from the stamp. The groups hear of it only if the stretch is new or an earlier one had run out."""
+        """Record a grant, counted from the request's send time (rule P4).
+
+        Groups are notified only if the epoch is new or the previous grant had expired.
+        """
         peer = self._peer(source)
         until = grant.request_sent_at + self._lease_seconds
         if (
@@ -294,17 +274,17 @@ class SupportManager:
         supported_by = self._table.supported_by
         epoch, expires_at = supported_by.get(source, (0, -inf))
         if grant.support_epoch < epoch:
-            return  # late, from an earlier stretch
+            return  # The grant is from an earlier epoch.
         self._table.record_grant(source, grant.support_epoch, until)
         peer.supported_until = supported_by[source][1]
         self.wake_at = min(self.wake_at, until)
         if expires_at <= now or grant.support_epoch != epoch:
             self._ready.inputs.append(SupportGranted(source, grant.support_epoch))
 
-    # -- sleep -----------------------------------------------------------------------------------------------------
+    # -- quiescence --------------------------------------------------------------------------------------------------
 
     def _compare_checksums(self, source: int, peer: _Peer, checksum: int) -> None:
-        """Z3: if the sums differ and nobody knows why, have the list sent."""
+        """Request the peer's list of quiesced groups if the checksums differ for an unknown reason (rule Z3)."""
         checksums = (checksum, self.quiesced.follower_checksum(source))
         if checksums[0] == checksums[1] or checksums == peer.accepted_checksums:
             return
@@ -314,7 +294,7 @@ class SupportManager:
         self._send(source, GetQuiesced(peer.query_id))
 
     def on_quiesced_response(self, source: int, response: QuiescedResponse) -> None:
-        """Z3: a list counts only as the answer to the question under way."""
+        """Report the groups that the peer's list lacks. Only the reply to the outstanding query counts (rule Z3)."""
         peer = self._peer(source)
         if response.query_id != peer.query_id or not response.query_id:
             return

@@ -1,1 +1,13 @@
-"""The protocol package."""
+"""The interfaces of the node layer: towards drivers and storage, the layers above, and other processes.
+
+events.py          the events and effects of a store, frame kinds and log records
+ports.py           the interfaces of the store, the log store and the state store
+state_machine.py   the interface of a replicated state machine
+requests.py        the base classes of requests, one for each dispatch path
+messages.py        routing replies and admin requests
+disk_messages.py   messages about full disks
+scrub_messages.py  messages that verify and compare replicas
+tags.py            the tags of all message classes
+raft_codec.py      the wire format of Raft messages
+replica_state.py   the stored format of replica states and tombstones
+"""

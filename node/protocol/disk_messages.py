@@ -8,9 +8,9 @@ REASON_CHARACTERS_MAX = 8192
 
 
 class DiskFull(Message, frozen=True, tag=Tag.DISK_FULL):
-    """The reply to a command for which no quorum has disk space. This copy was not proposed.
+    """The reply to a command for which no quorum has disk space. This attempt was not proposed.
 
-    Sending the same command again soon is pointless. With `divisible`, the same rows are accepted in smaller commands.
+    Sending the same command again soon is pointless. With `splittable`, the same rows are accepted in smaller commands.
     """
 
     reason: str
@@ -18,7 +18,7 @@ class DiskFull(Message, frozen=True, tag=Tag.DISK_FULL):
 
 
 class DiskReport(ServiceRequest, Message, frozen=True, tag=Tag.DISK_REPORT):
-    """Service: a node's disk budget, which it sends to its peers while it is low on space. The reply is `Done`.
+    """A node's disk budget, which it sends to its peers while it is low on space. The reply is `Done`.
 
     All sizes are in bytes, and the first two may be negative.
     """

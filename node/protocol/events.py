@@ -1,8 +1,7 @@
-"""What passes through the walls of a host: events in, effects out, and the ports that a driver supplies.
+"""The events that a store receives and the effects that it returns, with frame kinds and log records.
 
-Owns the closed lists of events, effects and frame kinds. Does not own sockets, disks or clocks.
-The trio driver, the blocking driver and the simulator differ only in what they put behind these.
-Read next: node/raftstore/store.py.
+A store (node/raftstore/store.py) does no I/O. The trio driver, the blocking driver and the simulator differ only in how
+they produce these events and perform these effects.
 """
 
 from collections.abc import Sequence
@@ -15,28 +14,28 @@ from argosy.node.raft.messages import Entry
 
 
 class FrameKind(IntEnum):
-    """What a frame carries, in the form given here (node/transport/frame.py:PAYLOAD_SCHEMAS)."""
+    """The kind of a frame. `PAYLOAD_SCHEMAS` in node/transport/frame.py has the payload types."""
 
-    HELLO = 1  # Hello, from the side that dialled; the first frame
-    WELCOME = 2  # Hello, the answer; or REFUSED
-    REFUSED = 3  # text: why the handshake failed
-    REQUESTS = 4  # ((copy, group, span, body), …)
-    REPLIES = 5  # ((copy, body), …)
-    RAFT = 6  # rows of node/protocol/raft_codec.py, a message each
-    SUPPORT = 7  # (body, …)
-    SNAPSHOT = 8  # (group, source replica, target replica, place, rows or mark, applied index)
-    # the number of missed beats in a probe, or a sign of life that needs no answer (node/transport/heartbeat.py)
+    HELLO = 1  # The dialer's Hello, which is the first frame.
+    WELCOME = 2  # The listener's Hello, which accepts the connection.
+    REFUSED = 3  # The reason for a failed handshake, as text.
+    REQUESTS = 4  # ((request_id, group_id, range_version, body), ...)
+    REPLIES = 5  # ((request_id, body), ...)
+    RAFT = 6  # One row for each Raft message (node/protocol/raft_codec.py).
+    SUPPORT = 7  # (body, ...)
+    SNAPSHOT = 8  # (group_id, source replica, target replica, chunk position, rows or replica state, applied index)
+    # The number of missed beats in a probe, or a sign of life that needs no answer (node/transport/heartbeat.py).
     HEARTBEAT = 9
-    RETURNED = 10  # the undecoded payload of a REQUESTS frame that an overloaded node rejects as a whole
+    RETURNED = 10  # The undecoded payload of a REQUESTS frame that an overloaded node rejects as a whole.
 
 
-# For what looks at each frame: a member of an enumeration is slow to find.
+# Plain ints for per-frame code, because enum member lookup is slow.
 REQUESTS, REPLIES, RAFT, SUPPORT = map(int, (FrameKind.REQUESTS, FrameKind.REPLIES, FrameKind.RAFT, FrameKind.SUPPORT))
 HEARTBEAT = int(FrameKind.HEARTBEAT)
 
 
 class PeerRole(IntEnum):
-    """Who speaks on a link."""
+    """The role of the process at one end of a connection."""
 
     NODE = 1
     CLIENT = 2
@@ -44,9 +43,10 @@ class PeerRole(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Hello:
-    """The first frame each way. `routes` is the sender's last known group 0: ((node, address), …).
+    """The handshake message, which each side sends first.
 
-    `wanted`: the node that the dialling side expects; 0 or less: whoever answers.
+    `routes` has the placement driver's members as the sender last knew them, as (node, address) pairs. `expected_node`
+    is the node that the dialer wants to reach, or at most 0 for any node.
     """
 
     role: int
@@ -63,9 +63,9 @@ class Hello:
 
 @dataclass(frozen=True, slots=True)
 class Connected:
-    """A handshake is done. `link` is a number of the driver's, never used twice.
+    """A completed handshake. The driver never reuses a `conn_id`.
 
-    `client_certificate` is True if the other side has proved by TLS only that it is a client (node/raftstore/access.py).
+    `client_certificate` is True if the peer's TLS certificate is only that of a client (node/raftstore/access.py).
     """
 
     conn_id: int
@@ -75,14 +75,14 @@ class Connected:
 
 @dataclass(frozen=True, slots=True)
 class Disconnected:
-    """A link is gone, or a dial to `node` failed (link -1)."""
+    """A closed connection or, if `conn_id` is -1, a failed dial to `node`."""
 
     conn_id: int
     node: int = 0
 
 
 class Frame(FastStruct):
-    """A whole, checked frame; `payload` is decoded, its form not yet checked."""
+    """A complete frame with a valid checksum. `payload` is decoded, but the messages inside it are not."""
 
     conn_id: int
     kind: int
@@ -98,7 +98,7 @@ class PartialFrame(FastStruct):
 class SendBacklog(FastStruct):
     """The transport holds `size` bytes for a connection because the kernel is not taking them; 0 once it has taken all.
 
-    `moved` is when the kernel last took any.
+    `last_sent_at` is when the kernel last took any.
     """
 
     conn_id: int
@@ -107,27 +107,27 @@ class SendBacklog(FastStruct):
 
 
 class LogSynced(FastStruct):
-    """The journal holds the record of this sequence, and all before it, durably."""
+    """The log record with this sequence number, and all earlier ones, are durable."""
 
     sequence: int
 
 
 class StateFlushed(FastStruct):
-    """The state environment holds these groups durably up to these applied indexes."""
+    """The state store is durable up to these (group id, applied index) pairs."""
 
     applied_indexes: tuple[tuple[int, int], ...]
 
 
 @dataclass(frozen=True, slots=True)
 class DiskFailed:
-    """A disk failed for good: the node must stop (traps 22, 23)."""
+    """A permanent disk failure. The node must stop, because later writes cannot be trusted after a failed sync."""
 
     reason: str
 
 
 @dataclass(frozen=True, slots=True)
 class SnapshotExported:
-    """A dump that `StatePort.dump` began is done: its chunks of rows, as `restore` takes them."""
+    """The result of `StateStorePort.export_snapshot`, with the rows in the chunks that `restore` takes."""
 
     export_id: int
     index: int
@@ -136,7 +136,7 @@ class SnapshotExported:
 
 
 class DigestComputed(NamedTuple):
-    """The result of `StatePort.digest`: a value that is equal on all replicas that hold the same rows."""
+    """The result of `StateStorePort.digest`: a value that is equal on all replicas that hold the same rows."""
 
     group_id: int
     applied: int
@@ -144,21 +144,22 @@ class DigestComputed(NamedTuple):
 
 
 class SnapshotRestored(NamedTuple):
-    """`StatePort.restore` is durable."""
+    """The snapshot given to `StateStorePort.restore` is durable."""
 
     group_id: int
 
 
-# -- journal -----------------------------------------------------------------------------------------------------
+# -- log records -----------------------------------------------------------------------------------------------------
 
 
 class GroupRecord(FastStruct):
-    """What one disk commit holds of one group.
+    """One group's part of a log record.
 
-    `hard` is (term, vote, commit) or None if unchanged. `entries`, if any, begin at index `first` and replace
-    everything from there on. `base`, if not None, is (index, term): the log begins anew after it.
-    `gone` says that this group left the node: its older records count for nothing.
-    The fields, in this order, are what the journal's front holds (node/storage/log/batch.py).
+    `hard_state` is (term, vote, commit), or None if it is unchanged. `entries` start at `first_index` and replace
+    everything from there on. `base`, if set, is the (index, term) after which the log restarts. `destroyed` means that
+    the replica has left the node, which voids its earlier records.
+
+    The WAL stores the fields in this order (node/storage/log/batch.py).
     """
 
     group_id: int
@@ -170,7 +171,7 @@ class GroupRecord(FastStruct):
 
 
 class LogRecord(FastStruct):
-    """One synced disk commit for all groups of the node. Sequences rise by one."""
+    """One synced write for all groups of the node. Sequence numbers are consecutive."""
 
     sequence: int
     groups: list[GroupRecord] = []
@@ -178,7 +179,7 @@ class LogRecord(FastStruct):
 
 @dataclass(slots=True)
 class RecoveredLog:
-    """A group's log as the journal held it at start: entries are those after `base`."""
+    """A group's log as read from the log store at startup. `entries` follow `base`."""
 
     hard_state: tuple[int, int, int] = (0, 0, 0)
     base: tuple[int, int] = (0, 0)
@@ -189,10 +190,13 @@ class RecoveredLog:
 
 
 class Effects(FastStruct):
-    """Everything that one step of a host asks of its driver: the complete list.
+    """Everything that one step of a store asks of its driver.
 
-    `sends` are (link, Kind, payload) in order; `dials` are (node, address) to connect to; `hangups` are links to
-    close; `record` is for the journal; `stop` is why the node must end, if it must.
+    - `sends` are the frames to send, in order, as (conn_id, frame kind, payload).
+    - `dials` are the (node, address) pairs to connect to.
+    - `disconnects` are the connections to close.
+    - `record` is the write for the log store.
+    - `stop_reason` is set if the node must stop.
     """
 
     sends: list[tuple[int, int, Any]] = []

@@ -1,7 +1,7 @@
-"""Messages that a host itself understands, whatever the group replicates; class tags 16 to 39.
+"""Routing replies and admin requests, which a store handles whatever its groups replicate.
 
-Owns the replies of routing and the orders that change a group. Raft's own messages have tags 1 to 15
-(node/protocol/raft_codec.py). Does not own what machines say (ranges/, txn/). Read next: node/raftstore/store.py.
+A reply is called definite if it proves that this attempt of the request had no effect. The messages of state machines
+are defined in ranges/ and txn/.
 """
 
 from typing import ClassVar
@@ -12,13 +12,13 @@ from argosy.node.protocol.tags import Tag
 
 
 class Done(Message, frozen=True, tag=Tag.DONE):
-    """It is done."""
+    """The reply to a request that succeeded and has no result."""
 
 
 class Refused(Message, frozen=True, tag=Tag.REFUSED):
-    """It was not done, and nothing changed; the text says why and what to do.
+    """The reply to a request that was refused without any effect. `reason` says why and what to do.
 
-    `soon`: only something else that is under way hinders it, so the same may be taken in some seconds.
+    With `retryable`, only another operation in progress is in the way, so a retry may succeed in a few seconds.
     """
 
     reason: str
@@ -26,7 +26,7 @@ class Refused(Message, frozen=True, tag=Tag.REFUSED):
 
 
 class NotLeader(Message, frozen=True, tag=Tag.NOT_LEADER):
-    """This node does not lead the group; `node`, at `address`, may (0: nobody known). Definite: not proposed."""
+    """The definite reply of a node that does not lead the group. `node` and `address` hint at the leader, if not 0."""
 
     group_id: int
     node: int
@@ -34,16 +34,16 @@ class NotLeader(Message, frozen=True, tag=Tag.NOT_LEADER):
 
 
 class GroupNotFound(Message, frozen=True, tag=Tag.GROUP_NOT_FOUND):
-    """This node has no replica of the group. Definite."""
+    """The definite reply of a node that has no replica of the group."""
 
     group_id: int
 
 
 class Busy(Message, frozen=True, tag=Tag.BUSY):
-    """A limit is reached (inbox, overlay, room on the disk): send again a little later. Definite.
+    """The definite reply of a node whose inbox, memtable or disk is at a limit. The sender should retry shortly.
 
-    `why` is for people, where it will last: a full disk, and what to do about it. `overloaded` asks a client to
-    send fewer requests at once (txn/client/flow_control.py).
+    `reason` explains a lasting condition, such as a full disk, to the user. `overloaded` asks a client to send fewer
+    requests at once (txn/client/flow_control.py).
     """
 
     reason: str = ""
@@ -54,9 +54,10 @@ OVERLOADED = Busy("", overloaded=True)
 
 
 class ChangeMembers(AdminRequest, Message, frozen=True, tag=Tag.CHANGE_MEMBERS):
-    """Order to a group's leader: these nodes shall be its voters and learners. Done when it is applied.
+    """A request that the leader make these nodes the voters and learners. `Done` follows when the change is applied.
 
-    `before`: the nodes whose replicas voted when it was decided; Refused where others do by now.
+    `expected_voters` are the voters against which the change was planned. It is refused if they have changed, since a
+    stale plan could leave a majority of dead voters.
     """
 
     voters: tuple[int, ...]
@@ -65,32 +66,35 @@ class ChangeMembers(AdminRequest, Message, frozen=True, tag=Tag.CHANGE_MEMBERS):
 
 
 class TransferLeader(AdminRequest, Message, frozen=True, tag=Tag.TRANSFER_LEADER):
-    """Order to a group's leader: hand leadership to the replica on this node. Done when it has been asked."""
+    """A request that the leader transfer leadership to the replica on `node`. `Done` means that it has started."""
 
     node: int
 
 
 class GetProgress(AdminRequest, Message, frozen=True, tag=Tag.GET_PROGRESS):
-    """Query to a group's leader: how far is each member? The answer is `ProgressIs`."""
+    """A request for the leader's view of each member's log. The reply is `ProgressResponse`."""
 
     # Snapshots use the reply for flow control, so this request must not overtake their chunks through a third node.
     keeps_order: ClassVar[bool] = True
 
 
 class ProgressResponse(Message, frozen=True, tag=Tag.PROGRESS_RESPONSE):
-    """The leader's last index, and (node, match) of each other member, learners too."""
+    """The leader's last index, and the (node, match index) of every other member, including learners."""
 
     last_index: int
     match: tuple[tuple[int, int], ...]
 
 
 class GetDurableState(AdminRequest, Message, frozen=True, tag=Tag.GET_DURABLE_STATE):
-    """Question to a node, not to a leader: what does its replica of this group hold durably? -> DurableIs | NoGroup"""
+    """A request for the durable state of any replica. The reply is `DurableStateResponse` or `GroupNotFound`."""
 
 
 class DurableStateResponse(Message, frozen=True, tag=Tag.DURABLE_STATE_RESPONSE):
-    """The replica's id, the index up to which its rows are durable (0: it waits for its first snapshot), and the
-    merge for which it has durably stopped (0: none)."""
+    """The durable state of a replica.
+
+    `index` is its durable applied index, or 0 while it waits for its first snapshot. `merge_id` is the merge for which
+    it is durably frozen, or 0.
+    """
 
     replica_id: int
     index: int
@@ -98,13 +102,13 @@ class DurableStateResponse(Message, frozen=True, tag=Tag.DURABLE_STATE_RESPONSE)
 
 
 class DropReplica(Message, frozen=True, tag=Tag.DROP_REPLICA):
-    """Order to a node: the catalog says that its replica of this group, with this id or a smaller one, is removed."""
+    """A notice that the cluster catalog has removed this node's replica of the group, if its id is at most this one."""
 
     group_id: int
     replica_id: int
 
 
 class ReadIndexGrant(Message, frozen=True, tag=Tag.READ_INDEX_GRANT):
-    """The leader's leave: whoever asked may answer by itself once it has applied this index (node/replica/follower_reads.py)."""
+    """The leader's permission to serve a follower read once `index` is applied (node/replica/follower_reads.py)."""
 
     index: int

@@ -1,4 +1,7 @@
-"""Split from node/protocol/events.py: AddressBook, LocalStorePort, LogStorePort, NodeIdentity, StateStorePort, S"""
+"""The interfaces between a store, its storage, its driver and the layers above it.
+
+Asynchronous operations report their completion with the events in node/protocol/events.py.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -10,49 +13,52 @@ from argosy.node.protocol.state_machine import Request, StateMachine, StateView
 
 
 class LogStorePort(Protocol):
-    """One log on disk for all groups of a node."""
+    """The on-disk Raft log of all groups of a node."""
 
     def recover(self) -> dict[int, RecoveredLog]:
-        """Read everything once, before the first submit."""
+        """Read the logs of all groups. Call this once, before the first `submit`."""
         ...
 
     def submit(self, record: LogRecord) -> None:
-        """Write it durably, in its own thread; `Synced` follows. Never blocks."""
+        """Start a durable write in the background, without blocking. `LogSynced` follows."""
         ...
 
     def compact(self, group_id: int, index: int) -> None:
-        """The group needs no entry at or below `index` any more."""
+        """Allow the group's entries up to and including `index` to be deleted."""
         ...
 
 
-# -- state -------------------------------------------------------------------------------------------------------
+# -- state store and store -------------------------------------------------------------------------------------------
 
 
 class StateStorePort(StateView, Protocol):
-    """The applied rows of a node: an overlay in memory over an environment that a writer makes durable."""
+    """The applied rows of a node: a memtable on top of a database that the writer process makes durable."""
 
     def replica_states(self) -> dict[int, tuple[int, bytes]]:
-        """At start: group -> (durable applied index, the group's mark)."""
+        """Return the durable (applied index, replica state) of each group, at startup."""
         ...
 
     def commit_batch(self, group_id: int, index: int, replica_state: bytes | None) -> None:
-        """The rows put since the last seal belong to `group` and bring it to `index`: one atomic batch.
+        """Close the batch of rows written since the last call, which brings `group_id` to the applied index `index`.
 
-        `mark` None: unchanged. The batch goes to the writer; `Flushed` follows some time later.
+        The rows and the index become durable atomically, and `StateFlushed` follows some time later. A `replica_state`
+        of None leaves it unchanged.
         """
         ...
 
     def flush(self) -> None:
-        """Have what is sealed made durable soon, not only when it is worth a commit."""
+        """Make the committed batches durable soon, instead of waiting for more to accumulate."""
         ...
 
     def load(self) -> float:
-        """How full the overlay is; at 1 the host admits no more writes, at 2 it follows none but group 0's."""
+        """Return how full the memtable is.
+
+        At 1 the store admits no more writes. At 2 it accepts appends only for the placement driver.
+        """
         ...
 
     def export_snapshot(self, export_id: int, group_id: int, start: bytes, end: bytes) -> None:
-        """Copy the rows of a span as the environment durably holds them, with the group's durable applied index
-        and mark, aside; `Dumped` follows."""
+        """Export the durable rows of a span with the group's applied index and state. `SnapshotExported` follows."""
         ...
 
     def restore(
@@ -65,29 +71,38 @@ class StateStorePort(StateView, Protocol):
         chunks: Sequence[bytes],
         tombstones: Sequence[tuple[int, bytes]] = (),
     ) -> None:
-        """In one commit: clear the span, take the chunks' rows, set the mark, and for each (group, tombstone) of
-        `gone` that group's; `Restored` follows. Nobody may read the span meanwhile."""
+        """Replace the rows of a span with a snapshot. `SnapshotRestored` follows, and until then the span is
+        unreadable.
+
+        One commit clears the span, writes the chunks' rows, sets the replica state, and writes the (group id,
+        tombstone) pairs of the replicas that the snapshot replaces.
+        """
         ...
 
     def destroy_group(self, group_id: int, tombstone: bytes, span: tuple[bytes, bytes] | None) -> None:
-        """Remove a group's rows (if `span`) and set its mark to a tombstone, in one commit; `Flushed(((group, 0),))`
-        follows."""
+        """Replace a group's replica state with a tombstone and delete the rows of `span`, if given, in one commit.
+
+        `StateFlushed(((group_id, 0),))` follows.
+        """
         ...
 
     def digest(self, group_id: int, index: int, start: bytes, end: bytes) -> None:
-        """Compute the digest of a span as it is now, just after `group` was sealed at `index`. `Digested` follows,
-        unless the writer process dies first."""
+        """Compute the digest of a span just after the group's batch at `index` was committed.
+
+        `DigestComputed` follows, unless the writer process dies first.
+        """
         ...
 
     def verify(self, start: bytes, end: bytes, segments: int) -> tuple[bytes, int]:
         """Verify the durable rows at the start of a span, in work bounded by `segments`.
 
-        Returns the key at which to continue, and the number of rows. Raises `CorruptionError`, and `Failed` follows.
+        Returns the key at which to continue, and the number of rows. On corruption it raises `CorruptionError`, and
+        `DiskFailed` follows.
         """
         ...
 
     def mark_diverged(self, group_id: int, replica_id: int) -> None:
-        """Record that a replica differs from its majority. `Failed` follows, and the next start quarantines it."""
+        """Record that a replica differs from its majority. `DiskFailed` follows, and the next start quarantines it."""
         ...
 
     def discard_corrupt_files(self) -> None:
@@ -96,56 +111,59 @@ class StateStorePort(StateView, Protocol):
 
 
 class StorePort(Protocol):
-    """A node's host, as a driver sees it."""
+    """The interface through which a driver steps a store."""
 
     @property
     def wake_at(self) -> float:
-        """When `step` must be called next even if nothing happens, in seconds of the node's clock."""
+        """The time on the node's clock at which `step` is due even without events."""
         ...
 
     def step(self, now: float, events: Sequence[Any]) -> Effects:
-        """Take what happened; return what to do. Never blocks."""
+        """Handle events and return the effects to perform. Never blocks."""
         ...
 
 
 class LocalStorePort(StorePort, Protocol):
-    """A host whose callers are in its own process."""
+    """A store that also serves callers in its own process."""
 
     def spawn(self, now: float, coroutine: Coro[Any], done: DoneCallback) -> bool:
-        """Between two steps: run a flow of a caller in this process as far as it goes without a wait.
+        """Run a local caller's coroutine, between two steps, until it has to wait.
 
-        `done(result, error)` is called at its end, maybe at once. Has it left anything to do? Then `wake_at` may have
-        changed.
+        `done(result, error)` is called when it ends, possibly at once. Returns whether it left work for later steps, in
+        which case `wake_at` may have changed.
         """
         ...
 
     def try_read(self, now: float, instruction: Send) -> Any:
-        """Between two steps: the reply to a caller's query, if it is known and leaves nothing to do; else None."""
+        """Return the reply to a local caller's query, between two steps, or None if that needs further work."""
         ...
 
 
-# -- what a host is made of --------------------------------------------------------------------------------------------
+# -- dependencies of a store -----------------------------------------------------------------------------------------
 
 
 class AddressBook(Protocol):
-    """Where nodes live, as far as this node knows."""
+    """The node addresses that this node knows."""
 
     def address(self, node: int) -> str | None:
-        """The address of a node."""
+        """Return the address of a node, or None if it is unknown."""
         ...
 
     def pd_addresses(self) -> tuple[tuple[int, str], ...]:
-        """(node, address) of group 0's members, for handshakes."""
+        """Return the (node, address) pairs of the placement driver's members, for handshakes."""
         ...
 
     def update_pd_nodes(self, nodes: tuple[tuple[int, str], ...]) -> None:
-        """A handshake named group 0's members."""
+        """Record the placement driver's members as a peer's handshake listed them."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class NodeIdentity:
-    """Who a node is: `life` counts its starts and is durable before it speaks; `labels` are those of this life."""
+    """The identity of a running node.
+
+    `incarnation` counts the node's starts, and is durable before it sends anything. `labels` may differ for each start.
+    """
 
     cluster: bytes
     node: int
@@ -156,9 +174,10 @@ class NodeIdentity:
 
 @dataclass(slots=True)
 class StoreHooks:
-    """What higher floors supply: machines, services, ticks and routes.
+    """The state machines, services, timestamps and routes that the higher layers supply to a store.
 
-    `tick` is one that can be had at once, in this step (O3); None where it must be asked for, by `ticks`.
+    `try_timestamp` returns a fresh timestamp if one is available within the current step (rule O3). If it returns None,
+    the store requests one with `fetch_timestamps`.
     """
 
     create_machine: Callable[[int, bytes, StateStorePort], StateMachine]

@@ -1,8 +1,8 @@
-"""Raft's messages on the wire: the rows of a RAFT frame, one for each.
+"""The wire format of Raft messages (node/raft/messages.py): one row of a RAFT frame per message.
 
-Owns their form, which is the same for all, so that msgspec reads a whole frame at once: the class, the group and both
-replicas; four numbers; entries, which also carry what has no place in these. Does not own the messages
-(node/raft/messages.py), which know nothing of bytes. Read next: node/transport/frame.py.
+All rows have the same type, so that msgspec decodes a whole frame in one call: a tag (1 to 15), the group id, the
+source and target replica ids, four integers, and a tuple of entries. A field that does not fit into the integers is
+carried in a dummy entry.
 """
 
 from typing import Annotated, Any, Final
@@ -31,17 +31,17 @@ from argosy.node.raft.messages import (
 )
 
 _ENTRY_KINDS: Final = frozenset(map(int, EntryKind))
-_new_tuple: Final[Any] = tuple.__new__  # three times as fast as Position(…)
+_new_tuple: Final[Any] = tuple.__new__  # This builds an EntryId in a third of the time of its constructor.
 
 Entries = Annotated[tuple[Entry, ...], max_length(ENTRIES_PER_APPEND_MAX)]
 RaftRow = tuple[UInt, UInt, UInt, UInt, UInt, UInt, UInt, UInt, Entries]
 
 
 def encode_raft_row(group_id: int, source: int, target: int, message: RaftMessage) -> RaftRow:
-    """A message from one replica of a group to another, as a row of a frame."""
+    """Encode a message from one replica of a group to another as a row."""
     if type(message) is Append:
-        base = message.prev
-        return 3, group_id, source, target, message.term, base.index, base.term, message.commit, tuple(message.entries)
+        prev = message.prev
+        return 3, group_id, source, target, message.term, prev.index, prev.term, message.commit, tuple(message.entries)
     if type(message) is AppendReply:
         return 4, group_id, source, target, message.term, message.matched, message.support_epoch, 0, ()
     if type(message) is Heartbeat:
@@ -69,12 +69,12 @@ def _encode_uncommon(message: RaftMessage) -> tuple[int, tuple[int, ...], tuple[
 
 
 def decode_raft_row(row: RaftRow) -> tuple[int, int, int, Any]:
-    """(group, source, target, message). Raises `Malformed` for what `pack_row` cannot have made."""
+    """Decode a row into (group id, source, target, message). Raises `Malformed`."""
     tag, group_id, source, target, field1, field2, field3, field4, entries = row
     if tag == 3:
         for entry in entries:
             if entry.kind not in _ENTRY_KINDS:
-                raise Malformed("an Append with entries of unknown kinds")
+                raise Malformed("Append contains an entry of an unknown kind")
         return group_id, source, target, Append(field1, _new_tuple(EntryId, (field2, field3)), entries, field4)
     if tag == 4:
         return group_id, source, target, AppendReply(field1, field2, field3)
@@ -89,7 +89,7 @@ def _decode_uncommon(
     tag: int, field1: int, field2: int, field3: int, field4: int, entries: tuple[Entry, ...]
 ) -> RaftMessage:
     match tag, len(entries):
-        case 1, 0 if field4 < 4:  # two flags
+        case 1, 0 if field4 < 4:  # The field holds two flags.
             return VoteRequest(field1, EntryId(field2, field3), bool(field4 & 1), bool(field4 & 2))
         case 2, 0 if field2 < 2 and field3 < 2:
             return VoteReply(field1, bool(field2), bool(field3))
@@ -99,7 +99,7 @@ def _decode_uncommon(
             try:
                 return SnapshotOffer(field1, EntryId(field2, field3), decode_configuration(entries[0].body))
             except ValueError as error:
-                raise Malformed("a snapshot's configuration is none") from error
+                raise Malformed("snapshot offer contains an invalid configuration") from error
         case 9, 0:
             return TimeoutNow(field1)
         case 10, 0:
@@ -108,4 +108,4 @@ def _decode_uncommon(
             return SteppedDown(field1)
         case 12, 0:
             return ProbeLeader(field1)
-    raise Malformed("a row is nothing that one replica says to another")
+    raise Malformed(f"invalid Raft message with tag {tag}")

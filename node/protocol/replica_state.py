@@ -1,7 +1,7 @@
-"""A group's durable mark: what stands with its applied index on disk.
+"""The encoding of the replica state, which is stored atomically with a group's applied index.
 
-Owns its form: replica, Raft configuration, the machine's own part, and a base; or a tombstone, which says only from
-which replica id on the group may be here again. Read next: node/replica/lifecycle.py.
+It holds the replica id, the Raft configuration, the state machine's own state and a log base. After a replica is
+removed, a tombstone takes its place and holds only the lowest replica id that may be created on this node again.
 """
 
 from argosy.node.base.codec import decode_plain, encode_plain
@@ -16,33 +16,36 @@ _MIN_REPLICA_ID = slice(len(_TOMBSTONE), len(_TOMBSTONE) + 8)
 def encode_replica_state(
     replica_id: int, configuration: Configuration, machine_state: bytes, base: tuple[int, int] = (0, 0)
 ) -> bytes:
-    """A group's durable mark. `base` is (index, term) where its rows came without its log: a snapshot, a first mark."""
+    """Encode a replica state.
+
+    `base` is the (index, term) at which the rows arrived without a log, from a snapshot or as the group's first state.
+    """
     return encode_plain((replica_id, encode_configuration(configuration), machine_state, base))
 
 
 def decode_replica_state(replica_state: bytes) -> tuple[int, Configuration, bytes, EntryId]:
-    """(replica, configuration, the machine's mark, base)."""
+    """Decode a replica state into (replica id, configuration, state machine state, base)."""
     replica_id, configuration, machine_state, base = decode_plain(replica_state)
     return replica_id, decode_configuration(configuration), machine_state, EntryId(*base)
 
 
 def encode_tombstone(min_replica_id: int) -> bytes:
-    """The mark of a group that has left: no replica with a lower id is made here again (traps 9)."""
+    """Encode the tombstone of a removed replica, which keeps late messages from creating one with a lower id."""
     return _TOMBSTONE + min_replica_id.to_bytes(8)
 
 
 def decode_tombstone(replica_state: bytes) -> int:
-    """That id; 0 for a mark of a replica that is here."""
+    """Return the minimum replica id of a tombstone, or 0 for the state of a live replica."""
     return int.from_bytes(replica_state[_MIN_REPLICA_ID]) if replica_state.startswith(_TOMBSTONE) else 0
 
 
 def encode_quarantine(replica_id: int) -> bytes:
-    """Return the mark of a damaged replica. It is a tombstone, so the replica never votes or serves again."""
+    """Return the state of a damaged replica. It is a tombstone, so the replica never votes or serves again."""
     return encode_tombstone(replica_id + 1) + _QUARANTINED
 
 
 def decode_quarantine(replica_state: bytes) -> int:
-    """Return the id of the quarantined replica, or 0 for any other mark."""
+    """Return the id of the quarantined replica, or 0 for any other replica state."""
     return (
         decode_tombstone(replica_state) - 1
         if replica_state.startswith(_TOMBSTONE) and replica_state[_MIN_REPLICA_ID.stop :] == _QUARANTINED

@@ -1,12 +1,12 @@
 """The base classes of requests. Each selects a dispatch path and declares the attributes that the path reads.
 
 List the base before `Message`, as in `class Ping(ServiceRequest, Message, ...)`. The bases are plain mixins without
-fields, so they do not change the encoding. Override an attribute with a class variable, or with a property if its
-value depends on the fields. `Dispatchable` (node/base/codec.py) has the attributes that apply to every kind, such as
-`wants_tick`.
+fields, so they do not change the encoding. Override an attribute with a class variable, or with a property if its value
+depends on the fields. `Dispatchable` (node/base/codec.py) has the attributes that apply to every kind, such as
+`needs_timestamp`.
 
-Dispatch compares `sort` and then treats the message as an instance of the matching base, so only these classes may set
-`sort`. The put and get paths narrow the type with a `type: ignore`, because `cast` and `isinstance` cost a call.
+Dispatch compares `kind` and then treats the message as an instance of the matching base, so only these classes may set
+`kind`. The put and get paths narrow the type with a `type: ignore`, because `cast` and `isinstance` cost a call.
 """
 
 from collections.abc import Sequence
@@ -40,8 +40,8 @@ class QueryRequest(Dispatchable):
 
     __slots__ = ()
     kind: ClassVar[RequestKind | None] = "query"
-    # Whether the query may scan thousands of keys. It must then report their number in `Request.looks`, and it is
-    # deferred to the next step once a step's scan budget is spent.
+    # Whether the query may scan thousands of keys. It must then report their number in `Request.keys_scanned`, and it
+    # is deferred to the next step once a step's scan budget is spent.
     is_long: ClassVar[bool] = False
     # Whether the reply may be large. The query is then rejected before evaluation if the reply budget is spent.
     returns_rows: ClassVar[bool] = False
@@ -60,13 +60,14 @@ class FollowerReadRequest(QueryRequest):
     def try_answer(self, machine: Any, request: Request, granted: Any) -> Any:
         """Return the reply from the follower's state machine, or None if the leader must be asked first.
 
-        `granted` is the result of `ask` once the leader has granted it and its index is applied, and None before.
+        `granted` is the result of `read_index_request` once the leader has granted it and its index is applied, and
+        None before.
         """
         raise NotImplementedError
 
 
 class ServiceRequest(Dispatchable):
-    """A request that the node serves with a coroutine, which is registered for its class in `Assembly.services`."""
+    """A request that the node serves with a coroutine, which is registered for its class in `StoreHooks.services`."""
 
     __slots__ = ()
     kind: ClassVar[RequestKind | None] = "service"
@@ -77,7 +78,7 @@ class ServiceRequest(Dispatchable):
 class AdminRequest(Dispatchable):
     """A request that a replica handles without its state machine. Each needs a case in node/replica/admin.py.
 
-    Its `sort` is None, like that of a message that is no request. The same code refuses those.
+    Its `kind` is None, like that of a message that is not a request. The same code refuses such messages.
     """
 
     __slots__ = ()

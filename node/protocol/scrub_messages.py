@@ -12,7 +12,10 @@ class ScrubRequest(ServiceRequest):
 
 
 class VerifyRows(ScrubRequest, Message, frozen=True, tag=Tag.VERIFY_ROWS):
-    """Asks any replica to verify its next few thousand stored rows. The reply is `RowsVerified` or `NoGroup`."""
+    """A request that any replica verify its next few thousand stored rows.
+
+    The reply is `VerifyRowsResponse` or `GroupNotFound`.
+    """
 
     start: bytes = b""
 
@@ -26,7 +29,10 @@ class VerifyRowsResponse(Message, frozen=True, tag=Tag.VERIFY_ROWS_RESPONSE):
 
 
 class CompareReplicas(ScrubRequest, Message, frozen=True, tag=Tag.COMPARE_REPLICAS):
-    """Asks a leader to compare the rows of all replicas at one log index. The reply is `Comparison` or `NotLeader`."""
+    """A request that the leader compare the rows of all replicas at one log index.
+
+    The reply is `CompareReplicasResponse` or `NotLeader`.
+    """
 
 
 class CompareReplicasResponse(Message, frozen=True, tag=Tag.COMPARE_REPLICAS_RESPONSE):
@@ -42,7 +48,7 @@ class CompareReplicasResponse(Message, frozen=True, tag=Tag.COMPARE_REPLICAS_RES
 
 
 class GetDigest(ScrubRequest, Message, frozen=True, tag=Tag.GET_DIGEST):
-    """Asks a replica for its digest at a checkpoint entry. The reply is `DigestResponse` or `NoGroup`."""
+    """A request for a replica's digest at a checkpoint entry. The reply is `DigestResponse` or `GroupNotFound`."""
 
     replica_id: UInt
     index: UInt
@@ -55,9 +61,9 @@ class DigestResponse(Message, frozen=True, tag=Tag.DIGEST_RESPONSE):
 
 
 class ReportComparison(ScrubRequest, Message, frozen=True, tag=Tag.REPORT_COMPARISON):
-    """Tells a replica that it has `diverged` from a majority, or that its group is `inconsistent` without one.
+    """A notice that a replica has `diverged` from a majority, or that its group is `inconsistent` without one.
 
-    With neither flag, a majority agrees with the replica. The reply is `Done` or `NoGroup`.
+    With neither flag, a majority agrees with the replica. The reply is `Done` or `GroupNotFound`.
     """
 
     replica_id: UInt

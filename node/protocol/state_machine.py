@@ -1,8 +1,8 @@
-"""What a group replicates, as floor 1 sees it: two small protocols through which behaviour travels upward.
+"""The interface between a replica and the state machine that it replicates.
 
-Owns `Machine`, `View` and the values that pass between a machine and its group.
-Does not own any meaning: floor 1 keeps an ordered map of bytes, its rows addressed by a head (the key,
-never a prefix of another head) and a tail (what sorts within the key). Read next: node/replica/replica.py.
+The higher layers implement `StateMachine`, and store their data through `StateView`. The node layer sees that data as
+an ordered map of bytes. A row's key has a prefix, which is the encoded user key, and a suffix, which orders the rows of
+that key. No prefix may be a proper prefix of another.
 """
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
@@ -15,39 +15,39 @@ from argosy.node.raft.messages import Configuration
 
 
 class StateView(Protocol):
-    """The applied rows of one node, in order of (head, tail)."""
+    """The applied rows of one node, ordered by (prefix, suffix)."""
 
     def get(self, prefix: bytes, suffix: bytes) -> bytes | None:
-        """The value of one row, or None."""
+        """Return the value of one row, or None."""
         ...
 
     def rows(self, prefix: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
-        """(tail, value) of every row of this head whose tail is at or after `start`, tails ascending."""
+        """Yield the (suffix, value) of each row with this prefix, in ascending order from the suffix `start`."""
         ...
 
     def first_row(self, prefix: bytes) -> tuple[bytes, bytes] | None:
-        """The first of these rows, or None: most who look at a key want no more."""
+        """Return the first (suffix, value) with this prefix, or None. Most lookups need no more than that."""
         ...
 
     def scan(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[tuple[bytes, bytes, bytes]]:
-        """(head, tail, value) with first <= head < last; heads descend if `reverse`, tails always ascend."""
+        """Yield (prefix, suffix, value) for `start <= prefix < end`. `reverse` reverses prefixes but not suffixes."""
         ...
 
     def put(self, prefix: bytes, suffix: bytes, value: bytes) -> None:
-        """Write one row. Only from inside `Machine.apply`."""
+        """Write one row. Only `StateMachine.apply` may call this."""
         ...
 
     def delete(self, prefix: bytes, suffix: bytes) -> None:
-        """Remove one row, if it is there. Only from inside `Machine.apply`."""
+        """Delete one row if it exists. Only `StateMachine.apply` may call this."""
         ...
 
 
 class Request(FastStruct):
-    """One copy of a client's or a node's message, from its arrival to its reply.
+    """One attempt of a request from a client or node, from its arrival until its reply.
 
-    `tick` is the timestamp fetched for it after it arrived (0: none yet); `since` is when it arrived, in
-    seconds of the node's clock. With `shares` it stands for these, whose changes share one log entry. `looks` is at how
-    many keys a long query has looked.
+    `arrived_at` is a time on the node's clock. `ts` is the timestamp fetched for the request after its arrival, or 0.
+    If `batch` is set, this object stands for those requests, which share one log entry. `keys_scanned` is the work done
+    by a long query.
     """
 
     conn_id: int
@@ -63,18 +63,18 @@ class Request(FastStruct):
 
 
 class BatchedCommand(Protocol):
-    """The message of an entry that several requests share."""
+    """The message of a log entry that several requests share."""
 
     def split_results(self, applied: "ApplyResult", batch: Sequence[Request]) -> "Iterable[ApplyResult]":
-        """For each of them, what applying the entry gave; asked only where they wait."""
+        """Split the entry's result into one per request. This is called only on the replica where they wait."""
         ...
 
 
 class Proposal(FastStruct):
-    """Admitted: the leader's stamp, which stands before the command's bytes in the log entry.
+    """The admission of a command. The leader's `header` precedes the command's bytes in the log entry.
 
-    With `joins`, neighbours that have the same may share an entry (node/replica/proposal_batch.py): called with all of them, two at
-    least, as (proposal, request), it returns the entry's body and the message in it.
+    Adjacent proposals with the same `combine` function may share an entry (node/replica/proposal_batch.py). It is
+    called with two or more (proposal, request) pairs, and returns the entry's body and its message.
     """
 
     header: bytes
@@ -83,9 +83,10 @@ class Proposal(FastStruct):
 
 @dataclass(slots=True)
 class Wait:
-    """Not now: begin again at the first rule when `token` is woken (L4), or when `flow`, run behind, has ended.
+    """The decision to park a request until `token` is woken or the background `coroutine` ends.
 
-    At most one flow runs for a token; whoever meets the same token later waits for the same one.
+    The request is then evaluated again from the start (rule L4). At most one coroutine runs per token, and later
+    requests with the same token wait for that one.
     """
 
     token: Hashable
@@ -94,24 +95,24 @@ class Wait:
 
 
 class Answer(FastStruct):
-    """The reply to a request, an expected outcome: a message."""
+    """The decision to answer a request with the message `reply`."""
 
     reply: Any
 
 
 @dataclass(frozen=True, slots=True)
 class GrantReadIndex:
-    """What a query asked leave for is granted: whoever asked may act when it has applied all that is handed out here.
+    """The decision to grant a follower read.
 
-    The group answers with that index (`Permitted`).
+    The replica replies with a `ReadIndexGrant` for the last index that it has handed out for applying.
     """
 
 
 @dataclass(frozen=True, slots=True)
 class StartGroup:
-    """Effect of apply: this node begins a replica of a new group at its first index (a split's right side).
+    """An effect of applying a split: create this node's replica of the new right-hand group.
 
-    `configuration` is the encoded Raft configuration, `mark` the machine's durable part.
+    `configuration` is the encoded Raft configuration, and `machine_state` is the state machine's encoded state.
     """
 
     group_id: int
@@ -122,9 +123,9 @@ class StartGroup:
 
 @dataclass(frozen=True, slots=True)
 class StopGroup:
-    """Effect of apply: this machine has taken over the span of another group, whose replica on this node ends.
+    """An effect of applying a merge: remove this node's replica of the absorbed group, but keep its rows.
 
-    No row goes. The replica must have stopped for this `merge`, and with it hold all that its group ever applied.
+    That replica must be frozen for `merge_id`, which implies that it holds everything its group ever applied.
     """
 
     group_id: int
@@ -132,10 +133,10 @@ class StopGroup:
 
 
 class ApplyResult(FastStruct):
-    """What applying one entry gave: the same reply and effects on every replica.
+    """The result of applying one entry. The reply and effects are the same on every replica.
 
-    `wakes` are tokens; `wait`, if any, delays the reply on the leader until the token is woken. Of an entry that
-    requests share, `waits` has the waits of some, by their places.
+    Requests parked on `wake_tokens` are retried. `wait`, if set, delays the leader's reply until its token is woken.
+    For a batched entry, `batch_waits` has such waits by the request's position in the batch.
     """
 
     reply: Any
@@ -146,68 +147,71 @@ class ApplyResult(FastStruct):
 
 
 class StateMachine(Protocol):
-    """What a group replicates.
+    """The state machine that a group replicates.
 
-    1. `apply` is serial and deterministic: no clock, no chance, no identity of the node.
-    2. `admit` and `read` are called only while this replica leads, has applied an entry of its own term (L1)
-       and, for `read`, holds its lease or has finished a leadership round begun after the request came.
-    3. Leader memory lives from `lead` to `follow` and nowhere else.
-    4. `configuration` is the applied one; the group sets it.
+    1. `apply` is serial and deterministic. It must not depend on a clock, randomness or the node's identity.
+    2. `admit` and `read` are called only on a leader that has applied an entry of its own term (rule L1). `read` also
+       needs a lease, or a ReadIndex round that started after the request arrived.
+    3. Unreplicated leader state exists only between `on_become_leader` and `on_step_down`.
+    4. `configuration` is the applied configuration, which the replica sets.
     """
 
     configuration: Configuration
-    frozen_merge_id: int  # the merge for which it has stopped, 0 while it serves
+    frozen_merge_id: int  # The merge for which the range is frozen, or 0 while it serves.
 
     @property
     def membership_locked(self) -> bool:
-        """The members may not change now, since a merge counts on them."""
+        """Whether membership changes are forbidden because a merge depends on the current members."""
         ...
 
     def has_absorbed(self, other: "StateMachine") -> bool:
-        """The other, whose span overlaps, has been merged into this one for ever: a replica of it may go."""
+        """Return whether the overlapping `other` was merged into this range for good, so its replica may be removed."""
         ...
 
     def encode_state(self) -> bytes:
-        """The machine's small durable part (descriptor, closed, safe); stored with the applied index."""
+        """Encode the small durable state, such as the descriptor and GC bounds, stored with the applied index."""
         ...
 
     @property
     def state_version(self) -> int:
-        """Rises when `mark` says something else, that is to be stored."""
+        """A counter that increases whenever the result of `encode_state` changes."""
         ...
 
     def span(self) -> tuple[bytes, bytes]:
-        """The heads that this machine owns: first <= head < last. What a snapshot holds, besides the mark."""
+        """Return the half-open interval of key prefixes that this state machine owns and that its snapshots contain."""
         ...
 
     def span_of_state(self, machine_state: bytes) -> tuple[bytes, bytes]:
-        """The span that a mark of such a machine names; changes nothing."""
+        """Return the span of an encoded state, without changing this state machine."""
         ...
 
     def restore(self, machine_state: bytes) -> None:
-        """Begin again from a mark and the rows that the view now holds (a snapshot, or the start of a node)."""
+        """Reset to an encoded state and the rows in the view, after a snapshot or at startup."""
         ...
 
     def admit(self, request: Request, now: float) -> Proposal | Answer | Wait:
-        """On the leader, before it is proposed: stamp it, refuse it, or let it wait (L4: one step)."""
+        """Decide on the leader whether to propose, answer or park a command, in one atomic step (rule L4)."""
         ...
 
     def apply(self, body: bytes, request: Request | None) -> ApplyResult:
-        """Apply stamp + command. `request` is the leader's own, if it is still known, to spare the decoding."""
+        """Apply an entry's header and command. `request` is the leader's own, if known, which saves decoding it."""
         ...
 
     def read(self, request: Request, now: float) -> Answer | Wait | GrantReadIndex:
-        """Answer a query, or let it wait, or give leave."""
+        """Answer a query, park it, or grant a follower read."""
         ...
 
     def on_become_leader(self, term: int) -> None:
-        """This replica leads and has applied an entry of its own term: leader memory begins, empty."""
+        """Create empty leader state. This is called when the new leader has applied an entry of its own term."""
         ...
 
     def on_step_down(self) -> None:
-        """Leadership is over: leader memory is gone, nothing proposed is answered any more."""
+        """Discard the leader state. Pending proposals will not be answered."""
         ...
 
     def background_tasks(self, now: float) -> Sequence[Coro[Any]]:
-        """Flows that the leader wants run behind (L2's tick, a window to extend); each is handed out once."""
+        """Return new coroutines for the leader to run in the background. Each is returned only once.
+
+        Examples are fetching a new leader's first timestamp (rule L2) and extending the timestamp window.
+        """
         ...

@@ -1,77 +1,92 @@
-"""Raft: one ordered log, held by several replicas, that survives the loss of a minority. The chapter.
+"""The Raft core: one ordered log, held by several replicas, that survives the loss of a minority.
 
-What it is
-    The algorithm of Ongaro and Ousterhout ("paper": In Search of an Understandable Consensus Algorithm, extended
-    version; "thesis": Consensus, Bridging Theory and Practice), with what a database of many groups needs beside it:
-    leases and sleep by support between nodes (rules P1 to P7, Z1 to Z7 in node/liveness/support.py). The core is sans-IO and
-    imports the standard library only: no socket, no disk, no clock, no randomness of its own.
+This is the algorithm of Ongaro and Ousterhout. Citations of the "paper" refer to "In Search of an Understandable
+Consensus Algorithm (Extended Version)", and those of the "thesis" to "Consensus: Bridging Theory and Practice". The
+core adds leader leases and quiescence, both based on support between nodes. Their rules (P1 to P7, Z1 to Z7) are in
+docs/internals/lease-protocol.md. The core is sans-IO and needs only the standard library: it has no socket, disk, clock
+or random source of its own.
 
-How it works
-    A host gives inputs and takes what is to be done; it never waits inside.
+Data flow
+---------
+The store passes in inputs and messages, and then takes a `Ready`. No call blocks.
 
-        Tick  Propose  ReadRound  Change  …           a message from another replica
-                  |                                               |
-          Raft.step(input)                            Raft.receive(source, message)         core.py
-                  |                                               |
-                  |                              promise gate, then term gate, once         gate.py
-                  |                                               |
-                  +-------------- a file per role ----------------+       follower.py  candidate.py  leader.py
-                                         |                                orders.py  watch.py  sending.py
-                           Raft.ready() -> Ready | None                   gathers what many inputs have caused
-                                         |
-        journal: hard, base, entries ---- synced ----> Raft.persisted(term, index)
-        messages: leave at once                        promises: leave only now
-        committed: to the machine ------ applied ----> Raft.applied_to(index)
+    Tick, Propose, ReadIndex, ...             a message from another replica
+                  |                                         |
+          Raft.step(event)                    Raft.receive(source, message)
+                  |                                         |
+                  |                           support check, then term check
+                  +------ follower, candidate, leader ------+
+                                      |
+                        Raft.ready() -> Ready | None
 
-    A write:   leader  Propose -> log -> Append (at once, the same message for all who are equally far)
-               follower Append -> log -> journal -> AppendReply (a promise: behind the disk write)
-               leader  majority of `match`, its own only after `persisted` -> commit -> committed -> machine
-               the commit index travels on with the next Append, or the heartbeat at the latest; where small commands
-               come one by one, a follower takes it only now and then, and applies several together.
-    A read:    under `lease_until`, else a ReadRound: heartbeats with a round number, a quorum of answers, `rounds`.
-    An idle group: with node support, GoToSleep after `idle_seconds`; then no message and no timer at all, the lease
-               goes on. Without it a leader sends heartbeats, and followers have timers.
+    hard_state, base, entries   -> log store     -> Raft.persisted_to(term, index)
+    messages                    -> sent at once
+    messages_after_append       -> sent when the log write is durable
+    committed                   -> state machine -> Raft.applied_to(index)
 
-    Files: messages (vocabulary), line (how a message prints itself), settings, core, gate, follower, candidate,
-    leader, sending (what goes to followers), orders (what hosts ask), watch (what a leader checks of itself), log,
-    quorum, membership, progress (what only leaders know), reads, leases, sleep.
+- Write: the leader appends a proposal and sends an Append at once. Each follower replies after its disk write. The
+  entry commits when a majority holds it durably. The commit index reaches the followers with the next Append or
+  heartbeat. When small commands arrive one by one, a follower defers the commit index and applies several together.
+- Read: the leader answers locally until `lease_until`. Without a lease it runs a ReadIndex round, in which a quorum
+  answers a numbered heartbeat.
+- Idle group: with support enabled, the leader quiesces the group after `idle_seconds`. The group then has no messages
+  and no timers, and keeps its lease. Without support, heartbeats and election timers always run.
+
+Modules
+-------
+    core.py         the `Raft` class, dispatch, and the support and term checks (paper 5.1; thesis 4.2.2, 4.2.3)
+    messages.py     messages, inputs and `Ready`
+    config.py       settings
+    follower.py     handling of appends, heartbeats and snapshots (paper 5.3, 7)
+    candidate.py    pre-vote and elections (paper 5.2, 5.4.1; thesis 9.6)
+    leader.py       replication, commit, membership changes, transfer (paper 5.3, 5.4.2, 6; thesis 3.10, 4.1, 10.2.1)
+    leader_tick.py  the periodic checks that make a leader step down
+    progress.py     the leader's state for its term and for each follower
+    log.py          the in-memory log (paper 5.3)
+    membership.py   configurations and their encoding (paper 6)
+    quorum.py       majorities of simple and joint configurations
+    read_index.py   the queue of ReadIndex requests (thesis 6.4)
+    lease.py        the support table, fortification and the lease
+    quiescence.py   quiescing and waking idle groups
+
+tests/node/raft/test_paper.py tests the cited claims, and tests/node/raft/scripts holds scenario scripts.
 
 Invariants
-    1. One vote in a term, durable with the term before it is told; one leader in a term (paper 5.2, 5.4.1).
-    2. Log matching: two logs with the same term at an index are equal up to there (paper 5.3).
-    3. Only an entry of the leader's own term is committed by counting (paper 5.4.2, figure 8).
-    4. The commit index never falls; a committed entry is never overwritten (asserted in follower.py).
-    5. handed out <= commit, and handed out <= durable here: what is applied is in the own journal too.
-    6. A leader names to its followers only a commit index that it has applied itself (M2).
-    7. A leader counts itself as far as its own disk has answered; nothing leaves a single voter in a new term before.
-    8. next > match for every follower, whatever hint it gives.
-    9. The configuration in use is the last in the log, committed or not; one change at a time, and none before an
-       entry of the own term is committed. A joint configuration decides by both halves, in elections, commitment,
-       rounds and leases (quorum.py: halves), and is left by the leader by itself.
-    10. A read token is answered by a round that began after it, and once, or dropped (traps: rounds are numbered).
-    11. Follow outlives the term (P3); a lease counts a voter only while the numbers of its promise and of its
-        acknowledgement agree (P2, P4).
+----------
+1. A replica votes once per term, and the vote and term are durable before the vote is sent. A term has at most one
+   leader (paper 5.2, 5.4.1).
+2. Two logs that have the same term at an index are equal up to that index (paper 5.3).
+3. Only an entry of the leader's own term is committed by counting replicas (paper 5.4.2, figure 8).
+4. The commit index never decreases, and a committed entry is never overwritten.
+5. An entry is handed out for applying only when it is committed and durable in the local log store.
+6. A leader sends its followers only a commit index that it has applied itself (rule M2).
+7. A leader counts only the durable part of its own log. A sole voter sends nothing in a new term until its first entry
+   of that term is durable.
+8. next > match for every follower, whatever hint the follower gives.
+9. The active configuration is the last one in the log, committed or not. Changes happen one at a time, and only after
+   an entry of the leader's term is committed. A joint configuration needs a majority of both voter sets for elections,
+   commits, reads and leases. The leader leaves it automatically.
+10. A read token is either answered once, by a round that started after the token arrived, or dropped.
+11. Fortification survives a change of term (rule P3). A lease counts a voter only while its acknowledgement and its
+    node's latest grant carry the same support epoch (rules P2 and P4).
 
-What the host owes the core
-    - The time, in `now`, before any input and read after it had come; and a Tick when `deadline` has come. A sleeping
-      leader has none: when a node's support for this one runs out, step Tick into the groups that it helped to lead
-      (Z6).
-    - Records of one group reach the disk in order; `persisted` tells the position of the last entry in the record.
-    - Promises leave when all that was given to the journal before them is durable.
-    - A SnapshotOffer is stepped only when its rows are all here; Restored only when they are durable. After a crash
-      between the two writes, the log begins anew at the restored position unless it holds that very position.
-    - With node support, the cores share one Support table that is up to date, and get Supported and Lapsed for the
-      groups that lead, or follow, there. Stretch numbers are never used twice.
+Duties of the store
+-------------------
+- Set `now` before each input, to a time read after the input arrived. Step a Tick when `deadline` is reached. A
+  quiesced leader has no deadline, so also step a Tick when a member node's support for this node expires (rule Z6).
+- Write the records of a group in order, and call `persisted_to` with the last entry of each record.
+- Send `messages_after_append` only when everything given to the log store before them is durable.
+- Deliver a SnapshotOffer only when all its rows have arrived, and SnapshotApplied only when they are durable. After a
+  crash between the state write and the log write, restart the log at the snapshot's position, unless the log holds that
+  exact entry.
+- With support enabled, share one up-to-date `SupportTable` among the cores, and step SupportGranted and
+  SupportWithdrawn into the groups that have a member on that node. Never reuse a support epoch.
 
-Paper and thesis: 5.1 gate.py; 5.2, 5.4.1 candidate.py; 5.3 follower.py, leader.py, log.py; 5.4.2 leader.advance;
-6 membership.py, leader.configure; 7 follower.on_snapshot_offer; thesis 3.10 orders.on_transfer, leader.hand_over;
-4.1 orders.on_change; 4.2.2 Raft.may_campaign; 4.2.3 gate.py; 6.4 reads.py; 9.6 candidate.stand; 10.2.1 sending.py,
-log.agree. tests/node/raft/test_paper.py has a test for each, tests/raft/*.txt the scenarios.
-
-What is left out, and what it would take
-    - Reads at followers as messages of the core: they are the host's (node/replica/follower_reads.py), since the machine must agree.
-    - Votes that are lost with a disk: a replica whose journal is gone must come back as a new member.
-    - Witnesses, flexible quorums: quorum.py alone would change for the latter.
-    - Recovery from the loss of a majority: a loud order outside of Raft that rewrites a configuration.
-    - Rotation of heartbeats for many awake groups into one message per node: the host's to batch, not the core's.
+Not in the core
+---------------
+- Follower reads involve the state machine, so they are in node/replica/follower_reads.py.
+- A replica that has lost its log has also lost its votes, and must return as a new member.
+- Witnesses and flexible quorums are not implemented. Flexible quorums would change only quorum.py.
+- Recovery from the loss of a majority is an explicit offline operation that rewrites the configuration.
+- Batching the heartbeats of many groups into one frame per node is the store's job.
 """

@@ -1,7 +1,6 @@
-"""Elections: pre-vote, vote, and the campaign that a leader asks for (paper 5.2, 5.4.1; thesis 9.6, 3.10).
+"""Elections: pre-vote, vote, and the forced election of a leadership transfer (paper 5.2, 5.4.1; thesis 9.6, 3.10).
 
-Owns VoteRequest, VoteReply and TimeoutNow. Does not own who may not vote because of a promise
-(node/raft/lease.py, asked at the gate in node/raft/core.py). Read next: node/raft/leader.py.
+Vote requests that support forbids never get here, because `accept_message` in node/raft/core.py drops them.
 """
 
 from typing import TYPE_CHECKING
@@ -19,26 +18,27 @@ if TYPE_CHECKING:
 
 
 def on_election_timeout(raft: "Raft") -> None:
-    """Nobody has been heard for long: campaign, or ask the leader to whom a promise binds (Z4)."""
+    """Start an election, or probe the silent leader if this replica still fortifies it (rule Z4)."""
     if not check_may_campaign(raft):
         return
     if is_fortifying(raft, raft.replica_id):
         probe_leader(raft)
     elif raft.settings.support and not has_quorum_support(raft):
-        _reset_timer_with_backoff(raft, unanswered=True)  # a campaign could not be won: no quorum is in reach (Z5)
+        # No quorum is reachable, so an election could not be won (rule Z5).
+        _reset_timer_with_backoff(raft, unanswered=True)
     else:
         start_election(raft)
 
 
 def on_campaign(raft: "Raft", _: Campaign) -> None:
-    """The host wants an election here and now; only if nobody leads and nothing forbids it."""
+    """Expire the election timer at once, unless a leader is known or the group is quiesced."""
     if raft.leader == 0 and not raft.quiesced:
         raft.deadline = raft.now
         on_election_timeout(raft)
 
 
 def start_election(raft: "Raft") -> None:
-    """Begin an election: the only voter elects itself, others ask first whether they could win (thesis 9.6)."""
+    """Start a pre-vote (thesis 9.6), or campaign directly if this is the sole voter or pre-vote is off."""
     if is_sole_voter(raft) or not raft.settings.pre_vote:
         campaign(raft)
         return
@@ -53,10 +53,10 @@ def start_election(raft: "Raft") -> None:
 
 
 def _reset_timer_with_backoff(raft: "Raft", unanswered: bool) -> None:
-    """A new election timer; after a question that too few have answered it is twice as long, up to a bound.
+    """Reset the election timer, and double the timeout up to a limit if too few voters answered the last attempt.
 
-    They are out of reach, or so busy that answers take longer than the timer: then asking as often as before, in each
-    of many groups, is what keeps them busy.
+    Those voters are unreachable, or so busy that their replies take longer than the timeout. Retrying at the same rate
+    in many groups would keep them busy.
     """
     previous_timeout = raft.election_timeout
     raft.reset_election_timer()
@@ -68,7 +68,7 @@ def _reset_timer_with_backoff(raft: "Raft", unanswered: bool) -> None:
 
 
 def campaign(raft: "Raft", forced: bool = False) -> None:
-    """Stand for election in the next term (paper 5.2). The requests promise the own vote, so they wait for the disk."""
+    """Campaign in the next term (paper 5.2). The requests are sent only after this replica's own vote is durable."""
     raft.set_term(raft.term + 1, vote=raft.replica_id)
     raft.pre_voting, raft.fortified_leader, raft.quiesced = False, None, False
     raft.votes = {raft.replica_id: True}
@@ -81,8 +81,11 @@ def campaign(raft: "Raft", forced: bool = False) -> None:
 
 
 def on_vote_request(raft: "Raft", source: int, message: VoteRequest) -> None:
-    """Vote for whoever's log is at least as complete (paper 5.4.1), once a term, and not once its leader is known: who
-    has acknowledged it is counted on, and a late vote would end what binds (P3)."""
+    """Grant the vote if the candidate's log is at least as up to date as this one (paper 5.4.1).
+
+    A replica votes once per term, and not at all once it knows the term's leader. That leader may count the replica
+    towards its lease, and a late vote would end the fortification (rule P3).
+    """
     last = raft.log.last
     up_to_date = (message.last.term, message.last.index) >= (last.term, last.index)
     if message.pre_vote:
@@ -94,12 +97,13 @@ def on_vote_request(raft: "Raft", source: int, message: VoteRequest) -> None:
         return
     raft.become_follower()
     raft.vote, raft.fortified_leader = source, None
-    raft.hard_state_dirty = True  # also for a repeated vote: the first may not be durable yet (traps 1)
+    # A repeated vote also waits for a disk write, because the first one may not be durable yet.
+    raft.hard_state_dirty = True
     raft.send_after_append(source, VoteReply(raft.term, True))
 
 
 def on_vote_reply(raft: "Raft", source: int, message: VoteReply) -> None:
-    """Count one voter's answer, if it is to the question now asked."""
+    """Count a vote if it belongs to the current election or pre-vote."""
     expected_term = raft.term + 1 if raft.pre_voting and message.granted else raft.term
     if raft.votes is None or message.pre_vote != raft.pre_voting or message.term != expected_term:
         return
@@ -113,7 +117,7 @@ def _tally_votes(raft: "Raft") -> None:
     if won is None:
         return
     if not won:
-        raft.votes = None  # the timer goes on
+        raft.votes = None  # The election is lost. The timer keeps running.
     elif not raft.pre_voting:
         become_leader(raft)
     elif not is_fortifying(raft, raft.replica_id):
@@ -121,6 +125,6 @@ def _tally_votes(raft: "Raft") -> None:
 
 
 def on_timeout_now(raft: "Raft", source: int, message: TimeoutNow) -> None:
-    """The leader hands its place over (P5): campaign at once, past every promise, once."""
+    """Campaign at once for a leadership transfer, with forced vote requests that override support (rule P5)."""
     if raft.leader_state is None and raft.may_campaign and raft.leader in (0, source):
         campaign(raft, forced=True)

@@ -1,11 +1,7 @@
-"""The Raft core of one replica: one door in (`step`), one value out (`ready`). Sans-IO.
+"""The Raft state of one replica, and the dispatch of inputs and messages to their handlers. Sans-IO.
 
-Owns the replica's state and the changes of it that several roles share. Each role's answers to messages have a
-file of their own; the chapter is node/raft/__init__.py. Read next: node/raft/core.py, node/raft/follower.py.
-
-What a message meets before its own function: first the promise gate (P3), then the term gate (paper 5.1), once.
-
-Owns who may be heard at all. Does not own what a message does. Read next: node/raft/follower.py.
+This module holds the state transitions that several roles share. The handlers are in one module per role. Each message
+first passes `accept_message`, which applies the support check (rule P3) and then the term check (paper 5.1).
 """
 
 from collections.abc import Callable, Sequence
@@ -45,19 +41,21 @@ from argosy.node.raft.messages import (
 from argosy.node.raft.progress import LeaderState
 from argosy.node.raft.quiescence import send_heartbeat
 
-_new_tuple: Final[Any] = tuple.__new__  # makes a HardState in half the time that its own constructor takes
+_new_tuple: Final[Any] = tuple.__new__  # This builds a HardState in half the time of its constructor.
 
 
 class Raft:
-    """One replica of one group.
+    """The Raft core of one replica.
 
-    1. base <= handed <= commit <= last and handed <= durable: what is handed out is committed and on the own disk.
-    2. A leader has a `leadership`, a candidate has `votes`, and nobody has both.
-    3. `configuration` is in use since the entry at `since`, committed or not; `earlier` holds those before it that
-       the log can still fall back to, as (index, configuration), rising.
-    4. Time comes from whoever steps it, by `now`, and by a Tick when `deadline` has come; chance only by the argument.
-       Nothing is remembered outside this object and `support`.
-    5. What every write needs has a door of its own (`receive`, `persisted`, `applied_to`), all else is a `step`.
+    1. log.offset <= applying <= commit <= log.last_index, and applying <= log.stable. An entry is handed out for
+       applying only when it is committed and locally durable.
+    2. A leader has a `leader_state`, a candidate has `votes`, and no replica has both.
+    3. `configuration` comes from the entry at `configuration_index`, committed or not. `prior_configurations` holds the
+       ones that a log truncation could restore, as (index, configuration) in ascending order.
+    4. The caller supplies time by setting `now` and by stepping a Tick at `deadline`. Randomness comes only from `rng`.
+       There is no state outside this object and `support`.
+    5. The calls that every write needs have their own methods (`receive`, `persisted_to`, `applied_to`). All other
+       inputs go through `step`.
     """
 
     __slots__ = (
@@ -105,11 +103,12 @@ class Raft:
         now: float,
         support: SupportTable | None = None,
     ) -> None:
-        """Begin from what is durable. `configuration` is the one at `applied`; `chance` gives numbers in [0, 1).
+        """Initialize the replica from its durable state.
 
-        Cores of one node may share one `support` table.
+        `configuration` is the one at index `applied`, and `rng` returns numbers in [0, 1). The cores of a node may
+        share one `support` table.
         """
-        assert base.index <= applied <= base.index + len(entries), "what is applied is held, or the base"
+        assert base.index <= applied <= base.index + len(entries), "applied index is outside the log"
         self.replica_id = replica_id
         self.settings = settings
         self.rng = rng
@@ -117,7 +116,7 @@ class Raft:
         self.term, self.vote, _ = hard_state
         self.log = RaftLog(base, entries)
         self.commit = min(max(hard_state.commit, applied), self.log.last_index)
-        self.commit_advanced_at = lease.NEVER  # when it last took a commit index from a leader
+        self.commit_advanced_at = lease.NEVER  # The time at which a leader's message last raised `commit`.
         self.applied = self.applying = applied
         self.configuration = configuration
         self.configuration_index = 0
@@ -126,11 +125,11 @@ class Raft:
         self.leader_state: LeaderState | None = None
         self.votes: dict[int, bool] | None = None
         self.fortified_leader: FortifiedLeader | None = None
-        self.stepped_down_term = 0  # the highest term whose leader has said that it stopped (Z2)
+        self.stepped_down_term = 0  # The highest term whose leader announced that it stepped down (rule Z2).
         self.support = SupportTable() if support is None else support
         self.pending_snapshot: m.SnapshotOffer | None = None
         self.pending_ready: Ready | None = None
-        self.hard_state_dirty = False  # term or vote differ from what the journal was given
+        self.hard_state_dirty = False  # The term or vote has not been given to the log store yet.
         self.quiesced = self.pre_voting = False
         for offset, entry in enumerate(entries):
             if entry[1] == EntryKind.CONFIGURATION:
@@ -139,38 +138,42 @@ class Raft:
                     self.push_configuration(base.index + offset + 1, decoded)
         self.grace_until = lease.restart_grace_until(self, now)
         self.reset_election_timer()
-        # deadline is its turn to campaign, not the timer of an election that has begun (Z5)
+        # Whether `deadline` is this replica's turn to campaign, as opposed to the timeout of a running election (rule
+        # Z5).
         self.campaign_scheduled = True
         if lease.is_sole_voter(self):
-            self.deadline = now  # nobody else could lead: no wait
+            self.deadline = now  # No other replica could lead, so there is no reason to wait.
 
-    # -- in --------------------------------------------------------------------------------------------------------
+    # -- inputs ------------------------------------------------------------------------------------------------------
 
     def step(self, event: m.RaftInput) -> str | None:
-        """Take one input; what comes of it is in the next `ready()`. Of a Change or Transfer, why it is not taken."""
+        """Handle one input, whose effects appear in the next `ready()`.
+
+        Returns the reason if a membership change or leadership transfer is refused, and None otherwise.
+        """
         return INPUT_HANDLERS[type(event)](self, event)
 
     def receive(self, source: int, message: m.RaftMessage) -> None:
-        """A message from another replica of this group: both gates, then its own function."""
+        """Handle a message from another replica of this group, if it passes the support and term checks."""
         if accept_message(self, source, message):
             MESSAGE_HANDLERS[type(message)](self, source, message)
 
     def persisted_to(self, term: int, index: int) -> None:
-        """The own journal durably holds the log up to `index`, whose entry there had this term; and the hard state."""
+        """Record that the hard state, and the log up to the entry with this term and index, are durable."""
         self.log.stable_to(term, index)
         if self.leader_state is not None:
             leader.on_persisted(self, self.leader_state)
 
     def applied_to(self, index: int) -> None:
-        """The machine has applied up to this index."""
-        assert self.applied <= index <= self.applying, "only what was handed out is applied"
+        """Record that the state machine has applied the log up to `index`."""
+        assert self.applied <= index <= self.applying, "applied index is out of order or was not handed out"
         self.applied = index
         leader_state = self.leader_state
         if leader_state is not None and not leader_state.own_progress.is_voter:
             leader.on_applied(self, leader_state)
 
     def on_tick(self, event: m.Tick) -> None:
-        """Time is a number that others bring."""
+        """Advance the clock and handle an expired deadline."""
         self.now = event.now
         if self.leader_state is not None:
             leader_tick.on_leader_tick(self, self.leader_state)
@@ -178,7 +181,7 @@ class Raft:
             candidate.on_election_timeout(self)
 
     def on_compact(self, event: m.Compact) -> None:
-        """Forget what the state holds durably; never more than is applied and durable here."""
+        """Drop log entries up to `event.index`, but only those that are applied and locally durable."""
         index = min(event.index, self.applied, self.log.stable)
         if index > self.log.offset:
             self.log.compact(index)
@@ -187,10 +190,10 @@ class Raft:
             while len(self.prior_configurations) > 1 and self.prior_configurations[1][0] <= index:
                 self.prior_configurations = self.prior_configurations[1:]
 
-    # -- out -------------------------------------------------------------------------------------------------------
+    # -- output ------------------------------------------------------------------------------------------------------
 
     def ready(self) -> Ready | None:
-        """All that is to be done now, handed out once; None if nothing is."""
+        """Take the work that has accumulated since the last call. Returns None if there is none."""
         leader_state, log = self.leader_state, self.log
         if leader_state is not None:
             self._flush_leader_work(leader_state)
@@ -214,7 +217,7 @@ class Raft:
         return ready
 
     def has_ready(self) -> bool:
-        """Whether `ready` may have something."""
+        """Return whether `ready` may have work to hand out."""
         if (
             self.pending_ready is not None
             or self.hard_state_dirty
@@ -227,7 +230,7 @@ class Raft:
         )
 
     def _flush_leader_work(self, leader_state: LeaderState) -> None:
-        """What a leader gathers until it is asked: Appends and leadership rounds go out once for many inputs."""
+        """Do the leader's deferred work, so that many inputs share one Append and one ReadIndex round."""
         reads = leader_state.reads
         if reads.waiting:
             leader.start_read_round(self, leader_state)
@@ -239,69 +242,70 @@ class Raft:
                 self.uncommon_ready().read_states = rounds
 
     def uncommon_ready(self) -> Ready:
-        """The Ready that is being gathered, for what is rare."""
+        """Return the pending Ready, marked as having fields set that most steps leave empty."""
         if self.pending_ready is None:
             self.pending_ready = Ready()
         self.pending_ready.has_uncommon = True
         return self.pending_ready
 
     def send(self, target: int, message: m.RaftMessage) -> None:
-        """A message that may leave at once."""
+        """Queue a message that may be sent at once."""
         ready = self.pending_ready
         if ready is None:
             ready = self.pending_ready = Ready()
         ready.messages.append((target, message))
 
     def send_after_append(self, target: int, message: m.RaftMessage) -> None:
-        """A message that leaves only when all that was given to the journal is durable."""
+        """Queue a message that must wait until everything given to the log store is durable."""
         ready = self.pending_ready
         if ready is None:
             ready = self.pending_ready = Ready()
         ready.messages_after_append.append((target, message))
 
-    # -- what several roles share ----------------------------------------------------------------------------------
+    # -- transitions that several roles share ------------------------------------------------------------------------
 
     def set_term(self, term: int, vote: int = 0) -> None:
-        """A newer term: no vote in it but this one, no leader known."""
-        assert term > self.term, "terms only rise"
+        """Move to a newer term, with the given vote and no known leader."""
+        assert term > self.term, "term must increase"
         self.term, self.vote, self.leader = term, vote, 0
         self.hard_state_dirty = True
 
     def become_follower(self) -> None:
-        """Follow in the present term, awake, with a new election timer.
+        """Become an unquiesced follower in the current term, and reset the election timer.
 
-        Who knows of no members yet waits once for its split (gate.py), however often it votes meanwhile.
+        An uninitialized replica keeps its timer, so that voting does not prolong its wait for a split
+        (`_awaits_split`).
         """
-        assert self.leader_state is None, "a leader leaves office first"
+        assert self.leader_state is None, "a leader must step down first"
         self.votes, self.quiesced = None, False
         if self.configuration.voters:
             self.reset_election_timer()
 
     def reset_election_timer(self) -> None:
-        """A new random election timer (paper 5.2)."""
+        """Restart the election timer with a new random timeout (paper 5.2)."""
         self.campaign_scheduled = False
         self.election_timeout = self.settings.election_seconds_min * (1.0 + self.rng())
         self.deadline = self.now + self.election_timeout
 
     def push_configuration(self, index: int, configuration: Configuration) -> None:
-        """Use the configuration of the entry (or snapshot) at this index from now on (paper section 6)."""
+        """Activate the configuration of the entry at `index` (paper 6), and keep the previous one for a rollback."""
         self.prior_configurations += ((self.configuration_index, self.configuration),)
         self.set_configuration(index, configuration)
 
     def set_configuration(self, index: int, configuration: Configuration) -> None:
-        """Like `adopt`, but what was in use till now is not fallen back to."""
+        """Activate a configuration without keeping the previous one."""
         self.configuration_index, self.configuration = index, configuration
         if self.leader_state is not None:
             self.leader_state.set_configuration(configuration, index)
 
     def roll_back_configurations(self, first_index: int) -> None:
-        """Entries from `first` on were overwritten: their configurations never were."""
+        """Undo the configurations of the entries from `first_index` on, which have been overwritten."""
         while self.prior_configurations and self.configuration_index >= first_index:
             self.configuration_index, self.configuration = self.prior_configurations[-1]
             self.prior_configurations = self.prior_configurations[:-1]
 
     def configuration_at(self, index: int) -> Configuration:
-        """The configuration as of an index that is held."""
+        """Return the configuration as of an index in the log."""
         if self.configuration_index <= index or not self.prior_configurations:
             return self.configuration
         return next(
@@ -309,26 +313,26 @@ class Raft:
             self.prior_configurations[0][1],
         )
 
-    # -- what a host looks at --------------------------------------------------------------------------------------
+    # -- inspection --------------------------------------------------------------------------------------------------
 
     @property
     def role(self) -> Role:
-        """What it is at the moment (2)."""
+        """The current role."""
         if self.leader_state is not None:
             return Role.LEADER
         return Role.FOLLOWER if self.votes is None else Role.CANDIDATE
 
     @property
     def last_entry_id(self) -> EntryId:
-        """The last entry that is held, durable or not."""
+        """The index and term of the last log entry, durable or not."""
         return self.log.last
 
     @property
     def may_campaign(self) -> bool:
-        """Whether this replica is a voter in the configuration in use, or in the one that it may still fall back to.
+        """Whether this replica is a voter in the active configuration, or in one that a rollback could restore.
 
-        Who is left out by an entry that is not known to be committed may be the only one that holds it, and be
-        needed to finish the change (thesis 4.2.2).
+        A replica that an uncommitted entry removes may hold the only copy of that entry, and may be needed to finish
+        the change (thesis 4.2.2).
         """
         for index, configuration in (
             (self.configuration_index, self.configuration),
@@ -342,23 +346,23 @@ class Raft:
 
     @property
     def accepts_proposals(self) -> bool:
-        """Whether this replica leads and hands its place to nobody."""
+        """Whether this replica is the leader and no leadership transfer is in progress."""
         leader_state = self.leader_state
         return leader_state is not None and not leader_state.transferee
 
     @property
     def can_serve(self) -> bool:
-        """Whether this leader has applied an entry of its own term (L1)."""
+        """Whether this replica is the leader and has applied an entry of its own term (rule L1)."""
         leader_state = self.leader_state
         return leader_state is not None and self.applied >= leader_state.term_start_index
 
     @property
     def lease_until(self) -> float:
-        """Until when this leader may read without asking, in seconds of the node's clock; -inf without a lease (P4)."""
+        """The end of the lease on the node's clock, or -inf if there is no lease (rule P4)."""
         return lease.lease_until(self)
 
     def status(self) -> RaftStatus:
-        """Everything that may be shown of this replica."""
+        """Return an immutable copy of the replica's state for inspection."""
         leader_state = self.leader_state
         progress = () if leader_state is None else tuple(each.status() for each in leader_state.followers)
         return RaftStatus(
@@ -401,21 +405,26 @@ MESSAGE_HANDLERS: dict[type, Callable[[Raft, int, Any], None]] = {
 
 _LEADER_MESSAGES = frozenset((Append, Heartbeat, SnapshotOffer, Quiesce))
 _REPLICATION_MESSAGES = _LEADER_MESSAGES | {AppendReply, AppendReject, HeartbeatReply}
-_TERM_EXEMPT_MESSAGES = (ProbeLeader, SteppedDown)  # they name the term that they are about, and change none
+# These messages name the term that they refer to, and never change the receiver's term.
+_TERM_EXEMPT_MESSAGES = (ProbeLeader, SteppedDown)
 
 
 def accept_message(raft: "Raft", source: int, message: RaftMessage) -> bool:
-    """Whether the message is to be acted on; afterwards its term is the replica's, pre-votes apart."""
+    """Apply the support check and the term check, and return whether to handle the message.
+
+    An accepted message has the replica's term afterwards, unless it belongs to a pre-vote or is exempt from the term
+    check.
+    """
     kind = type(message)
     if message.term == raft.term and raft.leader and kind in _REPLICATION_MESSAGES:
-        return True  # most are: neither gate is there for them
+        return True  # This is the common case, and neither check applies to it.
     if kind in _LEADER_MESSAGES and _awaits_split(raft):
         return False
     if kind is VoteRequest or kind is VoteReply or kind is TimeoutNow:
         if not _accept_election_message(raft, source, message):
             return False
         if kind is not TimeoutNow and message.pre_vote and (kind is VoteRequest or message.granted):  # type: ignore[union-attr]
-            return True  # a term that nobody has yet
+            return True  # A pre-vote names a term that no replica has entered yet.
     elif kind in _TERM_EXEMPT_MESSAGES:
         return True
     if message.term > raft.term:
@@ -427,7 +436,11 @@ def accept_message(raft: "Raft", source: int, message: RaftMessage) -> bool:
 
 
 def _accept_election_message(raft: "Raft", source: int, message: RaftMessage) -> bool:
-    """The promise gate: while bound, votes for others do not exist, nor does the term of a rejection (P3, P6)."""
+    """Apply the support check, and return whether an election message passes it.
+
+    A replica that fortifies a leader ignores vote requests from other nodes and the terms of vote rejections (rule P3).
+    During the restart grace period it ignores all vote requests and TimeoutNow (rule P6).
+    """
     if type(message) is VoteReply:
         return message.granted or not is_fortifying(raft, 0)
     if raft.now < raft.grace_until:
@@ -438,25 +451,31 @@ def _accept_election_message(raft: "Raft", source: int, message: RaftMessage) ->
         leader_state = raft.leader_state
         progress = leader_state.progress_of(source) if leader_state is not None else None
         if leader_state is not None and progress is not None:
-            send_heartbeat(raft, leader_state, progress)  # it has not heard who leads
+            send_heartbeat(raft, leader_state, progress)  # The candidate does not know that there is a leader.
         return False
     if not _has_recent_leader(raft, source):
         return True
-    if message.pre_vote:  # its term must be heard (traps 8)
+    # The rejection carries this replica's term. A candidate that never learned it could deadlock the election.
+    if message.pre_vote:
         raft.send(source, VoteReply(raft.term, False, pre_vote=True))
     return False
 
 
 def _awaits_split(raft: "Raft") -> bool:
-    """A replica that was named to its node before it knows anything is, as a rule, the right side of a split that is
-    about to be applied here, which makes it whole. If it answered at once it would be sent a snapshot: so it hears
-    no leader until its first timer has run out."""
+    """Return whether this replica is uninitialized and should still ignore leaders.
+
+    An uninitialized replica is usually the right side of a split that this node is about to apply. If it answered at
+    once, the leader would send it a needless snapshot, so it waits until its first timer expires.
+    """
     uninitialized = not raft.configuration.voters and not raft.leader
     return uninitialized and raft.settings.uninitialized_waits and raft.now < raft.deadline < inf
 
 
 def _has_recent_leader(raft: "Raft", source: int) -> bool:
-    """Without node support: a leader heard within the shortest election timeout is not given up (thesis 4.2.3)."""
+    """Return whether another leader was heard within the minimum election timeout (thesis 4.2.3).
+
+    This protection applies only without support, where it takes the place of fortification.
+    """
     settings = raft.settings
     if settings.support or not settings.check_quorum or raft.leader in (0, source):
         return False
@@ -467,7 +486,7 @@ def _has_recent_leader(raft: "Raft", source: int) -> bool:
 
 
 def _advance_term(raft: "Raft", term: int, from_leader: bool) -> None:
-    """A newer term: whatever this replica was, it is a follower now. A follower's timer goes on."""
+    """Become a follower in a newer term. An unquiesced follower keeps its election timer."""
     leader_state = raft.leader_state
     if leader_state is not None:
         step_down(raft, has_successor=from_leader or leader_state.timeout_now_sent)
@@ -477,7 +496,7 @@ def _advance_term(raft: "Raft", term: int, from_leader: bool) -> None:
 
 
 def _reply_to_stale_term(raft: "Raft", source: int, message: RaftMessage) -> None:
-    """Let the sender of an older term know the newer one; whatever else it says is dropped."""
+    """Send the current term to a candidate or leader of an older term."""
     if type(message) is VoteRequest:
         raft.send(source, VoteReply(raft.term, False, message.pre_vote))
     elif type(message) in _LEADER_MESSAGES:

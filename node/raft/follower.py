@@ -1,8 +1,4 @@
-"""What a replica does with its leader's messages, and with silence.
-
-Owns Append, Heartbeat, SnapshotOffer and Restored, and the election timer of who does not lead.
-Does not own votes (node/raft/candidate.py) or promises (node/raft/lease.py). Read next: node/raft/candidate.py.
-"""
+"""A follower's handling of appends, heartbeats and snapshots."""
 
 from collections.abc import Sequence
 from math import inf
@@ -30,10 +26,11 @@ if TYPE_CHECKING:
 
 
 def on_leader_contact(raft: "Raft", source: int) -> None:
-    """This term's leader has been heard: a candidate follows it (paper 5.2), the timer begins anew."""
+    """Record a message from the current term's leader: stop campaigning (paper 5.2), fortify it, restart the timer."""
     assert raft.leader_state is None, "two leaders in one term"
     raft.votes = None
-    if raft.term > raft.stepped_down_term:  # after its stop for this term it is never followed again (Z1)
+    # A leader that has stepped down is never followed again in that term (rule Z1).
+    if raft.term > raft.stepped_down_term:
         raft.leader, fortified = source, raft.fortified_leader
         if fortified is None or fortified.term != raft.term or not fortified.node:
             raft.fortified_leader = FortifiedLeader(source, node_of(raft.configuration, source), raft.term)
@@ -42,13 +39,13 @@ def on_leader_contact(raft: "Raft", source: int) -> None:
 
 
 def on_append(raft: "Raft", source: int, message: Append) -> None:
-    """AppendEntries (paper 5.3): refuse what does not fit on, keep what is equal, take what is new."""
+    """Handle AppendEntries (paper 5.3): reject it if `prev` does not match, and otherwise append the new entries."""
     on_leader_contact(raft, source)
     if raft.pending_snapshot is not None:
-        return  # the log is about to be replaced; the leader asks again with its heartbeats
+        return  # The log is about to be replaced. The leader retries after its next heartbeat.
     log = raft.log
     prev, entries = message.prev, message.entries
-    if prev.index < log.offset:  # what is compacted here is committed, so it is equal
+    if prev.index < log.offset:  # Compacted entries are committed, so they match the leader's.
         entries = entries[log.offset - prev.index :]
         prev = log.base
     first_new = log.maybe_append(prev, entries)
@@ -57,7 +54,7 @@ def on_append(raft: "Raft", source: int, message: Append) -> None:
         raft.send_after_append(source, AppendReject(raft.term, prev.index, hint, current_support_epoch(raft)))
         return
     if first_new:
-        assert first_new > raft.commit, "a committed entry is never overwritten"
+        assert first_new > raft.commit, "committed entry was overwritten"
         if raft.configuration_index >= first_new:
             raft.roll_back_configurations(first_new)
         for entry in entries:
@@ -67,52 +64,53 @@ def on_append(raft: "Raft", source: int, message: Append) -> None:
     matched = prev.index + len(entries)
     if message.commit > raft.commit and not _should_defer_commit(raft, message):
         commit_to(raft, min(message.commit, matched))
-    # What is neither new nor durable is acknowledged by the promise that was made when it was new.
+    # Duplicate entries that are not durable yet are covered by the reply that was queued when they were new.
     raft.send_after_append(
         source, AppendReply(raft.term, matched if first_new else min(matched, log.stable), current_support_epoch(raft))
     )
 
 
 def _should_defer_commit(raft: "Raft", message: Append) -> bool:
-    """Whether to pass over an Append's commit index: small commands that come one by one are applied several at once.
+    """Return whether to ignore an Append's commit index, so that several small commands are applied together.
 
-    That is as safe as a leader who names an older one. The next Append or heartbeat names it again, and a reader who
-    waits for it asks (node/replica/follower_reads.py). Never with a configuration: merges count on that (ranges/state/merge.py, 4).
+    This is as safe as a leader that sends an older commit index. The next Append or heartbeat repeats the index, and a
+    follower read that needs it asks for it (node/replica/follower_reads.py). An Append with a configuration entry is
+    never deferred, because range merges rely on that (ranges/state/merge.py).
     """
     settings, entries = raft.settings, message.entries
     if message.commit - raft.commit >= settings.apply_batch_entries_max or len(entries) != 1:
         return False
     if message.commit > message.prev.index or raft.now - raft.commit_advanced_at >= settings.heartbeat_seconds:
-        return False  # it is catching up, or has waited for long enough
+        return False  # The follower is catching up, or has waited long enough.
     return entries[0].kind == COMMAND and len(entries[0].body) <= SMALL_COMMAND_BYTES
 
 
 def adopt_configurations(raft: "Raft", first_index: int, entries: Sequence[Entry]) -> None:
-    """Take configurations among new entries in use at once, committed or not (paper section 6)."""
+    """Activate the configurations among new entries at once, committed or not (paper 6)."""
     for offset, entry in enumerate(entries):
         if entry[1] == EntryKind.CONFIGURATION:
             raft.push_configuration(first_index + offset, decode_configuration(entry[2]))
 
 
 def commit_to(raft: "Raft", commit: int) -> None:
-    """The commit index never goes backwards (traps 2)."""
+    """Raise the commit index to `commit`. A lower value is ignored."""
     if commit > raft.commit:
         raft.commit, raft.commit_advanced_at = commit, raft.now
 
 
 def on_heartbeat(raft: "Raft", source: int, message: Heartbeat) -> None:
-    """The leader is there; it names no more than what is known to be equal here."""
+    """Answer a heartbeat. Its commit index never exceeds what the leader knows to match this log."""
     on_leader_contact(raft, source)
     commit_to(raft, min(message.commit, raft.log.last_index))
     raft.send(source, HeartbeatReply(raft.term, message.round, current_support_epoch(raft)))
 
 
 def on_snapshot_offer(raft: "Raft", source: int, message: SnapshotOffer) -> None:
-    """InstallSnapshot (paper section 7). The host steps this only when it holds all the rows that belong to it."""
+    """Handle InstallSnapshot (paper 7). The store delivers the offer only when all its rows have arrived."""
     on_leader_contact(raft, source)
     base = message.base
     if raft.pending_snapshot is not None:
-        return  # one at a time (traps 10)
+        return  # A second snapshot must not start while the first is being applied.
     if base.index <= raft.commit or raft.log.term(base.index) == base.term:
         commit_to(raft, base.index)
         raft.send_after_append(
@@ -124,9 +122,9 @@ def on_snapshot_offer(raft: "Raft", source: int, message: SnapshotOffer) -> None
 
 
 def on_restored(raft: "Raft", event: SnapshotApplied) -> None:
-    """The machine is the snapshot's now: log and configuration begin anew there (traps 7)."""
+    """Restart the log at an applied snapshot, whose configuration replaces all earlier ones."""
     base = event.base
-    assert base.index > raft.applied, "a snapshot leads forward"
+    assert base.index > raft.applied, "snapshot must be ahead of the applied index"
     raft.pending_snapshot = None
     raft.log.restore(base)
     raft.commit = max(raft.commit, base.index)
@@ -139,12 +137,12 @@ def on_restored(raft: "Raft", event: SnapshotApplied) -> None:
 
 
 def on_not_restored(raft: "Raft", _: SnapshotRejected) -> None:
-    """The log stays as it is; it refuses the next Append, so the leader offers a snapshot again."""
+    """Forget a rejected snapshot. The unchanged log rejects the next Append, so the leader offers another."""
     raft.pending_snapshot = None
 
 
 def check_may_campaign(raft: "Raft") -> bool:
-    """The election timer has run out: whether this replica may campaign at all; else it goes on waiting."""
+    """Return whether this replica may campaign after an election timeout. If it may not, postpone the deadline."""
     if raft.quiesced or not raft.may_campaign:
         raft.deadline = inf
         return False

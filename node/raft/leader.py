@@ -1,16 +1,13 @@
-"""What a leader does with replies, and how its commit index rises.
+"""The leader role.
 
-Owns taking and leaving office, counting (paper 5.3, 5.4.2), the followers' answers. Does not own what it sends
-(node/raft/leader.py), orders (node/raft/leader.py), or its own checks (node/raft/leader_tick.py). Read next: sending.py.
+The module has four parts:
 
-What a host asks of a leader: to append, to change the members, to hand over, to confirm its leadership.
+- Role changes and the commit index (paper 5.3, 5.4.2).
+- Replies from followers.
+- Requests from the store: proposals, membership changes, leadership transfer and ReadIndex.
+- Sending appends and heartbeats under flow control (thesis 10.2.1).
 
-Owns the conditions under which each is taken. Does not own what follows from it. Read next: node/raft/leader_tick.py.
-
-What a leader sends: Appends under limits, heartbeats, snapshots' beginnings.
-
-Owns the flow of entries to followers (thesis 10.2.1). Does not own what replies mean (node/raft/leader.py).
-Read next: node/raft/leader_tick.py.
+The leader's periodic checks are in node/raft/leader_tick.py.
 """
 
 from collections.abc import Sequence
@@ -50,9 +47,13 @@ from argosy.node.raft.quorum import has_quorum, quorum_value
 if TYPE_CHECKING:
     from argosy.node.raft.core import Raft
 
+# These build an Entry in half, and an EntryId in a third, of the time that their constructors take.
+_new_entry: Final[Any] = tuple.__new__
+_new_entry_id: Final[Any] = tuple.__new__
+
 
 def become_leader(raft: "Raft") -> None:
-    """The election is won: an entry of the own term at once (thesis 6.4), probes to everyone."""
+    """Take the leader role, append a no-op entry of the new term (thesis 6.4), and start probing the followers."""
     assert raft.votes is not None and not raft.pre_voting, "only candidates win elections"
     first_index = raft.log.last_index + 1
     leader = LeaderState(Member(raft.replica_id, node_of(raft.configuration, raft.replica_id)), first_index, raft.now)
@@ -65,9 +66,9 @@ def become_leader(raft: "Raft") -> None:
 
 
 def step_down(raft: "Raft", has_successor: bool = False) -> None:
-    """Leadership is over. Reads that wait are dropped; without a successor everyone is told (Z2)."""
+    """Give up leadership and drop pending reads. Without a successor, notify all followers (rule Z2)."""
     leader = raft.leader_state
-    assert leader is not None, "only leaders leave office"
+    assert leader is not None, "only a leader can step down"
     ready = raft.uncommon_ready()
     ready.dropped_reads = [*ready.dropped_reads, *leader.reads.pending_tokens()]
     if not has_successor:
@@ -78,7 +79,7 @@ def step_down(raft: "Raft", has_successor: bool = False) -> None:
 
 
 def on_persisted(raft: "Raft", leader: LeaderState) -> None:
-    """The own journal has moved: the leader counts itself as far as its log is durable (traps 3)."""
+    """Advance the leader's own match index. The leader counts towards a commit only for entries that it has synced."""
     stable = raft.log.stable
     if stable > leader.own_progress.match:
         if leader.own_progress.match < leader.term_start_index <= stable:
@@ -88,7 +89,7 @@ def on_persisted(raft: "Raft", leader: LeaderState) -> None:
 
 
 def maybe_commit(raft: "Raft", leader: LeaderState) -> None:
-    """Commit what a majority of each half holds durably, if it is of the own term (paper 5.4.2, figure 8)."""
+    """Commit the highest entry of the current term that a quorum holds durably (paper 5.4.2, figure 8)."""
     index = raft.log.last_index
     for half in leader.voter_sets:
         matches = []
@@ -105,7 +106,7 @@ def maybe_commit(raft: "Raft", leader: LeaderState) -> None:
 
 
 def append_configuration(raft: "Raft", leader: LeaderState, configuration: Configuration) -> None:
-    """Append a configuration entry; it is in use at once (paper section 6)."""
+    """Append a configuration entry and activate it at once (paper 6)."""
     raft.log.extend((Entry(raft.term, int(EntryKind.CONFIGURATION), encode_configuration(configuration)),))
     raft.push_configuration(raft.log.last_index, configuration)
     leader.last_active_at = raft.now
@@ -114,14 +115,17 @@ def append_configuration(raft: "Raft", leader: LeaderState, configuration: Confi
 
 
 def on_applied(raft: "Raft", leader: LeaderState) -> None:
-    """A leader that the applied configuration leaves out tells what it may, and goes (paper section 6)."""
+    """Send a last commit index and step down, once a configuration without this leader is applied (paper 6)."""
     if raft.configuration_index <= raft.applied and not is_voter(raft.configuration, raft.replica_id):
         send_heartbeats(raft, leader, leader.followers)
         step_down(raft)
 
 
 def _record_response(raft: "Raft", source: int, epoch: int) -> Progress | None:
-    """The follower that has answered, in this stretch of its node's promise (P2); None if this replica leads it not."""
+    """Record that a follower replied in support epoch `epoch` (rule P2), and return its progress.
+
+    Returns None if this replica is not the leader or the sender is not a member.
+    """
     leader = raft.leader_state
     for progress in () if leader is None else leader.followers:
         if progress.member.replica_id == source:
@@ -133,13 +137,13 @@ def _record_response(raft: "Raft", source: int, epoch: int) -> Progress | None:
 
 
 def on_append_reply(raft: "Raft", source: int, message: AppendReply) -> None:
-    """A follower durably holds the log up to here."""
+    """Record that a follower durably holds the log up to `message.matched`."""
     leader, progress = raft.leader_state, _record_response(raft, source, message.support_epoch)
     if leader is None or progress is None:
         return
-    assert message.matched <= raft.log.last_index, "nobody holds more of the leader's log than the leader"
+    assert message.matched <= raft.log.last_index, "follower acknowledged entries beyond the leader's log"
     if message.matched < raft.log.offset and progress.state is ProgressState.SNAPSHOT:
-        return  # an older answer: the snapshot is still needed
+        return  # The reply is stale, and the snapshot is still needed.
     advanced = message.matched > progress.match
     progress.update_match(message.matched)
     if advanced and message.matched > raft.commit and progress.is_voter:
@@ -151,7 +155,7 @@ def on_append_reply(raft: "Raft", source: int, message: AppendReply) -> None:
 
 
 def on_append_reject(raft: "Raft", source: int, message: AppendReject) -> None:
-    """The logs do not meet there: probe where they may still agree, never at or below what is known to match."""
+    """Probe again at the highest index where the logs may agree, but always above the match index."""
     leader, progress = raft.leader_state, _record_response(raft, source, message.support_epoch)
     if leader is None or progress is None:
         return
@@ -170,7 +174,7 @@ def on_append_reject(raft: "Raft", source: int, message: AppendReject) -> None:
 
 
 def on_heartbeat_reply(raft: "Raft", source: int, message: HeartbeatReply) -> None:
-    """A follower is there: it confirms a round, and shows whether an Append was lost."""
+    """Count a heartbeat reply towards the ReadIndex round, and resume replication if an Append may be lost."""
     leader, progress = raft.leader_state, _record_response(raft, source, message.support_epoch)
     if leader is None or progress is None:
         return
@@ -182,13 +186,13 @@ def on_heartbeat_reply(raft: "Raft", source: int, message: HeartbeatReply) -> No
         if progress.next <= raft.log.last_index or progress.match < progress.next - 1:
             resume_replication(raft, leader, progress)
     elif progress.in_flight and progress.match_at_heartbeat == progress.match:
-        # Nothing has moved since its last heartbeat: it refuses an empty Append if one before it was lost.
+        # Replication has stalled. The follower rejects an empty Append if an earlier one was lost.
         resume_replication(raft, leader, progress, empty=progress.next > raft.log.offset)
     progress.match_at_heartbeat = progress.match
 
 
 def maybe_confirm_reads(leader: LeaderState) -> None:
-    """A round is done when a majority of each half has answered it, or one after it (thesis 6.4)."""
+    """Confirm the ReadIndex round in flight if a quorum has answered it (thesis 6.4)."""
     reads = leader.reads
     if reads.in_flight:
         leader.own_progress.read_round = reads.round
@@ -197,7 +201,7 @@ def maybe_confirm_reads(leader: LeaderState) -> None:
 
 
 def on_snapshot_sent(raft: "Raft", event: SnapshotSent) -> None:
-    """The rows are under way, or failed. Either way the next heartbeat's answer lets the log be tried again."""
+    """Offer a snapshot whose rows were sent. Even after a failure, the next heartbeat reply resumes probing."""
     leader = raft.leader_state
     progress = leader.progress_of(event.follower) if leader is not None else None
     if progress is None or progress.state is not ProgressState.SNAPSHOT:
@@ -210,21 +214,18 @@ def on_snapshot_sent(raft: "Raft", event: SnapshotSent) -> None:
 
 
 def send_timeout_now(raft: "Raft", leader: LeaderState) -> None:
-    """The target holds everything: the lease is given up first, then it is told to campaign (P5)."""
+    """Revoke the lease and then send TimeoutNow, if the transfer target holds the whole log (rule P5)."""
     progress = leader.progress_of(leader.transferee)
-    assert progress is not None, "leadership is handed to a member"
+    assert progress is not None, "transfer target is not a member"
     if progress.match == raft.log.last_index and not leader.timeout_now_sent:
         leader.lease_revoked = leader.timeout_now_sent = True
         raft.send(leader.transferee, TimeoutNow(raft.term))
 
 
-_new_entry: Final[Any] = tuple.__new__  # makes an Entry in half the time that its own constructor takes
-
-
 def on_propose(raft: "Raft", event: Propose) -> None:
-    """Append commands to the leader's log; they leave, all together, with the next `ready()`."""
+    """Append commands to the log. The next `ready()` sends all new entries together."""
     leader = raft.leader_state
-    assert leader is not None and not leader.transferee, "only a leader that accepts proposals is proposed to"
+    assert leader is not None and not leader.transferee, "replica does not accept proposals"
     entries = []
     for body in event.bodies:
         entries.append(_new_entry(Entry, (raft.term, COMMAND, body)))
@@ -236,35 +237,38 @@ def on_propose(raft: "Raft", event: Propose) -> None:
 def on_checkpoint(raft: "Raft", _: Checkpoint) -> None:
     """Append a checkpoint entry. It is a no-op for the state machine."""
     leader = raft.leader_state
-    assert leader is not None and not leader.transferee, "only a leader that accepts proposals is proposed to"
+    assert leader is not None and not leader.transferee, "replica does not accept proposals"
     raft.log.extend((Entry(raft.term, int(EntryKind.NOOP), CHECKPOINT),))
     leader.needs_broadcast = True
     unquiesce(raft, leader, sends_appends=True)
 
 
 def on_change_membership(raft: "Raft", event: ChangeMembership) -> str | None:
-    """Change the members, one change at a time, after an entry of the own term is committed (thesis 4.1, erratum)."""
+    """Start a membership change, or return the reason for refusing it.
+
+    Changes happen one at a time, and only after an entry of the current term is committed (thesis 4.1 and its erratum).
+    """
     leader = raft.leader_state
     if leader is None:
-        return "this replica does not lead"
+        return "this replica is not the leader"
     if leader.transferee:
-        return "leadership is being handed over"
+        return "a leadership transfer is in progress"
     if raft.commit < leader.term_start_index:
-        return "no entry of the leader's own term is committed yet"
+        return "the leader has not committed an entry of its term yet"
     if raft.configuration_index > raft.commit:
-        return "an earlier change is not committed yet"
+        return "an earlier membership change is not committed yet"
     proposed = next_configuration(raft.configuration, event.voters, event.learners)
     if isinstance(proposed, str):
         return proposed
     if not has_quorum(proposed, lambda each: _is_reachable(raft, leader, each)):
-        return "too few of the voters wanted are heard: the change might never come to its end"
+        return "too few of the new voters are reachable, so the membership change might never finish"
     append_configuration(raft, leader, proposed)
     unquiesce(raft, leader)
     return None
 
 
 def _is_reachable(raft: "Raft", leader: LeaderState, member: Member) -> bool:
-    """Whether a member is heard, or new. Who orders a change may not know yet who has died."""
+    """Return whether a member is reachable or new. The sender of a change may not know yet that a node is down."""
     progress = leader.progress_of(member.replica_id)
     if progress is None:
         return True
@@ -274,17 +278,21 @@ def _is_reachable(raft: "Raft", leader: LeaderState, member: Member) -> bool:
 
 
 def on_transfer(raft: "Raft", event: TransferLeadership) -> str | None:
-    """Hand leadership to a voter: proposals wait, it catches up, and it is told (thesis 3.10, P5)."""
+    """Start a leadership transfer to a voter, or return the reason for refusing it (thesis 3.10; rule P5).
+
+    Proposals are held back until the target has caught up and taken over.
+    """
     leader = raft.leader_state
     target = leader.progress_of(event.target) if leader is not None else None
     if leader is None:
-        return "this replica does not lead"
+        return "this replica is not the leader"
     if leader.transferee:
-        return "leadership is being handed over"
+        return "a leadership transfer is in progress"
     if target is None or not target.is_voter:
-        return f"replica {event.target} is no other voter"
+        return f"replica {event.target} is not a voting follower"
     if raft.settings.support and not raft.support.is_supported_by(target.member.node, raft.now):
-        return f"replica {event.target} is not heard, or has just started and may not lead yet"  # P6
+        # A node in its restart grace period grants no support and would ignore TimeoutNow (rule P6).
+        return f"replica {event.target} is unreachable, or has just restarted and cannot lead yet"
     unquiesce(raft, leader)
     leader.transferee, leader.timeout_now_sent = event.target, False
     leader.transfer_deadline = raft.now + raft.settings.transfer_seconds
@@ -293,17 +301,17 @@ def on_transfer(raft: "Raft", event: TransferLeadership) -> str | None:
 
 
 def on_read_index(raft: "Raft", event: ReadIndex) -> None:
-    """A token waits for a round that begins after it; who does not lead drops it at once."""
+    """Queue a read token for the next ReadIndex round, or drop it if this replica is not the leader."""
     leader = raft.leader_state
     if leader is None:
-        out = raft.uncommon_ready()
-        out.dropped_reads = [*out.dropped_reads, event.token]
+        ready = raft.uncommon_ready()
+        ready.dropped_reads = [*ready.dropped_reads, event.token]
     else:
         leader.reads.waiting += (event.token,)
 
 
 def start_read_round(raft: "Raft", leader: LeaderState) -> None:
-    """Start a round for all tokens that wait, if an own entry is committed (thesis 6.4) and none is under way."""
+    """Start a round for the waiting tokens if none is in flight and an entry of this term is committed (thesis 6.4)."""
     if leader.reads.in_flight or raft.commit < leader.term_start_index:
         return
     unquiesce(raft, leader)
@@ -313,11 +321,8 @@ def start_read_round(raft: "Raft", leader: LeaderState) -> None:
         send_heartbeats(raft, leader, [each for each in leader.followers if each.is_voter])
 
 
-_new_entry_id: Final[Any] = tuple.__new__  # three times as fast as Position(…)
-
-
 def broadcast_append(raft: "Raft", leader: LeaderState) -> None:
-    """Send every follower what it may be sent now. Nothing leaves before the term is durable here."""
+    """Send pending entries to every follower. A sole voter first waits until its term is durable."""
     leader.needs_broadcast = False
     if raft.log.stable >= leader.term_start_index or not leader.is_sole_voter():
         for progress in leader.followers:
@@ -326,7 +331,7 @@ def broadcast_append(raft: "Raft", leader: LeaderState) -> None:
 
 
 def resume_replication(raft: "Raft", leader: LeaderState, progress: Progress, empty: bool = False) -> None:
-    """Go on with one follower at once; `empty` sends an Append without entries, which it refuses if it lacks some."""
+    """Resume sending to one follower. With `empty`, send an Append without entries to detect a lost one."""
     if empty:
         send_entries(raft, leader, progress, empty)
     else:
@@ -335,7 +340,7 @@ def resume_replication(raft: "Raft", leader: LeaderState, progress: Progress, em
 
 
 def send_append(raft: "Raft", leader: LeaderState, progress: Progress) -> None:
-    """Send one follower its next entries: a pipeline, or one probe, or the wish for a snapshot."""
+    """Send one follower its next entries, pipelined or as a single probe, or request a snapshot for it."""
     last, offset = raft.log.last_index, raft.log.offset
     if progress.state is REPLICATE:
         in_flight_max = raft.settings.in_flight_appends_max
@@ -358,18 +363,17 @@ def send_append(raft: "Raft", leader: LeaderState, progress: Progress) -> None:
 
 
 def _in_flight_slots(raft: "Raft", leader: LeaderState) -> int:
-    """For how many Appends in flight the last one counts: so many bytes fill the pipeline, too."""
-    assert leader.cached_append is not None, "it was just sent"
+    """Return how many in-flight slots the last Append takes, so that the slot limit also bounds the bytes."""
+    assert leader.cached_append is not None, "no Append was sent"
     settings = raft.settings
     size = sum([len(each[2]) for each in leader.cached_append.entries])
     return 1 + size * settings.in_flight_appends_max // settings.in_flight_bytes_max
 
 
 def send_entries(raft: "Raft", leader: LeaderState, progress: Progress, empty: bool = False) -> int:
-    """One Append from `next` on; returns how many entries it carries.
+    """Send one Append that starts at `progress.next`, and return the number of its entries.
 
-    The commit index that it names is one that was applied here (M2). Followers that are equally far get the very
-    same message: it is made once.
+    Its commit index is the leader's applied index (rule M2). Followers at the same index share one message object.
     """
     message = leader.cached_append
     if message is None or empty or message.prev.index != progress.next - 1:
@@ -383,7 +387,7 @@ def send_entries(raft: "Raft", leader: LeaderState, progress: Progress, empty: b
 def _build_append(raft: "Raft", first_index: int, empty: bool) -> Append:
     log, settings = raft.log, raft.settings
     term = log.term(first_index - 1)
-    assert term is not None, "what is before the first entry sent is held"
+    assert term is not None, "previous entry is not in the log"
     entries = (
         [] if empty else log.limited_slice(first_index, settings.entries_per_append_max, settings.append_bytes_max)
     )
@@ -391,8 +395,11 @@ def _build_append(raft: "Raft", first_index: int, empty: bool) -> Append:
 
 
 def broadcast_heartbeat(raft: "Raft", leader: LeaderState) -> None:
-    """The heartbeat that is due, to everyone who needs it. Who is heard and has been told of newer commits by Appends
-    since the last one does not: the next Append tells the rest, and if none follows, the next heartbeat does."""
+    """Send the periodic heartbeat to the followers that need it.
+
+    A responsive follower is skipped if an Append has raised its commit index since the last heartbeat. It learns later
+    commits from the next Append, or from the next heartbeat if no Append follows.
+    """
     targets = []
     for progress in leader.followers:
         if (
@@ -409,7 +416,7 @@ def broadcast_heartbeat(raft: "Raft", leader: LeaderState) -> None:
 
 
 def send_heartbeats(raft: "Raft", leader: LeaderState, followers: Sequence[Progress]) -> None:
-    """A heartbeat to each of these; none before the term is durable here."""
+    """Send a heartbeat to each of `followers`. A sole voter first waits until its term is durable."""
     if raft.log.stable < leader.term_start_index and leader.is_sole_voter():
         return
     commit = raft.applied

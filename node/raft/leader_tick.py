@@ -1,8 +1,4 @@
-"""What a leader checks of itself, at each heartbeat and at each tick while it sleeps.
-
-Owns check-quorum, the stalled disk, the transfer that does not end, the loss of support.
-Does not own what is sent (node/raft/leader.py). Read next: node/raft/quiescence.py.
-"""
+"""A leader's periodic checks: loss of support, transfer timeout, check quorum and disk stall."""
 
 from math import inf
 from typing import TYPE_CHECKING
@@ -19,16 +15,16 @@ if TYPE_CHECKING:
 
 
 def on_leader_tick(raft: "Raft", leader: LeaderState) -> None:
-    """Go on leading, or stop; then the heartbeat that is due, or sleep."""
+    """Step down if a check fails. Otherwise quiesce the group or send the heartbeat that is due."""
     if raft.settings.support and _lost_support(raft, leader):
         step_down(raft)
     elif raft.now < raft.deadline:
         return
     elif raft.quiesced:
-        raft.deadline = inf  # its support was in doubt, and is there
+        raft.deadline = inf  # The missing support has returned, so the timer is not needed.
     elif _transfer_timed_out(raft, leader):
         step_down(raft, has_successor=True)
-        campaign(raft)  # in a term of its own choosing it may have a lease again (P5)
+        campaign(raft)  # The lease is revoked for this term, but a new term allows one (rule P5).
     elif not leader.followers:
         raft.deadline = inf
     elif _lost_quorum(raft, leader) or _is_disk_stalled(raft, leader):
@@ -39,7 +35,10 @@ def on_leader_tick(raft: "Raft", leader: LeaderState) -> None:
 
 
 def _lost_quorum(raft: "Raft", leader: LeaderState) -> bool:
-    """Check-quorum, in beats and not in seconds: a pause of this node is not the silence of others."""
+    """Return whether check quorum fails.
+
+    It counts heartbeats instead of seconds, so that a pause of this node does not look like silent followers.
+    """
     settings = raft.settings
     if settings.support or not settings.check_quorum:
         return False
@@ -48,7 +47,10 @@ def _lost_quorum(raft: "Raft", leader: LeaderState) -> bool:
 
 
 def _is_disk_stalled(raft: "Raft", leader: LeaderState) -> bool:
-    """Whether the own journal stands still while others could lead (traps 11)."""
+    """Count a heartbeat without disk progress, and return whether the stall is long enough to step down.
+
+    A leader with a stalled disk still sends heartbeats, which would keep healthy replicas from taking over.
+    """
     log = raft.log
     progressing = log.stable == log.last_index or log.stable > leader.stable_at_heartbeat
     leader.stalled_heartbeats = 0 if progressing else leader.stalled_heartbeats + 1
@@ -57,7 +59,7 @@ def _is_disk_stalled(raft: "Raft", leader: LeaderState) -> bool:
 
 
 def _transfer_timed_out(raft: "Raft", leader: LeaderState) -> bool:
-    """A transfer's time is up: True if the lease was given up for it, else go on as before (P5)."""
+    """Abort an overdue leadership transfer. Returns True if it revoked the lease, so a new term is needed (rule P5)."""
     if not leader.transferee or raft.now < leader.transfer_deadline:
         return False
     leader.transferee, timeout_now_sent = 0, leader.timeout_now_sent
@@ -65,9 +67,10 @@ def _transfer_timed_out(raft: "Raft", leader: LeaderState) -> bool:
 
 
 def _lost_support(raft: "Raft", leader: LeaderState) -> bool:
-    """Z6: a leader, asleep too, that lacks a quorum's support for long enough must stop. Who has a lease has it.
+    """Return whether the leader has lacked a quorum's support for long enough to step down (rule Z6).
 
-    Who sleeps sleeps on until then: a grant is all that it waits for, and that is asked for by the node.
+    A valid lease implies that support. A quiesced leader stays quiesced meanwhile, because it only needs a grant, which
+    the node requests for all its groups.
     """
     if lease_until(raft) > raft.now or has_quorum_support(raft):
         leader.unsupported_since = None

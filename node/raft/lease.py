@@ -1,8 +1,8 @@
-"""Leases by support between nodes, as far as they live in one group (rules P1 to P7 of node/liveness/support.py).
+"""The per-group side of support: fortification, the leader's lease, and the pacing of elections.
 
-Owns who is bound by a promise, whom a replica follows, and how long a leader's lease runs.
-Does not own the exchange of support between nodes (node/liveness/support.py) or sleep (node/raft/quiescence.py).
-Read next: node/raft/quiescence.py.
+A follower fortifies its leader while its node supports the leader's node: it neither campaigns nor votes for another
+node. The leader derives its lease from that. Nodes exchange support in node/liveness/support.py, and the rules (P1 to
+P7) are in docs/internals/lease-protocol.md.
 """
 
 from collections.abc import Callable
@@ -18,12 +18,12 @@ if TYPE_CHECKING:
     from argosy.node.raft.core import Raft
     from argosy.node.raft.progress import Progress
 
-NEVER = -inf  # one object: each core keeps it
+NEVER = -inf  # All cores share this float object, which saves memory.
 
 
 @dataclass(frozen=True, slots=True)
 class FortifiedLeader:
-    """The leader from whom a replica last took an Append, heartbeat or snapshot, and in which term (P3)."""
+    """The leader from which a replica last accepted a message, and its term. It survives term changes (rule P3)."""
 
     replica_id: int
     node: int
@@ -31,23 +31,23 @@ class FortifiedLeader:
 
 
 class SupportTable:
-    """What one node has been promised and promises, by node: a table that all cores of a node share, and only read.
+    """The support that a node gives and receives. All cores of the node share the table and only read it.
 
-    1. `promised` holds a node exactly while this node's promise to it runs; acknowledgements to it carry the number.
-    2. A stretch number never returns, also not in another life of its giver.
+    1. `supporting` holds a node exactly while this node supports it. Acknowledgements to that node carry the epoch.
+    2. A node never reuses a support epoch, even after a restart.
     """
 
     __slots__ = ("active_groups", "grace_until", "supported_by", "supporting", "version")
 
     def __init__(self) -> None:
-        self.supported_by: dict[int, tuple[int, float]] = {}  # node -> (stretch, until)
-        self.supporting: dict[int, int] = {}  # node -> stretch
-        self.version = 0  # rises with each grant, so that leases are computed once per grant
-        self.active_groups = 0  # how many groups of this node do not sleep
-        self.grace_until = NEVER  # when all has lapsed that an earlier life of this node may have promised (P6)
+        self.supported_by: dict[int, tuple[int, float]] = {}  # Maps a node to (epoch, expiry time).
+        self.supporting: dict[int, int] = {}  # Maps a node to the epoch.
+        self.version = 0  # Each grant increases this, which invalidates the cached leases.
+        self.active_groups = 0  # The number of groups on this node that are not quiesced.
+        self.grace_until = NEVER  # The end of any support that an earlier incarnation granted (rule P6).
 
     def record_grant(self, node: int, epoch: int, until: float) -> None:
-        """A node has promised support until then; within a stretch an end never moves back (traps 6)."""
+        """Record a grant from `node`. A late grant never restores an older epoch or shortens the current one."""
         old = self.supported_by.get(node)
         if old is not None and (old[0] > epoch or (old[0] == epoch and old[1] >= until)):
             return
@@ -55,20 +55,20 @@ class SupportTable:
         self.version += 1
 
     def is_supported_by(self, node: int, now: float) -> bool:
-        """Whether a node's last promise to this one still runs."""
+        """Return whether the latest grant from `node` is still valid."""
         grant = self.supported_by.get(node)
         return grant is not None and grant[1] > now
 
 
 def on_support_withdrawn(raft: "Raft", event: SupportWithdrawn) -> None:
-    """The promise has ended: follow nobody on that node until it is heard again (P2); its groups campaign (Z5)."""
+    """Forget a fortified leader on the node that lost support (rule P2), and schedule a campaign (rule Z5)."""
     if raft.fortified_leader is not None and raft.fortified_leader.node == event.node:
         forget_leader(raft, event.group_count)
 
 
 def forget_leader(raft: "Raft", group_count: int = 0) -> None:
-    """Nobody is followed any more: wake, and campaign in turn (Z5)."""
-    assert raft.fortified_leader is not None, "somebody was followed, so nobody leads here"
+    """Forget the fortified leader, unquiesce, and schedule a campaign (rule Z5)."""
+    assert raft.fortified_leader is not None, "no fortified leader to forget"
     old_leader = raft.fortified_leader.replica_id
     if raft.leader == old_leader:
         raft.leader = 0
@@ -79,25 +79,25 @@ def forget_leader(raft: "Raft", group_count: int = 0) -> None:
 
 
 def schedule_campaign(raft: "Raft", old_leader: int = 0, group_count: int = 0) -> None:
-    """Campaign when it is this replica's turn, if not before. Until then a request may bring that forward."""
+    """Schedule a campaign for this replica's turn, unless the deadline is earlier. A request may move it forward."""
     raft.deadline = min(raft.deadline, raft.now + campaign_delay(raft, old_leader, group_count))
     raft.campaign_scheduled = True
 
 
 def campaign_interval(raft: "Raft") -> float:
-    """Seconds between two tries of one group to find a leader, if all groups that are awake here try at that pace.
+    """Return the interval between election attempts that keeps all active groups within the node's campaign rate.
 
-    Only when, never who may vote: on a node that is too busy to be heard in time, ever more tries keep it so.
+    Without it, retries would keep an overloaded node overloaded. It affects only timing, never the right to vote.
     """
     return raft.support.active_groups / raft.settings.campaigns_per_second_max
 
 
 def campaign_delay(raft: "Raft", old_leader: int = 0, group_count: int = 0) -> float:
-    """Seconds until this replica's turn to campaign: by its rank among the voters without the one that is gone (Z5).
+    """Return the seconds until this replica's turn to campaign, by its rank among the remaining voters (rule Z5).
 
-    Each rank has a part of the spread to itself. If a `crowd` of groups wakes together, a part is so long that this
-    node does not begin more campaigns in a second than it has time for beside its promises: else these would lapse
-    too, and wake still more groups. That is a matter of when, never of who may vote.
+    Each rank has its own slot of the spread. If `group_count` groups wake together, the slots are long enough to keep
+    the node within its campaign rate. Otherwise the elections would delay its support messages, and the expired support
+    would wake still more groups. The delay affects only timing, never the right to vote.
     """
     settings = raft.settings
     voters = [each.replica_id for each in raft.configuration.voters if each.replica_id != old_leader]
@@ -108,9 +108,10 @@ def campaign_delay(raft: "Raft", old_leader: int = 0, group_count: int = 0) -> f
 
 
 def is_fortifying(raft: "Raft", candidate: int) -> bool:
-    """Whether a promise forbids this replica to vote for, or to campaign as, `candidate` (P1, P3); 0 is anybody.
+    """Return whether support forbids this replica to vote for `candidate`, which may be itself (rules P1 and P3).
 
-    A leader with a quorum's support is bound to itself. A vote for the promised node is allowed.
+    A `candidate` of 0 stands for any replica. A leader with a quorum's support fortifies itself. A vote for a replica
+    on the supported node is allowed.
     """
     if not raft.settings.support:
         return False
@@ -123,7 +124,7 @@ def is_fortifying(raft: "Raft", candidate: int) -> bool:
 
 
 def current_support_epoch(raft: "Raft") -> int:
-    """The number that an acknowledgement to this term's leader carries; 0 if no promise to its node runs (P2)."""
+    """Return the support epoch for an acknowledgement to this term's leader, or 0 without support (rule P2)."""
     fortified = raft.fortified_leader
     if fortified is None or fortified.term != raft.term:
         return 0
@@ -131,21 +132,21 @@ def current_support_epoch(raft: "Raft") -> int:
 
 
 def has_quorum_support(raft: "Raft") -> bool:
-    """Whether a quorum of nodes supports this one: it is in reach (Z5, Z6)."""
+    """Return whether the nodes of a quorum support this node, which shows that they are reachable (rules Z5, Z6)."""
     return has_quorum(raft.configuration, _support_predicate(raft))
 
 
 def _support_predicate(raft: "Raft") -> Callable[[Member], bool]:
     supported_by, now, replica_id = raft.support.supported_by, raft.now, raft.replica_id
 
-    def runs(member: Member) -> bool:
+    def is_supporting(member: Member) -> bool:
         return member[0] == replica_id or (member[1] in supported_by and supported_by[member[1]][1] > now)
 
-    return runs
+    return is_supporting
 
 
 def lease_until(raft: "Raft") -> float:
-    """Until when a quorum's promises, each tied to an acknowledgement of this term, are known to run (P4)."""
+    """Return the time until which a quorum of voters is known to fortify this leader, or -inf (rule P4)."""
     leader = raft.leader_state
     if leader is None or raft.commit < leader.term_start_index or leader.lease_revoked:
         return -inf
@@ -163,7 +164,11 @@ def lease_until(raft: "Raft") -> float:
 
 
 def voter_support_until(raft: "Raft", progress: "Progress") -> float:
-    """Until when one voter counts: the leader's own node without an end (P4), others by matching numbers (P2)."""
+    """Return the time until which one voter counts towards the lease.
+
+    The leader itself always counts (rule P4). Another voter counts only if its acknowledgement and its node's latest
+    grant carry the same support epoch (rule P2).
+    """
     assert raft.leader_state is not None, "only leaders have leases"
     if progress is raft.leader_state.own_progress:
         return inf
@@ -172,14 +177,14 @@ def voter_support_until(raft: "Raft", progress: "Progress") -> float:
 
 
 def record_support_epoch(raft: "Raft", progress: "Progress", epoch: int) -> None:
-    """A follower has acknowledged in a newer stretch than before."""
+    """Record that a follower acknowledged in a newer support epoch, and invalidate the cached lease."""
     progress.support_epoch = epoch
     assert raft.leader_state is not None, "only leaders count acknowledgements"
     raft.leader_state.lease_version = -1
 
 
 def is_sole_voter(raft: "Raft") -> bool:
-    """Whether nobody but this replica votes."""
+    """Return whether this replica is the only voter."""
     return _is_sole_voter_in(raft.replica_id, raft.configuration)
 
 
@@ -188,10 +193,11 @@ def _is_sole_voter_in(replica_id: int, configuration: Configuration) -> bool:
 
 
 def restart_grace_until(raft: "Raft", now: float) -> float:
-    """When a restarted replica may vote and campaign again: one promise long (P6).
+    """Return the time at which a restarted replica may vote and campaign again (rule P6).
 
-    Unless it is its only voter in the applied configuration, and in all that its log has after that one. One without a
-    term may be new; or it died before its first was durable, and had followed a leader already.
+    The wait is one support duration. A replica is exempt if it is the sole voter in its applied configuration and in
+    every later one in its log. A replica without a term waits as long as its node does: it may be new, but it may also
+    have fortified a leader and crashed before its first term was durable.
     """
     configurations = [each for _, each in raft.prior_configurations] + [raft.configuration]
     if not raft.settings.support or all(_is_sole_voter_in(raft.replica_id, each) for each in configurations):

@@ -1,24 +1,21 @@
-"""The log of one replica, in memory: what is after `base`, and how much of it the own journal durably holds.
-
-Owns log matching (paper 5.3), truncation, the search for where two logs agree, compaction.
-Does not own commitment or configurations. Read next: node/raft/follower.py.
-"""
+"""The in-memory log of one replica: log matching (paper 5.3), truncation, compaction and the durable prefix."""
 
 from bisect import bisect_right
 from collections.abc import Sequence
 
 from argosy.node.raft.messages import Entry, EntryId
 
-# of every log that holds none: ten thousand groups sleep, and nothing is ever put in here
+# All empty logs share this list, since a node may hold 10,000 idle groups. It must never be modified.
 _NO_ENTRIES: list[Entry] = []
 
 
 class RaftLog:
-    """Entries with index in (offset, last_index].
+    """The entries with an index in (offset, last_index].
 
-    1. Terms never fall from one entry to the next; the base's term is not above the first entry's.
-    2. offset <= stable <= submitted <= last_index: durable, handed to the journal, held.
-    3. `last_index` and `last_term` are those of the last entry, or of the base.
+    1. Terms never decrease along the log, starting with `base_term`.
+    2. offset <= stable <= submitted <= last_index. Entries up to `stable` are durable, and entries up to `submitted`
+       have been given to the log store.
+    3. `last_index` and `last_term` describe the last entry, or the base if the log is empty.
     """
 
     __slots__ = (
@@ -46,16 +43,16 @@ class RaftLog:
 
     @property
     def base(self) -> EntryId:
-        """The position before the first entry that is held."""
+        """The compaction point: the index and term just before the first entry."""
         return EntryId(self.offset, self.base_term)
 
     @property
     def last(self) -> EntryId:
-        """The last entry's position, or the base."""
+        """The index and term of the last entry, or the base if the log is empty."""
         return EntryId(self.last_index, self.last_term)
 
     def term(self, index: int) -> int | None:
-        """The term of the entry at an index; None if neither held nor the base."""
+        """Return the term at `index`, or None if the index is neither in the log nor its base."""
         if index == self.last_index:
             return self.last_term
         position = index - self.offset
@@ -64,11 +61,11 @@ class RaftLog:
         return self.base_term if position == 0 else None
 
     def slice(self, first: int, last: int) -> list[Entry]:
-        """The entries from `first` to `final`, both included."""
+        """Return the entries from `first` to `last`, inclusive."""
         return self.entries[first - self.offset - 1 : last - self.offset]
 
     def limited_slice(self, first: int, entries_max: int, bytes_max: int) -> list[Entry]:
-        """The entries from `first` on that one Append may carry; at least one, if there is one."""
+        """Return the entries from `first` on that fit into one Append. The first is included whatever its size."""
         if first == self.last_index:
             return [self.entries[-1]]
         entries = self.entries[first - self.offset - 1 : first - self.offset - 1 + entries_max]
@@ -80,7 +77,7 @@ class RaftLog:
         return entries
 
     def extend(self, entries: Sequence[Entry]) -> None:
-        """Hold these too, behind the last one."""
+        """Append entries at the end of the log."""
         if entries:
             if self.entries:
                 self.entries += entries
@@ -90,10 +87,10 @@ class RaftLog:
             self.last_term = entries[-1][0]
 
     def maybe_append(self, prev: EntryId, entries: Sequence[Entry]) -> int | None:
-        """Follow the leader's log after `base`, if both agree there (paper 5.3, receiver steps 2 to 4); else None.
+        """Append the leader's entries after `prev` (paper 5.3, receiver steps 2 to 4).
 
-        Returns the index of the first entry that was not there before; 0 if all were. Entries that are equal stay,
-        so a late short Append never takes away what a newer one brought.
+        Returns None if the log does not contain `prev`. Otherwise returns the index of the first new entry, or 0 if
+        none is new. Matching entries are kept, so a delayed short Append never removes what a newer one added.
         """
         index, existing = prev[0], self.entries
         position = index - self.offset
@@ -114,8 +111,11 @@ class RaftLog:
         return self.offset + position + 1 if new_entries else 0
 
     def _truncate(self, first: int) -> None:
-        """Drop the entries from `first` on. Those on their way to the disk are remembered as ghosts, since a later
-        leader may bring back the same position before the journal has told of its first writing."""
+        """Drop the entries from `first` on.
+
+        Dropped entries whose write is still in flight are remembered. A later leader may send the same entry again, and
+        the completion of the old write must not count for the new one.
+        """
         if self.submitted > self.stable:
             start = max(first, self.stable + 1)
             truncated = [
@@ -128,14 +128,14 @@ class RaftLog:
         self.stable = min(self.stable, first - 1)
 
     def take_unsubmitted(self) -> tuple[int, list[Entry]]:
-        """What the journal has not been given yet: first index and entries; they count as given now."""
+        """Return the first index and the entries not yet given to the log store, and mark them as submitted."""
         first = self.submitted + 1
         new_entries = self.entries[self.submitted - self.offset :]
         self.submitted = self.last_index
         return first, new_entries
 
     def stable_to(self, term: int, index: int) -> None:
-        """The journal durably holds the log up to this position; ignored if the log has changed there since."""
+        """Mark the log as durable up to this entry, unless the entry was truncated after its write was submitted."""
         if index <= self.stable or self.term(index) != term:
             return
         if self.truncated_in_flight is not None:
@@ -144,17 +144,17 @@ class RaftLog:
                 return
             if not self.truncated_in_flight or index >= self.truncated_in_flight[0].index:
                 self.truncated_in_flight = None
-        assert index <= self.submitted, "the journal holds only what it was given"
+        assert index <= self.submitted, "log store synced an entry that was not submitted"
         self.stable = index
 
     def find_conflict_by_term(self, index: int, term: int) -> EntryId:
-        """The last position at or before `index` whose term is not above `term` (thesis 10.2.1 by whole terms)."""
+        """Return the last entry at or before `index` whose term is at most `term`. This skips whole terms at once."""
         position = min(index - self.offset, len(self.entries))
         position = bisect_right(self.entries, term, 0, max(position, 0), key=_entry_term)
         return EntryId(self.offset + position, self.entries[position - 1][0] if position else self.base_term)
 
     def count_within_bytes(self, index: int, bytes_max: int) -> int:
-        """How many entries, the last of them at `index`, have together at most so many bytes."""
+        """Return how many entries, counting back from `index`, fit into `bytes_max`."""
         count = 0
         for entry in reversed(self.entries[: index - self.offset]):
             bytes_max -= len(entry[2])
@@ -164,15 +164,15 @@ class RaftLog:
         return count
 
     def compact(self, index: int) -> None:
-        """Forget the entries up to `index`."""
+        """Drop the entries up to and including `index`."""
         term = self.term(index)
-        assert term is not None, "compaction stays within the log"
+        assert term is not None, "compaction index is outside the log"
         del self.entries[: index - self.offset]
         self.entries = self.entries or _NO_ENTRIES
         self.offset, self.base_term = index, term
 
     def restore(self, base: EntryId) -> None:
-        """A snapshot stands in for everything: the log begins anew, empty, after `base`; all of it is durable."""
+        """Replace the log with an empty one that starts after the snapshot at `base`."""
         self.offset, self.base_term = base
         self.entries = _NO_ENTRIES
         self._update_last()

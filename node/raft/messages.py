@@ -1,11 +1,7 @@
-"""Everything that enters or leaves the Raft core: messages, inputs, and `Ready`.
+"""The data types of the Raft core: messages between replicas, other inputs, `Ready` and status records.
 
-Owns the protocol's vocabulary; decides nothing. One message is one frozen dataclass with its own fields, and
-prints itself in one line. Every message carries its sender's term. Read next: node/raft/core.py.
-
-How a message prints itself: one line, without its term, which stands before the arrow in a trace.
-
-Owns the notation of golden scripts and logs, such as `Append base=3@1 [4@2] commit=3`. Read next: messages.py.
+Every message carries a term. Messages print as one line for golden scripts and logs, for example `Append prev=3@1 [4@2]
+commit=3`. The line omits the term, which traces show separately.
 """
 
 from collections.abc import Sequence
@@ -15,13 +11,13 @@ from typing import Any, Final, NamedTuple
 
 
 class TraceFormat:
-    """A dataclass whose fields print as `name=value`; flags by their name alone, defaults not at all."""
+    """A dataclass mixin that prints fields as `name=value`, prints true flags by name, and omits defaults."""
 
     __slots__ = ()
 
     def __str__(self) -> str:
         parts = [type(self).__name__]
-        for each in fields(self):  # type: ignore[arg-type]  # every subclass is a dataclass
+        for each in fields(self):  # type: ignore[arg-type]  # Every subclass is a dataclass.
             value = getattr(self, each.name)
             if each.name == "term" or (value == each.default and each.default is not MISSING):
                 continue
@@ -33,19 +29,19 @@ class TraceFormat:
 
 
 class EntryKind(IntEnum):
-    """What an entry is: a machine's command, a new leader's first entry, or a configuration."""
+    """The kind of a log entry: a state machine command, a no-op or a configuration."""
 
     COMMAND = 0
     NOOP = 1
     CONFIGURATION = 2
 
 
-COMMAND: Final = int(EntryKind.COMMAND)  # for what looks at each entry: a member of an enumeration is slow to find
-CHECKPOINT: Final = b"checkpoint"  # the body of a NOOP entry that `Checkpoint` appended
+COMMAND: Final = int(EntryKind.COMMAND)  # A plain int for per-entry code, because enum member lookup is slow.
+CHECKPOINT: Final = b"checkpoint"  # The body of the no-op entry that `Checkpoint` appends.
 
 
 class Entry(NamedTuple):
-    """A log entry; its index is its place. `body` is made once and never changed on its way."""
+    """A log entry. Its index follows from its position in the log. `body` is encoded once and passed on unchanged."""
 
     term: int
     kind: int
@@ -53,9 +49,9 @@ class Entry(NamedTuple):
 
 
 class EntryId(NamedTuple):
-    """A place in a log: index and the term of the entry there."""
+    """The index and term of a log entry."""
 
-    index: int  # type: ignore[assignment]  # the Raft word wins over tuple.index
+    index: int  # type: ignore[assignment]  # The field deliberately shadows `tuple.index`.
     term: int
 
     def __str__(self) -> str:
@@ -63,7 +59,7 @@ class EntryId(NamedTuple):
 
 
 class Member(NamedTuple):
-    """One replica of a group: its id (never used twice in the group) and the node it lives on."""
+    """A member of a group: its replica id, which the group never reuses, and its node."""
 
     replica_id: int
     node: int
@@ -71,9 +67,9 @@ class Member(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Configuration:
-    """The members of a group (Raft paper section 6). `outgoing` is empty unless the configuration is joint.
+    """The members of a group (paper 6). `outgoing` is empty unless the configuration is joint.
 
-    `version` rises by one with each configuration entry; `next_replica` is the next free replica id.
+    `version` increases by one with each configuration entry. `next_replica_id` is the lowest unused replica id.
     """
 
     version: int
@@ -90,7 +86,7 @@ class Configuration:
 
 
 class HardState(NamedTuple):
-    """What must be durable before any answer that depends on it (paper figure 2; traps 1)."""
+    """The state that must be durable, in one write, before any message that depends on it (paper figure 2)."""
 
     term: int
     vote: int
@@ -98,12 +94,16 @@ class HardState(NamedTuple):
 
 
 # -- messages between replicas -------------------------------------------------------------------------------------
-# Those of every write are not frozen, nor are inputs of every step: that would make each take three times as long.
+# Messages and inputs on the hot path are not frozen, because a frozen dataclass takes three times as long to build.
 
 
 @dataclass(frozen=True, slots=True)
 class VoteRequest(TraceFormat):
-    """RequestVote (paper 5.2); `pre` asks without raising the term (thesis 9.6); `forced` follows TimeoutNow (P5)."""
+    """RequestVote (paper 5.2).
+
+    With `pre_vote`, the request changes no term (thesis 9.6). A `forced` request follows TimeoutNow and overrides
+    fortification (rule P5).
+    """
 
     term: int
     last: EntryId
@@ -113,7 +113,7 @@ class VoteRequest(TraceFormat):
 
 @dataclass(frozen=True, slots=True)
 class VoteReply(TraceFormat):
-    """The answer to a vote request; `term` is the asked term if granted."""
+    """The reply to a VoteRequest. `term` is the requested term if the vote is granted, and the voter's otherwise."""
 
     term: int
     granted: bool
@@ -122,7 +122,7 @@ class VoteReply(TraceFormat):
 
 @dataclass(slots=True)
 class Append(TraceFormat):
-    """AppendEntries (paper 5.3). `commit` is what the leader has committed *and applied itself* (M2)."""
+    """AppendEntries (paper 5.3). `commit` is an index that the leader has committed and also applied (rule M2)."""
 
     term: int
     prev: EntryId
@@ -142,7 +142,10 @@ class Append(TraceFormat):
 
 @dataclass(slots=True)
 class AppendReply(TraceFormat):
-    """`matched`: durable and equal up to here. `stretch` by P2 (0: none)."""
+    """The acknowledgement that the follower's log is durable and matches the leader's up to `matched`.
+
+    `support_epoch` is the epoch in which the follower's node supports the leader's node, or 0 (rule P2).
+    """
 
     term: int
     matched: int
@@ -154,7 +157,10 @@ class AppendReply(TraceFormat):
 
 @dataclass(frozen=True, slots=True)
 class AppendReject(TraceFormat):
-    """The log does not hold `refused`; `hint` is where the logs may still agree (thesis 10.2.1's term skip)."""
+    """The rejection of an Append whose previous entry, at `rejected_index`, is not in the follower's log.
+
+    `hint` is the last entry at which the logs may still agree.
+    """
 
     term: int
     rejected_index: int
@@ -164,7 +170,7 @@ class AppendReject(TraceFormat):
 
 @dataclass(slots=True)
 class Heartbeat(TraceFormat):
-    """An Append without entries; `round` numbers leadership rounds (ReadIndex, thesis 6.4)."""
+    """A leader's heartbeat. `round` is the number of its latest ReadIndex round (thesis 6.4)."""
 
     term: int
     commit: int
@@ -173,7 +179,7 @@ class Heartbeat(TraceFormat):
 
 @dataclass(slots=True)
 class HeartbeatReply(TraceFormat):
-    """The follower is there, and answers this round; `stretch` by P2."""
+    """The reply to a Heartbeat or Quiesce. `round` echoes the ReadIndex round. `support_epoch` is as in AppendReply."""
 
     term: int
     round: int
@@ -182,7 +188,7 @@ class HeartbeatReply(TraceFormat):
 
 @dataclass(frozen=True, slots=True)
 class SnapshotOffer(TraceFormat):
-    """The last chunk of a snapshot at `base` has been sent: rows travel beside the core (InstallSnapshot, paper 7)."""
+    """InstallSnapshot (paper 7), sent after the last chunk of the snapshot at `base`. The rows bypass the core."""
 
     term: int
     base: EntryId
@@ -191,14 +197,14 @@ class SnapshotOffer(TraceFormat):
 
 @dataclass(frozen=True, slots=True)
 class TimeoutNow(TraceFormat):
-    """Leadership transfer (thesis 3.10): campaign at once, for this term + 1, once (P5)."""
+    """A request that the target of a leadership transfer campaign at once in `term` + 1 (thesis 3.10; rule P5)."""
 
     term: int
 
 
 @dataclass(frozen=True, slots=True)
 class Quiesce(TraceFormat):
-    """Z1: nothing to do; sleep if your last index is `commit`."""
+    """A request that the follower quiesce if its last index is `commit` (rule Z1)."""
 
     term: int
     commit: int
@@ -206,14 +212,17 @@ class Quiesce(TraceFormat):
 
 @dataclass(frozen=True, slots=True)
 class SteppedDown(TraceFormat):
-    """Z2: I do not lead this group in this term any more; final."""
+    """A notice that the sender does not lead the group in `term` and never will again (rule Z2)."""
 
     term: int
 
 
 @dataclass(frozen=True, slots=True)
 class ProbeLeader(TraceFormat):
-    """Z4: do you lead this group in this term? Answered by a Heartbeat or by Stopped."""
+    """A follower's check that the receiver still leads in `term` (rule Z4).
+
+    The leader answers with Heartbeat or Quiesce, and a former leader with SteppedDown.
+    """
 
     term: int
 
@@ -229,24 +238,23 @@ RaftMessage = (
 
 @dataclass(slots=True)
 class Tick:
-    """Time is now (seconds of the node's clock)."""
+    """A timer event. `now` is the time on the node's clock, in seconds."""
 
     now: float
 
 
 @dataclass(slots=True)
 class Propose:
-    """Append these commands to the leader's log. Only while `accepts_proposals`."""
+    """Commands to append to the leader's log. This input is allowed only while `Raft.accepts_proposals`."""
 
     bodies: Sequence[bytes]
 
 
 @dataclass(frozen=True, slots=True)
 class ChangeMembership:
-    """Change the members: the wanted voters and learners as (node) sets; new ones get the next replica ids.
+    """A request to make these nodes the voters and learners. New members get new replica ids.
 
-    One at a time, never before an entry of the own term is committed; more than one voter's difference goes through
-    a joint configuration, which is left by itself.
+    A change of more than one voter goes through a joint configuration, which the leader leaves automatically.
     """
 
     voters: tuple[int, ...]
@@ -255,21 +263,21 @@ class ChangeMembership:
 
 @dataclass(frozen=True, slots=True)
 class ReadIndex:
-    """Ask for a leadership round that begins now, for reads of this token (ReadIndex)."""
+    """A request to confirm leadership for the reads identified by `token` (thesis 6.4)."""
 
     token: int
 
 
 @dataclass(frozen=True, slots=True)
 class TransferLeadership:
-    """Hand leadership to this replica (P5)."""
+    """A request to transfer leadership to the replica `target` (rule P5)."""
 
     target: int
 
 
 @dataclass(frozen=True, slots=True)
 class SupportGranted:
-    """This node has promised us support, in this stretch (P2): it is in the table by now (node/raft/lease.py)."""
+    """A notice that `node` supports this node in `support_epoch` (rule P2). The support table has the grant already."""
 
     node: int
     support_epoch: int
@@ -277,9 +285,9 @@ class SupportGranted:
 
 @dataclass(frozen=True, slots=True)
 class SupportWithdrawn:
-    """We no longer support this node's leaders (our promise ended): follow nobody there (P2), campaign when due.
+    """A notice that this node has withdrawn support from `node`, so leaders there are not fortified (rule P2).
 
-    `crowd`: how many groups of ours have followed a leader there (Z5).
+    `group_count` is the number of local groups that followed a leader on `node`. It paces their elections (rule Z5).
     """
 
     node: int
@@ -288,7 +296,7 @@ class SupportWithdrawn:
 
 @dataclass(frozen=True, slots=True)
 class SnapshotSent:
-    """The snapshot for this follower has been handed to the link up to `base` (or failed: base None)."""
+    """A notice that the snapshot at `base` was passed to the transport. `base` is None if sending failed."""
 
     follower: int
     base: EntryId | None
@@ -296,7 +304,7 @@ class SnapshotSent:
 
 @dataclass(frozen=True, slots=True)
 class SnapshotApplied:
-    """The machine was replaced by the snapshot that was offered; durable. The log begins anew after `base`."""
+    """A notice that the offered snapshot has durably replaced the state machine. The log restarts after `base`."""
 
     base: EntryId
     configuration: Configuration
@@ -304,49 +312,53 @@ class SnapshotApplied:
 
 @dataclass(frozen=True, slots=True)
 class SnapshotRejected:
-    """What was offered is not taken: rows are missing, or somebody else's span overlaps. It is offered again."""
+    """A notice that the offered snapshot was not applied, because rows are missing or another replica overlaps it."""
 
 
 @dataclass(slots=True)
 class Compact:
-    """Entries up to here may go: the state holds them durably."""
+    """Permission to drop the entries up to `index`, whose effects are durable in the state store."""
 
     index: int
 
 
 @dataclass(frozen=True, slots=True)
 class Unquiesce:
-    """A request has come for a sleeping group (Z4)."""
+    """A notice that a request has arrived for a quiesced or leaderless group (rule Z4)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Campaign:
-    """Hold an election now, if no leader is known and no promise forbids it (a split's new group; a repair)."""
+    """A request to start an election now, as after a split or a repair. A known leader or support prevents it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Checkpoint:
-    """Append an entry at which every replica computes a digest of its rows. Only while `accepts_proposals`."""
+    """A request to append an entry at which every replica computes a digest of its rows.
+
+    This input is allowed only while `Raft.accepts_proposals`.
+    """
 
 
 RaftInput = (
-    Tick | Propose | ChangeMembership | ReadIndex | TransferLeadership | SupportGranted | SupportWithdrawn | SnapshotSent | SnapshotApplied | SnapshotRejected
-    | Compact | Unquiesce | Campaign | Checkpoint
+    Tick | Propose | ChangeMembership | ReadIndex | TransferLeadership | SupportGranted | SupportWithdrawn
+    | SnapshotSent | SnapshotApplied | SnapshotRejected | Compact | Unquiesce | Campaign | Checkpoint
 )  # fmt: skip
 
 
 class Ready:
-    """What the core wants done, in this order. Taken once by `Raft.ready()`.
+    """The work that the core asks of the store, in this order. `Raft.ready()` returns each Ready once.
 
-    1. `hard` and the log change (`entries` replace everything from `first` on; `base` restarts the log) go into the
-       journal.
-    2. `messages` may leave at once (Appends do not wait for the own disk, thesis 10.2.1).
-    3. `promises` leave only when 1 is durable (votes, acknowledgements).
-    4. `committed` entries, beginning at `commit_first`, are to be applied, in order; they are durable here.
-    5. `rounds` are read tokens whose leadership round is done, each with the index to have applied first;
-       `dropped` are tokens that never will be.
-    6. `snapshots` are followers that need one. `restore` is an offer of a snapshot taken by this follower.
-    7. Where `rare` is not set there is nothing of 5 and 6.
+    1. Write `hard_state` and the log changes to the log store. `entries` replace everything from `first_index` on, and
+       `base` restarts the log.
+    2. Send `messages` at once. Appends need not wait for the leader's disk (thesis 10.2.1).
+    3. Send `messages_after_append` (votes and acknowledgements) when step 1 is durable.
+    4. Apply `committed`, which starts at `first_committed_index`, in order. These entries are locally durable.
+    5. Serve the reads in `read_states`, which are confirmed (token, read index) pairs. The tokens in `dropped_reads`
+       will never be confirmed.
+    6. Send a snapshot to each follower in `snapshot_targets`. Apply `snapshot`, an offer that this follower accepted.
+
+    Steps 5 and 6 have nothing to do unless `has_uncommon` is set.
     """
 
     __slots__ = (
@@ -381,7 +393,7 @@ class Ready:
 
 
 class Role(IntEnum):
-    """What a replica is at the moment."""
+    """The Raft role of a replica."""
 
     FOLLOWER = 0
     CANDIDATE = 1
@@ -390,7 +402,7 @@ class Role(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class ProgressStatus:
-    """A follower as its leader sees it (paper figure 2): match and next, and whether it is being probed."""
+    """The leader's view of one follower (paper figure 2), for inspection."""
 
     replica_id: int
     match: int
@@ -401,7 +413,7 @@ class ProgressStatus:
 
 @dataclass(frozen=True, slots=True)
 class RaftStatus:
-    """One immutable record of a replica, for inspection."""
+    """An immutable copy of a replica's state, for inspection."""
 
     replica_id: int
     role: Role

@@ -1,8 +1,4 @@
-"""What only a leader knows: how far each follower is, and what the leadership itself waits for.
-
-Owns `Standing` (one follower, paper figure 2) and `Leadership` (one term's). Both exist on leaders alone.
-Does not own what is sent when (node/raft/leader.py). Read next: node/raft/read_index.py.
-"""
+"""State that exists only on a leader: `Progress` for each member (paper figure 2) and `LeaderState` for the term."""
 
 from bisect import bisect_right
 from enum import Enum
@@ -15,22 +11,23 @@ from argosy.node.raft.read_index import ReadIndexQueue
 
 
 class ProgressState(Enum):
-    """How a follower is sent entries."""
+    """The mode in which a follower is sent entries."""
 
-    PROBE = "probe"  # one Append at a time, until the logs are known to agree
-    REPLICATE = "stream"  # pipelined, up to the limits of what is in flight
-    SNAPSHOT = "snapshot"  # its rows are on their way beside the core
+    PROBE = "probe"  # One Append at a time, until the logs are known to match.
+    REPLICATE = "stream"  # Pipelined Appends, up to the in-flight limits.
+    SNAPSHOT = "snapshot"  # No Appends while a snapshot is being sent.
 
 
-REPLICATE: Final = ProgressState.REPLICATE  # each Append asks for it, and a member of an enumeration is slow to find
+REPLICATE: Final = ProgressState.REPLICATE  # An alias for the hot path, because enum member lookup is slow.
 
 
 class Progress:
-    """One other member as the leader sees it, or the leader's own log.
+    """The leader's view of one member's log, which may be the leader's own.
 
-    1. match < next, always, also after a wrong hint (traps 10).
-    2. `in_flight` holds the last index of each Append that is not answered, rising; empty unless streaming. A large one
-       that is not the first stands there several times (node/raft/leader.py:_in_flight_slots).
+    1. match < next always holds, even after a wrong hint.
+    2. `in_flight` holds the last index of each unacknowledged Append in ascending order, and is empty unless the state
+       is REPLICATE. A large Append other than the first appears several times (`_in_flight_slots` in
+       node/raft/leader.py).
     """
 
     __slots__ = (
@@ -55,24 +52,24 @@ class Progress:
         self.match = 0
         self.next = next_index
         self.state = ProgressState.PROBE
-        self.paused = False  # probing: an Append is out, its answer or a heartbeat's is awaited
-        self.in_flight: tuple[int, ...] = ()  # short; empty, as in each idle group, it costs nothing
-        self.match_at_heartbeat = -1  # match at the last heartbeat's reply, to see that the stream stands still
-        self.read_round = 0  # the last leadership round that it answered
-        self.missed_heartbeats = 0  # heartbeats that were due since it was last heard
-        self.support_epoch = 0  # of its last acknowledgement in this term (P2)
-        self.sent_commit = 0  # the highest commit index that it was sent
-        self.commit_piggybacked = False  # an Append has raised `told` since the last heartbeat was due
+        self.paused = False  # A probe is in flight, and the next one waits for its reply or a heartbeat reply.
+        self.in_flight: tuple[int, ...] = ()  # A tuple, because an empty one costs an idle group no memory.
+        self.match_at_heartbeat = -1  # `match` at the last heartbeat reply, to detect stalled replication.
+        self.read_round = 0  # The last ReadIndex round that the member answered.
+        self.missed_heartbeats = 0  # The heartbeats that were due since the member's last reply.
+        self.support_epoch = 0  # The highest epoch in the member's acknowledgements of this term (rule P2).
+        self.sent_commit = 0  # The highest commit index sent to the member.
+        self.commit_piggybacked = False  # An Append has raised `sent_commit` since the last heartbeat was due.
 
     def become_probe(self, next_index: int) -> None:
-        """Go back to one Append at a time, from `following` on or what is known to match."""
+        """Enter the PROBE state at `next_index`, or just after `match` if that is higher."""
         self.state = ProgressState.PROBE
         self.next = max(self.match + 1, next_index)
         self.paused = False
         self.in_flight = ()
 
     def update_match(self, index: int) -> None:
-        """It durably holds the leader's log up to `index`: from now on it is streamed to."""
+        """Record that the member durably holds the log up to `index`, and enter the REPLICATE state."""
         if index > self.match:
             self.match = index
         in_flight = self.in_flight
@@ -86,15 +83,17 @@ class Progress:
             self.next = self.match + 1
 
     def status(self) -> ProgressStatus:
-        """What may be shown of it."""
+        """Return an immutable copy for inspection."""
         return ProgressStatus(self.member.replica_id, self.match, self.next, self.state.value, len(set(self.in_flight)))
 
 
 class LeaderState:
-    """One replica's leadership in one term.
+    """The state of a leader for one term.
 
-    1. `first` is the index of the first entry of the own term: below it nothing is committed by counting (figure 8).
-    2. Until `first` is durable here nothing is sent, so a term that the own disk may forget is seen by nobody.
+    1. `term_start_index` is the index of the term's first entry. No entry below it is committed by counting replicas
+       (paper figure 8).
+    2. A sole voter sends nothing until that entry is durable, so no replica sees a term that a crash could erase. Any
+       other leader made its term durable before it requested votes.
     """
 
     __slots__ = (
@@ -123,28 +122,28 @@ class LeaderState:
         self.followers: tuple[Progress, ...] = ()
         self.voter_sets: tuple[tuple[Progress, ...], ...] = ()
         self.reads = ReadIndexQueue()
-        self.needs_broadcast = True  # there may be something to append to somebody
-        self.cached_append: Append | None = None  # the Append made last, for others that are equally far
-        self.last_active_at = now  # when there was last something to do
-        self.stable_at_heartbeat = 0  # `stable` at the last heartbeat
-        self.stalled_heartbeats = 0  # heartbeats since the own journal last moved
-        self.transferee = 0  # who leadership is being handed to
+        self.needs_broadcast = True  # Some follower may have entries to receive.
+        self.cached_append: Append | None = None  # The last Append built, for followers at the same index.
+        self.last_active_at = now  # The time of the last activity, which delays quiescence.
+        self.stable_at_heartbeat = 0  # `log.stable` at the last heartbeat.
+        self.stalled_heartbeats = 0  # The heartbeats since the last progress of pending log writes.
+        self.transferee = 0  # The target of the leadership transfer in progress, or 0.
         self.transfer_deadline = 0.0
-        self.timeout_now_sent = False  # the target has been sent TimeoutNow
-        self.lease_revoked = False  # no lease again in this term (P5)
-        self.unsupported_since: float | None = None  # no quorum's support since (Z6)
+        self.timeout_now_sent = False  # The transfer target has been sent TimeoutNow.
+        self.lease_revoked = False  # There can be no lease for the rest of this term (rule P5).
+        self.unsupported_since: float | None = None  # The time at which a quorum's support was lost (rule Z6).
         self.lease_until = 0.0
-        self.lease_version = -1  # the version of the support table that `lease` was computed from
+        self.lease_version = -1  # The version of the support table from which `lease_until` was computed.
 
     def progress_of(self, replica_id: int) -> Progress | None:
-        """That of another member; None of who is none."""
-        for each in self.followers:  # few, and a dict takes as much as all of them
+        """Return the progress of another member, or None if the replica is not one."""
+        for each in self.followers:  # There are few followers, and a dict would take as much memory as all of them.
             if each.member.replica_id == replica_id:
                 return each
         return None
 
     def set_configuration(self, configuration: Configuration, next_index: int) -> None:
-        """Take a configuration in use: new members begin as probes, members that left are forgotten."""
+        """Activate a configuration. New members start in the PROBE state, and removed members are forgotten."""
         self.followers = tuple(
             self.progress_of(each.replica_id) or Progress(each, next_index)
             for each in all_members(configuration)
@@ -159,5 +158,5 @@ class LeaderState:
         self.needs_broadcast = True
 
     def is_sole_voter(self) -> bool:
-        """Whether this leader is the only voter: its lease has no end, and it agrees with itself."""
+        """Return whether this leader is the only voter, and so forms a quorum alone."""
         return self.voter_sets == ((self.own_progress,),)

@@ -1,7 +1,6 @@
-"""Sleep of idle groups (rules Z1 to Z7 of node/liveness/support.py), as far as it lives in one group.
+"""The per-group side of quiescence: quiescing an idle group, waking it, and probing a silent leader.
 
-Owns when a group goes to sleep, what wakes it, and the questions that keep both sides of one mind.
-Does not own promises (node/raft/lease.py). Read next: node/raft/follower.py.
+A quiesced group sends no messages and has no timers. The rules (Z1 to Z7) are in docs/internals/lease-protocol.md.
 """
 
 from math import inf
@@ -33,7 +32,7 @@ if TYPE_CHECKING:
 
 
 def maybe_quiesce(raft: "Raft", leader: "LeaderState") -> bool:
-    """Put the group to sleep if there is nothing to do and nobody lags (Z1); whether it sleeps now."""
+    """Quiesce the group if it is idle and all live followers are caught up (rule Z1). Returns whether it did."""
     if (
         not raft.settings.support
         or raft.now - leader.last_active_at < raft.settings.idle_seconds
@@ -51,30 +50,34 @@ def maybe_quiesce(raft: "Raft", leader: "LeaderState") -> bool:
 
 
 def _is_idle(raft: "Raft", leader: "LeaderState") -> bool:
-    """Whether all that was begun is done: everything applied, no joint configuration, no transfer, no read."""
+    """Return whether the whole log is applied and no joint configuration, transfer or read is pending."""
     idle = raft.applied == raft.log.last_index and raft.applied >= leader.term_start_index
     return idle and not raft.configuration.outgoing and not leader.transferee and not leader.reads.pending_tokens()
 
 
 def _is_caught_up(raft: "Raft", progress: "Progress") -> bool:
-    """Whether a follower holds everything and has acknowledged in the stretch of its node's promise."""
+    """Return whether a follower holds the whole log and has acknowledged in its node's current support epoch."""
     grant = raft.support.supported_by.get(progress.member.node)
     return progress.match == raft.log.last_index and grant is not None and grant[0] == progress.support_epoch
 
 
 def on_support_granted(raft: "Raft", event: SupportGranted) -> None:
-    """A grant has come. Who has not acknowledged in its stretch is to be heard again, and nobody else (P2, Z7)."""
+    """Handle a new grant from a node.
+
+    A leader contacts only its followers on that node that have not acknowledged in the new epoch (rules P2 and Z7). A
+    replica without a leader schedules a campaign if a quorum is reachable.
+    """
     leader = raft.leader_state
     if leader is not None:
         for progress in leader.followers:
             if progress.member.node == event.node and progress.support_epoch != event.support_epoch:
                 send_heartbeat(raft, leader, progress)
     elif not raft.leader and not raft.quiesced and raft.fortified_leader is None and has_quorum_support(raft):
-        schedule_campaign(raft, group_count=raft.support.active_groups)  # a quorum is in reach
+        schedule_campaign(raft, group_count=raft.support.active_groups)
 
 
 def send_heartbeat(raft: "Raft", leader: "LeaderState", progress: "Progress") -> None:
-    """Let one follower hear its leader: it sleeps on if the group sleeps and it lacks nothing."""
+    """Contact one follower. A quiesced group stays quiesced unless the follower is missing entries."""
     target = progress.member.replica_id
     if raft.quiesced and progress.match == raft.log.last_index:
         raft.send(target, Quiesce(raft.term, raft.commit))
@@ -85,7 +88,7 @@ def send_heartbeat(raft: "Raft", leader: "LeaderState", progress: "Progress") ->
 
 
 def unquiesce(raft: "Raft", leader: "LeaderState", sends_appends: bool = False) -> None:
-    """A leader has something to do: heartbeats go again; the first at once, unless Appends wake the followers."""
+    """Record activity on a leader and wake its group. A heartbeat is due at once unless Appends wake the followers."""
     leader.last_active_at = raft.now
     if raft.quiesced:
         raft.quiesced = False
@@ -93,9 +96,10 @@ def unquiesce(raft: "Raft", leader: "LeaderState", sends_appends: bool = False) 
 
 
 def on_unquiesce(raft: "Raft", _: Unquiesce) -> None:
-    """A request has come (Z4): a leader goes on, a bound follower asks its leader, an unbound one campaigns in turn.
+    """Wake the replica for a request (rule Z4).
 
-    An election that has begun is left alone: if each request began another, none would ever end where many come.
+    A leader resumes its heartbeats, a fortifying follower probes its leader, and any other follower schedules a
+    campaign. A running election is left alone, because under load it would never finish if each request restarted it.
     """
     if raft.leader_state is not None:
         unquiesce(raft, raft.leader_state)
@@ -108,14 +112,14 @@ def on_unquiesce(raft: "Raft", _: Unquiesce) -> None:
 
 
 def probe_leader(raft: "Raft") -> None:
-    """Ask the silent leader to which a promise binds (Z4)."""
-    assert raft.fortified_leader is not None, "a bound follower follows somebody"
+    """Ask the silent fortified leader whether it still leads (rule Z4)."""
+    assert raft.fortified_leader is not None, "no fortified leader to probe"
     raft.send(raft.fortified_leader.replica_id, ProbeLeader(raft.fortified_leader.term))
     raft.deadline = raft.now + max(raft.settings.leader_probe_seconds, campaign_interval(raft))
 
 
 def on_probe_leader(raft: "Raft", source: int, message: ProbeLeader) -> None:
-    """Do you lead in that term? Yes is a heartbeat (or the sleep that goes on); no is final for the term."""
+    """Answer a probe with Heartbeat or Quiesce if this replica leads in that term, and otherwise with SteppedDown."""
     leader = raft.leader_state
     if leader is not None and raft.term == message.term:
         progress = leader.progress_of(source)
@@ -126,7 +130,7 @@ def on_probe_leader(raft: "Raft", source: int, message: ProbeLeader) -> None:
 
 
 def on_stepped_down(raft: "Raft", source: int, message: SteppedDown) -> None:
-    """A leader has stopped (Z2): final for its term, and it releases only who follows it at or below that term."""
+    """Record that a leader stepped down, and release it if it is fortified at or below that term (rule Z2)."""
     raft.stepped_down_term = max(raft.stepped_down_term, message.term)
     if (
         raft.fortified_leader is not None
@@ -137,7 +141,7 @@ def on_stepped_down(raft: "Raft", source: int, message: SteppedDown) -> None:
 
 
 def on_quiesce(raft: "Raft", source: int, message: Quiesce) -> None:
-    """The leader sleeps. Sleep too if nothing is missing here, it is followed, and a lapse will wake us (Z1)."""
+    """Quiesce if the log is complete and the leader is fortified, so that a withdrawal wakes this replica (rule Z1)."""
     on_leader_contact(raft, source)
     epoch = current_support_epoch(raft)
     if raft.pending_snapshot is None and raft.log.last_index == message.commit:

@@ -1,7 +1,4 @@
-"""Majorities, of one set of voters or of both halves of a joint configuration (paper section 6).
-
-Owns the counting; knows no roles and no messages. All functions are pure. Read next: node/raft/membership.py.
-"""
+"""Pure functions for majorities of one voter set, or of both sets of a joint configuration (paper 6)."""
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import TypeVar
@@ -12,19 +9,19 @@ Number = TypeVar("Number", int, float)
 
 
 def quorum_value(values: Sequence[Number]) -> Number:
-    """The largest value that a majority has reached. `values` is not empty: one per voter."""
+    """Return the largest value that a majority has reached. `values` has one element per voter and is not empty."""
     return sorted(values)[(len(values) - 1) // 2]
 
 
 def voter_sets(configuration: Configuration) -> tuple[tuple[Member, ...], ...]:
-    """The sets of voters of which each must agree: one, or two while the configuration is joint."""
+    """Return the voter sets that must each agree: two in a joint configuration, and otherwise one."""
     if configuration.outgoing:
         return (configuration.voters, configuration.outgoing)
     return (configuration.voters,)
 
 
 def has_quorum(configuration: Configuration, predicate: Callable[[Member], bool]) -> bool:
-    """Whether a majority of each half holds; never true without voters."""
+    """Return whether a majority of each voter set satisfies `predicate`. The result is False without voters."""
     for voters in voter_sets(configuration):
         margin = 0
         for each in voters:
@@ -35,7 +32,7 @@ def has_quorum(configuration: Configuration, predicate: Callable[[Member], bool]
 
 
 def vote_result(configuration: Configuration, votes: Mapping[int, bool]) -> bool | None:
-    """Whether an election is won or lost; None while it is open. Votes of non-voters do not count (traps 7)."""
+    """Return True if the election is won, False if it is lost and None if it is undecided. Only voters count."""
     if has_quorum(configuration, lambda each: votes.get(each.replica_id, False)):
         return True
     return None if has_quorum(configuration, lambda each: votes.get(each.replica_id, True)) else False

@@ -1,15 +1,15 @@
-"""ReadIndex (thesis 6.4): read tokens, and the leadership rounds that answer them.
+"""The queue of ReadIndex requests (thesis 6.4).
 
-Owns the batching: at most one round is under way, and the tokens that come meanwhile share the next one.
-An answer belongs to one round (traps 5). Does not send (node/raft/leader.py). Read next: node/raft/lease.py.
+At most one round is in flight, and the tokens that arrive meanwhile share the next one. Rounds are numbered, so that a
+late reply to an earlier round cannot confirm a newer read.
 """
 
 
 class ReadIndexQueue:
-    """The tokens of one leadership.
+    """The read tokens of one leader in one term.
 
-    1. A token is in exactly one of `waiting`, `begun`, `done`.
-    2. A round is begun after each of its tokens came; its index is the commit index at that moment.
+    1. A token is in exactly one of `waiting`, `in_flight` and `confirmed`.
+    2. A round starts after all its tokens arrived. Its read index is the commit index at the start.
     """
 
     __slots__ = ("confirmed", "in_flight", "index", "round", "waiting")
@@ -17,29 +17,30 @@ class ReadIndexQueue:
     def __init__(self) -> None:
         self.round = 0
         self.index = 0
-        self.waiting: tuple[int, ...] = ()  # tuples: what is empty, as in each idle group, costs nothing
+        self.waiting: tuple[int, ...] = ()  # Tuples, because an empty one costs an idle group no memory.
         self.in_flight: tuple[int, ...] = ()
-        self.confirmed: tuple[tuple[int, int], ...] = ()  # (token, index): confirmed, the index not yet applied
+        # The (token, index) pairs that wait for the index to be applied.
+        self.confirmed: tuple[tuple[int, int], ...] = ()
 
     def start_round(self, commit: int) -> None:
-        """All waiting tokens enter a new round."""
-        assert not self.in_flight, "one round at a time"
+        """Move all waiting tokens into a new round."""
+        assert not self.in_flight, "a ReadIndex round is already in flight"
         self.round += 1
         self.index = commit
         self.in_flight, self.waiting = self.waiting, ()
 
     def confirm_round(self) -> None:
-        """A quorum has answered the round that is under way."""
+        """Record that a quorum has answered the round in flight."""
         self.confirmed += tuple((token, self.index) for token in self.in_flight)
         self.in_flight = ()
 
     def take_ready(self, applied: int) -> list[tuple[int, int]]:
-        """The confirmed tokens whose index is applied."""
+        """Remove and return the confirmed (token, index) pairs whose index is applied."""
         ready = [each for each in self.confirmed if each[1] <= applied]
         if ready:
             self.confirmed = tuple(each for each in self.confirmed if each[1] > applied)
         return ready
 
     def pending_tokens(self) -> list[int]:
-        """All tokens that are not answered yet."""
+        """Return all tokens that have not been answered."""
         return [token for token, _ in self.confirmed] + [*self.in_flight, *self.waiting]

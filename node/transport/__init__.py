@@ -1,1 +1,14 @@
-"""The transport package."""
+"""Framed TCP connections between nodes and clients, with optional mutual TLS.
+
+transport.py          all connections of a process: listening, dialing, handshakes, sending and receiving
+connection.py         the buffers and TLS state of one connection
+frame.py              the frame format and its decoder
+handshake.py          validation of handshakes, and the choice between duplicate connections
+heartbeat.py          detection of failed connections
+sockets.py            sockets, their options and the selector
+address.py            parsing of `host:port` addresses
+resolver.py           DNS lookups in a background thread
+descriptor_limits.py  the budget of file descriptors for clients
+tls.py                TLS contexts, and encryption over memory buffers
+certificates.py       creation and inspection of a cluster's certificates
+"""

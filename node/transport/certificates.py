@@ -1,7 +1,7 @@
-"""Certificates of a cluster, for `--tls-dir`: an authority of its own, and what it says of nodes and clients.
+"""Creation and inspection of the certificates for `--tls-dir`: the cluster's CA, and its nodes and clients.
 
-Owns the form that node/transport/tls.py asks for, and what can be read off a certificate. Whoever holds `ca.key` can make
-nodes: it stays off the nodes. Does not own when they are made (argosy/cli/cert.py).
+The certificates have the key usages that node/transport/tls.py requires. Anyone with `ca.key` can issue node
+certificates, so that file should not be kept on the nodes. The commands are in argosy/cli/cert.py.
 """
 
 import os
@@ -21,7 +21,7 @@ from argosy.node.base.files import write_atomic
 
 @dataclass(frozen=True, slots=True)
 class CertificateInfo:
-    """What a certificate says: the date of its end is in UTC, `fingerprint` begins its SHA-256."""
+    """A summary of a certificate. `expires` is a UTC date, and `fingerprint` is a prefix of its SHA-256 hash."""
 
     file: str
     purpose: str
@@ -31,15 +31,15 @@ class CertificateInfo:
 
 
 def read_certificates(directory: str | Path, pattern: str = "*.crt") -> list[CertificateInfo]:
-    """The certificates in a folder, by file name. Raises `NodeError` if one cannot be read, or there is none."""
+    """Describe the certificates in a directory, by file name. Raises `NodeError` if none exist or one is unreadable."""
     files = sorted(Path(directory).glob(pattern))
     if not files:
-        raise NodeError(f"{directory} holds no certificates ({pattern})")
+        raise NodeError(f"{directory} contains no certificates ({pattern})")
     return [_describe(file.name, certificate) for file in files for certificate in _load_certificates(file)]
 
 
 def parse_peer_certificate(der: bytes) -> CertificateInfo:
-    """The certificate that a node has shown on a link."""
+    """Describe the DER certificate that a node presented on a connection."""
     return _describe("node.crt", x509.load_der_x509_certificate(der))
 
 
@@ -72,9 +72,9 @@ def _purpose(certificate: x509.Certificate) -> str:
 
 
 def create_ca(directory: str | Path, days: int = 3650) -> None:
-    """Write `ca.crt` and `ca.key` into a folder, made if missing. Raises `NodeError` if they are there.
+    """Write `ca.crt` and `ca.key` into a directory, creating it if needed. Raises `NodeError` if the files exist.
 
-    Each has a name of its own: who trusts two looks for a certificate's authority by name.
+    Each CA gets a unique name, because a peer that trusts two CAs finds a certificate's issuer by name.
     """
     directory = _ensure_directory(directory)
     key = ec.generate_private_key(ec.SECP256R1())
@@ -92,21 +92,24 @@ def create_ca(directory: str | Path, days: int = 3650) -> None:
 def create_certificate(
     ca_directory: str | Path, directory: str | Path, name: str = "node", is_node: bool = True, days: int = 3650
 ) -> bool:
-    """Write `<name>.crt`, `<name>.key` and a copy of `ca.crt` into a folder, signed by the authority in another.
+    """Write `<name>.crt`, `<name>.key` and a copy of `ca.crt` into `directory`, signed by the CA in `ca_directory`.
 
-    Only with `node` may its holder serve, and be a node. False if there was a key, which stays: only its certificate
-    is another one, at once. Raises `NodeError`.
+    Only with `is_node` may the holder accept connections and act as a node. An existing key is kept, and its
+    certificate is replaced atomically. Returns whether a new key was created. Raises `NodeError`.
     """
     ca_directory = Path(ca_directory)
     try:
         issuer = x509.load_pem_x509_certificate((ca_directory / "ca.crt").read_bytes())
         issuer_key = _load_key(ca_directory / "ca.key")
     except (OSError, ValueError, NodeError) as error:
-        raise NodeError(f"{ca_directory} holds no authority: {error}") from error
+        raise NodeError(f"cannot load a certificate authority from {ca_directory}: {error}") from error
     directory = _ensure_directory(directory)
     trusted = directory / "ca.crt"
     if trusted.exists() and issuer not in _load_certificates(trusted):
-        raise NodeError(f"{trusted} is that of another authority: name another folder, or add this one's to it")
+        raise NodeError(
+            f"{trusted} belongs to another certificate authority; choose another directory, or append this "
+            "authority's ca.crt to that file"
+        )
     key_file = directory / f"{name}.key"
     is_new_key = not key_file.exists()
     key = ec.generate_private_key(ec.SECP256R1()) if is_new_key else _load_key(key_file)
@@ -126,7 +129,7 @@ def create_certificate(
             directory, f"{name}.crt", builder.sign(issuer_key, hashes.SHA256()).public_bytes(Encoding.PEM), 0o644
         )
     except OSError as error:
-        raise NodeError(f"{directory / name}.crt cannot be written: {error.strerror}") from error
+        raise NodeError(f"cannot write {directory / name}.crt: {error.strerror}") from error
     if not trusted.exists():
         _write_new_file(trusted, issuer.public_bytes(Encoding.PEM))
     return is_new_key
@@ -160,9 +163,9 @@ def _load_key(file: Path) -> ec.EllipticCurvePrivateKey:
     try:
         key = serialization.load_pem_private_key(file.read_bytes(), None)
     except (OSError, TypeError, ValueError) as error:
-        raise NodeError(f"{file} is not a key that can be used: {error}") from error
+        raise NodeError(f"cannot load the private key {file}: {error}") from error
     if not isinstance(key, ec.EllipticCurvePrivateKey):
-        raise NodeError(f"{file} is a key of another kind: name another folder")
+        raise NodeError(f"{file} is not an elliptic curve key; choose another directory")
     return key
 
 
@@ -189,7 +192,7 @@ def _ensure_directory(directory: str | Path) -> Path:
     try:
         Path(directory).mkdir(mode=0o700, parents=True, exist_ok=True)
     except OSError as error:
-        raise NodeError(f"{directory} cannot be made: {error.strerror}") from error
+        raise NodeError(f"cannot create {directory}: {error.strerror}") from error
     return Path(directory)
 
 
@@ -199,6 +202,6 @@ def _write_new_file(path: Path, data: bytes) -> None:
         with os.fdopen(descriptor, "wb") as file:
             file.write(data)
     except FileExistsError:
-        raise NodeError(f"{path} is there already; it is not overwritten") from None
+        raise NodeError(f"{path} already exists and will not be overwritten") from None
     except OSError as error:
-        raise NodeError(f"{path} cannot be written: {error.strerror}") from error
+        raise NodeError(f"cannot write {path}: {error.strerror}") from error

@@ -1,7 +1,4 @@
-"""One connection: a socket that is handed in, what came by it, what waits to leave it, and its TLS.
-
-Owns the outbox and the decoder of one link. Does not own the selector, handshakes or events (node/transport/transport.py).
-"""
+"""The state of one connection: its socket, frame decoder, outgoing buffers and TLS session."""
 
 from typing import Any, Final, cast
 
@@ -17,11 +14,11 @@ ENCRYPT_CHUNK_BYTES: Final = 256 << 10
 
 
 class Connection:
-    """One link's end.
+    """One end of a connection.
 
-    1. `up`: the handshake is done, and `hello` is what the other side said in it.
-    2. `socket` is None before a dialled link has one and after the link is gone; nothing is read or written then.
-    3. Plain frames wait in `outbox`; what the kernel did not take of an earlier send, in `backlog`, goes first.
+    1. `established` means that the handshake is complete. `hello` is then the peer's Hello.
+    2. `socket` is None before a dial has created it and after the connection is closed. No I/O happens then.
+    3. Unencrypted frames wait in `outbox`. The unsent rest of an earlier write is in `backlog`, and is sent first.
     """
 
     __slots__ = (
@@ -62,17 +59,17 @@ class Connection:
         self.outbox: list[bytes] = []
         self.outbox_bytes = 0
         self.backlog: bytes | memoryview = b""
-        self.write_events = 0  # the events that are waited for while the kernel has not taken all
-        self.last_sent_at = 0.0  # when it last took something
-        self.reported_backlog = 0  # the size in the last `Unsent` event
+        self.write_events = 0  # The selector events to wait for while there are unsent bytes, or 0.
+        self.last_sent_at = 0.0  # The time at which the kernel last accepted bytes.
+        self.reported_backlog = 0  # The size in the last `SendBacklog` event.
 
     def enqueue(self, frame: bytes) -> None:
-        """Put a frame into the outbox."""
+        """Append a frame to the outbox."""
         self.outbox.append(frame)
         self.outbox_bytes += len(frame)
 
     def is_full(self) -> bool:
-        """Whether as much waits as may."""
+        """Return whether the unsent bytes exceed OUTBOX_BYTES_MAX."""
         return self.outbox_bytes + len(self.backlog) > OUTBOX_BYTES_MAX
 
     def unsent_bytes(self) -> int:
@@ -81,23 +78,26 @@ class Connection:
         return self.outbox_bytes + len(cast(bytes, backlog.obj) if isinstance(backlog, memoryview) else backlog)
 
     def peer_may_be_node(self) -> bool:
-        """Whether the other side may be a node: where there is TLS, its certificate says so."""
+        """Return whether the peer may act as a node, which with TLS requires a node certificate."""
         return self.tls is None or self.tls.peer_is_node()
 
     def decode_frames(self, received: bytes | memoryview) -> list[tuple[int, Any]]:
-        """The frames that these bytes complete. Raises `Malformed`; who dialled with another version is told first."""
+        """Return the frames that these bytes complete.
+
+        Raises `Malformed`. A dialer with another protocol version is first sent a refusal.
+        """
         if self.tls is not None:
             received = self.tls.receive(received)
         try:
             return self.decoder.feed(received)
         except VersionMismatch as error:
-            if not self.outbound:  # the header of any frame of ours says it
+            if not self.outbound:  # The dialer learns this side's version from the header of any frame.
                 self.enqueue(encode_frame(FrameKind.REFUSED, str(error)))
                 self.try_flush()
             raise
 
     def write(self, now: float) -> bool:
-        """Send once as much as the kernel takes; whether something is left. Raises OSError."""
+        """Write as much as the kernel accepts in one call, and return whether bytes remain. Raises `OSError`."""
         backlog = self.backlog
         if not backlog:
             backlog = self._next_bytes()
@@ -116,7 +116,7 @@ class Connection:
         return True
 
     def _next_bytes(self) -> bytes:
-        """Everything in the outbox as the bytes that the socket shall carry."""
+        """Empty the outbox and return its bytes, encrypted if the connection uses TLS."""
         outbox, tls = self.outbox, self.tls
         if tls is not None and not tls.established:
             return tls.outgoing()
@@ -132,7 +132,7 @@ class Connection:
         return b"".join(parts)
 
     def try_flush(self) -> None:
-        """A last try to send what waits; the connection is closed next."""
+        """Try once to send the pending bytes, and ignore errors."""
         try:
             self.write(self.last_sent_at)
         except (OSError, Malformed):

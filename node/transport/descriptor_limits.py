@@ -12,7 +12,7 @@ from argosy.node.base.config import PENDING_HANDSHAKES_MAX
 
 RESERVE_MIN: Final = 80
 RESERVE_MAX: Final = 1024
-HANDSHAKES_MIN: Final = 16  # part of the reserve
+HANDSHAKES_MIN: Final = 16  # These are part of the reserve.
 UNLIMITED: Final = 1 << 20
 
 

@@ -1,14 +1,12 @@
-"""Frames: how messages lie on a byte stream.
+"""The framing of messages on a byte stream.
 
-Owns the header and its checks: version, kind, length (against a limit before anything is kept for it), checksum.
-Does not own sockets (node/transport/transport.py) or what a payload means (node/protocol/events.py, `Kind`). A frame is
-`version, kind, length, crc32 of the payload begun with the kind` and the payload. That of a handshake is plain CBOR, so
-that other versions can read why they are refused; all others have their form and types from `FORMS`.
+A frame is a header of version, kind, payload length and CRC-32, followed by the payload. The CRC covers the payload and
+is seeded with the kind. The length is checked against a limit before any memory is allocated for the frame. Handshake
+payloads are plain CBOR, so that other versions can read why they are refused. All others are MessagePack with the types
+in `PAYLOAD_SCHEMAS`.
 
-    stream += encode_frame(Kind.REQUESTS, ((copy, group, span, body), …))
-    for kind, payload in FrameDecoder(kinds).feed(received): …
-
-Read next: node/transport/transport.py.
+    stream += encode_frame(FrameKind.REQUESTS, ((request_id, group_id, range_version, body), ...))
+    for kind, payload in FrameDecoder(kinds).feed(received): ...
 """
 
 from collections.abc import Callable, Iterable
@@ -22,14 +20,14 @@ from argosy.node.base.errors import Malformed, VersionMismatch
 from argosy.node.protocol.events import RAFT, REQUESTS, FrameKind
 from argosy.node.protocol.raft_codec import RaftRow
 
-VERSION: Final = 0xA9  # of frames, and of the meaning of all that is in them; the first four bits stay
+VERSION: Final = 0xA9  # The version of the framing and of all messages. The upper four bits never change.
 HEADER: Final = Struct(">BBII")
-RAFT_ROWS_PER_FRAME: Final = 32  # more are looked at in parts
+RAFT_ROWS_PER_FRAME: Final = 32  # Longer lists of rows are encoded in parts of this size.
 # A client's REQUESTS frame of this size stays undecoded until it is admitted. It may hold hundreds of small requests,
 # and under heavy overload, decoding them only to reject them would take a third of the node's time.
 BATCH_BYTES_MIN: Final = 2 << 10
 BATCH_BYTES_MAX: Final = 128 << 10
-# rows, free to part
+# The kinds whose payload is a list of independent rows, which may be split across frames.
 SPLITTABLE_KINDS: Final = frozenset((FrameKind.REQUESTS, FrameKind.REPLIES, FrameKind.RAFT, FrameKind.SUPPORT))
 PAYLOAD_SCHEMAS: Final = {
     FrameKind.REQUESTS: tuple[tuple[UInt, UInt, UInt, bytes], ...],
@@ -41,19 +39,19 @@ PAYLOAD_SCHEMAS: Final = {
     FrameKind.RETURNED: bytes,
 }
 _DECODERS: Final[dict[int, Callable[[bytes | memoryview], Any]]] = {
-    kind: typed_decoder(form) for kind, form in PAYLOAD_SCHEMAS.items()
+    kind: typed_decoder(schema) for kind, schema in PAYLOAD_SCHEMAS.items()
 }
 
 
 def encode_frame(kind: int, payload: Any) -> bytes:
-    """One frame. Raises ValueError if the payload is larger than a frame may be."""
+    """Encode one frame. Raises `ValueError` if the payload is too large."""
     return _add_header(kind, encode_payload(kind, payload))
 
 
 def encode_frames(kind: int, payload: Any) -> list[bytes]:
-    """The payload as one frame; as several, in order, if it is rows that are too large for one. Raises ValueError.
+    """Encode a payload as one frame, or as several if its rows do not fit into one. Raises `ValueError`.
 
-    Of Raft's rows those beyond OUTBOX_BYTES_MAX are lost, as on a full link (node/transport/transport.py).
+    Raft rows beyond OUTBOX_BYTES_MAX are dropped, as they are on a full connection (node/transport/transport.py).
     """
     if kind == RAFT and len(payload) > RAFT_ROWS_PER_FRAME:
         return _encode_raft_rows(payload)
@@ -64,13 +62,16 @@ def encode_frames(kind: int, payload: Any) -> list[bytes]:
 
 
 def _encode_split(kind: int, payload: Any, size: int) -> list[bytes]:
-    rows = max(1, len(payload) * FRAME_BYTES_MAX // (2 * size))  # half a frame, where all are equally large
+    rows = max(1, len(payload) * FRAME_BYTES_MAX // (2 * size))  # Equally large rows fill half a frame.
     parts = [payload[start : start + rows] for start in range(0, len(payload), rows)]
     return [frame for part in parts for frame in encode_frames(kind, part)]
 
 
 def _encode_raft_rows(rows: Any) -> list[bytes]:
-    """Raft sends the rest again. When a node comes back, a thousand groups may have a megabyte each for it at once."""
+    """Encode Raft rows up to about OUTBOX_BYTES_MAX, and drop the rest, which Raft sends again.
+
+    When a node returns, a thousand groups may each have a megabyte for it at once.
+    """
     frames: list[bytes] = []
     size = 0
     for start in range(0, len(rows), RAFT_ROWS_PER_FRAME):
@@ -83,26 +84,26 @@ def _encode_raft_rows(rows: Any) -> list[bytes]:
 
 
 def encode_payload(kind: int, payload: Any) -> bytes:
-    """The bytes of a payload."""
+    """Encode a payload without a header."""
     return encode(payload) if kind in _DECODERS else encode_plain(payload)
 
 
 def decode_payload(kind: int, body: bytes | memoryview) -> Any:
-    """The payload of these bytes. Raises `Malformed`."""
+    """Decode a payload. Raises `Malformed`."""
     return _DECODERS[kind](body) if kind in _DECODERS else decode_plain(body)
 
 
 def _add_header(kind: int, body: bytes) -> bytes:
     if len(body) > FRAME_BYTES_MAX:
-        raise ValueError(f"a {FrameKind(kind).name} frame of {len(body)} bytes; the limit is {FRAME_BYTES_MAX}")
+        raise ValueError(f"{FrameKind(kind).name} frame of {len(body)} bytes exceeds the limit of {FRAME_BYTES_MAX}")
     return HEADER.pack(VERSION, kind, len(body), crc32(body, kind)) + body
 
 
 class FrameDecoder:
-    """Bytes as they come, to whole frames.
+    """An incremental decoder of a byte stream into frames.
 
-    1. What is kept for a frame that has not come whole is what came of it, never what its header promises.
-    2. After `Malformed` the stream has no meaning any more: its link must be closed.
+    1. An incomplete frame takes only the memory of the bytes received, whatever length its header claims.
+    2. After `Malformed` the stream cannot be decoded further, and its connection must be closed.
     """
 
     __slots__ = ("_buffer", "_needed_bytes", "defer_batches", "kinds", "limit", "single_frame")
@@ -110,20 +111,20 @@ class FrameDecoder:
     def __init__(
         self, kinds: Iterable[int] = tuple(FrameKind), limit: int = FRAME_BYTES_MAX, single_frame: bool = False
     ) -> None:
-        """`kinds` are those that may come and `limit` is in payload bytes; `single`: one frame for each `feed`."""
+        """Accept frames of `kinds` up to `limit` payload bytes. With `single_frame`, `feed` returns at most one."""
         self.kinds = frozenset(kinds)
         self.limit = limit
         self.single_frame = single_frame
-        self.defer_batches = False  # whether a batch of requests is handed out as bytes
+        self.defer_batches = False  # Whether a batch of requests is returned as undecoded bytes.
         self._buffer = bytearray()
         self._needed_bytes = HEADER.size
 
     def finish_handshake(self, kinds: frozenset[int]) -> None:
-        """The handshake is done: these kinds may come now, as many and as large as frames may be."""
+        """Accept any number of full-size frames of `kinds` from here on."""
         self.kinds, self.limit, self.single_frame = kinds, FRAME_BYTES_MAX, False
 
     def feed(self, received: bytes | memoryview) -> list[tuple[int, Any]]:
-        """The frames, (kind, payload), that are whole now. Nothing of `received` is held. Raises `Malformed`."""
+        """Return the completed frames as (kind, payload). Keeps no reference to `received`. Raises `Malformed`."""
         buffered = self._buffer
         if buffered:
             buffered += received
@@ -144,7 +145,7 @@ class FrameDecoder:
                 break
             body = view[start + header_size : end]
             if crc32(body, kind) != checksum:
-                raise Malformed(f"a frame of kind {kind} with {length} bytes has a wrong checksum")
+                raise Malformed(f"checksum mismatch in a frame of kind {kind} with {length} bytes")
             deferred = self.defer_batches and kind == REQUESTS and BATCH_BYTES_MIN <= length <= BATCH_BYTES_MAX
             frames.append((kind, bytes(body) if deferred else decode_payload(kind, body)))
             start = end
@@ -156,12 +157,12 @@ class FrameDecoder:
 
     def _header_error(self, version: int, kind: int, length: int) -> Malformed:
         if version >> 4 != VERSION >> 4:
-            return Malformed(f"bytes are not a frame of version {VERSION:#x} (they begin with {version:#x})")
+            return Malformed(f"received bytes are not a frame of version {VERSION:#x} (they begin with {version:#x})")
         if version != VERSION:
             return VersionMismatch(
-                f"the other side runs another version of Argosy (its frames are {version:#x}, ours {VERSION:#x}): "
-                "all nodes and clients of a cluster must run versions that go together"
+                f"the peer runs another version of Argosy (its protocol version is {version:#x}, this one is "
+                f"{VERSION:#x}); all nodes and clients of a cluster must run compatible versions"
             )
         if kind not in self.kinds:
-            return Malformed(f"a frame of kind {kind} may not come here")
-        return Malformed(f"a frame of kind {kind} names {length} bytes; the limit is {self.limit}")
+            return Malformed(f"unexpected frame of kind {kind}")
+        return Malformed(f"frame of kind {kind} claims {length} bytes, which exceeds the limit of {self.limit}")

@@ -1,23 +1,23 @@
-"""The handshake of a link: what two Hellos must agree on, and which of two links between two nodes stays.
+"""Pure functions that validate a handshake and choose between duplicate connections.
 
-Pure decisions; sockets are node/transport/transport.py's. The dialling side says HELLO, the other WELCOME or REFUSED with a text.
+The dialer sends HELLO. The listener answers with WELCOME, or with REFUSED and a reason.
 """
 
 from argosy.node.protocol.events import FrameKind, Hello, PeerRole
 
-HELLO_BYTES_MAX = 64 << 10  # a frame before the handshake is done
-SIMULTANEOUS_DIAL_SECONDS = 2.0  # two links that came up within this time were dialled at once from both sides
+HELLO_BYTES_MAX = 64 << 10  # The limit of a frame during the handshake.
+SIMULTANEOUS_DIAL_SECONDS = 2.0  # Two connections established within this time count as simultaneous dials.
 FROM_CLIENT_KINDS = frozenset((FrameKind.REQUESTS, FrameKind.HEARTBEAT))
 TO_CLIENT_KINDS = frozenset((FrameKind.REPLIES, FrameKind.HEARTBEAT, FrameKind.RETURNED))
 NODE_KINDS = frozenset(
     (FrameKind.REQUESTS, FrameKind.REPLIES, FrameKind.RAFT, FrameKind.SUPPORT, FrameKind.SNAPSHOT, FrameKind.HEARTBEAT)
 )
 NOT_A_NODE_MESSAGE = "the certificate is not that of a node"
-ALREADY_CONNECTED_MESSAGE = "there is a link between these two nodes already"
+ALREADY_CONNECTED_MESSAGE = "these two nodes are already connected"
 
 
 def decode_hello(payload: object) -> Hello | None:
-    """A Hello of the right form, or None."""
+    """Decode a handshake payload. Returns None if it is malformed."""
     match payload:
         case (int(role), bytes(cluster), int(node), int(incarnation), str(address), tuple(routes), int(expected_node)):
             pass
@@ -33,7 +33,7 @@ def decode_hello(payload: object) -> Hello | None:
 
 
 def encode_hello(hello: Hello) -> tuple[object, ...]:
-    """A Hello as the payload of its frame."""
+    """Return the frame payload for a Hello."""
     return (
         int(hello.role),
         hello.cluster,
@@ -46,14 +46,17 @@ def encode_hello(hello: Hello) -> tuple[object, ...]:
 
 
 def check_handshake(local: Hello, remote: Hello, outbound: bool, expected_node: int) -> str | None:
-    """Why the two do not talk; None if they do. If we `dialled`, node `wanted` is expected (0 or less: any)."""
+    """Return the reason to refuse the connection, or None.
+
+    On an outbound connection the peer must be `expected_node`, unless that is 0 or less.
+    """
     return _check_outbound(local, remote, expected_node) if outbound else _check_inbound(local, remote)
 
 
 def is_misdirected(local: Hello, remote: Hello) -> bool:
-    """Whether a node of our cluster looks for another one here: nodes have changed places.
+    """Return whether a node of this cluster expected another node at this address, because addresses changed.
 
-    It may know where nobody is by now; but it says where it is itself, so we can dial it.
+    The dialer may know no current address at all. Its Hello has its own address, so this node can dial back.
     """
     return (
         remote.cluster == local.cluster
@@ -63,16 +66,16 @@ def is_misdirected(local: Hello, remote: Hello) -> bool:
 
 
 def allowed_kinds(local: Hello, remote: Hello) -> frozenset[int]:
-    """The kinds of frames that the other side may send on a link that stands."""
+    """Return the frame kinds that the peer may send on an established connection."""
     if remote.role == PeerRole.CLIENT:
         return FROM_CLIENT_KINDS
     return TO_CLIENT_KINDS if local.role == PeerRole.CLIENT else NODE_KINDS
 
 
 def _check_inbound(local: Hello, remote: Hello) -> str | None:
-    """Who is not meant must say so: the link would take the place of the one that stands between the two."""
+    """Return the reason to refuse a dialer. A misdirected dial would replace the existing connection to its node."""
     if not local.cluster:
-        return "this node belongs to no cluster yet: if it has just been started, try again"
+        return "this node does not belong to a cluster yet; if it has just been started, try again"
     if remote.cluster != local.cluster and (remote.cluster or remote.role == PeerRole.NODE):
         return f"this node belongs to cluster {local.cluster.hex()}, not to {remote.cluster.hex()}"
     if remote.role == PeerRole.CLIENT:
@@ -80,15 +83,15 @@ def _check_inbound(local: Hello, remote: Hello) -> str | None:
     if remote.expected_node > 0 and remote.expected_node != local.node:
         return _wrong_node_message(local.node, remote.expected_node)
     if remote.node == local.node or remote.node <= 0:
-        return f"node {remote.node} is this node itself, or no node: does an address name the wrong machine?"
+        return f"the peer's node id {remote.node} is invalid or is this node's own; check the configured addresses"
     return None
 
 
 def _check_outbound(local: Hello, remote: Hello, expected_node: int) -> str | None:
     if remote.role != PeerRole.NODE:
-        return "who answered is not a node"
+        return "the peer is not a node"
     if local.cluster and remote.cluster != local.cluster:
-        return f"who answered belongs to cluster {remote.cluster.hex()}, not to {local.cluster.hex()}"
+        return f"the peer belongs to cluster {remote.cluster.hex()}, not to {local.cluster.hex()}"
     if expected_node > 0 and remote.node != expected_node:
         return _wrong_node_message(remote.node, expected_node)
     return None
@@ -99,18 +102,19 @@ def _wrong_node_message(node: int, expected_node: int) -> str:
 
 
 def foreign_node_message(hello: Hello) -> str:
-    """What people are told of a node of another cluster that dialled this one."""
+    """Return the message for users about a node of another cluster that dialed this one."""
     target = f"its node {hello.expected_node}" if hello.expected_node > 0 else "its nodes"
-    return f"node {hello.node} of cluster {hello.cluster.hex()[:8]} looks for {target} at this address"
+    return f"node {hello.node} of cluster {hello.cluster.hex()[:8]} expects {target} at this address"
 
 
 def prefer_new_connection(
     local: int, remote: int, old: tuple[int, bool], new: tuple[int, bool], old_age: float
 ) -> bool:
-    """Of two links between the nodes `own` and `other`, whether the newer one stays.
+    """Return whether a new connection between the nodes `local` and `remote` replaces the existing one.
 
-    A link is told by (life of the other node, dialled by us). Normally the newer one: the other side would not have
-    made it if it still had the old. When both sides dialled at once, both keep the one that the smaller node dialled.
+    `old` and `new` are (remote incarnation, outbound). The higher incarnation wins. Otherwise the new connection
+    normally wins, because the peer would not have dialed if it still had the old one. After simultaneous dials, both
+    sides keep the connection that the node with the lower id dialed.
     """
     if old[0] != new[0]:
         return new[0] > old[0]

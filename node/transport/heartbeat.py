@@ -20,12 +20,12 @@ HEARTBEAT_INTERVAL_SECONDS: Final = 0.15
 PROBE_AFTER: Final = 2
 # The first beat may come at once, so this is 0.6 to 0.75 s: less than the first timeout of a request.
 SUSPECT_AFTER: Final = 5
-CLOSE_AFTER: Final = 67  # about 10 s, the deadline of a request
+CLOSE_AFTER: Final = 67  # About 10 s, the deadline of a request.
 # The payloads of heartbeats that need no answer. A probe carries the number of missed beats instead.
-ALIVE: Final = 0  # the answer to a probe
-RECEIVING: Final = 1  # a large frame is still arriving, so its sender should keep waiting for the reply
+ALIVE: Final = 0  # The answer to a probe.
+RECEIVING: Final = 1  # A large frame is still arriving, so its sender should keep waiting for the reply.
 
-assert RECEIVING < PROBE_AFTER, "a probe differs from the other heartbeats"
+assert RECEIVING < PROBE_AFTER, "a probe must differ from the other heartbeats"
 
 
 def reason_to_close(missed: int, unacknowledged: bool) -> str:
@@ -54,7 +54,7 @@ class FailureDetector:
 
     def __init__(self) -> None:
         self.suspects: set[int] = set()
-        self.wake_at = inf  # when `beat` is due
+        self.wake_at = inf  # The time at which `tick` is due.
         self._missed: dict[int, int] = {}
         self._receiving: set[int] = set()
         self._probes: dict[int, _ProbeSeries] = {}
@@ -74,7 +74,7 @@ class FailureDetector:
             self._receiving.discard(conn_id)
 
     def on_probe(self, conn_id: int, missed: int, now: float) -> None:
-        """Note a probe from another node. If its count keeps rising although we answer, the peer does not hear us.
+        """Record a probe from another node. If its count keeps rising despite the answers, the peer receives nothing.
 
         The probes that pile up during a pause of this process arrive together, so they do not look like that.
         """
@@ -101,12 +101,12 @@ class FailureDetector:
         self.wake_at = min(self.wake_at, now + HEARTBEAT_INTERVAL_SECONDS)
 
     def wake_by(self, at: float) -> None:
-        """Have a beat follow soon after `at`, for a caller that shares this timer."""
+        """Schedule a beat at `at` if none is scheduled, for a caller that shares this timer."""
         if self.wake_at == inf:
             self.wake_at = at
 
     def tick(self, now: float) -> list[tuple[int, int]]:
-        """Count a missed beat for each watched connection. Returns the heartbeats to send, as (link, payload)."""
+        """Count a missed beat for each watched connection. Returns the heartbeats to send, as (conn_id, payload)."""
         heartbeats = [(conn_id, RECEIVING) for conn_id in sorted(self._receiving)]
         self._receiving.clear()
         for conn_id in self._missed:

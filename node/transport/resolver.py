@@ -1,6 +1,6 @@
-"""Names to addresses, in a thread of its own: the system's look-up may take seconds, and a loop must not wait.
+"""DNS lookups in a background thread, because they can take seconds and the event loop must not block.
 
-Owns the thread and its queue. Does not own the look-up itself (node/transport/sockets.py). `Links(…, resolve=Resolver())`.
+Use it as `Transport(..., resolve=DnsResolver())`.
 """
 
 import queue
@@ -14,7 +14,7 @@ PENDING_LOOKUPS_MAX = 1_000
 
 
 class DnsResolver:
-    """Looks names up, one after the other; the thread starts with the first name."""
+    """A queue of lookups that run one at a time. The thread starts with the first lookup."""
 
     def __init__(self) -> None:
         self._requests: queue.Queue[tuple[str, Callable[[list[Endpoint] | str], None]] | None] = queue.Queue(
@@ -23,20 +23,20 @@ class DnsResolver:
         self._thread: threading.Thread | None = None
 
     def __call__(self, address: str, done: Callable[[list[Endpoint] | str], None]) -> None:
-        """Have an address looked up; `done` is called from the thread with its places, or why there are none."""
+        """Queue a lookup. The thread calls `done` with the endpoints or an error message."""
         if self._thread is None:
             self._thread = threading.Thread(target=self._run, name="argosy names", daemon=True)
             self._thread.start()
         try:
             self._requests.put_nowait((address, done))
         except queue.Full:
-            done(f"cannot resolve {address!r}: {PENDING_LOOKUPS_MAX} names are waiting")
+            done(f"cannot resolve {address!r}: {PENDING_LOOKUPS_MAX} DNS lookups are already pending")
 
     def close(self) -> None:
-        """End the thread after the look-up under way; what waits is not answered."""
+        """Stop the thread after the current lookup. Queued lookups are never answered."""
         thread, self._thread = self._thread, None
         if thread is not None:
-            with suppress(queue.Empty):  # the thread may take the last one
+            with suppress(queue.Empty):  # The thread may take the last item first.
                 while True:
                     self._requests.get_nowait()
             self._requests.put(None)

@@ -1,8 +1,4 @@
-"""Sockets and the selector behind which they stand: all that touches the operating system's network.
-
-Owns look-up, listening and dialling sockets and their options, and `Poller`: one selector, a way to wake it from any
-thread, and descriptors of others that it watches. Does not own links (node/transport/transport.py).
-"""
+"""The operating system's network interface: name lookup, sockets and their options, and the selector."""
 
 import os
 import selectors
@@ -21,16 +17,16 @@ from argosy.node.transport.address import format_address, is_loopback, parse_add
 READ, WRITE = selectors.EVENT_READ, selectors.EVENT_WRITE
 BACKLOG: Final = 1024
 ACCEPTS_PER_POLL_MAX: Final = 64
-ACCEPT_PAUSE_SECONDS: Final = 0.5  # without accepting, when the process is out of descriptors
-TCP_TIMEOUT_SECONDS: Final = 10  # after which TCP gives an unanswering machine up
-UNACKNOWLEDGED_TRIES: Final = 2  # a single one may be ordinary packet loss
-FOREVER_SECONDS: Final = 86_400.0  # a longer wait has no end
-Endpoint = tuple[int, Any]  # a socket family and an address of that family
+ACCEPT_PAUSE_SECONDS: Final = 0.5  # The pause in accepting when the process is out of file descriptors.
+TCP_TIMEOUT_SECONDS: Final = 10  # TCP gives up on an unresponsive peer after this.
+UNACKNOWLEDGED_TRIES: Final = 2  # A single retransmission may be ordinary packet loss.
+FOREVER_SECONDS: Final = 86_400.0  # A timeout of at least this length is treated as infinite.
+Endpoint = tuple[int, Any]  # A socket family and an address of that family.
 Socket = socket.socket
 
 
 def resolve_address(address: str) -> list[Endpoint] | str:
-    """Where an address may be reached, or why not. Blocks if its host is a name."""
+    """Return the endpoints of an address, or an error message. Blocks if the host is a name."""
     try:
         host, port = parse_address(address)
         results = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
@@ -42,12 +38,12 @@ def resolve_address(address: str) -> list[Endpoint] | str:
 
 
 def resolve_blocking(address: str, done: Callable[[list[Endpoint] | str], None]) -> None:
-    """Look a name up while the caller waits."""
+    """Resolve an address in the calling thread, and pass the result to `done`."""
     done(resolve_address(address))
 
 
 def start_connect(endpoint: Endpoint) -> Socket:
-    """A socket on its way to a place. Raises OSError."""
+    """Return a non-blocking socket that has started to connect. Raises `OSError`."""
     family, sockaddr = endpoint
     sock = socket.socket(family, socket.SOCK_STREAM)
     configure_socket(sock)
@@ -63,13 +59,13 @@ def start_connect(endpoint: Endpoint) -> Socket:
 
 
 def connect_error(sock: Socket) -> str:
-    """Why a connection that was under way did not come about; empty if it did."""
+    """Return the error of a finished connection attempt, or an empty string if it succeeded."""
     failure = sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
     return os.strerror(failure) if failure else ""
 
 
 def configure_socket(sock: Socket) -> None:
-    """The options of every link's socket."""
+    """Set the socket options that every connection uses."""
     sock.setblocking(False)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
@@ -96,18 +92,18 @@ def is_unacknowledged(sock: Socket) -> bool:
 
 
 def tune_loopback(sock: Socket) -> None:
-    """Between programs of one machine no packet is lost: what paces them for the sake of a network only takes time."""
+    """Use Reno congestion control on a loopback socket, where no packets are lost and pacing only adds delay."""
     if is_loopback(sock.getsockname()[0]) and hasattr(socket, "TCP_CONGESTION"):
-        with suppress(OSError):  # it is there wherever Linux is, unless somebody has forbidden it
+        with suppress(OSError):  # Linux always has Reno, but an administrator may forbid it.
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, b"reno")
 
 
 @mypyc_attr(weakrefs=True)
 class Poller:
-    """One selector.
+    """A selector that any thread can wake, and that can also watch descriptors of other components.
 
-    1. All of it belongs to one thread at a time, but `wake` (any thread) and `wait` (one thread beside).
-    2. What a thread did before `wake` is seen by whoever polls after it.
+    1. Only one thread at a time may use it, except that any thread may call `wake` and one other thread may `wait`.
+    2. Whatever a thread did before `wake` is visible to the next thread that polls.
     """
 
     def __init__(self) -> None:
@@ -119,8 +115,9 @@ class Poller:
         self._waiter.register(descriptor, READ)
         self._watched: dict[int, int] = {}
         self._woken = False
-        self._prefetched: list[tuple[selectors.SelectorKey, int]] = []  # by `look`, for the next `select`
-        self.watched_ready = False  # a watched descriptor was; who looks after them sets it back
+        # The result of `prefetch`, for the next `select`.
+        self._prefetched: list[tuple[selectors.SelectorKey, int]] = []
+        self.watched_ready = False  # A watched descriptor was ready. The code that serves it resets this flag.
         self._wake_read_fd, self._wake_write_fd = os.pipe()
         for each in (self._wake_read_fd, self._wake_write_fd):
             os.set_blocking(each, False)
@@ -133,26 +130,26 @@ class Poller:
         fork_registry.add(self)
 
     def select(self, timeout: float) -> list[tuple[selectors.SelectorKey, int]]:
-        """What is ready, waiting so long for something; `key.data` is what was registered."""
+        """Return the ready descriptors, waiting up to `timeout`. `key.data` is the registered object."""
         events, self._prefetched = self._prefetched, []
         return events or self._selector.select(timeout if timeout < FOREVER_SECONDS else None)
 
     def prefetch(self, timeout: float) -> None:
-        """Wait until something is ready, for the thread whose `select` comes next: that need not look again."""
+        """Wait until a descriptor is ready, and keep the result so that the next `select` needs no system call."""
         self._prefetched = self.select(timeout)
 
     def wait(self, timeout: float) -> None:
-        """Wait until something is ready, and take nothing: for a thread that does not poll."""
+        """Wait until a descriptor is ready without consuming events, for a thread that does not poll."""
         self._waiter.select(timeout if timeout < FOREVER_SECONDS else None)
 
     def wake(self) -> None:
-        """End a `select` or `wait`, or let the next one return at once. Any thread."""
+        """Make the current or next `select` or `wait` return. Any thread may call this."""
         if not self._woken:
             self._woken = True
             os.write(self._wake_write_fd, b"!")
 
     def watch(self, descriptor: int, events: int) -> None:
-        """Have somebody else's descriptor end a wait when it is ready (READ, WRITE; 0: no more)."""
+        """Watch another component's descriptor for READ or WRITE events, or stop watching it if `events` is 0."""
         if descriptor in self._watched:
             self._selector.unregister(descriptor)
             del self._watched[descriptor]
@@ -161,9 +158,9 @@ class Poller:
             self._selector.register(descriptor, events, self._on_watched)
 
     def release_after_fork(self) -> None:
-        """In a forked child, which has the same selector as its parent: change nothing in it from now on.
+        """Close the sockets in a forked child without modifying the selector, which the parent shares.
 
-        The sockets are closed: as long as any process holds them, their links stand and their port is taken.
+        As long as any process holds a socket, its connection stays open and its port stays taken.
         """
         self.unregister = self._selector.get_key
         for key in list(self._selector.get_map().values()):
@@ -171,9 +168,9 @@ class Poller:
                 key.fileobj.close()
 
     def close(self) -> None:
-        """Close the selector; the sockets are their owners'."""
+        """Close the selector. The sockets are closed by their owners."""
         fork_registry.discard(self)
-        self._woken = True  # by now: the pipe's number may soon be that of another file
+        self._woken = True  # This disables `wake`, since another file may soon get the pipe's descriptor number.
         self._waiter.close()
         self._selector.close()
         os.close(self._wake_read_fd)
@@ -188,13 +185,14 @@ class Poller:
 
 
 class Listener:
-    """A listening socket behind a poller, which calls `ready` when somebody wants a link.
+    """A listening socket whose poller calls `on_ready` when a connection is pending.
 
-    `deaf_until` is when `hear_again` is due, after the process had no descriptors left; infinity while it hears.
+    When the process runs out of descriptors, the listener pauses and `paused_until` is the time at which `resume` is
+    due. Otherwise it is inf.
     """
 
     def __init__(self, address: str, allow_remote: bool, poller: Poller, on_ready: Callable[[], None]) -> None:
-        """Raises `AddressError`; also if it is not `safe` and other machines can reach the address."""
+        """Listen at `address`, which must be loopback unless `allow_remote` is set. Raises `AddressError`."""
         self._socket = _open_listening_socket(address, allow_remote)
         self._poller = poller
         self._on_ready = on_ready
@@ -203,7 +201,7 @@ class Listener:
         self.address = format_address(*self._socket.getsockname()[:2])
 
     def accept(self, now: float, log: Callable[..., None], limit: int) -> list[Socket]:
-        """The sockets of those who want a link, at most `most` at a time."""
+        """Accept up to `limit` pending connections."""
         accepted: list[Socket] = []
         try:
             for _ in range(min(limit, ACCEPTS_PER_POLL_MAX)):
@@ -212,30 +210,32 @@ class Listener:
         except BlockingIOError:
             pass
         except OSError as error:
-            log("no link accepted", why=str(error))
+            log("cannot accept connections", why=str(error))
             self._poller.unregister(self._socket)
             self.paused_until = now + ACCEPT_PAUSE_SECONDS
         return accepted
 
     def resume(self) -> None:
-        """Try again whether there are descriptors."""
+        """Resume accepting after a pause."""
         self.paused_until = float("inf")
         self._poller.register(self._socket, READ, self._on_ready)
 
     def close(self) -> None:
-        """Listen no more."""
+        """Stop listening."""
         if self.paused_until == float("inf"):
             self._poller.unregister(self._socket)
         self._socket.close()
 
 
 def _open_listening_socket(address: str, allow_remote: bool) -> Socket:
-    """A listening socket. Raises `AddressError`; also if it is not `safe` and other machines can reach the address."""
+    """Return a socket that listens at `address`, which must be loopback unless `allow_remote` is set."""
     endpoints = resolve_address(address)
     if isinstance(endpoints, str):
         raise AddressError(endpoints)
     if not allow_remote and not all(is_loopback(sockaddr[0]) for _, sockaddr in endpoints):
-        raise AddressError(f"other machines can reach {address}: give TLS files, or say that it may be insecure")
+        raise AddressError(
+            f"other machines can reach {address}; configure TLS, or allow insecure connections explicitly"
+        )
     family, sockaddr = endpoints[0]
     listener = socket.socket(family, socket.SOCK_STREAM)
     try:

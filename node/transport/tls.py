@@ -1,8 +1,8 @@
-"""TLS for links: contexts from a folder, and a pipe that turns plain bytes into TLS bytes without a socket.
+"""Mutual TLS: contexts loaded from a directory, and encryption over memory buffers.
 
-Owns what counts as proof: both sides show a certificate of the cluster's own authority (`ca.crt`); a node's is good
-for serving and for dialling, a client's for dialling only, so a client can never stand for a node. Names in
-certificates are not compared with addresses: membership is what is proved. Does not own sockets (node/transport/transport.py).
+Both sides present a certificate signed by the cluster's CA (`ca.crt`). A node certificate allows both server and client
+authentication. A client certificate allows only the latter, so a client cannot pose as a node. Names in certificates
+are not compared with addresses, because a certificate proves only membership of the cluster.
 """
 
 import logging
@@ -14,10 +14,12 @@ from pathlib import Path
 
 from argosy.node.base.errors import Malformed, NodeError
 
-READ_BYTES_MAX = 256 << 10  # one read of decrypted bytes
-_DIFFERENT_CA_MESSAGE = "the other side has another authority than our certificate: `argosy cert show` tells them apart"
-_ALERT_MESSAGES = {  # what OpenSSL calls the other side's refusals that a person can act on
-    "SSLV3_ALERT_CERTIFICATE_EXPIRED": "our certificate has ended: make a new one with `argosy cert`",
+READ_BYTES_MAX = 256 << 10  # The limit of one read of decrypted bytes.
+_DIFFERENT_CA_MESSAGE = (
+    "the peer does not trust the authority that signed this side's certificate; compare both with `argosy cert show`"
+)
+_ALERT_MESSAGES = {  # Explanations of the peer's TLS alerts that a user can act on, by their OpenSSL names.
+    "SSLV3_ALERT_CERTIFICATE_EXPIRED": "this side's certificate has expired; create a new one with `argosy cert`",
     "TLSV1_ALERT_DECRYPT_ERROR": _DIFFERENT_CA_MESSAGE,
     "TLSV1_ALERT_UNKNOWN_CA": _DIFFERENT_CA_MESSAGE,
 }
@@ -28,16 +30,16 @@ class NotANodeCertificate(NodeError):
 
 
 class TlsContexts:
-    """The two contexts of one process, from `ca.crt`, `<name>.crt` and `<name>.key` of a folder. Raises `NodeError`.
+    """The server and client contexts, from `ca.crt`, `<name>.crt` and `<name>.key`. Raises `NodeError`.
 
-    Each link that is made asks for one, and so takes files that were renewed.
+    Each new connection checks the files, so renewed certificates take effect without a restart.
 
-    1. Files that cannot be used change nothing; they are tried again when they have changed.
-    2. If the process `serves` as a node, a certificate that is not a node's cannot be used.
+    1. Unusable files leave the previous contexts in place, and are tried again when they change.
+    2. With `is_node`, a certificate that is not a node certificate is unusable.
     """
 
     def __init__(self, directory: str | PathLike[str], name: str = "node", is_node: bool = False) -> None:
-        directory = Path(directory).absolute()  # its program may change the working directory
+        directory = Path(directory).absolute()  # The program may change its working directory.
         self._paths = [directory / "ca.crt", directory / f"{name}.crt", directory / f"{name}.key"]
         self._is_node = is_node
         self._signature = file_signature(self._paths)
@@ -51,13 +53,13 @@ class TlsContexts:
 
     @property
     def server_context(self) -> ssl.SSLContext:
-        """For a link that somebody else has dialled."""
+        """The context for an inbound connection."""
         self._reload_if_changed()
         return self._server_context
 
     @property
     def client_context(self) -> ssl.SSLContext:
-        """For a link that we have dialled."""
+        """The context for an outbound connection."""
         self._reload_if_changed()
         return self._client_context
 
@@ -70,7 +72,7 @@ class TlsContexts:
             except NotANodeCertificate as error:
                 logging.getLogger("argosy").warning("this node keeps its previous certificate: %s", error)
             except NodeError:
-                pass  # maybe only some of them are written yet: the others change the stamp
+                pass  # The files may be partly updated. Writing the rest changes the signature again.
 
 
 class ProbeTlsContexts(TlsContexts):
@@ -85,7 +87,7 @@ class ProbeTlsContexts(TlsContexts):
 
 
 def file_signature(paths: Iterable[Path]) -> tuple[tuple[int, int], ...]:
-    """Another one if a file is, or who may read it: the numbers and times of those that are there."""
+    """Return the inode and ctime of each existing file, which change with its content or its permissions."""
     signature = []
     for path in paths:
         with suppress(OSError):
@@ -105,13 +107,13 @@ def _require_node_certificate(path: Path) -> None:
     if not _allows_serving(der):
         raise NotANodeCertificate(
             f"{path} is not a node certificate: it lacks the serverAuth usage, as client certificates do. "
-            "Create one with `argosy cert node FOLDER --authority CA_FOLDER`"
+            "Create one with `argosy cert node DIRECTORY --authority CA_DIRECTORY`"
         )
 
 
 def _allows_serving(certificate: bytes) -> bool:
     """Return whether a certificate in DER is that of a node."""
-    from cryptography import x509  # takes a tenth of a second to import, and most processes never need it
+    from cryptography import x509  # The import takes 0.1 s, and most processes never need it.
 
     try:
         usage = x509.load_der_x509_certificate(certificate).extensions.get_extension_for_class(x509.ExtendedKeyUsage)
@@ -124,10 +126,10 @@ def _load_contexts(paths: list[Path]) -> tuple[ssl.SSLContext, ssl.SSLContext]:
     try:
         for path in paths:
             if not path.is_file():
-                raise NodeError(f"TLS needs {path}, which is not there")
+                raise NodeError(f"TLS file {path} does not exist")
         return _create_context(ssl.PROTOCOL_TLS_SERVER, *paths), _create_context(ssl.PROTOCOL_TLS_CLIENT, *paths)
     except (ssl.SSLError, OSError) as error:
-        raise NodeError(f"TLS files in {paths[0].parent} cannot be used: {error}") from error
+        raise NodeError(f"cannot load the TLS files in {paths[0].parent}: {error}") from error
 
 
 def _create_context(protocol: int, ca_file: Path, certificate: Path, key: Path) -> ssl.SSLContext:
@@ -138,15 +140,15 @@ def _create_context(protocol: int, ca_file: Path, certificate: Path, key: Path) 
     context.load_verify_locations(ca_file)
     context.load_cert_chain(certificate, key)
     if protocol == ssl.PROTOCOL_TLS_SERVER:
-        context.num_tickets = 0  # a link is never resumed
+        context.num_tickets = 0  # Sessions are never resumed.
     return context
 
 
 class TlsPipe:
-    """One side of a TLS connection over memory.
+    """One side of a TLS connection over memory buffers.
 
-    1. Nothing plain passes before the handshake is done.
-    2. `outgoing` is to be sent after every `receive` and `send`.
+    1. No application data passes before the handshake is complete.
+    2. The caller must transmit `outgoing()` after every `receive` and `send`.
     """
 
     __slots__ = ("_incoming", "_outgoing", "_ssl_object", "established")
@@ -158,7 +160,7 @@ class TlsPipe:
         self.established = False
 
     def receive(self, received: bytes | memoryview) -> bytes:
-        """The plain bytes that these TLS bytes complete. Raises `Malformed`: no TLS, or no proof."""
+        """Return the plaintext that these bytes complete. Raises `Malformed` for invalid TLS or a bad certificate."""
         self._incoming.write(received)
         try:
             if not self.established:
@@ -169,11 +171,11 @@ class TlsPipe:
             return b""
         except ssl.SSLCertVerificationError as error:
             raise Malformed(
-                f"TLS: the other side's certificate does not hold here, `argosy cert show` tells more of both: "
-                f"{error.verify_message}"
+                f"TLS: cannot verify the peer's certificate: {error.verify_message}; compare both sides with "
+                "`argosy cert show`"
             ) from error
         except ssl.SSLError as error:
-            reason: str | None = getattr(error, "reason", None)  # OpenSSL does not name each end of a handshake
+            reason: str | None = getattr(error, "reason", None)  # OpenSSL does not give a reason for every failure.
             raise Malformed(f"TLS: {_ALERT_MESSAGES.get(reason or '', reason or error)}") from error
 
     def _read(self) -> bytes:
@@ -186,18 +188,18 @@ class TlsPipe:
         return parts[0] if len(parts) == 1 else b"".join(parts)
 
     def send(self, plaintext: bytes) -> None:
-        """Encrypt; the bytes are in `outgoing` then."""
+        """Encrypt bytes, which `outgoing` then returns."""
         self._ssl_object.write(plaintext)
 
     def outgoing(self) -> bytes:
-        """What is to be sent now."""
+        """Take the bytes that are ready to be transmitted."""
         return self._outgoing.read() if self._outgoing.pending else b""
 
     def peer_certificate(self) -> bytes | None:
-        """The other side's certificate, in DER."""
+        """Return the peer's certificate in DER format."""
         return self._ssl_object.getpeercert(binary_form=True)
 
     def peer_is_node(self) -> bool:
-        """Whether the other side's certificate may serve: that of a node."""
+        """Return whether the peer presented a node certificate."""
         der = self.peer_certificate()
         return der is not None and _allows_serving(der)

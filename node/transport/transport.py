@@ -1,14 +1,14 @@
-"""Links: every socket of a process behind one selector, whose descriptor a driver waits for.
+"""All connections of a process behind one selector, whose descriptor a driver waits on.
 
-Owns listening, dialling, handshakes, outgoing bytes. Does not own what frames mean or when to dial again.
+The transport listens, dials, performs handshakes and buffers outgoing frames. Its caller interprets the frames and
+decides when to dial again.
 
-    links = Links(host.hello)                   # a client: Links(lambda: Hello(Role.CLIENT, b"", 0, 0, "", ()))
-    address = links.listen("127.0.0.1:0")       # nodes only
-    links.dial(2, "127.0.0.1:7402", now)        # then LinkUp(link, hello), or LinkDown(-1, 2) and `links.trouble`
-    for event in links.poll(now, seconds): …    # LinkUp, LinkDown, Frame, Receiving, Unsent
-    links.send(link, Kind.REQUESTS, rows)       # encoded at once, kept
-    links.flush(now)                            # one send for each link
-Read next: node/drivers/event_loop.py, node/transport/connection.py, node/transport/sockets.py.
+    transport = Transport(get_hello)
+    address = transport.listen("127.0.0.1:0")          # nodes only
+    transport.dial(2, "127.0.0.1:7402", now)           # Connected follows, or Disconnected(-1, 2) and `last_error`
+    events = transport.poll(now, timeout)              # Connected, Disconnected, Frame, PartialFrame, SendBacklog
+    transport.send(conn_id, FrameKind.REQUESTS, rows)  # encodes and buffers
+    transport.flush(now)                               # one write per connection
 """
 
 from collections import deque
@@ -59,21 +59,23 @@ from argosy.node.transport.sockets import (
 )
 from argosy.node.transport.tls import TlsContexts, TlsPipe
 
-RECEIVED_BYTES_MAX: Final = 256 << 10  # one recv
-REFUSAL_LOG_INTERVAL_SECONDS: Final = 10.0  # between two log lines about surplus clients
+RECEIVED_BYTES_MAX: Final = 256 << 10  # The limit of one recv call.
+REFUSAL_LOG_INTERVAL_SECONDS: Final = 10.0  # The minimum time between log lines about surplus clients.
 ResolveFunction = Callable[[str, Callable[[list[Endpoint] | str], None]], None]
 
 
 class Transport:
-    """All links of one process.
+    """All connections of one process.
 
-    1. A link's number is never used twice. Its events are LinkUp, then Frames, then LinkDown.
-    2. Between two nodes stands one link; if both dialled at once, both keep the same one.
-    3. Bytes without sense close the link they came by, and nothing else.
-    4. A link on which more waits than OUTBOX_BYTES_MAX is full: no client is heard on it, and Raft's messages are lost,
-       so what waits grows by the answers to what was asked before. It is closed if its other side takes nothing.
-    5. All of it belongs to one thread at a time, but `wake` and `wait`.
-    6. Clients and incoming handshakes never take the descriptors that are reserved for the node (node/transport/descriptor_limits.py).
+    1. A connection id is never reused. Its events are Connected, then frames, then Disconnected.
+    2. Two nodes have one connection. If both dial at once, both keep the same one.
+    3. Malformed input closes only the connection on which it arrived.
+    4. A connection with more than OUTBOX_BYTES_MAX unsent is full. A client's requests are then not read and Raft
+       messages are dropped, so the backlog grows only by replies to earlier requests. A full connection is closed if
+       the peer reads nothing for SEND_STALL_SECONDS.
+    5. Only one thread at a time may use the transport, except for `wake` and `wait`.
+    6. Clients and incoming handshakes never take the descriptors that are reserved for the node
+       (node/transport/descriptor_limits.py).
     """
 
     def __init__(
@@ -81,10 +83,13 @@ class Transport:
         hello: Callable[[], Hello],
         tls: TlsContexts | None = None,
         resolve: ResolveFunction = resolve_blocking,
-        log: Callable[..., None] = lambda event, **facts: None,
+        log: Callable[..., None] = lambda event, **fields: None,
     ) -> None:
-        """`hello` says who we are; `resolve` looks names up (a loop must not wait for it: node/transport/resolver.py);
-        `note(event, **facts)` is told what an operator may want to read, never a secret."""
+        """Create a transport that introduces itself with the result of `hello`.
+
+        `resolve` looks up host names. An event loop should pass a non-blocking one (node/transport/resolver.py).
+        `log(event, **fields)` receives events for operators, which never contain secrets.
+        """
         self._hello = hello
         self.tls = tls
         self._resolve = resolve
@@ -97,7 +102,7 @@ class Transport:
         self._by_node: dict[int, Connection] = {}
         self._clients: set[int] = set()
         self._refusal_logged_at = float("-inf")
-        self._dirty: dict[Connection, None] = {}  # in whose outboxes `flush` finds something new
+        self._dirty: dict[Connection, None] = {}  # The connections with new frames for `flush`.
         self._events: list[Any] = []
         self._resolved: deque[tuple[int, list[Endpoint] | str]] = deque()
         self._last_conn_id = 0
@@ -105,35 +110,35 @@ class Transport:
         self._view = memoryview(self._buffer)
         self._listener: Listener | None = None
         self._now = 0.0
-        self.large_frame_at = float("-inf")  # when a large frame was last being sent or received
+        self.large_frame_at = float("-inf")  # The last time at which a large frame was being sent or received.
         self.last_error = ""
-        self.foreign_hello: Hello | None = None  # the last node of another cluster that dialled us
+        self.foreign_hello: Hello | None = None  # The Hello of the last dialer from another cluster.
 
-    # -- for drivers -----------------------------------------------------------------------------------------------
+    # -- driver interface --------------------------------------------------------------------------------------------
 
     def fileno(self) -> int:
-        """A descriptor that is readable when `poll` has something to do."""
+        """Return a descriptor that is readable when `poll` has work."""
         return self._poller.descriptor
 
     @property
     def wake_at(self) -> float:
-        """When `poll` must be called next even if nothing is ready: now (0), at a handshake's deadline, or never."""
+        """The time at which `poll` is due even if no socket is ready: 0 for at once, or inf for never."""
         if self._events or self._resolved:
             return 0.0
-        first = float("inf") if self._listener is None else self._listener.paused_until
+        earliest = float("inf") if self._listener is None else self._listener.paused_until
         for conn in self._handshaking.values():
-            first = min(first, conn.deadline)
-        return first
+            earliest = min(earliest, conn.deadline)
+        return earliest
 
     def poll(self, now: float, timeout: float = 0.0) -> list[Any]:
-        """What has happened; waits up to `seconds` for something if nothing has. `now` is the node's clock."""
+        """Return the pending events, waiting up to `timeout` if there are none. `now` is the node's clock."""
         self._now = now
         for key, mask in self._poller.select(0.0 if self._events or self._resolved else timeout):
             conn = key.data
             if type(conn) is not Connection:
                 conn()
             elif conn.socket is None:
-                pass  # dropped by an earlier event of this poll
+                pass  # An earlier event of this poll closed the connection.
             elif conn.connecting:
                 self._on_connected(conn)
             else:
@@ -151,17 +156,17 @@ class Transport:
         return events
 
     def peer_certificate(self, conn_id: int) -> bytes | None:
-        """The certificate of a link's other side; None without TLS, or if the link is gone."""
+        """Return the peer's DER certificate, or None without TLS or if the connection is closed."""
         conn = self._connections.get(conn_id)
         return None if conn is None or conn.tls is None else conn.tls.peer_certificate()
 
     def watched_ready(self) -> bool:
-        """Whether a descriptor of `watch` was ready in a poll since the last call."""
+        """Return whether a poll since the last call found a descriptor from `watch` ready."""
         ready, self._poller.watched_ready = self._poller.watched_ready, False
         return ready
 
     def disconnect_all(self) -> None:
-        """Close every link, and take no more: whoever waits for an answer hears at once that none comes."""
+        """Close all connections and stop listening, so that peers learn at once that no reply will come."""
         for conn in list(self._connections.values()):
             self._remove(conn)
         if self._listener is not None:
@@ -169,7 +174,7 @@ class Transport:
             self._listener = None
 
     def close(self) -> None:
-        """Close everything; nothing is told any more."""
+        """Close everything and discard pending events."""
         self.disconnect_all()
         self._poller.close()
         self._events.clear()
@@ -177,22 +182,22 @@ class Transport:
     # -- listening -------------------------------------------------------------------------------------------------
 
     def listen(self, address: str, insecure: bool = False) -> str:
-        """Take links at an address; returns it with the port in use. Raises `AddressError`.
+        """Listen at an address, and return it with the actual port. Raises `AddressError`.
 
-        Any address that other machines can reach needs TLS, or `insecure` in so many words.
+        An address that other machines can reach requires TLS or `insecure`.
         """
-        assert self._listener is None, "a process listens once"
+        assert self._listener is None, "already listening"
         self._listener = Listener(address, self.tls is not None or insecure, self._poller, self._accept)
         return self._listener.address
 
     def _accept(self) -> None:
-        assert self._listener is not None, "only a listener is accepted from"
+        assert self._listener is not None, "not listening"
         limit = descriptor_budget().handshakes_max(len(self._clients))
         incoming = deque([conn for conn in self._handshaking.values() if not conn.outbound])
-        # Accepting only a part of the limit at once gives each newcomer some polls in which to send its Hello.
+        # Accepting only a part of the limit at once gives each new connection some polls in which to send its Hello.
         for sock in self._listener.accept(self._now, self._log, max(1, limit // 4)):
             if len(incoming) >= limit:
-                self._drop(incoming.popleft(), f"{limit} handshakes are under way; this is the oldest")
+                self._drop(incoming.popleft(), f"{limit} handshakes are in progress, so the oldest was closed")
             conn = self._new_connection(0, outbound=False)
             incoming.append(conn)
             conn.socket = sock
@@ -201,12 +206,12 @@ class Transport:
                 conn.tls = TlsPipe(self.tls.server_context, server_side=True)
             self._poller.register(sock, READ, conn)
 
-    # -- dialling --------------------------------------------------------------------------------------------------
+    # -- dialing -----------------------------------------------------------------------------------------------------
 
     def dial(self, node: int, address: str, now: float) -> int:
-        """Make a link to an address where `node` is expected (0 or less: whoever answers); returns its number.
+        """Start connecting to `node` (any node if 0 or less) at an address, and return the connection id.
 
-        LinkUp follows, or LinkDown(-1, node).
+        Connected follows, or Disconnected(-1, node).
         """
         self._now = now
         if node > 0:
@@ -243,7 +248,7 @@ class Transport:
     def _on_resolved(self, conn_id: int, endpoints: list[Endpoint] | str) -> None:
         conn = self._connections.get(conn_id)
         if conn is None:
-            return  # its deadline was sooner
+            return  # The dial ended before the lookup finished.
         if isinstance(endpoints, str):
             self._drop(conn, endpoints)
         else:
@@ -251,7 +256,7 @@ class Transport:
             self._connect(conn, "no address")
 
     def _connect(self, conn: Connection, reason: str) -> None:
-        """Try the next place of a link that is being dialled; one of several has its share of the time, and no more."""
+        """Dial the next endpoint of a connection. With several endpoints, each gets only a share of the timeout."""
         while conn.endpoints:
             conn.deadline = self._now + HANDSHAKE_TIMEOUT_SECONDS / len(conn.endpoints)
             endpoint = conn.endpoints.pop(0)
@@ -275,22 +280,22 @@ class Transport:
             self._enqueue_frame(conn, FrameKind.HELLO, encode_hello(replace(self._hello(), expected_node=conn.node)))
         else:
             conn.tls = TlsPipe(self.tls.client_context, server_side=False)
-            self._on_data(conn, b"")  # the first bytes of TLS are ours
+            self._on_data(conn, b"")  # The dialer starts the TLS handshake.
 
     def _expire_handshakes(self, now: float) -> None:
         for conn in [conn for conn in self._handshaking.values() if conn.deadline <= now]:
-            self._drop(conn, "no handshake in time")
+            self._drop(conn, "handshake timed out")
 
     # -- handshake -------------------------------------------------------------------------------------------------
 
     def _on_handshake_frame(self, conn: Connection, kind: int, payload: Any) -> None:
-        """The first frame of a link."""
+        """Handle the first frame of a connection, and establish or refuse it."""
         if kind == FrameKind.REFUSED:
             self._drop(conn, f"refused: {payload}" if type(payload) is str else "refused")
             return
         remote, local = decode_hello(payload), self._hello()
         if remote is None:
-            raise Malformed("a Hello of the wrong form")
+            raise Malformed("malformed handshake")
         reason = check_handshake(local, remote, conn.outbound, conn.node)
         if reason is None and remote.role == PeerRole.NODE and not conn.peer_may_be_node():
             reason = NOT_A_NODE_MESSAGE
@@ -328,7 +333,7 @@ class Transport:
         return reason
 
     def _resolve_duplicate(self, conn: Connection, local_node: int, remote: Hello) -> bool:
-        """Whether a new link to a node stays beside the one that stands; the other one is dropped."""
+        """Return whether to keep a new connection to a node. If so, close any existing connection to that node."""
         old = self._by_node.get(remote.node)
         if old is None or old.hello is None:
             return True
@@ -370,7 +375,7 @@ class Transport:
             self._drop(conn, "the other side closed it")
 
     def _on_data(self, conn: Connection, received: bytes | memoryview) -> None:
-        """Bytes have come."""
+        """Decode received bytes into events, and close the connection if they are malformed."""
         try:
             if conn.established:
                 frames = conn.decoder.feed(received) if conn.tls is None else conn.decode_frames(received)
@@ -385,13 +390,13 @@ class Transport:
             self._drop(conn, str(error))
 
     def _on_handshake_data(self, conn: Connection, received: bytes | memoryview) -> None:
-        """Bytes of a handshake; frames may stand right behind its last one."""
+        """Handle bytes received during the handshake. Ordinary frames may directly follow its last frame."""
         tls = conn.tls
         was_established = tls is None or tls.established
         try:
             frames = conn.decode_frames(received)
         finally:
-            if tls is not None:  # TLS has things of its own to say, also at a bad end
+            if tls is not None:  # TLS has its own handshake bytes to send, or an alert after a failure.
                 conn.try_flush()
         if tls is not None and conn.outbound and tls.established and not was_established:
             self._enqueue_frame(conn, FrameKind.HELLO, encode_hello(replace(self._hello(), expected_node=conn.node)))
@@ -403,7 +408,7 @@ class Transport:
     # -- sending ---------------------------------------------------------------------------------------------------
 
     def send(self, conn_id: int, kind: int, payload: Any) -> bool:
-        """Keep a frame for the next `flush`; False if it is lost: the link is gone, or goes now, or is full (4)."""
+        """Buffer a frame for the next `flush`. Returns False if it is dropped for a closed or full connection."""
         conn = self._connections.get(conn_id)
         if (
             conn is None
@@ -424,32 +429,37 @@ class Transport:
         return True
 
     def _should_discard(self, conn: Connection, kind: int) -> bool:
-        """Whether a full link does not even keep this: Raft sends again, and who takes nothing needs nothing."""
+        """Return whether a full connection drops this frame.
+
+        Raft frames are dropped, because Raft sends them again. If the peer has stopped reading, the connection is
+        closed.
+        """
         if self._now - conn.last_sent_at < SEND_STALL_SECONDS:
             return kind == FrameKind.RAFT
-        self._drop(conn, f"its outbox is full: the other side has taken nothing for {SEND_STALL_SECONDS:g} s")
+        self._drop(conn, f"the send buffer is full and the peer has read nothing for {SEND_STALL_SECONDS:g} s")
         return True
 
     def flush(self, now: float) -> None:
-        """Give what was kept to the kernel, as far as it takes it; the rest follows by `poll`."""
+        """Write the buffered frames as far as the kernel accepts them. Later polls write the rest."""
         self._now, dirty, self._dirty = now, self._dirty, {}
         for conn in dirty:
-            if conn.socket is not None and (not conn.write_events or conn.is_full()):  # it may have become full
+            # A connection that became full may need other events.
+            if conn.socket is not None and (not conn.write_events or conn.is_full()):
                 self._write(conn)
             elif conn.write_events:
                 self._report_unsent(conn)
 
     def disconnect(self, conn_id: int) -> None:
-        """Close a link; LinkDown follows."""
+        """Close a connection. Disconnected follows."""
         if (conn := self._connections.get(conn_id)) is not None:
-            self._drop(conn, "we hung up")
+            self._drop(conn, "closed by this side")
 
     def _enqueue_frame(self, conn: Connection, kind: int, payload: Any) -> None:
         conn.enqueue(encode_frame(kind, payload))
         self._dirty[conn] = None
 
     def _write(self, conn: Connection) -> None:
-        """Send once; wait for room if something is left."""
+        """Write once, and wait for the socket to become writable if bytes remain."""
         if conn.outbox_bytes > RECEIVED_BYTES_MAX:
             self.large_frame_at = self._now
         try:
@@ -470,10 +480,10 @@ class Transport:
             conn.reported_backlog = size
             self._events.append(SendBacklog(conn.conn_id, size, conn.last_sent_at))
 
-    # -- the end ---------------------------------------------------------------------------------------------------
+    # -- closing -----------------------------------------------------------------------------------------------------
 
     def _drop(self, conn: Connection, reason: str) -> None:
-        """Close a link and tell it; one that is being dialled goes on to its next place."""
+        """Close a connection and report it. A failed dial continues with its next endpoint, if it has one."""
         conn_id, node, up, self.last_error = conn.conn_id, conn.node, conn.established, reason
         self._log("link closed", link=conn_id, node=node, up=up, why=reason)
         self._remove(conn)

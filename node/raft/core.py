@@ -103,11 +103,7 @@ class Raft:
         now: float,
         support: SupportTable | None = None,
     ) -> None:
-        """Initialize the replica from its durable state.
-
-        `configuration` is the one at index `applied`, and `rng` returns numbers in [0, 1). The cores of a node may
-        share one `support` table.
-        """
+        """Load the durable state. `configuration` is the one at `applied`, and `rng` returns numbers in [0, 1)."""
         assert base.index <= applied <= base.index + len(entries), "applied index is outside the log"
         self.replica_id = replica_id
         self.settings = settings

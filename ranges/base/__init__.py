@@ -1,1 +1,8 @@
-"""The base package."""
+"""Definitions shared by the whole range layer.
+
+- `config`: size limits and timeouts.
+- `descriptor`: range and replica descriptors.
+- `keys`: key spaces, the order-preserving key encoding, and row suffixes.
+- `messages`: the routing errors of a range, and the wire form of an intent.
+- `timestamp`: the layout of a timestamp.
+"""

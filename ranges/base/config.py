@@ -1,39 +1,37 @@
-"""Every constant of floor 2's rows and leader memory, with its unit in its name.
-
-Owns numbers only. Does not own floor 1's (node/base/config.py) nor floor 3's (txn/protocol/config.py).
-Read next: ranges/base/keys.py.
-"""
+"""Size limits and timeouts of the range layer."""
 
 from typing import Final
 
 from argosy.node.base.config import ENTRY_BYTES_MAX
 
-KEY_BYTES_MAX: Final = 400  # a user key, escaped, without its space byte and end mark
+KEY_BYTES_MAX: Final = 400  # an escaped user key, without its key space byte and terminator
 KEY_BYTES_LMDB_MAX: Final = 511
-ROW_OVERHEAD_BYTES: Final = 1 + 2 + 18  # space byte, end mark, longest tail (a verdict's or a bar's)
+ROW_OVERHEAD_BYTES: Final = 1 + 2 + 18  # key space byte, terminator and the longest suffix
 TXN_ID_BYTES: Final = 16
 VALUE_BYTES_MAX: Final = 1 << 20
 
-SCAN_ROWS_MAX: Final = 4_096  # rows of one reply
-SCAN_BYTES_MAX: Final = 1 << 20  # keys and values of one reply; a single larger row travels alone
-SCAN_KEYS_VISITED_MAX: Final = 8_192  # keys looked at for one reply, deleted ones too
-READ_KEYS_MAX: Final = 4_096  # keys of one message
-READ_BYTES_MAX: Final = 4 << 20  # of values in its reply, and one more; two always come together
+SCAN_ROWS_MAX: Final = 4_096  # rows in one reply
+SCAN_BYTES_MAX: Final = 1 << 20  # keys and values in one reply; a larger row is returned alone
+SCAN_KEYS_VISITED_MAX: Final = 8_192  # keys visited for one reply, including deleted ones
+READ_KEYS_MAX: Final = 4_096  # keys in one request
+# A reply may exceed this many bytes of values by one value. Two values are always returned together.
+READ_BYTES_MAX: Final = 4 << 20
 
-TS_CACHE_KEYS_MAX: Final = 65_536  # keys with a floor of their own, in each of two generations
-TS_CACHE_SPANS_MAX: Final = 2_048  # steps of the floor over spans
+TS_CACHE_KEYS_MAX: Final = 65_536  # keys in each of the two generations of the timestamp cache
+TS_CACHE_SPANS_MAX: Final = 2_048  # span boundaries in the timestamp cache
 
-INTENT_WAIT_SECONDS: Final = 5.0  # how long a request waits for somebody's intent before it begins again
-IN_FLIGHT_WAIT_SECONDS: Final = 5.0  # the same for a write that is proposed and not yet applied
-TIMESTAMP_RETRY_SECONDS: Final = 0.1  # between two tries of a new leader to get L2's tick
+INTENT_WAIT_SECONDS: Final = 5.0  # how long a request waits for an intent before it is evaluated again
+IN_FLIGHT_WAIT_SECONDS: Final = 5.0  # the same for a write that is proposed but not yet applied
+TIMESTAMP_RETRY_SECONDS: Final = 0.1  # between a new leader's attempts to fetch its low-water mark
 
-SIZE_PERSIST_STEP_BYTES: Final = 32 << 10  # a size that moved by less is not worth another mark
-SPLIT_SCAN_ROWS_MAX: Final = 4_096  # rows that one call may look at to find where to split
-SPLIT_CANDIDATES: Final = 64  # places remembered on such a walk
-LOAD_SAMPLES_MAX: Final = 1_024  # requests remembered while a range is watched, from all of that time
-LOAD_SAMPLES_MIN: Final = 128  # fewer say nothing of where the middle is
+SIZE_PERSIST_STEP_BYTES: Final = 32 << 10  # smaller size changes do not cause the replica state to be rewritten
+SPLIT_SCAN_ROWS_MAX: Final = 4_096  # rows visited in one step of the search for a split key
+SPLIT_CANDIDATES: Final = 64  # candidate keys remembered during that search
+LOAD_SAMPLES_MAX: Final = 1_024  # size of the request sample for a load split
+LOAD_SAMPLES_MIN: Final = 128  # fewer samples are too few to choose a split key
 LOAD_SAMPLING_SECONDS: Final = 3.0
-LOAD_SPLIT_MIN_PERCENT: Final = 25  # of the requests must lie wholly on either side, else a split is of no use
+# A load split is only useful if at least this share of the requests lies entirely on each side.
+LOAD_SPLIT_MIN_PERCENT: Final = 25
 
-assert KEY_BYTES_MAX + ROW_OVERHEAD_BYTES <= KEY_BYTES_LMDB_MAX, "a row's key must fit where rows are kept"
-assert VALUE_BYTES_MAX * 2 < ENTRY_BYTES_MAX, "an entry holds the largest value with room for its key and stamp"
+assert KEY_BYTES_MAX + ROW_OVERHEAD_BYTES <= KEY_BYTES_LMDB_MAX, "the longest row key must fit in an LMDB key"
+assert VALUE_BYTES_MAX * 2 < ENTRY_BYTES_MAX, "a log entry must fit the largest value with its key and header"

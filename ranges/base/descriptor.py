@@ -1,7 +1,7 @@
-"""Where a range is: its span, its epoch and who holds its replicas.
+"""Descriptors of ranges and replicas, as stored in the cluster catalog and range caches and sent in replies.
 
-Owns `Descriptor` and `Replica`, as they stand in the catalog, in directories and in replies. The truth is the
-range's own log: its machine knows the span, its Raft configuration the replicas. Read next: ranges/state/state_machine.py.
+A descriptor is a copy that may be stale. The range's state machine is authoritative for the span, and its Raft
+configuration for the replicas.
 """
 
 from functools import lru_cache
@@ -13,7 +13,7 @@ from argosy.node.raft.messages import Configuration
 
 
 class ReplicaDescriptor(Message, frozen=True, tag=Tag.REPLICA_DESCRIPTOR):
-    """One member of a group: the node it is on, its id (never used twice in the group), whether it votes."""
+    """One member of a Raft group. A replica id is never reused within its group."""
 
     node: int
     replica_id: int
@@ -21,10 +21,10 @@ class ReplicaDescriptor(Message, frozen=True, tag=Tag.REPLICA_DESCRIPTOR):
 
 
 class RangeDescriptor(Message, frozen=True, tag=Tag.RANGE_DESCRIPTOR):
-    """A range: `group` serves the range keys in [start, end).
+    """The span [start, end) of a range, with the Raft group and the replicas that serve it.
 
-    The span version rises at every split and merge, the configuration version at every change of replicas.
-    `replicas` is empty where the sender does not know them.
+    `range_version` rises with every split and merge, and `configuration_version` with every membership change.
+    `replicas` is empty if the sender does not know them.
     """
 
     group_id: int
@@ -36,22 +36,23 @@ class RangeDescriptor(Message, frozen=True, tag=Tag.RANGE_DESCRIPTOR):
 
     @property
     def epoch(self) -> tuple[int, int]:
-        """What orders all descriptors of one group. Messages carry the span version alone (M1)."""
+        """The pair that orders all descriptors of one group. Requests carry only the range version (rule M1)."""
         return self.range_version, self.configuration_version
 
     def __str__(self) -> str:
-        where = " ".join(f"n{each.node}" + ("" if each.is_voter else "?") for each in self.replicas)
-        return f"g{self.group_id} [{self.start!r}, {self.end!r}) v{self.range_version}.{self.configuration_version} {where}"
+        nodes = " ".join(f"n{each.node}" + ("" if each.is_voter else "?") for each in self.replicas)
+        epoch = f"v{self.range_version}.{self.configuration_version}"
+        return f"g{self.group_id} [{self.start!r}, {self.end!r}) {epoch} {nodes}"
 
 
 def format_replicas(descriptor: RangeDescriptor) -> str:
-    """The nodes that hold a range, for people."""
+    """Format the nodes that hold a range for display."""
     return " ".join(f"{each.node}{'' if each.is_voter else ' (learner)'}" for each in descriptor.replicas)
 
 
 @lru_cache(maxsize=CONFIGURATION_CACHE_SIZE)
 def replica_descriptors(configuration: Configuration) -> tuple[ReplicaDescriptor, ...]:
-    """The members of a Raft configuration, in the order of their ids; those of both halves of a joint one vote."""
+    """Return the members of a Raft configuration by replica id. Both halves of a joint configuration are voters."""
     voters = set(configuration.voters) | set(configuration.outgoing)
     all_members = sorted(voters | set(configuration.learners))
     return tuple(ReplicaDescriptor(member.node, member.replica_id, member in voters) for member in all_members)

@@ -1,9 +1,4 @@
-"""Replies that every range gives, whatever the command or query, and the intent as it travels.
-
-Owns the epoch's refusals (M1) and `Intent`; class tags 64 to 127 belong to floor 2.
-Does not own the transaction's commands and their replies (txn/requests/write.py, txn/requests/read.py).
-Read next: ranges/state/state_machine.py.
-"""
+"""Routing errors that a range can return for any request, and the wire form of an intent."""
 
 from argosy.node.base.codec import Message
 from argosy.node.protocol.tags import Tag
@@ -11,25 +6,29 @@ from argosy.ranges.base.descriptor import RangeDescriptor
 
 
 class EpochNotMatch(Message, frozen=True, tag=Tag.EPOCH_NOT_MATCH):
-    """The message's span version is not the range's, or its keys are elsewhere (M1). Changed nothing: definite.
+    """The request was routed by an older range version, or its keys are outside the range (rule M1).
 
-    The descriptors are the range's own and, if it has just been split, its right side's.
+    The request had no effect. `descriptors` holds the range's own descriptor and, after a split, that of the right
+    side.
     """
 
     descriptors: tuple[RangeDescriptor, ...]
 
 
 class RangeNotReady(Message, frozen=True, tag=Tag.RANGE_NOT_READY):
-    """Send again, by newer routes: the message's span version is newer than what this replica has applied (M1), or
-    the range is being merged (M3). Definite.
+    """The range cannot serve the request yet; refresh the route and retry. The request had no effect.
+
+    Either the request's range version is newer than what this replica has applied (rule M1), or the range is frozen for
+    a merge (rule M3).
     """
 
 
 class Intent(Message, frozen=True, tag=Tag.INTENT):
-    """An uncommitted version on `key`, by the attempt `id` that started at S, as `age` says for the first time.
+    """An uncommitted write of `key` by the transaction attempt `txn_id`, without its value.
 
-    `commit` is C_k. On the primary `keys` are all that the attempt writes, and `inside` says whether it read
-    nothing else; elsewhere `keys` is empty and `inside` False.
+    `priority` is the `start_ts` of the transaction's first attempt. `commit_ts` is the provisional commit timestamp of
+    this key. On the primary key, `write_keys` is the whole write set, and `reads_in_write_set` is True if the
+    transaction read nothing outside it. On other keys they are empty and False.
     """
 
     key: bytes

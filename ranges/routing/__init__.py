@@ -1,1 +1,7 @@
-"""The routing package."""
+"""Routing of requests to the leaders of ranges, used by both clients and nodes.
+
+- `range_cache`: cached descriptors, leaders and node addresses.
+- `router`: sending with retries, which repairs the cache from routing errors.
+- `retry`: the choice of the next replica, timeouts and backoff.
+- `batching`: division of multi-key work into bounded per-range batches.
+"""

@@ -1,8 +1,7 @@
-"""A cached copy of the routes: which group serves a key, who may lead it, where nodes live.
+"""The range cache: a client's or node's copy of descriptors, leaders and node addresses.
 
-Owns what a client or node remembers of descriptors, leaders, addresses and group 0. Nothing here is the truth: a
-range's log is (`argosy.ranges.state.state_machine`), and every message carries the span version that it was routed by (M1).
-Does not own how wrong routes are repaired (ranges/routing/router.py). Read next: ranges/routing/router.py.
+Any entry may be stale. That is safe because each request carries the range version that it was routed by, and the range
+rejects a mismatch (rule M1). `Router` repairs stale entries.
 """
 
 from bisect import bisect_left, bisect_right
@@ -11,22 +10,24 @@ from collections.abc import Iterable, Sequence
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.base.descriptor import RangeDescriptor
 
-KeyRoute = tuple[RangeDescriptor, int, slice]  # a range, the node that leads it, and which of some keys lie there
+KeyRoute = tuple[RangeDescriptor, int, slice]  # (descriptor, leader's node, slice of the keys in the range)
 
 
 def key_before(end: bytes) -> bytes:
-    """A key that lies in the range in which everything just below `end` lies: no range starts between the two."""
+    """Return a key in the range that holds the keys just below `end`. No range can start between the two."""
     if end[-1:] == b"\x00":
         return end[:-1]
     return end[:-1] + bytes((end[-1] - 1,)) + b"\xff" * (KEY_BYTES_MAX + 2)
 
 
 class RangeCache:
-    """Routes as far as they are known.
+    """Cached routes.
 
-    1. The cached descriptors never overlap: where two would, the one with the larger epoch stands, and a newer one puts
-       older ones out whole.
-    2. `starts` ascends, and `starts[i]` is the start of `found[i]`.
+    Invariants:
+
+    - The descriptors never overlap. For keys claimed by two, the larger epoch wins, and a newer descriptor evicts the
+      older ones that it overlaps entirely.
+    - `starts` is ascending, and `starts[i]` is the start of `descriptors[i]`.
     """
 
     __slots__ = ("_addresses", "_pd_nodes", "descriptors", "leaders", "starts")
@@ -41,17 +42,17 @@ class RangeCache:
     # -- ranges ----------------------------------------------------------------------------------------------------
 
     def find(self, key: bytes) -> RangeDescriptor | None:
-        """The descriptor of the range that holds the key, if it is known."""
-        place = bisect_right(self.starts, key) - 1
-        if place >= 0:
-            descriptor = self.descriptors[place]
+        """Return the cached descriptor of the range that contains the key, if any."""
+        index = bisect_right(self.starts, key) - 1
+        if index >= 0:
+            descriptor = self.descriptors[index]
             if key < descriptor.end:
                 return descriptor
         return None
 
     def route_keys(self, keys: Sequence[bytes]) -> list[KeyRoute]:
-        """Where keys that ascend lie, range by range; empty unless all of that is known."""
-        rows: list[KeyRoute] = []
+        """Partition sorted keys by range. Returns an empty list unless every range and its leader are cached."""
+        routes: list[KeyRoute] = []
         first = 0
         while first < len(keys):
             descriptor = self.find(keys[first])
@@ -59,14 +60,14 @@ class RangeCache:
             if descriptor is None or not node:
                 return []
             last = bisect_left(keys, descriptor.end, first)
-            rows.append((descriptor, node, slice(first, last)))
+            routes.append((descriptor, node, slice(first, last)))
             first = last
-        return rows
+        return routes
 
     def update(self, descriptors: Iterable[RangeDescriptor]) -> None:
-        """Take in what somebody said: where two overlap the newer one stands."""
+        """Add descriptors to the cache. Where two overlap, the newer one wins."""
         for descriptor in descriptors:
-            if self.find(descriptor.start) != descriptor:  # most of what a look-up brings is known
+            if self.find(descriptor.start) != descriptor:  # most results of a lookup are already cached
                 self._insert(descriptor)
 
     def _insert(self, new: RangeDescriptor) -> None:
@@ -74,25 +75,25 @@ class RangeCache:
         if first < 0 or self.descriptors[first].end <= new.start:
             first += 1
         last = bisect_left(self.starts, new.end)
-        rows, place = [], new.start
+        merged, cursor = [], new.start
         for old in self.descriptors[first:last]:
             if old.epoch > new.epoch:
-                # What is left of an older one still leads to somebody who knows better (M1).
-                if place < old.start:
-                    rows.append(new.replace(start=place, end=old.start))
-                rows.append(old)
-                place = old.end
-        if place < new.end:
-            rows.append(new if place == new.start else new.replace(start=place))
-        self.descriptors[first:last] = rows
-        self.starts[first:last] = [each.start for each in rows]
+                # Keep the uncovered parts of the stale descriptor. They lead to a range that returns newer ones.
+                if cursor < old.start:
+                    merged.append(new.replace(start=cursor, end=old.start))
+                merged.append(old)
+                cursor = old.end
+        if cursor < new.end:
+            merged.append(new if cursor == new.start else new.replace(start=cursor))
+        self.descriptors[first:last] = merged
+        self.starts[first:last] = [each.start for each in merged]
 
     def evict(self, descriptor: RangeDescriptor) -> None:
-        """It led nowhere: the next one who needs it looks it up again."""
-        place = bisect_left(self.starts, descriptor.start)
-        if place < len(self.descriptors) and self.descriptors[place] is descriptor:
-            del self.starts[place]
-            del self.descriptors[place]
+        """Evict a descriptor that proved wrong, so that the next request looks it up again."""
+        index = bisect_left(self.starts, descriptor.start)
+        if index < len(self.descriptors) and self.descriptors[index] is descriptor:
+            del self.starts[index]
+            del self.descriptors[index]
 
     def check(self) -> None:
         """Assert the invariants."""
@@ -103,55 +104,55 @@ class RangeCache:
     # -- leaders and nodes -------------------------------------------------------------------------------------------
 
     def leader(self, descriptor: RangeDescriptor) -> int:
-        """The node to ask first: who led when last heard of, else the first voter; 0 if nobody is known."""
+        """Return the node to try first: the last known leader, otherwise the first voter, or 0 if none is known."""
         hint = self.leaders.get(descriptor.group_id, 0)
         if hint:
             return hint
         return next((each.node for each in descriptor.replicas if each.is_voter), 0)
 
     def set_leader(self, group_id: int, node: int) -> None:
-        """Somebody says that this node leads the group (0: nobody knows)."""
+        """Record the group's leader, or forget it if `node` is 0."""
         if node:
             self.leaders[group_id] = node
         else:
             self.leaders.pop(group_id, None)
 
     def evict_leader(self, node: int) -> None:
-        """Nobody knows who leads what this node did."""
+        """Forget the leader of every group that this node was leading."""
         for group_id in [group_id for group_id, leader in self.leaders.items() if leader == node]:
             del self.leaders[group_id]
 
     def address(self, node: int) -> str | None:
-        """The address of a node."""
+        """Return the address of a node, if it is known."""
         return self._addresses.get(node)
 
     def update_addresses(self, addresses: Iterable[tuple[int, str]]) -> None:
-        """Where nodes say, or group 0 says, that they are."""
+        """Add or update node addresses."""
         self._addresses.update(addresses)
 
     def replace_addresses(self, addresses: tuple[tuple[int, str], ...]) -> None:
-        """Group 0 says where all nodes are, unless nothing has changed: whom it does not name was removed."""
+        """Replace all addresses with the placement driver's list, which omits removed nodes. Ignore an empty list."""
         self._addresses = dict(addresses) or self._addresses
 
     def nodes(self) -> tuple[int, ...]:
-        """Every node whose address is known, in order."""
+        """Return the nodes with a known address, in ascending order."""
         return tuple(sorted(self._addresses))
 
-    # -- group 0 -------------------------------------------------------------------------------------------------------
+    # -- placement driver --------------------------------------------------------------------------------------------
 
     def pd_addresses(self) -> tuple[tuple[int, str], ...]:
-        """(node, address) of group 0's members, for handshakes; without an address it is no use to anybody."""
-        known = ((node, self._addresses.get(node)) for node in self._pd_nodes)
-        return tuple((node, address) for node, address in known if address is not None)
+        """Return (node, address) of the placement driver's members whose address is known, for use in handshakes."""
+        pairs = ((node, self._addresses.get(node)) for node in self._pd_nodes)
+        return tuple((node, address) for node, address in pairs if address is not None)
 
     @property
     def pd_nodes(self) -> tuple[int, ...]:
-        """The nodes of group 0's members."""
+        """The nodes of the placement driver's members."""
         return self._pd_nodes
 
     def update_pd_nodes(self, nodes: Iterable[tuple[int, str]]) -> None:
-        """Somebody names group 0's members: a handshake, or group 0 itself."""
-        rows = tuple(nodes)
-        if rows:
-            self._addresses.update(rows)
-            self._pd_nodes = tuple(node for node, _ in rows)
+        """Set the placement driver's members from a handshake or a response. An empty list is ignored."""
+        members = tuple(nodes)
+        if members:
+            self._addresses.update(members)
+            self._pd_nodes = tuple(node for node, _ in members)

@@ -1,9 +1,11 @@
-"""From a key to the replica that leads its range, whatever has moved meanwhile.
+"""The router, which delivers a request to the leader of a key's range despite elections, splits and moves.
 
-Owns sending a message again: to the leader that a refusal names, to the next replica on silence, under a new span
-version after a split; and the count of its copies, by which a caller knows what may still happen (F2, F3, M4).
-The link delivers a copy at most once, so a copy with a definite reply is done for. Flows only; the fast path of a
-caller with a known route is one `Send` of its own. Does not own what a reply means (txn/). Read next: txn/coordinator/intent_resolver.py.
+It retries at the leader named in a redirect, at the next replica after a timeout, and under the new range version after
+a split. It also counts the attempts without a definite reply, from which the transaction layer knows whether a write
+may still be applied (rules F2, F3 and M4). The transport delivers each attempt at most once, so an attempt with a
+definite reply has no further effect.
+
+The sending methods are coroutines. A caller with a cached route can skip them and yield a `Send` itself.
 """
 
 from collections.abc import Callable, Sequence
@@ -21,35 +23,37 @@ from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps, 
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX, Backoff, RetryState
 
-RPC_TIMEOUT_SECONDS = 0.8  # for one copy, more behind many bytes; a dead leader costs no more before others are asked
-# a wait that ends later than this has seen the whole process stand still
+# The timeout of one attempt, and so the delay that a dead leader causes. Large requests get more.
+RPC_TIMEOUT_SECONDS = 0.8
+# A wait that overruns by more than this means that the whole process was suspended.
 PROCESS_STALL_SECONDS = BUSY_SECONDS_MAX + 1.0
-WRITES_PER_SECOND = 10_000  # of one message, at least
-LOOKUP_PREFETCH_RANGES = 64  # descriptors asked for at once
-UNRESPONSIVE_SECONDS = 10.0  # for which somebody who was silent is asked last, unless it answers
-TIMESTAMP_STALE_SECONDS = 5.0  # without a timestamp that was told
-PD_REFRESH_TIMEOUT_SECONDS = 3_600.0  # a plain client hears an answer with its next operation, whenever that is
+WRITES_PER_SECOND = 10_000  # the lowest write rate assumed when a timeout is scaled
+LOOKUP_PREFETCH_RANGES = 64  # descriptors fetched per lookup
+UNRESPONSIVE_SECONDS = 10.0  # a node that timed out is tried last for this long, or until it answers
+TIMESTAMP_STALE_SECONDS = 5.0  # `latest_ts` is stale if it has not risen for this long
+PD_REFRESH_TIMEOUT_SECONDS = 3_600.0  # a sync client reads the reply only during its next operation
 
 T = TypeVar("T")
 
 GET_ONE_TIMESTAMP = GetTimestamps(1)
-MOVED = EpochNotMatch(())  # as a reply of `call`: the span version is no longer that of the first copy
-# what a caller never sees, but for MOVED
+MOVED = EpochNotMatch(())  # returned by `call` if the range version has changed since the first attempt
+# The replies that the router handles itself. `call` returns none of them except MOVED.
 ROUTING_ERRORS = frozenset((NotLeader, GroupNotFound, Busy, RangeNotReady, EpochNotMatch))
 
 
 @dataclass(slots=True)
 class SendResult:
-    """What came of a message's copies.
+    """The outcome of all attempts to send one request.
 
-    `reply` is the last one's answer, None if nobody answered in time. `open` counts the copies without a definite
-    reply: each may be carried out at any later time. `span` is the largest span version that one was sent under.
+    `reply` is the reply to the last attempt, or None if none arrived in time. `ambiguous` counts the attempts without a
+    definite reply, each of which may still be executed at any later time. `range_version` is the largest version under
+    which an attempt was sent.
     """
 
     reply: Any = None
     ambiguous: int = 0
     range_version: int = 0
-    reason: str = ""  # why a leader took nothing, for people: a full disk, or too much to do
+    reason: str = ""  # for error messages: why the leader refused, such as a full disk or overload
 
 
 def _no_nearest(nodes: Sequence[int]) -> int:
@@ -57,28 +61,30 @@ def _no_nearest(nodes: Sequence[int]) -> int:
 
 
 def _leaderless_group(group_id: int, reply: Any) -> int | None:
-    """The group, if a copy has not met its leader."""
+    """Return the group id if the attempt did not reach the group's leader, and otherwise None."""
     return group_id if reply is None or type(reply) is NotLeader else None
 
 
 def write_timeout(write_count: int) -> float:
-    """For one copy with so many writes: another one, sent before they are done, is as much work again."""
+    """Return the timeout for one attempt with this many writes. A premature retry would double the work."""
     return RPC_TIMEOUT_SECONDS + write_count / WRITES_PER_SECOND
 
 
 def unit_size(_: object) -> int:
-    """The size of an item for `Router.group`, where they are only to be counted."""
+    """Return 1. Pass this as the `size` of `Router.batch_by_range` to limit batches by item count."""
     return 1
 
 
 class Router:
-    """Sends to whoever leads.
+    """A sender of requests to the leaders of ranges and of the placement driver.
 
-    1. Every copy that leaves is counted in its `Call` before it leaves.
-    2. `told` is the largest timestamp that came back, whatever it was an answer to (C2a's `born`); it never falls.
-    3. `near` says which of some nodes is the nearest, 0 if that is none of them; whoever knows sets it.
-    4. A node that was silent once leads nothing until somebody names it, and is asked last until it answers, or for
-       SILENT_SECONDS: it would cost as much for each range.
+    - Every attempt is counted in its `SendResult` before it is sent.
+    - `latest_ts` is the largest timestamp seen in any reply, and never decreases. Autocommit writes use it as their
+      `created_ts` (rule C2a).
+    - `nearest_node` returns the nearest of the given nodes, or 0 if it is not among them. The router's owner may set
+      it.
+    - After one timeout, a node is forgotten as the leader of all groups. It is tried last until it answers or
+      `UNRESPONSIVE_SECONDS` have passed. Otherwise each of its ranges would cost another timeout.
     """
 
     __slots__ = (
@@ -98,19 +104,19 @@ class Router:
         self.now = now
         self._backoff = Backoff(rng, now)
         self.latest_ts = 0
-        self._latest_ts_at = -inf  # when it last rose
-        self._unresponsive_until: dict[int, float] = {}  # nodes, and until when they are asked last
+        self._latest_ts_at = -inf  # when `latest_ts` last rose
+        self._unresponsive_until: dict[int, float] = {}  # node -> time until which it is tried last
         self.nearest_node: Callable[[Sequence[int]], int] = _no_nearest
 
     def observe_timestamp(self, timestamp: int) -> None:
-        """A timestamp was told: everything handed out later is larger."""
+        """Record a timestamp from a reply. Every timestamp that is allocated later is larger."""
         if timestamp > self.latest_ts:
             self.latest_ts = timestamp
             self._latest_ts_at = self.now()
 
     @property
     def is_timestamp_stale(self) -> bool:
-        """Is `told` old? Whoever looks for a version of that time or later may find very many of a key."""
+        """Whether `latest_ts` is old. A search for versions from that timestamp on may then have to visit many."""
         return self.now() - self._latest_ts_at > TIMESTAMP_STALE_SECONDS
 
     def _new_retry_state(self, timeout: float = RPC_TIMEOUT_SECONDS) -> RetryState:
@@ -130,7 +136,7 @@ class Router:
             self.range_cache.evict_leader(node)
 
     def record_failure(self, descriptor: RangeDescriptor, node: int, reply: Any) -> None:
-        """A copy that its caller sent by itself came to nothing there: the next one shall go elsewhere."""
+        """Update the cache after a failed attempt that the caller sent itself, so that the next one goes elsewhere."""
         group_id = descriptor.group_id
         if reply is None:
             self._record_timeout(group_id, node)
@@ -155,10 +161,11 @@ class Router:
         newer_than_version: int = 0,
         rpc_timeout: float = RPC_TIMEOUT_SECONDS,
     ) -> Coro[SendResult]:
-        """Send to the leader of the range that holds `key` until it is answered or `seconds` are over.
+        """Send a request to the leader of the range that contains `key`, retrying until it answers or time runs out.
 
-        `follow` False: it stops with MOVED where the span version is not that of the first copy: the message's keys may
-        lie in several ranges. `above_span`: only under a larger one (M4). `call` goes on with an earlier call's count.
+        If `follow_range_change` is False, stop with MOVED when the range version differs from that of the first
+        attempt, because the request's keys may then lie in several ranges. Attempts are sent only under range versions
+        above `newer_than_version` (rule M4). Pass `result` to continue the attempt count of an earlier call.
         """
         result = result or SendResult()
         result.reply = None
@@ -176,15 +183,12 @@ class Router:
             if not follow_range_change and result.range_version and descriptor.range_version != result.range_version:
                 result.reply = MOVED
                 return result
-            node = self.range_cache.leaders.get(descriptor.group_id, 0)
-            if not node or node in retry.unresponsive:
-                node = retry.next_node(node, tuple([each.node for each in descriptor.replicas]))
+            node = self._choose_node(descriptor, retry)
             result.range_version = max(result.range_version, descriptor.range_version)
             result.ambiguous += 1
-            reply = yield Send(
-                node, descriptor.group_id, descriptor.range_version, message, min(retry.timeout, remaining)
-            )
-            deadline += self._stall_seconds(deadline - remaining + min(retry.timeout, remaining))
+            wait = min(retry.timeout, remaining)
+            reply = yield Send(node, descriptor.group_id, descriptor.range_version, message, wait)
+            deadline += self._stall_seconds(deadline - remaining + wait)
             if reply is not None:
                 result.ambiguous -= 1
                 if type(reply) not in ROUTING_ERRORS:
@@ -197,53 +201,66 @@ class Router:
                 result.reply = MOVED
                 return result
 
+    def _choose_node(self, descriptor: RangeDescriptor, retry: RetryState) -> int:
+        """Return the cached leader if it is responsive, and otherwise the next replica."""
+        node = self.range_cache.leaders.get(descriptor.group_id, 0)
+        if not node or node in retry.unresponsive:
+            node = retry.next_node(node, tuple([each.node for each in descriptor.replicas]))
+        return node
+
     def _stall_seconds(self, due: float) -> float:
-        """For how long this process stood still, as with its machine's lid closed, if a wait until `due` ends now: then
-        nobody was asked, so the time for an answer is longer by that."""
-        late = self.now() - due
-        return late if late > PROCESS_STALL_SECONDS else 0.0
+        """Return for how long the process was suspended, given that a wait scheduled to end at `due` has just ended.
+
+        No attempts were made during that time (a laptop may have been asleep), so the caller extends its deadline by
+        it.
+        """
+        overrun = self.now() - due
+        return overrun if overrun > PROCESS_STALL_SECONDS else 0.0
 
     def _handle_routing_error(
         self, result: SendResult, retry: RetryState, key: bytes, descriptor: RangeDescriptor, node: int, reply: Any
     ) -> Coro[bool]:
-        """Learn from a copy that was not answered, or sent on its way; whether to pause: the same may come again."""
+        """Update the cache after a timeout or routing error, and return whether to back off before retrying."""
         group_id, range_cache = descriptor.group_id, self.range_cache
         match reply:
             case None:
                 self._record_timeout(group_id, node)
                 if retry.record_timeout(node):
                     yield from self.locate(key, RPC_TIMEOUT_SECONDS)
-            case NotLeader(_, other, _):
-                known = range_cache.leaders.get(group_id, 0)
+            case NotLeader(_, leader, _):
+                cached_leader = range_cache.leaders.get(group_id, 0)
                 self._update_leader(group_id, node, reply)
-                if not other:  # It may be cut off from the leader, and would delay the next query as well.
+                if not leader:  # It may be cut off from the leader, and would delay the next attempt as well.
                     retry.unresponsive.add(node)
                 if retry.record_redirect():
-                    range_cache.set_leader(group_id, 0)  # former replicas may name each other for ever
+                    range_cache.set_leader(group_id, 0)  # removed replicas may point to each other indefinitely
                     yield from self.locate(key, RPC_TIMEOUT_SECONDS)
-                elif other and other not in (known, node) and retry.try_skip_delay():
+                elif leader and leader not in (cached_leader, node) and retry.try_skip_delay():
                     return False
             case GroupNotFound():
                 range_cache.set_leader(group_id, 0)
                 range_cache.evict(descriptor)
             case EpochNotMatch(descriptors):
                 range_cache.update(descriptors)
-                found = range_cache.find(key)
+                current = range_cache.find(key)
                 if retry.record_redirect():
-                    yield from self.locate(key, RPC_TIMEOUT_SECONDS)  # it was split often: not one step for each
-                elif found is not descriptor and retry.try_skip_delay():
+                    # after many splits, one lookup beats following each
+                    yield from self.locate(key, RPC_TIMEOUT_SECONDS)
+                elif current is not descriptor and retry.try_skip_delay():
                     return False
                 range_cache.evict(descriptor)
-            case RangeNotReady():  # it is behind, or its range ends in a merge: group 0 hears of that
+            # The replica is behind, or the range is being merged, in which case the placement driver learns the new
+            # route.
+            case RangeNotReady():
                 range_cache.set_leader(group_id, node)
                 yield from self.locate(key, RPC_TIMEOUT_SECONDS)
-            case _:  # Busy: the same one a little later
-                result.reason = reply.reason or "the leader of the range has too much to do"
+            case _:  # Busy: retry at the same node after a delay
+                result.reason = reply.reason or "the leader of the range is overloaded"
                 range_cache.set_leader(group_id, node)
         return True
 
     def locate(self, key: bytes, timeout: float) -> Coro[RangeDescriptor | None]:
-        """Ask group 0 where the key is; None if it does not say in time."""
+        """Look up the key's range at the placement driver and cache the result. Returns None on timeout."""
         reply = yield from self.call_pd(GetRoutes(key, LOOKUP_PREFETCH_RANGES), timeout)
         if type(reply) is not RoutesResponse:
             return None
@@ -251,7 +268,7 @@ class Router:
         return self.range_cache.find(key)
 
     def refresh_pd_nodes(self) -> Coro[None]:
-        """Ask once where group 0 is by now. Silence says nothing of who leads."""
+        """Ask once for the placement driver's current members. A timeout leaves the cached leader unchanged."""
         node = self.range_cache.leaders.get(PD_GROUP_ID, LOCAL_NODE)
         reply = yield Send(node, PD_GROUP_ID, 0, GetRoutes(MIN_KEY, 1), PD_REFRESH_TIMEOUT_SECONDS)
         if type(reply) is RoutesResponse:
@@ -271,49 +288,56 @@ class Router:
     def batch_by_range(
         self, items: Sequence[T], key: Callable[[T], bytes], size: Callable[[T], int], size_max: int
     ) -> Coro[list[tuple[T, ...]]]:
-        """Cut items that ascend by key into runs that lie in one range each and are at most so large.
+        """Split `items`, which are sorted by key, into batches that each lie in one range and fit in `size_max`.
 
-        A single larger item is a run alone; so is one whose range nobody can tell in time.
+        An item forms its own batch if it is larger than that, or if its range cannot be looked up in time.
         """
         batches: list[tuple[T, ...]] = []
-        first, room, end, deadline = 0, size_max, b"", self.now() + RPC_TIMEOUT_SECONDS_MAX
+        first, capacity, end, deadline = 0, size_max, b"", self.now() + RPC_TIMEOUT_SECONDS_MAX
         for index, item in enumerate(items):
-            own, needs = key(item), size(item)
-            if own >= end or room < needs:
+            item_key, item_size = key(item), size(item)
+            if item_key >= end or capacity < item_size:
                 if index > first:
                     batches.append(tuple(items[first:index]))
-                first, room = index, size_max
-                found = self.range_cache.find(own)
-                if found is None:
-                    found = yield from self.locate(own, deadline - self.now())
-                end = own + b"\x00" if found is None else found.end
-            room -= needs
+                first, capacity = index, size_max
+                descriptor = self.range_cache.find(item_key)
+                if descriptor is None:
+                    descriptor = yield from self.locate(item_key, deadline - self.now())
+                end = item_key + b"\x00" if descriptor is None else descriptor.end
+            capacity -= item_size
         if items:
             batches.append(tuple(items[first:]))
         return batches
 
     def call_group(self, descriptor: RangeDescriptor, message: Any, timeout: float) -> Coro[Any]:
-        """Send to the leader of this very group, under this span version. None: nobody answered in time.
+        """Send a request to the leader of exactly this group and range version. Returns None on timeout.
 
-        A `StaleSpan` is handed back: the order was meant for what the group was.
+        `EpochNotMatch` is returned to the caller, because the request was meant for the range as described.
         """
         nodes = tuple(each.node for each in descriptor.replicas)
         return (
             yield from self._call_with_retry(descriptor.group_id, descriptor.range_version, nodes, message, timeout)
         )
 
-    # -- group 0 ---------------------------------------------------------------------------------------------------
+    # -- placement driver --------------------------------------------------------------------------------------------
 
     def call_pd(self, message: Any, timeout: float) -> Coro[Any]:
-        """Send to group 0's leader; None if nobody answered in time. Raises ValueError for what breaks a limit."""
+        """Send a request to the placement driver's leader.
+
+        Returns None on timeout. Raises ValueError if the request exceeds a limit.
+        """
         message.check()
         return (yield from self._call_with_retry(PD_GROUP_ID, 0, None, message, timeout))
 
     def get_timestamps(self, count: int = 1, timeout: float = RPC_TIMEOUT_SECONDS_MAX) -> Coro[int | None]:
-        """So many ticks, asked for now (O3): the first, the others follow by whole ticks; None if none came in time."""
+        """Allocate `count` timestamps, `TIMESTAMP_STEP` apart, and return the first, or None on timeout.
+
+        The request is sent after this call starts, so the timestamps are newer than anything that the caller has seen
+        (rule O3).
+        """
         message, range_cache = GET_ONE_TIMESTAMP if count == 1 else GetTimestamps(count), self.range_cache
         reply, node = None, range_cache.leaders.get(PD_GROUP_ID, 0)
-        if node:  # with a known leader one Send, no further layer: every transaction passes here
+        if node:  # fast path for a known leader, because every transaction passes here
             first_timeout = min(RPC_TIMEOUT_SECONDS, timeout)
             reply = yield Send(node, PD_GROUP_ID, 0, message, first_timeout)
             if type(reply) is not TimestampsResponse:
@@ -338,8 +362,8 @@ class Router:
             remaining = deadline - self.now()
             if remaining <= 0:
                 return None
-            # All known members of group 0 may be gone: any node, or a client's seed, may know those of today. The one
-            # at hand may be as wrong as we are.
+            # All cached members of the placement driver may be gone. Any other node, or a client's seed, may know the
+            # current ones. LOCAL_NODE alone is not enough, because its information may be just as stale.
             fallback_nodes = range_cache.nodes if nodes is None and members else None
             node, rpc_timeout = retry.next_node(hint, members, fallback_nodes), retry.timeout
             reply = yield Send(node, group_id, range_version, message, min(rpc_timeout, remaining))
@@ -351,14 +375,14 @@ class Router:
             if reply is None:
                 retry.record_timeout(node)
             elif kind is NotLeader and not reply.node:
-                retry.unresponsive.add(node)  # it knows nobody, or was not even reached
+                retry.unresponsive.add(node)  # it knows no leader, or was not reached at all
             self._update_leader(group_id, node, reply)
             if kind is NotLeader and reply.node and reply.node not in (hint, node) and retry.try_skip_delay():
                 continue
             yield self._backoff.sleep(retry, deadline, _leaderless_group(group_id, reply))
 
     def _update_leader(self, group_id: int, node: int, reply: Any) -> None:
-        """What a copy that was not answered, or sent on its way, says of who leads."""
+        """Update the cached leader after a timeout or routing error."""
         kind, range_cache = type(reply), self.range_cache
         if reply is None:
             self._record_timeout(group_id, node)

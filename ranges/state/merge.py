@@ -1,51 +1,12 @@
-"""Merging two neighbouring ranges (rule M3), as commands of their logs; class tags 94 to 99.
+"""The commands that merge a range into its left neighbor (rule M3).
 
-Owns what each side does: the right freezes, the left absorbs it, or forgoes the merge and the right thaws. Does not
-own who orders it (ranges/placement/controller/merge.py) nor how a replica ends (node/replica/lifecycle.py). Read next: ranges/state/state_machine.py.
+`PrepareMerge` freezes the right range. `CommitMerge` extends the left range over it and ends the right replica on each
+node, without moving rows. Alternatively, `AbortMerge` on the left rules the merge out, after which `RollbackMerge`
+unfreezes the right. The first of `CommitMerge` and `AbortMerge` in the left range's log decides the outcome, so late or
+duplicate commands are harmless.
 
-    catalog         right side's log            each node                      left side's log
-    BeginMerge ---> Freeze: span version + 1,
-                    nothing read or written
-                      | Frozen -------------->  AskDurable: both replicas
-                                                whole, the freeze on disk
-                                                  | all of them ------------>  (tick) Absorb, or ...
-                                                                               the longer span; here the right's
-    EndMerge <---------------------------------------------------------------- replica ends, no row moves
-    EndMerge <----- Thaw <---------------------------------------------------- ... Forgo: Absorb never more
-
-Why it is right
----------------
-1. *One outcome.* It stands in the left's log: of `Absorb` and `Forgo` of a merge the first one wins, since either
-   raises `ended`, and ids of merges are never used twice. `Thaw` is sent only after `Forgo` was answered so, and it
-   raises `ended` on the right: a late `Freeze` freezes nothing. So a range that thaws is never taken over, and a range
-   that was taken over never thaws, whichever copies come late or twice, and whoever drives the merge.
-2. *Reads and writes.* `Frozen` comes from a leader that has applied the freeze; every older one's lease or round had
-   ended before (L2), every later one begins with it applied (L1). `Absorb` is sent after that, and its tick is asked
-   for when its copy has come: larger than every T that was read on the right. The left's leader makes it its
-   low-water mark where it applies the entry; a later leader has applied it before it asks for a tick of its own (L2).
-   M2's wait is over whenever the right side has a replica at all, for a leader names only a commit index that it has
-   applied. What was routed to either side before the merge has a smaller span version than the merged range (M1).
-3. *Rows.* A frozen range's state never changes but by a thaw. `Absorb` goes out only after each node that the frozen
-   range lies on has said that its replica holds the freeze durably. The members cannot change from then on: `fixed`
-   holds on a frozen range, and from the proposal of `Freeze` or `Absorb` to its application; a later leader has
-   applied both before it takes an order (L1). `Absorb` applies only if the left has, at that entry, the configuration
-   that the driver saw whole, with voters on just those nodes. So a left replica that applies it finds the right's
-   beside it, frozen for this merge (asserted), also after a crash at any point before: the right's ends only
-   with the left's at or beyond that entry, by one of three ways below. No replica waits, and no log is needed for it.
-4. *The end of a right replica.* (a) Its left applies `Absorb`: the longer span is sealed first, the tombstone after
-   it; if the node dies between the two, the next start sees that one replaces the other and writes the tombstone.
-   (b) Its left is behind and gets a snapshot with the longer span: rows, mark and the right's tombstone are one commit
-   (traps 15); the rows of both were durable where it was taken, before `Absorb` was sent. A snapshot with the
-   shorter span leaves the right in place. (c) The node has no left replica any more,
-   or got one from after a later split: the catalog, which knows the merge to be done, has the right dropped, unless
-   the left here is still to come to `Absorb` (ranges/placement/controller/heartbeat_sender.py). A new left
-   replica begins with the longer span: a member is added only by a leader that has applied `Absorb`, and whoever has
-   that entry in its log was told with it of a commit index beyond `Absorb`; so it has applied `Absorb` when it leads,
-   and sends no snapshot whose mark has another span than its own (node/replica/snapshots.py).
-
-A merge needs all nodes of both sides alive, and its right side is away for about half a second: it is for small, cold
-ranges, and when in doubt it is given up. Left out: merging while a node is down (the left's entry would have to carry
-the right's missing entries), and moving leaders together first, which nothing here needs.
+`ranges/placement/controller/merge.py` sends these commands. See "Merges" in `docs/internals/placement.md` for the
+correctness argument and the limits.
 """
 
 from collections.abc import Hashable, Sequence
@@ -62,23 +23,23 @@ from argosy.ranges.state.timestamp_cache import RangeLeaderState
 
 
 class _MergeCommand(RangeWide, RangeCommand):
-    """What the four commands have in common: they hold the members still until applied."""
+    """The base of the four merge commands. Each blocks membership changes from its proposal until it is applied."""
 
     __slots__ = ()
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
-        """Every check stands in `apply`."""
+        """Propose the command. All checks happen in `apply`."""
         machine.active_leader_state.merge_entries_in_flight += 1
         return machine.propose(request)
 
     def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
-        """Applied or refused: the members may change again, unless the range is frozen."""
+        """Allow membership changes again, unless the range is frozen."""
         leader_state.merge_entries_in_flight -= 1
         return ()
 
 
 class PrepareMergeResponse(Message, frozen=True, tag=Tag.PREPARE_MERGE_RESPONSE):
-    """The leader has applied the freeze; all that an heir must know, and that stays so until a thaw."""
+    """The frozen right range's state, sent once its leader has applied the freeze. It is fixed until a rollback."""
 
     right: RangeDescriptor
     min_start_ts: int
@@ -87,7 +48,10 @@ class PrepareMergeResponse(Message, frozen=True, tag=Tag.PREPARE_MERGE_RESPONSE)
 
 
 class PrepareMerge(_MergeCommand, AllowedWhileFrozen, Message, frozen=True, tag=Tag.PREPARE_MERGE):
-    """Command to the right side: refuse everything from now on, since `heir` may take over. -> Frozen | Refused"""
+    """A command that freezes the right range, so that `merge_target` can take over its span.
+
+    The reply is `PrepareMergeResponse` or `Refused`.
+    """
 
     merge_id: int
     merge_target: int
@@ -95,31 +59,36 @@ class PrepareMerge(_MergeCommand, AllowedWhileFrozen, Message, frozen=True, tag=
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
-        """Once; a second copy is answered alike. Not after the merge is over, nor while members change."""
-        wakes: Sequence[Hashable] = ()
+        """Freeze the range, unless the merge has ended or the membership is changing. A retry gets the same reply."""
+        wake_tokens: Sequence[Hashable] = ()
         if machine.frozen_merge_id != self.merge_id:
             if self.merge_id <= machine.finished_merge_id or machine.frozen_merge_id:
                 return ApplyResult(
-                    Refused(f"group {machine.group_id}: merge {self.merge_id} is over, or another one came first")
+                    Refused(
+                        f"range {machine.group_id}: merge {self.merge_id} has ended, or another merge is in progress"
+                    )
                 )
             if machine.configuration.outgoing or machine.configuration.learners:
-                return ApplyResult(Refused(f"group {machine.group_id} changes its members: merge it when that is done"))
-            wakes = machine.prepare_merge(self.merge_id, self.merge_target)
+                return ApplyResult(
+                    Refused(f"range {machine.group_id} is changing its replicas; merge it when that has finished")
+                )
+            wake_tokens = machine.prepare_merge(self.merge_id, self.merge_target)
         response = PrepareMergeResponse(machine.descriptor, machine.min_start_ts, machine.safe_point, machine.size)
-        return ApplyResult(response, wakes)
+        return ApplyResult(response, wake_tokens)
 
 
 class MergeCommitted(Message, frozen=True, tag=Tag.MERGE_COMMITTED):
-    """The merge has come about; the left side as it is now."""
+    """The reply that a merge is committed, with the current descriptor of the merged range."""
 
     left: RangeDescriptor
 
 
 class CommitMerge(_MergeCommand, Message, frozen=True, tag=Tag.COMMIT_MERGE):
-    """Command to the left side: take over the frozen right, if nothing has changed. -> Absorbed | Refused
+    """A command that extends the left range over the frozen right range. The reply is `MergeCommitted` or `Refused`.
 
-    `right`, `closed`, `safe`, `size` are those of `Frozen`; `configuration` is the left's configuration version under
-    which every replica was seen to hold its rows. The tick is the low-water mark (M3).
+    `right`, `min_start_ts`, `safe_point` and `size` come from `PrepareMergeResponse`. `configuration_version` is the
+    left range's version under which every replica was seen to be initialized. The request's timestamp becomes the
+    low-water mark of the timestamp cache, which covers all reads that the right range served (rule M3).
     """
 
     needs_timestamp: ClassVar[bool] = True
@@ -133,39 +102,44 @@ class CommitMerge(_MergeCommand, Message, frozen=True, tag=Tag.COMMIT_MERGE):
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
-        """Every replica at the same entry; on each node the right's replica ends with it."""
+        """Take over the right range's span, and stop its replica on this node."""
         reason = self._refusal_reason(machine)
         if reason:
             return ApplyResult(
-                Refused(f"group {machine.group_id} does not take over group {self.right.group_id}: {reason}")
+                Refused(f"range {self.right.group_id} cannot be merged into range {machine.group_id}: {reason}")
             )
-        wakes = machine.commit_merge(
+        wake_tokens = machine.commit_merge(
             self.merge_id, self.right, (self.min_start_ts, self.safe_point, self.size), request_ts
         )
-        return ApplyResult(MergeCommitted(machine.descriptor), wakes, (StopGroup(self.right.group_id, self.merge_id),))
+        return ApplyResult(
+            MergeCommitted(machine.descriptor), wake_tokens, (StopGroup(self.right.group_id, self.merge_id),)
+        )
 
     def _refusal_reason(self, machine: RangeStateMachine) -> str:
         configuration, right = machine.configuration, self.right
         if self.merge_id <= machine.finished_merge_id:
-            return f"merge {self.merge_id} is over"
+            return f"merge {self.merge_id} has ended"
         if machine.end != right.start:
-            return "they are no neighbours any more"
+            return "the ranges are not adjacent"
         if configuration.version != self.configuration_version or configuration.outgoing or configuration.learners:
-            return "its members have changed"
+            return "the replicas of the left range have changed"
         if sorted(each.node for each in configuration.voters) != sorted(each.node for each in right.replicas):
-            return "they lie on different nodes"
+            return "the ranges are on different nodes"
         return ""
 
 
 class AbortMerge(_MergeCommand, Message, frozen=True, tag=Tag.ABORT_MERGE):
-    """Command to the left side: the merge is not to come about, unless it has. -> Done (never any more) | Absorbed"""
+    """A command that makes the left range abort a merge permanently.
+
+    The reply is `Done`, or `MergeCommitted` if the merge was committed first.
+    """
 
     merge_id: int
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
-        """The first of this and `Absorb` wins."""
+        """Abort the merge, unless `CommitMerge` came earlier in the log."""
         if self.merge_id == machine.committed_merge_id:
             return ApplyResult(MergeCommitted(machine.descriptor))
         machine.abort_merge(self.merge_id)
@@ -173,13 +147,13 @@ class AbortMerge(_MergeCommand, Message, frozen=True, tag=Tag.ABORT_MERGE):
 
 
 class RollbackMerge(_MergeCommand, AllowedWhileFrozen, Message, frozen=True, tag=Tag.ROLLBACK_MERGE):
-    """Command to the right side, after the left has forgone the merge: serve again, and never freeze for it. -> Done"""
+    """A command that unfreezes the right range after the left has aborted the merge. The reply is `Done`."""
 
     merge_id: int
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
-        """Whether the freeze has been applied, or comes later."""
+        """Unfreeze the range if it is frozen for this merge, and make it reject a late `PrepareMerge`."""
         machine.abort_merge(self.merge_id)
         return ApplyResult(Done())

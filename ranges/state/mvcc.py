@@ -1,9 +1,10 @@
-"""The rows of a range: versions, intents, verdicts and bars, over the node's map of bytes.
+"""MVCC storage of a range: versions, intents, transaction records and rollback records in the node's state store.
 
-Owns how they are written down, what a key says at a timestamp, and the range's size in bytes. A key's rows are met
-in this order: the intent, then verdicts and bars, then the versions, newest first. Of verdicts and bars there may be
-thousands, since they are kept as long as old versions are: who looks for something else seeks past them.
-Does not own the order of checks (txn/requests/write.py) nor floors (ranges/state/timestamp_cache.py). Read next: ranges/state/state_machine.py.
+The rows of a key sort in this order: the intent, transaction records, rollback records, and then the versions, newest
+first. A key can have thousands of records, because they are retained as long as old versions are. Lookups for anything
+else therefore seek past them.
+
+In this module, `prefix`, `first` and `last` are encoded keys (see `ranges/base/keys.py`).
 """
 
 from collections.abc import Iterator
@@ -29,33 +30,35 @@ from argosy.ranges.base.keys import (
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 
-_INTENT_HEADER: Final = Struct(">16sQQQBHI")  # id, S, age, C_k, flags, length of the primary, number of keys
+# Transaction id, start_ts, priority, commit_ts, flags, length of the primary key, and number of write keys. The primary
+# key, the length-prefixed write keys and the value follow.
+_INTENT_HEADER: Final = Struct(">16sQQQBHI")
 _KEY_LENGTH: Final = Struct(">H")
-_TXN_RECORD: Final = Struct(">QQ")  # S, C (0: aborted)
-_ROLLBACK_RECORD: Final = Struct(">Q")  # S
+_TXN_RECORD: Final = Struct(">QQ")  # start_ts, commit_ts (0 if aborted)
+_ROLLBACK_RECORD: Final = Struct(">Q")  # start_ts
 _INTENT_COMMIT_TS: Final = slice(32, 40)
 _INTENT_START_TS: Final = slice(16, 24)
 _FLAG_DELETED: Final = 1
 _FLAG_READS_IN_WRITE_SET: Final = 2
-_LIVE: Final = b"\x00"  # a version's row begins so, or, if it deletes, with _GONE; then its attempt's id and the value
+_LIVE: Final = b"\x00"  # a version is _LIVE or _TOMBSTONE, then the transaction id and the value
 _TOMBSTONE: Final = b"\x01"
 VERSION_TXN_ID: Final = slice(1, 1 + TXN_ID_BYTES)
 VERSION_VALUE: Final = slice(1 + TXN_ID_BYTES, None)
-ROWS_BEFORE_SEEK: Final = 8  # rows of one head to step over before a fresh seek is cheaper
+ROWS_BEFORE_SEEK: Final = 8  # rows of one key to step over before a new seek is cheaper
 
 
 def intent_commit_ts(row: bytes) -> int:
-    """C_k of an intent's row."""
+    """Return the provisional commit timestamp in an intent row."""
     return int.from_bytes(row[_INTENT_COMMIT_TS], "big")
 
 
 def intent_start_ts(row: bytes) -> int:
-    """S of an intent's row."""
+    """Return the start timestamp in an intent row."""
     return int.from_bytes(row[_INTENT_START_TS], "big")
 
 
 def decode_intent(key: bytes, row: bytes) -> Intent:
-    """An intent as it travels, without its value."""
+    """Decode an intent row, without its value."""
     txn_id, start_ts, priority, commit_ts, flags, length, count = _INTENT_HEADER.unpack_from(row)
     offset = _INTENT_HEADER.size + length
     primary = row[_INTENT_HEADER.size : offset]
@@ -100,8 +103,12 @@ def _intent_value(row: bytes) -> bytes | None:
 
 
 class RefreshResult(NamedTuple):
-    """What happened in a part of V beside an attempt: the first foreign intent in its way, the first key with a foreign
-    version; where to go on, if not all was looked at; how many keys of spans were."""
+    """The result of refreshing part of a read set.
+
+    `intent` is the first blocking intent of another transaction, and `changed_key` the first key that another
+    transaction has changed. `resume_key` is where to continue if the scan limit was reached. `keys_scanned` counts the
+    keys visited in spans.
+    """
 
     intent: Intent | None = None
     changed_key: bytes | None = None
@@ -112,8 +119,11 @@ class RefreshResult(NamedTuple):
 class MvccStorage:
     """The rows of one range.
 
-    1. At most one intent stands on a key, and a key's versions differ in their timestamps.
-    2. `size` is the bytes of all rows, tails and heads counted; the same on every replica.
+    Invariants:
+
+    - A key has at most one intent, and its versions have distinct timestamps.
+    - `size` counts the bytes of all rows, including prefixes and suffixes, and is the same on every replica. It is an
+      estimate after a split.
     """
 
     __slots__ = ("size", "view")
@@ -122,10 +132,10 @@ class MvccStorage:
         self.view = view
         self.size = 0
 
-    # -- looking at one key ----------------------------------------------------------------------------------------
+    # -- point lookups -----------------------------------------------------------------------------------------------
 
     def intent_and_latest(self, prefix: bytes) -> tuple[bytes | None, int]:
-        """(the intent's row or None, the newest version's timestamp or 0)."""
+        """Return the key's intent row (or None) and the timestamp of its newest version (or 0)."""
         first = self.view.first_row(prefix)
         if first is None:
             return None, 0
@@ -137,16 +147,21 @@ class MvccStorage:
         return intent, 0
 
     def check_write(self, prefix: bytes, txn_id: bytes, min_ts: int) -> tuple[int, bool, bytes | None, int]:
-        """All that a write asks of a key, in a look, or a walk where that is not all, for the attempt `name`.
+        """Look up everything that a write by `txn_id` must know about a key, usually with a single row read.
 
-        Returns (its own version's timestamp at or above `least` or 0, is it barred, the intent's row or None,
-        the newest version's timestamp or 0). Once its own version is found the rest is not looked for.
+        Returns a tuple of:
+
+        - the timestamp of the transaction's own version at or above `min_ts`, or 0;
+        - whether the key has a rollback record for the transaction;
+        - the intent row, or None;
+        - the timestamp of the newest version, or 0.
         """
         first = self.view.first_row(prefix)
         if first is None:
             return 0, False, None, 0
         if first[0][0] == VERSION_KIND:
-            commit_ts = TIMESTAMP_MAX - int.from_bytes(first[0][1:], "big")  # in the open: every write passes here
+            # inlined, because every write passes here
+            commit_ts = TIMESTAMP_MAX - int.from_bytes(first[0][1:], "big")
             if commit_ts < min_ts:
                 return 0, False, None, commit_ts
             start, intent, rolled_back = b"", None, False
@@ -165,22 +180,22 @@ class MvccStorage:
         return 0, rolled_back, intent, latest
 
     def writers_since(self, prefix: bytes, min_ts: int) -> dict[bytes, int]:
-        """Whose versions of the key stand at or above `least`, and where."""
-        found: dict[bytes, int] = {}
+        """Map the id of each transaction that wrote the key at or above `min_ts` to its commit timestamp."""
+        writers: dict[bytes, int] = {}
         for suffix, row in self.view.rows(prefix, VERSION_SUFFIX):
             commit_ts = version_commit_ts(suffix)
             if commit_ts < min_ts:
                 break
-            found[row[VERSION_TXN_ID]] = commit_ts
-        return found
+            writers[row[VERSION_TXN_ID]] = commit_ts
+        return writers
 
     def get_intent(self, key: bytes) -> Intent | None:
-        """The intent on the key, if one stands."""
+        """Return the key's intent, if it has one."""
         row = self.view.get(encode_key(key), INTENT_SUFFIX)
         return None if row is None else decode_intent(key, row)
 
     def find_commit_ts(self, key: bytes, txn_id: bytes, min_ts: int) -> int:
-        """The timestamp of a version by this attempt at or above `least`, or 0."""
+        """Return the timestamp of the transaction's version of the key at or above `min_ts`, or 0."""
         for suffix, row in self.view.rows(encode_key(key), VERSION_SUFFIX):
             commit_ts = version_commit_ts(suffix)
             if commit_ts < min_ts:
@@ -190,7 +205,7 @@ class MvccStorage:
         return 0
 
     def has_changed(self, key: bytes, start_ts: int, read_ts: int, txn_id: bytes = b"") -> bool:
-        """Is there a version in (after, at], by any attempt but `name`?"""
+        """Return whether a transaction other than `txn_id` committed a version in (start_ts, read_ts]."""
         for suffix, row in self.view.rows(encode_key(key), version_suffix(read_ts)):
             if version_commit_ts(suffix) <= start_ts:
                 break
@@ -199,13 +214,17 @@ class MvccStorage:
         return False
 
     def get(self, prefix: bytes, read_ts: int) -> tuple[bytes | None, bytes | None]:
-        """R3 and R4: (the row of an intent with C_k <= at, or None; else the value at `at`, None if there is none)."""
+        """Read a key at `read_ts` (rules R3 and R4).
+
+        Returns (intent row, None) if an intent at or below `read_ts` blocks the read. Otherwise returns (None, value),
+        where the value is None if the key is absent or deleted.
+        """
         seek = version_suffix(read_ts)
         first = self.view.first_row(prefix)
         if first is None:
             return None, None
         suffix, row = first
-        if suffix[0] == VERSION_KIND and suffix >= seek:  # no walk for what most readers find
+        if suffix[0] == VERSION_KIND and suffix >= seek:  # the common case needs no second lookup
             return None, (None if row[0] else row[VERSION_VALUE])
         if suffix[0] == INTENT_KIND and intent_commit_ts(row) <= read_ts:
             return row, None
@@ -213,94 +232,94 @@ class MvccStorage:
             return None, (None if row[0] else row[VERSION_VALUE])
         return None, None
 
-    # -- looking at a span -----------------------------------------------------------------------------------------
+    # -- span scans --------------------------------------------------------------------------------------------------
 
     def scan_keys(
         self, first: bytes, last: bytes, reverse: bool = False, multi_row: set[bytes] | None = None
     ) -> Iterator[tuple[bytes, bytes, bytes]]:
-        """(head, first tail, its row) of every head with first <= head < last; descending if `reverse`.
+        """Yield (prefix, suffix, row) for the first row of each key in [first, last), descending if `reverse`.
 
-        A key with many rows costs a seek, so that old versions of one key never hold up a walk over many. `several` is
-        told the heads that have more than one, each before the next head comes.
+        A key with many rows is skipped with a seek, so that its old versions do not slow the scan. The prefixes of keys
+        with more than one row are added to `multi_row`, each before the next key is yielded.
         """
         while first < last:
-            seen, skipped = b"", 0
-            for each, suffix, row in self.view.scan(first, last, reverse):
-                if each != seen:
-                    seen, skipped = each, 0
-                    yield each, suffix, row
+            last_prefix, skipped = b"", 0
+            for prefix, suffix, row in self.view.scan(first, last, reverse):
+                if prefix != last_prefix:
+                    last_prefix, skipped = prefix, 0
+                    yield prefix, suffix, row
                     continue
                 if multi_row is not None:
-                    multi_row.add(each)
+                    multi_row.add(prefix)
                 skipped += 1
                 if skipped > ROWS_BEFORE_SEEK:
                     break
             else:
                 return
-            first, last = (first, seen) if reverse else (encoded_key_end(seen), last)
+            first, last = (first, last_prefix) if reverse else (encoded_key_end(last_prefix), last)
 
     def refresh_span(
         self, start: bytes, end: bytes, start_ts: int, read_ts: int, txn_id: bytes, limit: int
     ) -> RefreshResult:
-        """In the span [start, end), or its first `most` keys, in (after, at] and beside the attempt `name`."""
-        found, keys_scanned = None, 0
-        unchanged = version_suffix(start_ts)
-        for each, suffix, row in self.scan_keys(encode_key(start), encode_key(end)):
+        """Check up to `limit` keys of [start, end) for other transactions' writes in (start_ts, read_ts]."""
+        changed_key, keys_scanned = None, 0
+        start_suffix = version_suffix(start_ts)
+        for prefix, suffix, row in self.scan_keys(encode_key(start), encode_key(end)):
             if keys_scanned == limit:
-                return RefreshResult(None, found, decode_key(each), keys_scanned)
+                return RefreshResult(None, changed_key, decode_key(prefix), keys_scanned)
             keys_scanned += 1
-            if suffix[0] == VERSION_KIND and suffix >= unchanged:
-                continue  # its newest version was there before
-            key = decode_key(each)
+            if suffix[0] == VERSION_KIND and suffix >= start_suffix:
+                continue  # the newest version is at or below start_ts
+            key = decode_key(prefix)
             if suffix[0] == INTENT_KIND and row[:TXN_ID_BYTES] != txn_id and intent_commit_ts(row) <= read_ts:
-                return RefreshResult(decode_intent(key, row), found, None, keys_scanned)
-            if found is None and self.has_changed(key, start_ts, read_ts, txn_id):
-                found = key
-        return RefreshResult(None, found, None, keys_scanned)
+                return RefreshResult(decode_intent(key, row), changed_key, None, keys_scanned)
+            if changed_key is None and self.has_changed(key, start_ts, read_ts, txn_id):
+                changed_key = key
+        return RefreshResult(None, changed_key, None, keys_scanned)
 
     def gc_candidates(self, first: bytes, last: bytes, limit: int) -> tuple[list[bytes], bytes | None]:
-        """Of the next `most` heads those of which something may go one day, and the head behind them, if there is one.
+        """Scan up to `limit` keys, and return the prefixes that may have garbage and the prefix to resume at, if any.
 
-        Most keys are a single value, and cost no look of their own.
+        Most keys have a single live version, and are ruled out without a lookup of their own.
         """
         multi_row: set[bytes] = set()
-        seen = list(islice(self.scan_keys(first, last, multi_row=multi_row), limit + 1))
-        found = [
-            each
-            for each, suffix, row in seen[:limit]
-            if each in multi_row or suffix[0] != VERSION_KIND or row[:1] == _TOMBSTONE
+        first_rows = list(islice(self.scan_keys(first, last, multi_row=multi_row), limit + 1))
+        candidates = [
+            prefix
+            for prefix, suffix, row in first_rows[:limit]
+            if prefix in multi_row or suffix[0] != VERSION_KIND or row[:1] == _TOMBSTONE
         ]
-        return found, seen[limit][0] if len(seen) > limit else None
+        return candidates, first_rows[limit][0] if len(first_rows) > limit else None
 
     def max_timestamp(self, first: bytes, last: bytes) -> int:
-        """The largest timestamp in any row with first <= head < last; reads all of them."""
-        found = 0
+        """Return the largest timestamp in any row of [first, last). This reads all of the rows."""
+        max_ts = 0
         for _, suffix, row in self.view.scan(first, last):
             kind = suffix[0]
             if kind == VERSION_KIND:
-                found = max(found, version_commit_ts(suffix))
+                max_ts = max(max_ts, version_commit_ts(suffix))
             elif kind == INTENT_KIND:
-                found = max(found, intent_start_ts(row), intent_commit_ts(row))
-            else:  # a verdict or a bar
-                found = max(
-                    found, *(int.from_bytes(row[offset : offset + 8], "big") for offset in range(0, len(row), 8))
+                max_ts = max(max_ts, intent_start_ts(row), intent_commit_ts(row))
+            else:  # a transaction record or rollback record, which holds only timestamps
+                max_ts = max(
+                    max_ts, *(int.from_bytes(row[offset : offset + 8], "big") for offset in range(0, len(row), 8))
                 )
-        return found
+        return max_ts
 
-    # -- changing (only from inside apply) -------------------------------------------------------------------------
+    # -- writes, made only while a command is applied ----------------------------------------------------------------
 
     def put_version(self, prefix: bytes, commit_ts: int, txn_id: bytes, value: bytes | None) -> None:
-        """A version of the key at `commit`; None is a deletion."""
+        """Write a version of the key at `commit_ts`. A value of None writes a tombstone."""
         row = _TOMBSTONE + txn_id if value is None else _LIVE + txn_id + value
         self.view.put(prefix, version_suffix(commit_ts), row)
         self.size += len(prefix) + len(row) + 9
 
     def put_intent(self, intent: Intent, value: bytes | None) -> None:
-        """The intent stands on its key from now on."""
+        """Write an intent. A value of None stands for a deletion."""
         self._put(encode_key(intent.key), INTENT_SUFFIX, _encode_intent(intent, value))
 
     def resolve_intent(self, key: bytes, txn_id: bytes, commit_ts: int) -> bool:
-        """The attempt's intent on the key becomes a version at `commit`, or goes if that is 0. Was it there?"""
+        """Commit the transaction's intent at `commit_ts`, or remove it if that is 0. Returns whether it existed."""
         prefix = encode_key(key)
         row = self.view.get(prefix, INTENT_SUFFIX)
         if row is None or row[:TXN_ID_BYTES] != txn_id:
@@ -311,28 +330,31 @@ class MvccStorage:
         return True
 
     def get_txn_record(self, primary: bytes, txn_id: bytes) -> int | None:
-        """The attempt's verdict: C, 0 for aborted, None if there is none."""
+        """Return the commit timestamp in the transaction record, 0 if it is aborted, or None if there is no record."""
         row = self.view.get(encode_key(primary), TXN_RECORD_SUFFIX + txn_id)
         return None if row is None else int(_TXN_RECORD.unpack(row)[1])
 
     def txn_status(self, primary: bytes, txn_id: bytes, start_ts: int) -> int | None:
-        """What the primary says of the attempt that began at `start`: its verdict, else its version's C."""
-        found = self.get_txn_record(primary, txn_id)
-        return self.find_commit_ts(primary, txn_id, start_ts) or None if found is None else found
+        """Return the transaction's commit timestamp, 0 if it is aborted, or None if it is undecided.
+
+        The transaction record decides. Without one, the transaction's version of the primary key proves the commit.
+        """
+        commit_ts = self.get_txn_record(primary, txn_id)
+        return self.find_commit_ts(primary, txn_id, start_ts) or None if commit_ts is None else commit_ts
 
     def put_txn_record(self, primary: bytes, txn_id: bytes, start_ts: int, commit_ts: int) -> None:
-        """The attempt's verdict, which is final."""
+        """Write the transaction record, which is final. A `commit_ts` of 0 means aborted."""
         self._put(encode_key(primary), TXN_RECORD_SUFFIX + txn_id, _TXN_RECORD.pack(start_ts, commit_ts))
 
     def put_rollback_record(self, key: bytes, txn_id: bytes, start_ts: int) -> None:
-        """The attempt may never write this key."""
+        """Write a rollback record, which prevents the transaction from ever writing this key."""
         if self.view.get(encode_key(key), ROLLBACK_SUFFIX + txn_id) is None:
             self._put(encode_key(key), ROLLBACK_SUFFIX + txn_id, _ROLLBACK_RECORD.pack(start_ts))
 
     def collect_garbage(self, prefix: bytes, safe_point: int, limit: int) -> tuple[int, bool]:
-        """F5 for one key: remove what `safe` lets go, at most `limit` rows: (rows removed, is the key done?).
+        """Delete about `limit` of a key's expired rows at most (rule F5). Returns (rows deleted, whether it is done).
 
-        Of the versions at or below `safe` the newest stays, unless it is a deletion and all older ones have gone.
+        The newest version at or below `safe_point` is kept, unless it is a tombstone and all older versions are gone.
         """
         garbage = list(islice(self._expired_records(prefix, safe_point), limit))
         latest: list[tuple[bytes, bytes]] = []
@@ -353,7 +375,7 @@ class MvccStorage:
         return len(garbage), not more
 
     def _expired_records(self, prefix: bytes, safe_point: int) -> Iterator[tuple[bytes, bytes]]:
-        """The verdicts and bars of a key that `safe` lets go: those whose S is not above it."""
+        """Yield the key's transaction records and rollback records whose `start_ts` is at or below `safe_point`."""
         for suffix, row in self.view.rows(prefix, TXN_RECORD_SUFFIX):
             if suffix[0] == VERSION_KIND:
                 return
@@ -366,5 +388,5 @@ class MvccStorage:
 
     def _delete(self, prefix: bytes, suffix: bytes, row: bytes) -> None:
         self.view.delete(prefix, suffix)
-        # A split counts each side as half of the bytes, so the count may be too small for what goes.
+        # A split assigns half of the size to each side, so the estimate may be smaller than what is deleted.
         self.size = max(0, self.size - len(prefix) - len(suffix) - len(row))

@@ -1,7 +1,7 @@
-"""What a range can be asked: the two open sets of messages that know how to act inside of it.
+"""Base classes of the commands and queries that a range executes.
 
-Owns their form, and what many of them have in common. Most are defined on floor 3. Does not own the gates before them
-(ranges/state/state_machine.py). Read next: ranges/state/state_machine.py.
+Each request class implements its own evaluation, and most are defined in `txn/`. `RangeStateMachine` checks routing and
+leadership before it calls them.
 """
 
 from collections.abc import Sequence
@@ -16,58 +16,61 @@ if TYPE_CHECKING:
 
 
 class RangeCommand(CommandRequest):
-    """A command of a range. `commit`, `tick` and `commits` come from the stamp that its `admit` made.
+    """A replicated request to a range. Its timestamp arguments come from the entry header that `admit` created.
 
-    A subclass implements the methods below. It also overrides each attribute whose default does not fit: `row_count`,
-    `only_deletes` and `ends` (see `CommandRequest`), and `wants_tick` and `returns` (see `Dispatchable`).
+    A subclass implements the methods below. It also overrides each attribute of `CommandRequest` and `Dispatchable`
+    whose default does not fit, such as `row_count` and `needs_timestamp`.
     """
 
     __slots__ = ()
 
     def within(self, start: bytes, end: bytes) -> bool:
-        """Do all keys that it must have here lie in [start, end)?"""
+        """Return whether all keys that the command needs in this range lie in [start, end)."""
         raise NotImplementedError
 
     def admit(self, machine: "RangeStateMachine", request: Request, now: float) -> Proposal | Answer | Wait:
-        """On the leader: choose the timestamps, register what is pending, and stamp it (`machine.propose`)."""
+        """On the leader, choose timestamps, register in-flight writes and call `machine.propose`."""
         raise NotImplementedError
 
     def apply(
         self, machine: "RangeStateMachine", commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
-        """On every replica, with the same reply and rows."""
+        """Apply the command. Every replica must produce the same rows and the same reply."""
         raise NotImplementedError
 
     def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
-        """On the leader, after apply or a refusal there: give back what `admit` registered; keys to wake."""
+        """On the leader, undo what `admit` registered, after the entry was applied or rejected.
+
+        Returns the keys whose waiters must be woken.
+        """
         return ()
 
 
 class RangeQuery(QueryRequest):
-    """A query of a range, answered by its leader in one step (L4)."""
+    """A read-only request to a range. The leader evaluates it in one uninterrupted step (rule L4)."""
 
     __slots__ = ()
 
     def within(self, start: bytes, end: bytes) -> bool:
-        """Do all keys and spans that it asks for lie in [start, end)?"""
+        """Return whether all requested keys and spans lie in [start, end)."""
         raise NotImplementedError
 
     def read(self, machine: "RangeStateMachine", request: Request, now: float) -> Answer | Wait | GrantReadIndex:
-        """Answer it, or wait, or give leave."""
+        """Answer the query, park it, or grant a read index to a follower."""
         raise NotImplementedError
 
 
 class RangeWide:
-    """What concerns a whole range, and no key. It stands before `Command` or `Query` among the bases."""
+    """A mixin for requests that address a whole range. It must precede `RangeCommand` or `RangeQuery` in the bases."""
 
     __slots__ = ()
 
     def within(self, start: bytes, end: bytes) -> bool:
-        """The span version says it all."""
+        """Return True, because the range version check is sufficient."""
         return True
 
 
 class AllowedWhileFrozen:
-    """A command that a frozen range takes all the same: it freezes or thaws."""
+    """A marker for the commands that a frozen range still accepts, namely those that freeze or unfreeze it."""
 
     __slots__ = ()

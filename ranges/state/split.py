@@ -1,8 +1,4 @@
-"""Commands that change a range itself, by order of the placement driver; class tags 90 to 93, and 71.
-
-Owns the split, and the question where to split. Does not own when (ranges/placement/scheduler/policy.py) nor how the sides are
-told to the catalog (ranges/placement/controller/controller.py). The merge is in ranges/state/merge.py. Read next: ranges/state/state_machine.py.
-"""
+"""The command that splits a range, and the queries that find a split key. The placement driver sends them."""
 
 from collections.abc import Sequence
 
@@ -18,88 +14,90 @@ from argosy.ranges.state.state_machine import RangeStateMachine
 
 
 class SplitResponse(Message, frozen=True, tag=Tag.SPLIT_RESPONSE):
-    """Both sides as they are now. The right one's leader is elected like any group's (M2)."""
+    """The descriptors of both sides after a split. The right side elects its leader like any group (rule M2)."""
 
     left: RangeDescriptor
     right: RangeDescriptor
 
 
 class Split(RangeCommand, Message, frozen=True, tag=Tag.SPLIT):
-    """Command: the range keeps [start, at); the new `group` takes [at, end), on the same nodes, moving no bytes.
+    """A command that gives [split_key, end) to a new group on the same nodes, without moving data.
 
-    The message's span version is the one at which the order was given: after any other split it is stale (M1), so
-    a copy that comes late or twice splits nothing. -> SplitDone | Refused
+    The request carries the range version for which it was planned. Any split makes that version stale (rule M1), so a
+    late or duplicate request has no effect. The reply is `SplitResponse` or `Refused`.
     """
 
     split_key: bytes
     new_group_id: int
 
     def check(self) -> None:
-        """Its limits."""
+        """Raise ValueError if the key or the group id is invalid."""
         if not is_valid_key(self.split_key) or self.new_group_id <= 0:
             raise ValueError(
-                f"a split needs a key and a group of its own, not {self.split_key!r} and {self.new_group_id}"
+                f"a split needs a valid key and a positive group id, not {self.split_key!r} and {self.new_group_id}"
             )
 
     def within(self, start: bytes, end: bytes) -> bool:
-        """The key lies strictly inside, so that both sides hold something."""
+        """Return whether the key lies strictly inside the range, so that neither side is empty."""
         return start < self.split_key < end
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
-        """Split only between changes of members, never during one (traps 15)."""
+        """Propose the split unless a membership change is in progress, which the right side would inherit half done."""
         refused = _check_no_membership_change(machine)
         return machine.propose(request) if refused is None else Answer(refused)
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
-        """Every replica splits at the same entry; each node starts the member of the right side that is its own."""
+        """Split the range, and start this node's replica of the right side."""
         refused = _check_no_membership_change(machine)
         if refused is not None:
             return ApplyResult(refused)
-        right, machine_state, wakes = machine.split(self.split_key, self.new_group_id)
-        # replica 0: by node
-        start = StartGroup(self.new_group_id, 0, encode_configuration(machine.configuration), machine_state)
-        return ApplyResult(SplitResponse(machine.descriptor, right), wakes, (start,))
+        right, machine_state, wake_tokens = machine.split(self.split_key, self.new_group_id)
+        # With a replica id of 0, each node finds its own id in the configuration.
+        start_group = StartGroup(self.new_group_id, 0, encode_configuration(machine.configuration), machine_state)
+        return ApplyResult(SplitResponse(machine.descriptor, right), wake_tokens, (start_group,))
 
 
 def _check_no_membership_change(machine: RangeStateMachine) -> Refused | None:
     configuration = machine.configuration
     if configuration.outgoing or configuration.learners:
-        return Refused(f"group {machine.group_id} changes its members: split it when that is done")
+        return Refused(f"range {machine.group_id} is changing its replicas; split it when that has finished")
     return None
 
 
 class SplitKeyResponse(Message, frozen=True, tag=Tag.SPLIT_KEY_RESPONSE):
-    """A key with about half of the bytes on each side; None: not found yet, ask again."""
+    """A key that divides the range about evenly, or None if the search is unfinished and must be polled again."""
 
     key: bytes | None
 
 
 class FindSizeSplitKey(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.FIND_SIZE_SPLIT_KEY):
-    """Query: where half of the bytes lie on each side. Each walks on for some rows; ask until there is an answer.
+    """A query for the key that halves the range's bytes. Each query scans further; repeat it until it returns a key.
 
-    -> SplitKeyIs | Refused, where no key divides them.
+    The reply is `SplitKeyResponse`, or `Refused` if no key divides the range.
     """
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
-        """Leader memory is not touched."""
+        """Advance the scan. The timestamp cache is not updated."""
         return _split_key_answer(machine, machine.find_size_split_key(), "bytes")
 
 
 class FindLoadSplitKey(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.FIND_LOAD_SPLIT_KEY):
-    """Query: where half of the requests lie on each side. The first begins to watch them; ask until there is an answer.
+    """A query for the key that halves the range's requests. The first one starts sampling; repeat it until done.
 
-    -> SplitKeyIs | Refused, where no key divides them.
+    The reply is `SplitKeyResponse`, or `Refused` if no key divides the requests.
     """
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
-        """Leader memory is not touched."""
+        """Start or poll the sampling. The timestamp cache is not updated."""
         return _split_key_answer(machine, machine.find_load_split_key(now), "requests")
 
 
 def _split_key_answer(machine: RangeStateMachine, result: tuple[bool, bytes | None], metric: str) -> Answer:
     done, key = result
     if done and key is None:
-        return Answer(Refused(f"no key of group {machine.group_id} has enough of its {metric} on either side"))
+        return Answer(
+            Refused(f"range {machine.group_id} cannot be split: no key has enough of its {metric} on both sides")
+        )
     return Answer(SplitKeyResponse(key))

@@ -1,8 +1,4 @@
-"""Where to split a range: a walk over its rows in steps of bounded work, or a sample of what it is asked for.
-
-Owns the two samplers and the middle that each finds. Does not own when to split (ranges/placement/scheduler/policy.py).
-Read next: ranges/state/state_machine.py.
-"""
+"""The search for a split key, by an incremental scan of a range's rows or by sampling its requests."""
 
 from bisect import bisect_left
 from collections.abc import Iterator
@@ -18,15 +14,14 @@ from argosy.ranges.base.config import (
 )
 from argosy.ranges.base.keys import decode_key, encode_key, encoded_key_end, is_valid_key
 
-LCG_MULTIPLIER, LCG_INCREMENT = 1_664_525, 1_013_904_223  # of a linear congruential generator modulo 2**32
+LCG_MULTIPLIER, LCG_INCREMENT = 1_664_525, 1_013_904_223  # a linear congruential generator modulo 2**32
 
 
 class SplitKeyFinder:
-    """Finds a key that has about half of the bytes on each side.
+    """An incremental scan for a key with about half of the range's bytes on each side.
 
-    1. One call of `step` takes in no more than `SAMPLE_VISITS_MAX` rows; the next goes on there, be it inside of a key.
-    2. The key that it returns lies strictly inside the range.
-    3. It holds next to nothing before its first step: most ranges never take one.
+    Each `step` visits at most `SPLIT_SCAN_ROWS_MAX` rows, and the next one resumes there, even among the rows of one
+    key. The resulting key lies strictly inside the range. The finder uses almost no memory before its first step.
     """
 
     __slots__ = ("_bytes", "_candidates", "_cursor", "_end", "_split_key", "_start", "_view")
@@ -44,30 +39,30 @@ class SplitKeyFinder:
         self._split_key: bytes | None = None
 
     def step(self, size: int) -> tuple[bool, bytes | None]:
-        """Walk on, in a range of about `size` bytes: (the walk has come to the end, a key if there is a useful one)."""
+        """Continue the scan of a range of about `size` bytes. Returns (whether it is done, the split key or None)."""
         if self._split_key is not None:
             return True, self._split_key
         stride, candidates = size // SPLIT_CANDIDATES, self._candidates
-        seen, _ = self._cursor
-        for visits, (each, suffix, row) in enumerate(self._remaining_rows()):
-            if each != seen and self._bytes >= (candidates[-1][0] if candidates else 0) + stride:
-                candidates.append((self._bytes, each))
-            seen = each
+        last_prefix, _ = self._cursor
+        for visits, (prefix, suffix, row) in enumerate(self._remaining_rows()):
+            if prefix != last_prefix and self._bytes >= (candidates[-1][0] if candidates else 0) + stride:
+                candidates.append((self._bytes, prefix))
+            last_prefix = prefix
             if visits >= SPLIT_SCAN_ROWS_MAX:
-                self._cursor = each, suffix
+                self._cursor = prefix, suffix
                 return False, None
-            self._bytes += len(each) + len(suffix) + len(row)
+            self._bytes += len(prefix) + len(suffix) + len(row)
         return True, self._finish()
 
     def _remaining_rows(self) -> Iterator[tuple[bytes, bytes, bytes]]:
-        """The rows from where the last step stopped."""
-        at, first = self._cursor
-        for suffix, row in self._view.rows(at, first):
-            yield at, suffix, row
-        yield from self._view.scan(encoded_key_end(at), encode_key(self._end))
+        """Yield the rows from the position at which the last step stopped."""
+        prefix, first_suffix = self._cursor
+        for suffix, row in self._view.rows(prefix, first_suffix):
+            yield prefix, suffix, row
+        yield from self._view.scan(encoded_key_end(prefix), encode_key(self._end))
 
     def _finish(self) -> bytes | None:
-        """The mark nearest to the middle; a walk that found none begins again."""
+        """Return the candidate closest to the middle. If there is none, the next step restarts the scan."""
         half = self._bytes // 2
         candidates = self._candidates
         self._reset()
@@ -79,21 +74,21 @@ class SplitKeyFinder:
 
 
 class KeyedRequest:
-    """A message that asks for user keys: it counts where a range is watched to find the middle of its load."""
+    """A mixin for requests on user keys, which are sampled for load splits."""
 
     __slots__ = ()
 
     def key_bounds(self) -> tuple[bytes, bytes]:
-        """The first and the last key."""
+        """Return the first and the last key of the request."""
         raise NotImplementedError
 
 
 class LoadSplitKeyFinder:
-    """Finds a key that has about half of the requests on each side.
+    """A sampler that finds a key with about half of the range's requests on each side.
 
-    1. It holds `LOAD_SAMPLES` requests at most, drawn alike from all that came since it began (a reservoir).
-    2. The key that it returns lies strictly inside the range.
-    3. A request that reaches over the key counts for neither side: it would have to ask both.
+    It keeps a uniform reservoir sample of at most `LOAD_SAMPLES_MAX` requests. A request that spans a candidate key
+    counts for neither side, because it would need both ranges after the split. The resulting key lies strictly inside
+    the range.
     """
 
     __slots__ = ("_request_count", "_rng_state", "_samples", "_started_at")
@@ -101,11 +96,11 @@ class LoadSplitKeyFinder:
     def __init__(self, now: float) -> None:
         self._started_at = now
         self._request_count = 0
-        self._rng_state = 0  # the same for all: nobody gains by foreseeing it
+        self._rng_state = 0  # a fixed seed, because predicting the sample gains nothing
         self._samples: list[tuple[bytes, bytes]] = []
 
     def record(self, key_bounds: tuple[bytes, bytes]) -> None:
-        """A request, from its first key to its last."""
+        """Sample a request, given its first and last key."""
         self._request_count += 1
         if len(self._samples) < LOAD_SAMPLES_MAX:
             self._samples.append(key_bounds)
@@ -116,11 +111,11 @@ class LoadSplitKeyFinder:
             self._samples[index] = key_bounds
 
     def is_done(self, now: float) -> bool:
-        """It has watched for long enough."""
+        """Return whether the sampling period is over."""
         return now - self._started_at >= LOAD_SAMPLING_SECONDS
 
     def split_key(self, start: bytes, end: bytes) -> bytes | None:
-        """The key, or None: too few requests, or most of them for one key or all over the range."""
+        """Return the split key, or None if there are too few requests or most hit one key or span the range."""
         firsts = sorted([first for first, _ in self._samples])
         lasts = sorted([last for _, last in self._samples])
         keys = [key for key in sorted({*firsts, *lasts}) if start < key < end and is_valid_key(key)]

@@ -1,13 +1,9 @@
-"""The machine of a range: gates, stamps and leader memory around commands that know their own meaning.
+"""The state machine of a range, and the encodings of its durable state and its entry headers.
 
-Owns the epoch gate (M1), the opening of a new leader (L2), the entry's stamp, `closed` and `safe`. Commands and
-queries are open sets (`Command`, `Query`), most of them on floor 3. A split is a command whose apply calls
-`split`: the end moves, rows stay, the right side's mark comes back; a merge is two, which call `freeze` on the right
-and `absorb` on the left. The group sets `configuration`. Read next: ranges/state/merge.py, txn/requests/write.py.
-
-The mark of a range: the small durable part of its machine, in bytes.
-
-Owns the form. Does not own what its numbers mean (ranges/state/state_machine.py). Read next: ranges/state/state_machine.py.
+`RangeStateMachine` runs the checks that all requests share, and then delegates to the request's own methods
+(`ranges/state/requests.py`). It rejects a wrong range version (rule M1) and requests to a frozen range (rule M3). On a
+new leader, it holds back writes until the timestamp cache has a low-water mark (rule L2). It also provides the state
+changes that split, merge and GC commands apply.
 """
 
 from collections.abc import Callable, Hashable, Sequence
@@ -45,7 +41,7 @@ _RANGE_STATE_FORMAT = Struct(">QQQQQQQQHH")
 
 
 class RangeState(NamedTuple):
-    """What a range keeps beside its rows. `frozen`, `heir`, `ended` and `absorbed` are of merges; 0: of none."""
+    """The durable state of a range apart from its rows. The last four fields describe merges, and are 0 for none."""
 
     start: bytes
     end: bytes
@@ -59,40 +55,45 @@ class RangeState(NamedTuple):
     committed_merge_id: int = 0
 
     def pack(self) -> bytes:
-        """As it is stored."""
+        """Encode the state for storage."""
         start, end, *numbers = self
         return _RANGE_STATE_FORMAT.pack(*numbers, len(start), len(end)) + start + end
 
 
 def unpack_range_state(data: bytes) -> RangeState:
-    """A mark that was stored."""
-    *numbers, first, last = _RANGE_STATE_FORMAT.unpack_from(data)
+    """Decode a stored range state."""
+    *numbers, start_length, end_length = _RANGE_STATE_FORMAT.unpack_from(data)
     keys = data[_RANGE_STATE_FORMAT.size :]
-    assert len(keys) == first + last, f"a range's mark is {len(data)} bytes long: expected another length"
-    return RangeState(keys[:first], keys[first:], *numbers)
+    assert len(keys) == start_length + end_length, (
+        f"the stored range state has an unexpected length of {len(data)} bytes"
+    )
+    return RangeState(keys[:start_length], keys[start_length:], *numbers)
 
 
-_ENTRY_HEADER: Final = Struct(">QQII")  # C, tick, the message's span version, number of further timestamps
+_ENTRY_HEADER: Final = Struct(">QQII")  # commit_ts, request_ts, request's range version, number of per-key timestamps
 EMPTY_CONFIGURATION: Final = Configuration(0, 0, ())
 
 
 def pack_entry_header(range_version: int, commit_ts: int = 0, request_ts: int = 0, extra_count: int = 0) -> bytes:
-    """What stands before the command of every entry; so many further timestamps follow it."""
+    """Encode the header that precedes the command in a log entry. `extra_count` per-key timestamps follow it."""
     return _ENTRY_HEADER.pack(commit_ts, request_ts, range_version, extra_count)
 
 
 class RangeStateMachine:
-    """One range: `argosy.node.protocol.state_machine.Machine` over versioned rows.
+    """The `StateMachine` of one range, over MVCC rows.
 
-    1. `start < end`; `span_version` rises with every change of either.
-    2. `safe <= closed`, and neither falls (F5).
-    3. `memory` is there exactly while this replica leads; rows and replies never depend on it.
-    4. An entry's stamp carries the span version of the message, not the leader's (M1).
-    5. `frozen` is the merge for which the range has stopped (0: it serves), to be taken over by the group `heir`;
-       `ended` the last merge that is over here for ever, `absorbed` the last that came about on this, the left side.
-       Ids of merges rise, and a range is in one at a time.
-    6. `quiet` is (span version, T): of the range as it was under that version, all writes at or below T are applied
-       here, and none will ever come; whatever leads (txn/requests/follower_read.py).
+    Invariants:
+
+    - `start < end`, and `range_version` rises whenever the span changes.
+    - `safe_point <= min_start_ts`, and neither decreases (rule F5).
+    - `leader_state` is set exactly while this replica leads. Applied rows and replies never depend on it.
+    - An entry header carries the range version of the request, not that of the leader (rule M1).
+    - `frozen_merge_id` is the merge for which the range is frozen (0 if it is serving), and `merge_target` the group
+      that will take it over. `finished_merge_id` is the last merge that has ended here, and `committed_merge_id` the
+      last one that was committed with this range as the left side. Merge ids increase, and a range takes part in one
+      merge at a time.
+    - `closed_state` is (range version, closed timestamp). For the range at that version, all writes at or below the
+      timestamp are applied here, and no leader will accept another (`txn/requests/follower_read.py`).
     """
 
     __slots__ = (
@@ -119,7 +120,7 @@ class RangeStateMachine:
         "request_count",
         "safe_point",
         "start",
-    )  # fmt: skip
+    )
 
     def __init__(
         self,
@@ -136,14 +137,14 @@ class RangeStateMachine:
         self._resolve_intent = resolve_intent
         self._get_timestamp = get_timestamp
         self._background_tasks: Sequence[Coro[Any]] = ()
-        self.request_count = 0  # requests that came to this replica while it led
+        self.request_count = 0  # requests received as leader
         self._state_version = 0
         self.restore(machine_state)
 
-    # -- the durable part --------------------------------------------------------------------------------------------
+    # -- durable state -----------------------------------------------------------------------------------------------
 
     def restore(self, machine_state: bytes) -> None:
-        """Begin again from a mark, over the rows that the view now holds."""
+        """Reset the state machine from an encoded state, over the rows that the view now holds."""
         state = unpack_range_state(machine_state)
         self.start, self.end, self.range_version = state.start, state.end, state.range_version
         self.min_start_ts, self.safe_point, self.mvcc.size = state.min_start_ts, state.safe_point, state.size
@@ -158,14 +159,14 @@ class RangeStateMachine:
         self.closed_state = (0, 0)
 
     def _on_span_changed(self) -> None:
-        """It has another span: what was found out about the one before is of no use."""
+        """Mark the state as changed, and discard what was derived from the previous span."""
         self._state_version += 1
         self._size_finder: SplitKeyFinder | None = None
         self._load_finder: LoadSplitKeyFinder | None = None
         self._split_sibling: RangeDescriptor | None = None
 
     def encode_state(self) -> bytes:
-        """All that outlives this machine beside its rows."""
+        """Encode the durable state apart from the rows."""
         bounds = self.range_version, self.min_start_ts, self.safe_point, self.mvcc.size
         return RangeState(
             self.start,
@@ -179,40 +180,40 @@ class RangeStateMachine:
 
     @property
     def state_version(self) -> int:
-        """How often the mark became another one; a size that is only a little off does not count."""
+        """A counter that rises when the durable state must be rewritten. Small changes in size do not raise it."""
         if abs(self.mvcc.size - self._persisted_size) >= SIZE_PERSIST_STEP_BYTES:
             self._persisted_size = self.mvcc.size
             self._state_version += 1
         return self._state_version
 
     def span(self) -> tuple[bytes, bytes]:
-        """The heads of this range: first <= head < last."""
+        """Return the range's span as encoded keys."""
         return encode_key(self.start), encode_key(self.end)
 
     def span_of_state(self, machine_state: bytes) -> tuple[bytes, bytes]:
-        """The heads that a mark names."""
+        """Return the span of an encoded state as encoded keys."""
         state = unpack_range_state(machine_state)
         return encode_key(state.start), encode_key(state.end)
 
     @property
     def size(self) -> int:
-        """About how many bytes the rows hold; exact but for splits, which count each side as half."""
+        """The approximate size of the rows in bytes. It is exact except that a split assigns half to each side."""
         return self.mvcc.size
 
     @property
     def descriptor(self) -> RangeDescriptor:
-        """The range as replies name it; its replicas are those of `configuration`, which the group sets."""
+        """The range's current descriptor. The replicas come from `configuration`, which the owning replica sets."""
         version, replicas = self.configuration.version, replica_descriptors(self.configuration)
         return RangeDescriptor(self.group_id, self.start, self.end, self.range_version, version, replicas)
 
     def find_size_split_key(self) -> tuple[bool, bytes | None]:
-        """Walk on through the rows, with bounded work: (done, a key near the middle of the bytes if there is one)."""
+        """Run one bounded step of the scan for a size split key. Returns (whether it is done, the key or None)."""
         if self._size_finder is None:
             self._size_finder = SplitKeyFinder(self.mvcc.view, self.start, self.end)
         return self._size_finder.step(self.mvcc.size)
 
     def find_load_split_key(self, now: float) -> tuple[bool, bytes | None]:
-        """Watch the requests for a while: (done, a key near their middle if there is a useful one)."""
+        """Start or poll the sampling for a load split key. Returns (whether it is done, the key or None)."""
         finder = self._load_finder = self._load_finder or LoadSplitKeyFinder(now)
         if not finder.is_done(now):
             return False, None
@@ -226,31 +227,39 @@ class RangeStateMachine:
 
     @property
     def active_leader_state(self) -> RangeLeaderState:
-        """The leader's memory, where a rule needs it."""
-        assert self.leader_state is not None, f"group {self.group_id} has no leader memory: it does not lead"
+        """The leader state, for callers that run only on the leader."""
+        assert self.leader_state is not None, (
+            f"group {self.group_id} has no leader state because this replica is not the leader"
+        )
         return self.leader_state
 
     # -- leadership ----------------------------------------------------------------------------------------------------
 
     def on_become_leader(self, term: int) -> None:
-        """L1 is done: memory begins, reads are served; writes wait for L2's tick."""
+        """Create the leader state, after an entry of the new term has been applied (rule L1).
+
+        Reads are served at once. Writes wait until the low-water mark is set (rule L2).
+        """
         leader_state = RangeLeaderState()
         self.leader_state = leader_state
         self._background_tasks = [self._enable_writes(leader_state)]
 
     def on_step_down(self) -> None:
-        """Leadership is over, and its memory with it."""
+        """Discard the leader state."""
         self.leader_state = None
         self._load_finder = None
         self._background_tasks = ()
 
     def background_tasks(self, now: float) -> Sequence[Coro[Any]]:
-        """L2's tick, once for each leadership."""
+        """Return the coroutine that enables writes, once per term."""
         tasks, self._background_tasks = self._background_tasks, ()
         return tasks
 
     def _enable_writes(self, leader_state: RangeLeaderState) -> Coro[None]:
-        """L2: a tick asked for after this leadership began becomes the low-water mark; then writes are let in."""
+        """Set the low-water mark to a timestamp requested during this term, and then enable writes (rule L2).
+
+        That timestamp is above every read that an earlier leader served.
+        """
         while self.leader_state is leader_state and not leader_state.writes_enabled:
             ts = yield from self._get_timestamp()
             if ts is None:
@@ -259,24 +268,26 @@ class RangeStateMachine:
                 leader_state.raise_low_water_mark(ts)
                 leader_state.writes_enabled = True
 
-    # -- the two doors of the leader -----------------------------------------------------------------------------------
+    # -- request handling on the leader ------------------------------------------------------------------------------
 
     def admit(self, request: Request, now: float) -> Proposal | Answer | Wait:
-        """M1, M3 and L2, then the command's own rules."""
+        """Check that the command is routed correctly and the range accepts writes, and then let it admit itself."""
         command: RangeCommand = request.message  # type: ignore[assignment]
         if request.range_version != self.range_version or not command.within(self.start, self.end):
             return Answer(self.routing_error(request.range_version))
         if self.frozen_merge_id and not isinstance(command, AllowedWhileFrozen):
             return Answer(RangeNotReady())
         leader_state = self.leader_state
-        assert leader_state is not None, f"group {self.group_id} was asked to admit a write: it does not lead"
+        assert leader_state is not None, (
+            f"group {self.group_id} cannot admit a write because this replica is not the leader"
+        )
         if not leader_state.writes_enabled:
             return Wait(("open", self.group_id), self._enable_writes(leader_state))
         self._record_request(command)
         return command.admit(self, request, now)
 
     def read(self, request: Request, now: float) -> Answer | Wait | GrantReadIndex:
-        """M1 and M3, then the query's own rules."""
+        """Check that the query is routed correctly and the range is not frozen, and then evaluate it."""
         query: RangeQuery = request.message  # type: ignore[assignment]
         if request.range_version != self.range_version or not query.within(self.start, self.end):
             return Answer(self.routing_error(request.range_version))
@@ -286,7 +297,7 @@ class RangeStateMachine:
         return query.read(self, request, now)
 
     def routing_error(self, range_version: int) -> EpochNotMatch | RangeNotReady:
-        """M1: what to answer to a message routed by that span version."""
+        """Return the error for a misrouted request that carried this range version (rule M1)."""
         if range_version > self.range_version or (self.frozen_merge_id and range_version == self.range_version):
             return RangeNotReady()
         return EpochNotMatch(
@@ -294,32 +305,33 @@ class RangeStateMachine:
         )
 
     def propose(self, request: Request, commit_ts: int = 0, key_commit_ts: Sequence[int] = ()) -> Proposal:
-        """An admitted command."""
-        first = pack_entry_header(request.range_version, commit_ts, request.ts, len(key_commit_ts))
-        return Proposal(first + Struct(f">{len(key_commit_ts)}Q").pack(*key_commit_ts) if key_commit_ts else first)
+        """Return the proposal for an admitted command, with its timestamps in the entry header."""
+        header = pack_entry_header(request.range_version, commit_ts, request.ts, len(key_commit_ts))
+        return Proposal(header + Struct(f">{len(key_commit_ts)}Q").pack(*key_commit_ts) if key_commit_ts else header)
 
     def wait_for_intent(self, intent: Intent, timeout: float = INTENT_WAIT_SECONDS) -> Wait:
-        """Wait until somebody's intent is settled, which a flow behind sees to."""
+        """Park the request until the intent is resolved, and resolve it in the background."""
         return self._wait(("intent", intent.key, intent.txn_id), self._resolve_intent(intent), timeout)
 
     def wait_for_txn(self, txn_id: bytes, timeout: float) -> Wait:
-        """Wait until the attempt has a verdict."""
+        """Park the request until the transaction's outcome is decided."""
         return Wait(("verdict", txn_id), None, timeout)
 
     def wait_for_write(self, key: bytes) -> Wait:
-        """R1: wait until a write of the key that is under way has been applied."""
+        """Park the request until an in-flight write of the key has been applied (rule R1)."""
         return self._wait(("key", key), None, IN_FLIGHT_WAIT_SECONDS)
 
     def _wait(self, token: tuple[Any, ...], coroutine: Coro[Any] | None, timeout: float) -> Wait:
         self.active_leader_state.parked[token] = None
         return Wait(token, coroutine, timeout)
 
-    # -- the state -----------------------------------------------------------------------------------------------------
+    # -- state changes -----------------------------------------------------------------------------------------------
 
     def apply(self, body: bytes, request: Request | None) -> ApplyResult:
-        """M1 again, then the command; what it had registered in leader memory is released in any case.
+        """Apply a command if its range version still matches (rule M1), and release its in-flight writes either way.
 
-        A freeze raises the span version, so M1 also refuses whatever was let in before it (M3).
+        A freeze raises the range version, so this check also rejects commands that were admitted before the freeze but
+        follow it in the log (rule M3).
         """
         commit_ts, request_ts, range_version, count = _ENTRY_HEADER.unpack_from(body)
         key_commit_ts = unpack_from(f">{count}Q", body, _ENTRY_HEADER.size) if count else ()
@@ -329,80 +341,87 @@ class RangeStateMachine:
             else decode_trusted(body[_ENTRY_HEADER.size + 8 * count :])
         )
         if range_version == self.range_version and command.within(self.start, self.end):
-            applied = command.apply(self, commit_ts, request_ts, key_commit_ts)
+            result = command.apply(self, commit_ts, request_ts, key_commit_ts)
         else:
-            applied = ApplyResult(self.routing_error(range_version))
+            result = ApplyResult(self.routing_error(range_version))
         leader_state = self.leader_state
         if leader_state is not None:
-            woken = command.release(leader_state, commit_ts, key_commit_ts)
-            if woken:
-                tokens = [("key", key) for key in woken]
-                applied.wake_tokens = (*applied.wake_tokens, *tokens)
-        return applied
+            keys_to_wake = command.release(leader_state, commit_ts, key_commit_ts)
+            if keys_to_wake:
+                tokens = [("key", key) for key in keys_to_wake]
+                result.wake_tokens = (*result.wake_tokens, *tokens)
+        return result
 
     def raise_closed_ts(self, ts: int) -> None:
-        """The leader let in no write at or below `until` any more, and all that it had let in is applied here."""
+        """Raise the closed timestamp.
+
+        The leader must admit no more writes at or below `ts`, and all that it has admitted must be applied here.
+        """
         self.closed_state = (self.range_version, max(ts, self.closed_ts))
 
     @property
     def closed_ts(self) -> int:
-        """Up to when this replica may answer by itself; 0 where the span has changed since."""
+        """The timestamp up to which this replica may serve reads alone, or 0 if the range version has since changed."""
         range_version, ts = self.closed_state
         return ts if range_version == self.range_version else 0
 
     def intent_wake_tokens(self, key: bytes, txn_id: bytes) -> Sequence[Hashable]:
-        """Inside apply: what to wake since the attempt's intent on the key is settled: it may be the primary's."""
+        """Return the tokens to wake when an intent is resolved.
+
+        They include the transaction's token, because resolving the primary's intent decides the outcome.
+        """
         token = ("intent", key, txn_id)
-        decided = self.txn_wake_tokens(txn_id)
-        return (token, *decided) if self.leader_state is not None and self.leader_state.wake(token) else decided
+        txn_tokens = self.txn_wake_tokens(txn_id)
+        return (token, *txn_tokens) if self.leader_state is not None and self.leader_state.wake(token) else txn_tokens
 
     def txn_wake_tokens(self, txn_id: bytes) -> Sequence[Hashable]:
-        """Inside apply: what to wake since the attempt has a verdict."""
+        """Return the tokens to wake when a transaction's outcome is decided."""
         return () if self.leader_state is None else (("verdict", txn_id),)
 
     def raise_min_start_ts(self, ts: int) -> None:
-        """F5's first step: from now on no attempt with S at or below `until` writes here."""
+        """Reject writes of transactions that started at or below `ts`. This is the first step of GC (rule F5)."""
         self.min_start_ts = max(self.min_start_ts, ts)
         self._state_version += 1
 
     def raise_safe_point(self, ts: int) -> None:
-        """F5's third step: nothing at all is taken from attempts with S at or below `until`."""
+        """Reject all requests of transactions that started at or below `ts`. This is the third step of GC (rule F5)."""
         self.safe_point = max(self.safe_point, ts)
         self.raise_min_start_ts(ts)
 
     def split(self, split_key: bytes, group_id: int) -> tuple[RangeDescriptor, bytes, Sequence[Hashable]]:
-        """Inside apply: keep [start, at) and give [at, end) to `group`: (the right side, its mark, tokens to wake).
+        """Keep [start, split_key) and give [split_key, end) to the new group. Called while a `Split` is applied.
 
-        No row moves. `closed` and `safe` go with both sides, and so do the members. What was proposed for the right and
-        is not yet applied meets M1 and is released then; who waits for a settlement is woken, to meet M1 too.
+        Returns the right side's descriptor, its encoded state, and the tokens to wake. No rows move, and both sides
+        keep the members, `min_start_ts` and `safe_point`. Commands that are proposed but not yet applied fail the range
+        version check and are released then. Requests parked on intents are woken so that they fail it too (rule M1).
         """
         assert self.start < split_key < self.end, f"{split_key!r} does not lie inside [{self.start!r}, {self.end!r})"
         self.range_version += 1
-        right = self.mvcc.size // 2
+        right_size = self.mvcc.size // 2
         machine_state = RangeState(
-            split_key, self.end, self.range_version, self.min_start_ts, self.safe_point, right
+            split_key, self.end, self.range_version, self.min_start_ts, self.safe_point, right_size
         ).pack()
         sibling = self.descriptor.replace(group_id=group_id, start=split_key)
         self.end = split_key
-        self.mvcc.size -= right
+        self.mvcc.size -= right_size
         self._on_span_changed()
-        self._split_sibling = sibling  # for what later refusals name beside the left
+        self._split_sibling = sibling  # included in later routing errors
         return sibling, machine_state, self._wake_intent_waiters()
 
-    # -- merges (M3) -----------------------------------------------------------------------------------------------
+    # -- merges and recovery -----------------------------------------------------------------------------------------
 
     @property
     def membership_locked(self) -> bool:
-        """The members stay: the range is frozen, or an entry of a merge, which counts on them, is under way."""
+        """Whether membership changes are blocked, because the range is frozen or a merge command is in flight."""
         return self.frozen_merge_id > 0 or (
             self.leader_state is not None and self.leader_state.merge_entries_in_flight > 0
         )
 
     def has_absorbed(self, other: StateMachine) -> bool:
-        """The other has been merged into this range, at once or by and by: it began where this range now goes on.
+        """Return whether `other` has been merged into this range, directly or through several merges.
 
-        A range never moves its start, so a key that one begins at is somebody else's only once the range is no more;
-        and of two owners of a key the one with the larger span version came later.
+        A range's start key never changes, so another range can own that key only after the range is gone. Of two owners
+        of a key, the one with the larger range version is the later one.
         """
         return (
             isinstance(other, RangeStateMachine)
@@ -411,15 +430,15 @@ class RangeStateMachine:
         )
 
     def prepare_merge(self, merge_id: int, merge_target: int) -> Sequence[Hashable]:
-        """Inside apply: from now on nothing is read or written here. What was routed before it meets M1."""
-        assert not self.frozen_merge_id, f"group {self.group_id} is frozen for merge {self.frozen_merge_id} already"
+        """Freeze the range, and return the tokens to wake. The new range version invalidates earlier requests."""
+        assert not self.frozen_merge_id, f"group {self.group_id} is already frozen for merge {self.frozen_merge_id}"
         self.frozen_merge_id, self.merge_target = merge_id, merge_target
         self.range_version += 1
         self._state_version += 1
         return self._wake_intent_waiters()
 
     def abort_merge(self, merge_id: int) -> None:
-        """Inside apply: the merge is over for ever, on whichever side this is; a frozen range serves again."""
+        """End the merge permanently on this side, and unfreeze the range if it was frozen for it."""
         self.finished_merge_id = max(self.finished_merge_id, merge_id)
         if self.frozen_merge_id == merge_id:
             self.frozen_merge_id = self.merge_target = 0
@@ -428,12 +447,13 @@ class RangeStateMachine:
     def commit_merge(
         self, merge_id: int, right: RangeDescriptor, right_state: tuple[int, int, int], request_ts: int
     ) -> Sequence[Hashable]:
-        """Inside apply: take over the span of a frozen range; `bounds` are its closed, safe and size. No row moves.
+        """Take over the span of the frozen right range without moving rows, and return the tokens to wake.
 
-        `tick` was asked for after the right's leader had applied the freeze: larger than whatever was read there.
+        `right_state` is its (min_start_ts, safe_point, size). `request_ts` was requested after the right range's leader
+        had applied the freeze, so it is above every read served there.
         """
-        assert self.end == right.start, f"group {right.group_id} begins at {right.start!r}, not at {self.end!r}"
-        assert merge_id > self.finished_merge_id, f"merge {merge_id} is over here"
+        assert self.end == right.start, f"group {right.group_id} starts at {right.start!r}, not at {self.end!r}"
+        assert merge_id > self.finished_merge_id, f"merge {merge_id} has already ended on this range"
         self.end = right.end
         self.range_version = max(self.range_version, right.range_version) + 1
         self.finished_merge_id = self.committed_merge_id = merge_id
@@ -447,19 +467,22 @@ class RangeStateMachine:
         return self._wake_intent_waiters()
 
     def unsafe_recover(self, range_version: int, end: bytes, finished_merge_id: int) -> None:
-        """Inside apply: begin again after a recovery (ranges/state/unsafe_recovery.py), in no merge, ending at `end`."""
-        assert range_version > self.range_version, "a span version rises"
-        assert self.start < end <= self.end, "a recovery makes no range longer"
+        """Apply `UnsafeRecoverRange`: set the range version and end key, and leave any merge."""
+        assert range_version > self.range_version, "a recovery must raise the range version"
+        assert self.start < end <= self.end, "a recovery must not extend a range"
         self.range_version, self.end = range_version, end
         self.frozen_merge_id = self.merge_target = 0
         self.finished_merge_id = max(self.finished_merge_id, finished_merge_id)
         self._on_span_changed()
 
     def _wake_intent_waiters(self) -> Sequence[Hashable]:
-        """Who is parked, to meet M1; those parked on pending writes are woken as these are released."""
+        """Return the tokens of requests parked on intents, so that they check the range version again (rule M1).
+
+        Requests parked on in-flight writes are woken when those writes are released.
+        """
         if self.leader_state is None:
             return ()
-        gone = sorted(token for token in self.leader_state.parked if token[0] == "intent")
-        for token in gone:
+        tokens = sorted(token for token in self.leader_state.parked if token[0] == "intent")
+        for token in tokens:
             del self.leader_state.parked[token]
-        return gone
+        return tokens

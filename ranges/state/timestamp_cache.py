@@ -1,8 +1,8 @@
-"""Leader memory: what a range's leader remembers of reads served and of writes not yet applied.
+"""The timestamp cache and in-flight writes of a range's leader.
 
-Owns floors (of keys and spans), pending writes, who is parked on them, and the choice of C_k.
-Lives from one election to the next and is never replicated (L2 stands in for what was forgotten).
-Does not own rows (ranges/state/mvcc.py) nor when to ask (txn/requests/write.py, txn/requests/read.py). Read next: ranges/state/state_machine.py.
+Together they keep a write from committing at or below a read that was already served. The state lasts for one term and
+is not replicated. A new leader makes up for the lost entries by using a fresh timestamp as its low-water mark (rule
+L2).
 """
 
 from bisect import bisect_left, bisect_right, insort
@@ -13,10 +13,12 @@ from argosy.ranges.base.timestamp import LOGICAL_MAX
 
 
 class SpanTimestampCache:
-    """A floor over spans: a step function from keys to timestamps, zero where nothing was scanned.
+    """The latest read timestamps of scanned spans, as a step function over keys that is zero where nothing was read.
 
-    1. `starts` ascends strictly; the step i covers [starts[i], starts[i + 1]) and the last one is zero.
-    2. Neighbouring steps differ.
+    Invariants:
+
+    - `starts` is strictly ascending. Step i covers [starts[i], starts[i + 1]), and the last step is zero.
+    - Adjacent steps have different timestamps.
     """
 
     __slots__ = ("starts", "timestamps")
@@ -29,12 +31,12 @@ class SpanTimestampCache:
         return len(self.starts)
 
     def get(self, key: bytes) -> int:
-        """The largest timestamp at which a span that holds `key` was read."""
+        """Return the largest timestamp at which a span containing `key` was read."""
         index = bisect_right(self.starts, key) - 1
         return self.timestamps[index] if index >= 0 else 0
 
     def add(self, start: bytes, end: bytes, read_ts: int) -> None:
-        """The span [start, end) was read at `at`."""
+        """Record a read of [start, end) at `read_ts`."""
         if start >= end:
             return
         first, last = self._split_at(start), self._split_at(end)
@@ -42,9 +44,9 @@ class SpanTimestampCache:
         self._coalesce(max(first - 1, 0), last + 1)
 
     def evict_oldest_half(self) -> int:
-        """Drop the older half of the spans; the largest timestamp that was dropped."""
-        read = sorted(filter(None, self.timestamps))
-        cutoff = read[len(read) // 2]
+        """Evict the older half of the spans, and return the largest evicted timestamp."""
+        read_timestamps = sorted(filter(None, self.timestamps))
+        cutoff = read_timestamps[len(read_timestamps) // 2]
         self.timestamps = [each if each > cutoff else 0 for each in self.timestamps]
         self._coalesce(0, len(self.starts))
         return cutoff
@@ -53,12 +55,12 @@ class SpanTimestampCache:
         """Assert the invariants."""
         assert all(a < b for a, b in zip(self.starts, self.starts[1:], strict=False)), "steps are out of order"
         assert all(a != b for a, b in zip(self.timestamps, self.timestamps[1:], strict=False)), (
-            "neighbouring steps are equal"
+            "adjacent steps have equal timestamps"
         )
-        assert not self.timestamps or self.timestamps[-1] == 0, "the last step must end what was scanned"
+        assert not self.timestamps or self.timestamps[-1] == 0, "the last step must be zero"
 
     def _split_at(self, key: bytes) -> int:
-        """The step that begins at `key`, made by cutting one in two if there is none."""
+        """Return the index of the step that starts at `key`, splitting a step if necessary."""
         index = bisect_left(self.starts, key)
         if index == len(self.starts) or self.starts[index] != key:
             self.timestamps.insert(index, self.timestamps[index - 1] if index else 0)
@@ -66,29 +68,32 @@ class SpanTimestampCache:
         return index
 
     def _coalesce(self, first: int, last: int) -> None:
-        """Make neighbours that are equal one step, and drop what is zero before the first."""
+        """Merge equal adjacent steps between the two indexes, and drop leading steps that are zero."""
         starts, timestamps = self.starts[first:last], self.timestamps[first:last]
-        before = self.timestamps[first - 1] if first else 0
+        previous_ts = self.timestamps[first - 1] if first else 0
         kept: list[int] = []
         for index, ts in enumerate(timestamps):
-            if ts != before:
+            if ts != previous_ts:
                 kept.append(index)
-            before = ts
+            previous_ts = ts
         self.starts[first:last] = [starts[index] for index in kept]
         self.timestamps[first:last] = [timestamps[index] for index in kept]
 
 
-_EMPTY: dict[bytes, int] = {}  # which nobody fills
+_EMPTY: dict[bytes, int] = {}  # shared between ranges; never written to
 
 
 class RangeLeaderState:
-    """The memory of one leadership.
+    """The in-memory state of one leadership term of a range.
 
-    1. `floor(key)` never falls: what is forgotten has raised `low`, which counts for every key and span (R2).
-    2. `pending` holds all C_k of each key that are proposed and not yet applied, ascending.
-    3. While `open` is False no write is let in (L2).
-    4. `merging` counts the entries of merges that are proposed and not yet applied.
-    5. `parked` holds the tokens of pending keys and standing intents that somebody may wait for, until they are woken.
+    Invariants:
+
+    - `max_read_ts(key)` never decreases. Eviction raises `low_water_mark`, which applies to every key (rule R2).
+    - `in_flight` holds, for each key and in ascending order, the timestamps of proposed writes that are not yet
+      applied.
+    - No write is admitted until the low-water mark is initialized and `writes_enabled` is set (rule L2).
+    - `merge_entries_in_flight` counts the merge commands that are proposed but not yet applied.
+    - `parked` holds the tokens of in-flight keys and intents that may have waiters, until they are woken.
     """
 
     __slots__ = (
@@ -107,30 +112,31 @@ class RangeLeaderState:
         self.merge_entries_in_flight = 0
         self.writes_enabled = False
         self.in_flight: dict[bytes, list[int]] = {}
-        self.parked: dict[tuple[Any, ...], None] = {}  # an empty set takes four times as much, in each range
+        # Used as a set. An empty set takes four times as much memory, and every range has one.
+        self.parked: dict[tuple[Any, ...], None] = {}
         self._recent: dict[bytes, int] = {}
         self._older = _EMPTY
-        self._spans: SpanTimestampCache | None = None  # until one is read
+        self._spans: SpanTimestampCache | None = None  # created by the first scan
 
-    # -- floors --------------------------------------------------------------------------------------------------
+    # -- timestamp cache ---------------------------------------------------------------------------------------------
 
     def raise_low_water_mark(self, read_ts: int) -> None:
-        """Everything counts as read at `at`."""
+        """Treat every key as read at `read_ts`."""
         if read_ts > self.low_water_mark:
             self.low_water_mark = read_ts
 
     def record_read(self, key: bytes, read_ts: int) -> None:
-        """R2 for a key, present or absent."""
+        """Record a read of a key, whether or not it exists (rule R2)."""
         recent = self._recent
         if read_ts > recent.get(key, 0):
             recent[key] = read_ts
             if len(recent) > TS_CACHE_KEYS_MAX:
-                # Forgetting a whole generation costs nothing per read; the low-water mark stands in for it.
+                # Evicting a whole generation needs no bookkeeping per read. The low-water mark covers the evicted keys.
                 self.raise_low_water_mark(max(self._older.values(), default=0))
                 self._older, self._recent = recent, {}
 
     def record_span_read(self, start: bytes, end: bytes, read_ts: int) -> None:
-        """R2 for a span: all keys in [start, end), found or not."""
+        """Record a read of all keys in [start, end), whether or not they exist (rule R2)."""
         if self._spans is None:
             self._spans = SpanTimestampCache()
         self._spans.add(start, end, read_ts)
@@ -138,31 +144,32 @@ class RangeLeaderState:
             self.raise_low_water_mark(self._spans.evict_oldest_half())
 
     def max_read_ts(self, key: bytes) -> int:
-        """The largest T at which the key may have been read."""
+        """Return the largest timestamp at which the key may have been read."""
         ts = self.low_water_mark
-        read = self._recent.get(key, 0)
-        if read > ts:
-            ts = read
+        read_ts = self._recent.get(key, 0)
+        if read_ts > ts:
+            ts = read_ts
         if self._older:
-            read = self._older.get(key, 0)
-            if read > ts:
-                ts = read
+            read_ts = self._older.get(key, 0)
+            if read_ts > ts:
+                ts = read_ts
         if self._spans is not None:
-            read = self._spans.get(key)
-            if read > ts:
-                ts = read
+            read_ts = self._spans.get(key)
+            if read_ts > ts:
+                ts = read_ts
         return ts
 
-    # -- writes under way ------------------------------------------------------------------------------------------
+    # -- in-flight writes --------------------------------------------------------------------------------------------
 
     def choose_commit_ts(self, key: bytes, min_commit_ts: int, start_ts: int, latest_ts: int) -> int:
-        """C_k of a write by an attempt with A = `least` and S = `start`, where `newest` is the newest version.
+        """Return the lowest timestamp at which a transaction may write the key.
 
-        0 if the sub-steps above what was read or written are used up (the answer is then Pushed).
+        It is at least `min_commit_ts`, and above all reads, all in-flight writes and the newest version, `latest_ts`.
+        Returns 0 if the logical part is exhausted, in which case the reply is `TimestampPushed`.
         """
         max_ts = self.max_read_ts(key)
         if max_ts == start_ts:
-            max_ts = 0  # nobody else reads at S: it is the attempt's own read, and at S it may stand
+            max_ts = 0  # only this transaction reads at its start_ts, and it may commit there
         if latest_ts > max_ts:
             max_ts = latest_ts
         in_flight = self.in_flight.get(key)
@@ -173,7 +180,7 @@ class RangeLeaderState:
         return 0 if max_ts & LOGICAL_MAX == LOGICAL_MAX else max_ts + 1
 
     def register_write(self, key: bytes, commit_ts: int) -> None:
-        """A write of the key at `commit` is being proposed."""
+        """Register a proposed write of the key at `commit_ts`."""
         in_flight = self.in_flight.get(key)
         if in_flight is None:
             self.in_flight[key] = [commit_ts]
@@ -181,7 +188,7 @@ class RangeLeaderState:
             insort(in_flight, commit_ts)
 
     def release_write(self, key: bytes, commit_ts: int) -> bool:
-        """It has been applied, or refused at application. True if somebody is parked on the key."""
+        """Unregister a write that was applied or rejected. Returns True if requests are parked on the key."""
         in_flight = self.in_flight.get(key)
         assert in_flight is not None and commit_ts in in_flight, (
             f"{key!r} was released at {commit_ts} but never registered"
@@ -193,17 +200,19 @@ class RangeLeaderState:
         return bool(self.parked) and self.wake(("key", key))
 
     def is_blocked(self, key: bytes, read_ts: int) -> bool:
-        """R1: must a read of the key at `at` wait?"""
+        """Return whether a read must wait for an in-flight write at or below `read_ts` (rule R1)."""
         in_flight = self.in_flight.get(key)
         return in_flight is not None and in_flight[0] <= read_ts
 
     def first_blocked_key(self, start: bytes, end: bytes, read_ts: int) -> bytes | None:
-        """R1 for a span: the least key for which a read at `at` must wait, if there is one."""
-        found = [key for key, in_flight in self.in_flight.items() if in_flight[0] <= read_ts and start <= key < end]
-        return min(found, default=None)
+        """Return the first key in [start, end) for which a read at `read_ts` must wait, if any (rule R1)."""
+        blocked_keys = [
+            key for key, in_flight in self.in_flight.items() if in_flight[0] <= read_ts and start <= key < end
+        ]
+        return min(blocked_keys, default=None)
 
     def wake(self, token: tuple[Any, ...]) -> bool:
-        """Is anybody parked on the token? It is taken out: whoever must wait on parks again."""
+        """Remove the token, and return whether requests were parked on it. Those that must wait longer park again."""
         if token in self.parked:
             del self.parked[token]
             return True

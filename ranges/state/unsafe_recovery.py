@@ -1,7 +1,6 @@
-"""The first command of a range that begins again after its majority was lost; class tag 70.
+"""The command that restarts a range after loss of quorum.
 
-Owns `Renew`, which nobody sends: a recovery puts it at the end of the surviving log (ranges/placement/recovery/plan.py).
-Read next: ranges/state/merge.py.
+The command is never sent. Offline recovery (`ranges/placement/recovery/plan.py`) appends it to the surviving log.
 """
 
 from collections.abc import Sequence
@@ -15,10 +14,10 @@ from argosy.ranges.state.state_machine import RangeStateMachine
 
 
 class UnsafeRecoverRange(RangeCommand, AllowedWhileFrozen, Message, frozen=True, tag=Tag.UNSAFE_RECOVER_RANGE):
-    """Command: be newer than all that was ever known of this range, end at `end`, and be in no merge up to `ended`.
+    """A command that sets a new range version and end key, and ends all merges up to `finished_merge_id`.
 
-    The span version is larger than any that a lost replica may have come to, so that no route to what it had become
-    leads here (M1). What lies behind `end` is a newer range's, elsewhere.
+    The version is above any that a lost replica can have reached, so that routes from before the recovery are rejected
+    (rule M1). The keys from `end` on belong to a newer range.
     """
 
     range_version: int
@@ -26,16 +25,16 @@ class UnsafeRecoverRange(RangeCommand, AllowedWhileFrozen, Message, frozen=True,
     finished_merge_id: int
 
     def within(self, start: bytes, end: bytes) -> bool:
-        """The range may become shorter, never longer."""
+        """Return whether the new end lies within the range, which may shrink but never grow."""
         return start < self.end <= end
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Answer:
-        """Nobody may order this of a range that lives."""
-        return Answer(Refused(f"group {machine.group_id} is not being recovered"))
+        """Refuse the command, which must never be proposed to a running range."""
+        return Answer(Refused(f"range {machine.group_id} is not being recovered"))
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
-        """Once, as the first entry after the last that survived."""
+        """Apply the recovery. This is the first command after the surviving entries."""
         machine.unsafe_recover(self.range_version, self.end, self.finished_merge_id)
         return ApplyResult(Done())

@@ -1,1 +1,7 @@
-"""The catalog package."""
+"""The state machine of the placement driver.
+
+- `state_machine`: `ClusterCatalog`, which applies commands and answers queries.
+- `leader_state`: node liveness and other state that only the leader keeps.
+- `heartbeats`: extraction of descriptors and range statistics from node heartbeats.
+- `timestamp_oracle`: the timestamp window, and the samples that serve stale reads.
+"""

@@ -1,8 +1,4 @@
-"""What a node's report changes: routes that the catalog does not know yet, and facts about groups that it leads.
-
-Owns how a report is read, by the leader of group 0 only. Does not own when one is taken (catalog.py), nor the check of
-what else the node holds (holdings.py). Read next: ranges/placement/scheduler/cluster_view.py.
-"""
+"""Extraction of new descriptors and range statistics from a node heartbeat, on the placement driver's leader."""
 
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send, Sleep
@@ -15,15 +11,18 @@ from argosy.ranges.placement.scheduler.range_info import RangeStats
 
 
 def new_descriptors(range_index: RangeIndex, heartbeat: NodeHeartbeat) -> PutDescriptors:
-    """What the catalog does not know yet: left and right of a split together, so that no key is without one."""
+    """Return a command with the reported descriptors that are newer than the catalog's.
+
+    The right side of a split is included with the left, so that no key is left without a descriptor.
+    """
     reported = [RangeEntry(each.descriptor, each.next_replica_id) for each in heartbeat.led_ranges]
     reported += [RangeEntry(each, min_next_replica_id(each)) for each in heartbeat.split_siblings]
-    fresh = [entry for entry in reported if range_index.is_newer(entry.descriptor)][:RANGES_PER_HEARTBEAT_MAX]
-    return PutDescriptors(tuple(entry.descriptor for entry in fresh), tuple(entry.next_replica_id for entry in fresh))
+    newer = [entry for entry in reported if range_index.is_newer(entry.descriptor)][:RANGES_PER_HEARTBEAT_MAX]
+    return PutDescriptors(tuple(entry.descriptor for entry in newer), tuple(entry.next_replica_id for entry in newer))
 
 
 def propose_update(command: PutNode | PutDescriptors) -> Coro[None]:
-    """Propose what a report tells anew; the report then begins again, and finds it known."""
+    """Propose a catalog update found in a heartbeat. The heartbeat is then evaluated again."""
     reply = yield Send(LOCAL_NODE, PD_GROUP_ID, 0, command, COMMAND_TIMEOUT_SECONDS)
     if type(reply) is not Done:
         yield Sleep(POLL_SECONDS)
@@ -32,7 +31,7 @@ def propose_update(command: PutNode | PutDescriptors) -> Coro[None]:
 def record_range_stats(
     heartbeat: NodeHeartbeat, range_index: RangeIndex, cluster_view: ClusterView, now: float
 ) -> None:
-    """Terms, sizes and loads of the groups that a node leads."""
+    """Record the term, size and load of each range that the reporting node leads."""
     for each in heartbeat.led_ranges:
         group_id = each.descriptor.group_id
         entry = range_index.get(group_id)
@@ -41,6 +40,7 @@ def record_range_stats(
         range_version = each.descriptor.range_version
         stats = RangeStats(each.term, heartbeat.node, each.size, each.load, range_version)
         if range_version < entry.descriptor.range_version:
-            previous = cluster_view.stats(group_id)  # it was split since: size and load are those of both sides
+            # The range has been split since, so the reported size and load cover both sides.
+            previous = cluster_view.stats(group_id)
             stats = stats._replace(size=previous.size, load=previous.load)
         cluster_view.update_stats(group_id, stats, cluster_view.idle_since(group_id, stats, now))

@@ -1,8 +1,7 @@
-"""What only the leader of group 0 knows: who is alive, what nodes hold, the window of ticks.
+"""In-memory state of the placement driver's leader: node liveness, replica locations and the timestamp window.
 
-Owns liveness and the confirmation of removed replicas. Emptied at every change of leader, but for who was silent;
-nodes tell everything anew when they meet a leader of another generation. Does not own the durable catalog
-(catalog.py) nor placements (picture.py). Read next: ranges/placement/catalog/state_machine.py.
+The state is discarded when the leader changes, and nodes send a full report when they see a new term. Only the silence
+of suspect nodes carries over to the next leader.
 """
 
 from collections.abc import Callable, Iterable
@@ -16,19 +15,24 @@ from argosy.ranges.placement.protocol.messages import NodeHeartbeat
 from argosy.ranges.placement.scheduler.cluster_view import NodeView
 from argosy.ranges.placement.scheduler.connectivity import Connectivity
 
-IsRemoved = Callable[[int, int, int], bool]  # (group, node, replica): the catalog says that it is no member any more
+# Called with (group id, node, replica id). Returns whether the catalog confirms that the replica was removed.
+IsRemoved = Callable[[int, int, int], bool]
 
 
 class CatalogLeaderState:
-    """From one `lead` to the next `follow`.
+    """The state of one leadership term, from `on_become_leader` to `on_step_down`.
 
-    1. Every node counts as heard when this leadership began, and when this node itself comes back from a pause: a
-       new leader, or one that slept, declares nobody dead at once. But a new one goes on from how long each had been
-       silent by what the leader before said to every node: a dead node's grace ends however often the leader
-       changes, and be it one that has just become a member. Time in which nobody listened does not count.
-    2. `drops` are confirmed against the catalog, never guessed: a replica id that the catalog's descriptor could not
-       know yet is left alone.
-    3. No report is taken after a later one of its node: nobody would say again what it undoes.
+    Invariants:
+
+    - Time in which no leader was listening does not count as silence. Every node counts as heard when the term begins
+      and when this process resumes from a stall, so neither event causes a node to be declared dead.
+    - As an exception, a new leader continues from the silence that its predecessor broadcast in heartbeat responses.
+      Otherwise frequent elections would prevent a dead node from ever being replaced. Every node receives these
+      figures, so this also holds for a leader that has only just joined the group.
+    - A replica is dropped only if the catalog confirms its removal. A replica id that is newer than the catalog's
+      descriptor is left alone.
+    - A heartbeat that arrives after a later one from the same node is ignored. Heartbeats carry only changes, so the
+      node would never repeat what the late one had undone.
     """
 
     def __init__(self, term: int, upper_bound: int, silent_seconds: dict[int, float]) -> None:
@@ -38,23 +42,23 @@ class CatalogLeaderState:
         self.connectivity = Connectivity()
         self.extending = False
         self.controller_started = False
-        self.address_version = 1  # the version of the address list
-        self._listening_since = float("inf")  # before the first step nobody is silent
+        self.address_version = 1  # version of the address list
+        self._listening_since = float("inf")  # no node is silent before the first step
         self._last_step_at = float("-inf")
-        self._inherited_silence = dict(silent_seconds)  # until the first step
-        self._silent_since: dict[int, float] = {}  # nodes not heard by now, and since when
+        self._inherited_silence = dict(silent_seconds)  # consumed by the first step
+        self._silent_since: dict[int, float] = {}  # start of the inherited silence of nodes not yet heard from
         self._last_heard: dict[int, float] = {}
-        self._latest_heartbeat: dict[int, tuple[int, int]] = {}  # node -> life and number of its latest report
-        self.write_stall_reasons: dict[int, str] = {}  # why a node takes no writes
-        self._replicas_by_group: dict[int, tuple[tuple[int, int], ...]] = {}  # by group: nodes, and the replica of each
+        self._latest_heartbeat: dict[int, tuple[int, int]] = {}  # node -> (incarnation, sequence number)
+        self.write_stall_reasons: dict[int, str] = {}  # node -> reason for rejecting writes
+        self._replicas_by_group: dict[int, tuple[tuple[int, int], ...]] = {}  # group id -> (node, replica id) pairs
         self._interner = Interner[tuple[tuple[int, int], ...]]()
         self._pending_drops: dict[int, dict[int, int]] = {}
-        self.quarantined: dict[int, tuple[tuple[int, int], ...]] = {}  # by node: group and replica id
-        self.inconsistent: dict[int, tuple[int, ...]] = {}  # by node: groups
-        self.replaced: dict[tuple[int, int, int], None] = {}  # the latest group, node and replica id
+        self.quarantined: dict[int, tuple[tuple[int, int], ...]] = {}  # node -> (group id, replica id) pairs
+        self.inconsistent: dict[int, tuple[int, ...]] = {}  # node -> group ids
+        self.replaced: dict[tuple[int, int, int], None] = {}  # recent (group id, node, replica id), oldest first
 
     def record_heartbeat(self, node: int, now: float, write_stall_reason: str) -> None:
-        """The node has sent something, and why it takes no writes, if it does not."""
+        """Record that a node is alive, and its reason for rejecting writes (empty if it accepts them)."""
         self._last_heard[node] = now
         self._inherited_silence.pop(node, None)
         self._silent_since.pop(node, None)
@@ -64,7 +68,7 @@ class CatalogLeaderState:
             self.write_stall_reasons.pop(node, None)
 
     def on_node_changed(self, row: NodeRecord) -> None:
-        """The list of nodes has changed. What one said that is removed for ever is of no use any more."""
+        """Bump the address list version after a node record changed, and discard the state of a removed node."""
         self.address_version += 1
         if row.state == "removed":
             for table in (
@@ -78,12 +82,13 @@ class CatalogLeaderState:
                 table.pop(row.node, None)
             self._clear_node(row.node)
         elif not row.incarnation:
-            self._last_heard[row.node] = self._last_step_at  # it has just joined, and did not report yet
+            self._last_heard[row.node] = self._last_step_at  # just joined; no heartbeat yet
 
     def step(self, now: float) -> None:
-        """This node runs: its own reports alone see to it that it says so every half second.
+        """Note that this process is running, and restart the silence clocks if it has stalled.
 
-        Why a node took no writes is forgotten when it is silent: if it comes back, it says so again.
+        The node's own heartbeats cause a call at least every half second. The write stall reason of a suspect node is
+        discarded, since the node reports it again when it returns.
         """
         if now - self._last_step_at > LEADER_STALL_SECONDS:
             self._listening_since = now
@@ -95,13 +100,13 @@ class CatalogLeaderState:
                 del self.write_stall_reasons[node]
 
     def allocate_timestamps(self, count: int, now: float) -> int | None:
-        """The first of so many ticks, or None if the window is too short."""
+        """Allocate `count` timestamps and return the first, or None if the window holds too few."""
         if now >= self.timestamp_samples.next_sample_at:
             self.timestamp_samples.record(now, self.window.next)
         return self.window.allocate(count)
 
     def node_view(self, row: NodeRecord, now: float, linked: bool) -> NodeView:
-        """A node as it is now."""
+        """Return the scheduler's current view of a node."""
         node = row.node
         return NodeView(
             node,
@@ -113,19 +118,22 @@ class CatalogLeaderState:
         )
 
     def silent_seconds(self, node: int, now: float) -> float:
-        """For how many seconds the node has been silent."""
-        heard = max(self._listening_since, self._last_heard.get(node, self._listening_since))
-        return max(0.0, now - self._silent_since.get(node, heard))
+        """Return the number of seconds for which the node has been silent."""
+        last_heard = max(self._listening_since, self._last_heard.get(node, self._listening_since))
+        return max(0.0, now - self._silent_since.get(node, last_heard))
 
     def suspect_nodes(self, rows: Iterable[NodeRecord], now: float) -> tuple[tuple[int, int], ...]:
-        """Who has been silent for long, and for how many milliseconds: for the next leader."""
-        found = [(row.node, self.silent_seconds(row.node, now)) for row in rows]
+        """Return (node, milliseconds of silence) for each suspect node, for the next leader to inherit."""
+        silences = [(row.node, self.silent_seconds(row.node, now)) for row in rows]
         return tuple(
-            (node, int(silent_seconds * 1000)) for node, silent_seconds in found if silent_seconds > SUSPECT_SECONDS
+            (node, int(silent_seconds * 1000)) for node, silent_seconds in silences if silent_seconds > SUSPECT_SECONDS
         )
 
     def accept_heartbeat(self, heartbeat: NodeHeartbeat) -> bool:
-        """Whether a report's changes build on what this leader was told; none before it does from now on."""
+        """Record the heartbeat's position, and return whether its changes may be applied.
+
+        They may if the heartbeat was built for this term and no later one from the node has arrived.
+        """
         position = heartbeat.incarnation, heartbeat.sequence
         self._latest_heartbeat[heartbeat.node] = latest = max(
             position, self._latest_heartbeat.get(heartbeat.node, position)
@@ -133,7 +141,7 @@ class CatalogLeaderState:
         return heartbeat.pd_term == self.term and position == latest
 
     def record_replicas(self, heartbeat: NodeHeartbeat, is_removed: IsRemoved) -> None:
-        """A node says what it holds; what the catalog does not name any more is to be dropped."""
+        """Record the replicas that a node reports, and schedule a drop for those removed from their groups."""
         node = heartbeat.node
         if heartbeat.full_sync:
             self._pending_drops.pop(node, None)
@@ -149,7 +157,7 @@ class CatalogLeaderState:
                 drops[group_id] = replica_id
 
     def record_damage(self, heartbeat: NodeHeartbeat, is_removed: IsRemoved) -> None:
-        """Note a node's damaged replicas, and remember those that their groups have removed."""
+        """Record a node's damaged replicas, and remember those that their groups have removed."""
         node = heartbeat.node
         self.quarantined.pop(node, None)
         self.inconsistent.pop(node, None)
@@ -164,16 +172,17 @@ class CatalogLeaderState:
                     del self.replaced[next(iter(self.replaced))]
 
     def find_removed_replicas(self, group_id: int, is_removed: IsRemoved) -> None:
-        """The group is known to have other members: whoever holds a replica of it may hold one that is none any more.
+        """Schedule drops for the removed replicas of a group whose membership has changed.
 
-        Also a node that the catalog never knew as a member: it may have been one between two reports.
+        Every node that reported a replica is checked, even if the catalog never listed it. It may have been a member
+        only between two heartbeats of the group's leader.
         """
         for node, replica_id in self._replicas_by_group.get(group_id, ()):
             if is_removed(group_id, node, replica_id):
                 self._pending_drops.setdefault(node, {})[group_id] = replica_id
 
     def _set_replica(self, group_id: int, node: int, replica_id: int) -> None:
-        """This is the node's replica of the group now; 0 for none."""
+        """Record the node's replica of the group. A `replica_id` of 0 means that it has none."""
         holders = [pair for pair in self._replicas_by_group.get(group_id, ()) if pair[0] != node]
         if replica_id:
             holders.append((node, replica_id))
@@ -183,12 +192,12 @@ class CatalogLeaderState:
             self._replicas_by_group.pop(group_id, None)
 
     def _clear_node(self, node: int) -> None:
-        """The node holds nothing, as far as anybody knows."""
+        """Forget all replicas that the node has reported."""
         for group_id in [group_id for group_id, holders in self._replicas_by_group.items() if node in dict(holders)]:
             self._set_replica(group_id, node, 0)
 
     def pending_drops(self, node: int) -> tuple[DropReplica, ...]:
-        """What the node is to destroy; told until it says that it is gone."""
+        """Return the replicas that the node must destroy. They are repeated until the node reports them gone."""
         return tuple(
             DropReplica(group_id, replica_id)
             for group_id, replica_id in sorted(self._pending_drops.get(node, {}).items())

@@ -1,10 +1,7 @@
-"""The catalog: group 0's machine, a `argosy.node.protocol.state_machine.Machine` over plain rows.
+"""The cluster catalog: the state machine of the placement driver, which is Raft group 0.
 
-Owns what commands of the control plane change and how its queries are answered. The rows are in rows.py, the map of
-ranges in routes.py, nodes' states in nodes.py, merges in merges.py, what only a leader knows in memory.py, what the
-policy looks at in picture.py, what nodes report in reports.py.
-A report is a query: liveness and load cost no log entry. What it tells anew waits until a command has taken it.
-Does not own what is decided (policy.py) nor how it is carried out (driver.py). Read next: ranges/placement/controller/controller.py.
+A node heartbeat is a query, so liveness and load cost no log entry. A heartbeat that carries a new descriptor, address
+or incarnation waits until a command has stored it, and is then evaluated again.
 """
 
 from collections.abc import Callable, Sequence
@@ -61,17 +58,19 @@ from argosy.ranges.placement.scheduler.health import (
 )
 from argosy.ranges.placement.scheduler.range_info import RangeStats
 
-WINDOW_TOKEN = ("window",)  # the token of ticks that wait for the window to be extended
-# (catalog, term): runs while this replica leads in the term
+WINDOW_TOKEN = ("window",)  # parks timestamp requests until the window is extended
+# Called with (catalog, term). The coroutine runs for as long as this replica leads in that term.
 RunController = Callable[["ClusterCatalog", int], Coro[None]]
 
 
 class ClusterCatalog:
-    """Nodes, ranges, ids, rules and the ceiling of ticks.
+    """The `StateMachine` that stores nodes, range descriptors, id counters, settings and the timestamp upper bound.
 
-    1. What `nodes`, `routes`, `merges`, `ids` and `rules` hold is what the rows hold.
-    2. `memory` is there exactly while this replica leads; no reply of `apply` depends on it.
-    3. `picture` knows every range that `routes` knows, and group 0.
+    Invariants:
+
+    - `nodes`, `range_index`, `merges`, `next_ids` and `settings` mirror the stored rows.
+    - `leader_state` is set exactly while this replica leads. No reply of `apply` depends on it.
+    - `cluster_view` contains every range in `range_index`, and the placement driver's own group.
     """
 
     def __init__(
@@ -81,35 +80,35 @@ class ClusterCatalog:
         self._run_controller = run_controller
         self._node = node
         self._configuration: Configuration = EMPTY_CONFIGURATION
-        self.frozen_merge_id, self.membership_locked, self.state_version = 0, False, 0  # nothing of it ever moves
-        # that a snapshot may be; that old versions are kept
+        self.frozen_merge_id, self.membership_locked, self.state_version = 0, False, 0  # constant for this group
+        # The maximum age of a stale read, and the retention period of old versions.
         self.max_staleness_seconds = self.retention_seconds = STALENESS_SECONDS_MAX
-        self.is_connected: Callable[[int], bool] = lambda node: True  # whether the own node has a link to another
+        self.is_connected: Callable[[int], bool] = lambda node: True  # whether this node is connected to `node`
         self.leader_state: CatalogLeaderState | None = None
-        self.inherited_silence: dict[int, float] = {}  # nodes, and for how many seconds, as the last leader said
+        self.inherited_silence: dict[int, float] = {}  # node -> seconds of silence, from the previous leader
         self.now = 0.0
         self.restore(machine_state)
 
-    # -- Machine ---------------------------------------------------------------------------------------------------
+    # -- StateMachine interface --------------------------------------------------------------------------------------
 
     def encode_state(self) -> bytes:
-        """Empty: all that is durable is in rows."""
+        """Return no bytes, because all durable state is in rows."""
         return b""
 
     def span(self) -> tuple[bytes, bytes]:
-        """The heads of group 0, which stand before every range's."""
+        """Return the span of the catalog's row prefixes, which sort before those of every range."""
         return CATALOG_START, CATALOG_END
 
     def span_of_state(self, machine_state: bytes) -> tuple[bytes, bytes]:
-        """The same, whatever the mark."""
+        """Return the catalog's span, which does not depend on the state."""
         return self.span()
 
     def has_absorbed(self, other: StateMachine) -> bool:
-        """Nothing is merged into group 0."""
+        """Return False, because nothing is ever merged into the catalog."""
         return False
 
     def restore(self, machine_state: bytes) -> None:
-        """Read everything again."""
+        """Rebuild the in-memory state from the stored rows."""
         self.nodes: dict[int, NodeRecord] = {row.node: row for row in self._storage.nodes()}
         self.next_ids = self._storage.next_ids()
         self.settings = self._storage.settings()
@@ -124,7 +123,10 @@ class ClusterCatalog:
 
     @property
     def configuration(self) -> Configuration:
-        """Group 0's members: its descriptor. The host sets it at start and where a change is applied."""
+        """The placement driver's membership, which takes the place of a descriptor.
+
+        The replica sets it at startup and whenever a membership change is applied.
+        """
         return self._configuration
 
     @configuration.setter
@@ -135,14 +137,14 @@ class ClusterCatalog:
             self.leader_state.find_removed_replicas(PD_GROUP_ID, self.is_removed)
 
     def admit(self, request: Request, now: float) -> Proposal | Answer | Wait:
-        """Every command that is well-formed goes into the log; what it finds there decides."""
+        """Propose any catalog command except the offline recovery command. State checks happen in `apply`."""
         self.now = now
         if type(request.message) not in _COMMANDS or type(request.message) is UnsafeRecoverCluster:
-            return Answer(Refused(f"group 0 knows no command {type(request.message).__name__}"))
+            return Answer(Refused(f"the placement driver does not accept the command {type(request.message).__name__}"))
         return Proposal(b"")
 
     def apply(self, body: bytes, request: Request | None) -> ApplyResult:
-        """Act on one command."""
+        """Apply one committed command."""
         message = request.message if request is not None else decode(body)
         return _COMMANDS[type(message)](self, message)
 
@@ -151,45 +153,45 @@ class ClusterCatalog:
         self.now = now
         query = _QUERIES.get(type(request.message))
         if query is None:
-            return Answer(Refused(f"group 0 knows no query {type(request.message).__name__}"))
+            return Answer(Refused(f"the placement driver does not accept the query {type(request.message).__name__}"))
         return query(self, request.message)
 
     def on_become_leader(self, term: int) -> None:
-        """Memory begins: the window above the ceiling of all others (O1)."""
+        """Create the leader state. Its timestamp window starts above those of all earlier leaders (rule O1)."""
         self.leader_state = CatalogLeaderState(term, self._storage.upper_bound(), self.inherited_silence)
         self.cluster_view.update_stats(PD_GROUP_ID, RangeStats(term, self._node, 0, 0))
 
     def on_step_down(self) -> None:
-        """Leadership is over."""
+        """Discard the leader state."""
         self.leader_state = None
         self.cluster_view.reset_leader_state()
 
     def background_tasks(self, now: float) -> Sequence[Coro[Any]]:
-        """The driver, once; and the window's extension whenever it runs low."""
+        """Return the coroutines to start: the controller once per term, and a window extension when one is due."""
         leader_state = self.leader_state
         if leader_state is None:
             return ()
         self.now = now
         leader_state.step(now)
-        flows: list[Coro[Any]] = []
+        tasks: list[Coro[Any]] = []
         if leader_state.window.is_low and not leader_state.extending:
             leader_state.extending = True
-            flows.append(self._keep_window_extended(leader_state))
+            tasks.append(self._keep_window_extended(leader_state))
         if self._run_controller is not None and not leader_state.controller_started:
             leader_state.controller_started = True
-            flows.append(self._run_controller(self, leader_state.term))
-        return flows
+            tasks.append(self._run_controller(self, leader_state.term))
+        return tasks
 
-    # -- for the driver --------------------------------------------------------------------------------------------
+    # -- interface for the controller --------------------------------------------------------------------------------
 
     def is_leader_in(self, term: int) -> bool:
-        """Whether this replica still leads in that term."""
+        """Return whether this replica still leads in `term`."""
         return self.leader_state is not None and self.leader_state.term == term
 
     def refresh_view(self) -> ClusterView:
-        """The picture, with the nodes as they are now."""
-        assert self.leader_state is not None, "only the leader knows who is alive"
-        # The lack of a link shows that a node has ended, unless its reports still arrive through a third node.
+        """Update the cluster view with the current state of the nodes, and return it."""
+        assert self.leader_state is not None, "only the leader tracks node liveness"
+        # A missing connection shows that a node has stopped, unless its heartbeats still arrive through a third node.
         running = {node for pair in self.leader_state.connectivity.broken_links(self.now) for node in pair}
         nodes = {
             node: self.leader_state.node_view(row, self.now, node in running or self.is_connected(node))
@@ -204,7 +206,7 @@ class ClusterCatalog:
 
     def _quarantined_members(self, leader_state: CatalogLeaderState) -> dict[int, set[int]]:
         """Map each group to the nodes on which one of its current members is damaged."""
-        found: dict[int, set[int]] = {}
+        quarantined: dict[int, set[int]] = {}
         for node, replicas in sorted(leader_state.quarantined.items()):
             for group_id, replica_id in replicas:
                 placement = self.cluster_view.placement(group_id)
@@ -213,21 +215,22 @@ class ClusterCatalog:
                     and node in placement.nodes
                     and not self.is_removed(group_id, node, replica_id)
                 ):
-                    found.setdefault(group_id, set()).add(node)
-        return found
+                    quarantined.setdefault(group_id, set()).add(node)
+        return quarantined
 
     def is_removed(self, group_id: int, node: int, replica_id: int) -> bool:
-        """The catalog knows for certain that this replica is no member of the group any more.
+        """Return whether the catalog is certain that the replica has been removed from its group.
 
-        A replica id that the known descriptor had not handed out yet may be a newer member: not removed.
+        A replica id that the known descriptor has not allocated yet may belong to a newer member, and does not count as
+        removed.
         """
         if group_id == PD_GROUP_ID:
-            now = {(member.node, member.replica_id) for member in all_members(self._configuration)}
-            return replica_id < self._configuration.next_replica_id and (node, replica_id) not in now
+            members = {(member.node, member.replica_id) for member in all_members(self._configuration)}
+            return replica_id < self._configuration.next_replica_id and (node, replica_id) not in members
         if (entry := self.range_index.get(group_id)) is None:
             return group_id in self.merges.merged
-        now = {(each.node, each.replica_id) for each in entry.descriptor.replicas}
-        return replica_id < entry.next_replica_id and (node, replica_id) not in now
+        members = {(each.node, each.replica_id) for each in entry.descriptor.replicas}
+        return replica_id < entry.next_replica_id and (node, replica_id) not in members
 
     # -- commands --------------------------------------------------------------------------------------------------
 
@@ -238,8 +241,8 @@ class ClusterCatalog:
             self.next_ids = replace(self.next_ids, node=node + 1)
             self._storage.put_next_ids(self.next_ids)
             self._storage.put_token(message.token, node)
-        known = self.nodes.get(node, NodeRecord(node, 0, "up", message.address, message.labels))
-        self._put_node(replace(known, address=message.address, labels=message.labels))
+        record = self.nodes.get(node, NodeRecord(node, 0, "up", message.address, message.labels))
+        self._put_node(replace(record, address=message.address, labels=message.labels))
         return ApplyResult(JoinResponse(self._storage.cluster_id(), node, self._pd_addresses()))
 
     def _apply_put_node(self, message: PutNode) -> ApplyResult:
@@ -282,7 +285,9 @@ class ClusterCatalog:
     def _apply_extend_window(self, message: ExtendWindow) -> ApplyResult:
         upper_bound = self._storage.upper_bound()
         if message.upper_bound > upper_bound + WINDOW_TIMESTAMPS_MAX:
-            return ApplyResult(Refused(f"one command extends the ceiling by {WINDOW_TIMESTAMPS_MAX} ticks at most"))
+            return ApplyResult(
+                Refused(f"one command can extend the timestamp window by at most {WINDOW_TIMESTAMPS_MAX} timestamps")
+            )
         if message.upper_bound > upper_bound:
             self._storage.put_upper_bound(message.upper_bound)
             if self.leader_state is not None:
@@ -296,8 +301,8 @@ class ClusterCatalog:
         return ApplyResult(Done())
 
     def _apply_put_descriptors(self, message: PutDescriptors) -> ApplyResult:
-        rows = [RangeEntry(*pair) for pair in zip(message.descriptors, message.next_replica_ids, strict=True)]
-        for entry in sorted(rows, key=lambda entry: (entry.descriptor.range_version, entry.descriptor.start)):
+        entries = [RangeEntry(*pair) for pair in zip(message.descriptors, message.next_replica_ids, strict=True)]
+        for entry in sorted(entries, key=lambda entry: (entry.descriptor.range_version, entry.descriptor.start)):
             self._put_descriptor(entry)
         return ApplyResult(Done())
 
@@ -307,13 +312,12 @@ class ClusterCatalog:
             return
         for each in update.removed:
             self._storage.delete_range(each)
-            self.cluster_view.remove(
-                each.descriptor.group_id
-            ) if each.descriptor.group_id != entry.descriptor.group_id else None
+            if each.descriptor.group_id != entry.descriptor.group_id:
+                self.cluster_view.remove(each.descriptor.group_id)
         for each in update.written:
             self._storage.put_range(each)
             self._update_placement(each)
-        for each in update.written:  # two of them may be neighbours
+        for each in update.written:  # a second pass, because two written ranges may be neighbors
             self._update_neighbors(each)
         if self.leader_state is not None:
             for group_id in sorted({each.descriptor.group_id for each in (*update.removed, *update.written)}):
@@ -333,7 +337,7 @@ class ClusterCatalog:
         )
 
     def _update_neighbors(self, entry: RangeEntry) -> None:
-        """Tell the picture who this range's neighbours are now."""
+        """Update the cluster view's left-neighbor links for this range and the one after it."""
         for right in (entry, next(self.range_index.iter_from(entry.descriptor.end), None)):
             left = None if right is None else self.range_index.left_neighbor(right)
             if right is not None:
@@ -349,19 +353,25 @@ class ClusterCatalog:
     # -- queries ---------------------------------------------------------------------------------------------------
 
     def _get_timestamps(self, message: GetTimestamps) -> Answer | Wait:
-        """O1, O2: in one step with the host's check of the lease. An empty window is being extended by a duty."""
-        assert self.leader_state is not None, "only a leader is asked"
+        """Allocate timestamps, or wait for the background task to extend the window.
+
+        The store checks the lease in the same step, so a deposed leader allocates nothing (rule O2).
+        """
+        assert self.leader_state is not None, "only the leader serves queries"
         first = self.leader_state.allocate_timestamps(message.count, self.now)
         return Wait(WINDOW_TOKEN) if first is None else Answer(TimestampsResponse(first))
 
     def allocate_timestamp(self, now: float) -> int | None:
-        """One for this very node (O2: it looks at the lease in the same step). None while the window is short: who
-        asks for ticks has it extended."""
+        """Allocate one timestamp for this node. The caller must check the lease in the same step (rule O2).
+
+        Returns None if this replica does not lead or the window is low. The caller then sends `GetTimestamps`, which
+        causes the window to be extended.
+        """
         leader_state = self.leader_state
         return None if leader_state is None or leader_state.window.is_low else leader_state.allocate_timestamps(1, now)
 
     def _get_stale_timestamp(self, message: GetStaleTimestamp) -> Answer:
-        assert self.leader_state is not None, "only a leader is asked"
+        assert self.leader_state is not None, "only the leader serves queries"
         return Answer(
             self.leader_state.timestamp_samples.respond(
                 self.now, message.seconds, self.leader_state.window.next, self.max_staleness_seconds
@@ -378,7 +388,7 @@ class ClusterCatalog:
         return Answer(list_ranges(self.cluster_view, self.range_index, message))
 
     def _cluster_status(self, _: GetClusterStatus) -> Answer:
-        assert self.leader_state is not None, "only a leader is asked"
+        assert self.leader_state is not None, "only the leader serves queries"
         replaced = tuple([(group_id, node) for group_id, node, _ in self.leader_state.replaced])
         broken = self.leader_state.connectivity.broken_links(self.now)
         return Answer(
@@ -390,22 +400,22 @@ class ClusterCatalog:
     def _get_drain_progress(self, message: GetDrainProgress) -> Answer:
         row = self.nodes.get(message.node)
         return Answer(
-            Refused(f"there is no node {message.node}") if row is None else drain_progress(self.cluster_view, row)
+            Refused(f"node {message.node} does not exist") if row is None else drain_progress(self.cluster_view, row)
         )
 
     def _handle_heartbeat(self, heartbeat: NodeHeartbeat) -> Answer | Wait:
         leader_state = self.leader_state
-        assert leader_state is not None, "only a leader is asked"
-        known = self.nodes.get(heartbeat.node)
-        if known is None:
-            return Answer(Refused(f"node {heartbeat.node} is not of this cluster"))
-        if known.state == "removed" or is_superseded(known, heartbeat):
-            return Answer(NodeRemoved() if known.state == "removed" else NodeSuperseded(known.address))
+        assert leader_state is not None, "only the leader serves queries"
+        record = self.nodes.get(heartbeat.node)
+        if record is None:
+            return Answer(Refused(f"node {heartbeat.node} is not a member of this cluster"))
+        if record.state == "removed" or is_superseded(record, heartbeat):
+            return Answer(NodeRemoved() if record.state == "removed" else NodeSuperseded(record.address))
         leader_state.record_heartbeat(heartbeat.node, self.now, heartbeat.write_stall_reason)
         leader_state.connectivity.record(heartbeat, self.now)
-        if (known.incarnation, known.address) != (heartbeat.incarnation, heartbeat.address):
-            note = PutNode(heartbeat.node, heartbeat.incarnation, heartbeat.address, heartbeat.labels)
-            return Wait(("life", heartbeat.node), propose_update(note))
+        if (record.incarnation, record.address) != (heartbeat.incarnation, heartbeat.address):
+            command = PutNode(heartbeat.node, heartbeat.incarnation, heartbeat.address, heartbeat.labels)
+            return Wait(("life", heartbeat.node), propose_update(command))
         if leader_state.accept_heartbeat(heartbeat):
             changes = new_descriptors(self.range_index, heartbeat)
             if changes.descriptors:
@@ -418,13 +428,13 @@ class ClusterCatalog:
         )
         active_rows = [row for row in self.nodes.values() if row.state != "removed"]
         addresses = () if is_current else tuple(sorted((row.node, row.address) for row in active_rows))
-        drops, silent = leader_state.pending_drops(heartbeat.node), leader_state.suspect_nodes(active_rows, self.now)
+        drops, suspects = leader_state.pending_drops(heartbeat.node), leader_state.suspect_nodes(active_rows, self.now)
         drops += tuple(
             [DropReplica(*each) for each in heartbeat.quarantined if self.is_removed(each[0], heartbeat.node, each[1])]
         )
         return Answer(
             NodeHeartbeatResponse(
-                leader_state.term, leader_state.address_version, addresses, self._pd_addresses(), drops, silent
+                leader_state.term, leader_state.address_version, addresses, self._pd_addresses(), drops, suspects
             )
         )
 
@@ -432,10 +442,10 @@ class ClusterCatalog:
         nodes = sorted({member.node for member in self._configuration.voters})
         return tuple((node, self.nodes[node].address) for node in nodes if node in self.nodes)
 
-    # -- flows -----------------------------------------------------------------------------------------------------
+    # -- background tasks --------------------------------------------------------------------------------------------
 
     def _keep_window_extended(self, leader_state: CatalogLeaderState) -> Coro[None]:
-        """Propose higher ceilings until the window is not low any more, while this leadership lasts."""
+        """Propose higher upper bounds until the window is large enough or this term ends."""
         while self.leader_state is leader_state and leader_state.window.is_low:
             reply = yield Send(
                 LOCAL_NODE, PD_GROUP_ID, 0, ExtendWindow(leader_state.window.next_upper_bound), EXTEND_TIMEOUT_SECONDS

@@ -1,19 +1,8 @@
-"""What was true so many seconds ago? Which tick was the next one, and when; class tags 78 and 79.
+"""The timestamp oracle's in-memory state: the allocation window, and samples of past allocations.
 
-Owns `Moments`, a memory of the oracle's leader. Does not own ticks (oracle.py). Read next: ranges/placement/catalog/timestamp_oracle.py.
-
-A sample (moment, tick) says: the tick was handed out at or after that moment, by the leader's own clock. Whatever had
-been acknowledged before that moment stands below every tick that is handed out after it (txn/__init__.py, "Why it
-holds"), so below this one. So the least such tick for a moment not older than asked for is a time at which all is seen
-that was acknowledged before. Where no sample is left, or none was taken since, that is a newer one, at last the tick
-that comes next: never an older time. Nobody's clock is compared with another's: the span of time that is asked for
-runs on the leader's clock, and elsewhere on the asker's, whose rates differ by at most rho (node/liveness/support.py).
-A new leader has no sample before its own first: then what it names is newer than it must be.
-
-The oracle's window: which ticks this leader may still hand out.
-
-Owns the arithmetic of rule O1. Does not own the ceiling's way through group 0's log (catalog.py) nor the lease
-that O2 asks for (the host reads only under one). Read next: ranges/placement/catalog/state_machine.py.
+Timestamps are unique and increasing because each leader allocates from a window that was first reserved through the
+Raft log (rule O1). `ClusterCatalog` extends the window, and the store checks the lease before each allocation (rule
+O2). This module counts in the upper 48 bits of a timestamp, and shifts the values that it returns.
 """
 
 from collections import deque
@@ -23,13 +12,21 @@ from argosy.ranges.placement.protocol.config import WINDOW_TIMESTAMPS
 from argosy.ranges.placement.protocol.messages import StaleTimestampResponse
 
 SAMPLE_INTERVAL_SECONDS = 1.0
-SAMPLES_MAX = 4_096  # a little more than an hour of them, as long as versions are usually kept
+SAMPLES_MAX = 4_096  # a little over an hour, which is the default retention period
 
 
 class TimestampSamples:
-    """When which tick was the next, about once a second while any are handed out.
+    """Samples that map "n seconds ago" to a timestamp, taken about once a second while timestamps are allocated.
 
-    1. Both the moments and the ticks ascend; what is forgotten is the oldest.
+    A sample (time, ts) states that `ts` was allocated at or after `time` on the leader's clock. Every write
+    acknowledged before that time has a smaller timestamp. So the first sample that is at most n seconds old gives a
+    snapshot that includes every write acknowledged more than n seconds ago. If samples are missing, as on a new leader,
+    the result is a newer timestamp than necessary and never an older one.
+
+    No two clocks are compared. The interval is measured on the leader's clock here and on the caller's clock elsewhere,
+    and `node/liveness/support.py` bounds the difference of their rates.
+
+    Both times and timestamps ascend, and the oldest sample is evicted first.
     """
 
     __slots__ = ("_samples", "next_sample_at")
@@ -39,16 +36,22 @@ class TimestampSamples:
         self.next_sample_at = float("-inf")
 
     def record(self, now: float, ts: int) -> None:
-        """This tick is about to be handed out."""
+        """Record that `ts` is the next timestamp to be allocated."""
         self._samples.append((now, ts))
         self.next_sample_at = now + SAMPLE_INTERVAL_SECONDS
 
     def respond(self, now: float, seconds: float, next_ts: int, max_staleness: float) -> StaleTimestampResponse:
-        """What `MomentAgo` asks for: a moment that can serve for as long again as it is old."""
+        """Answer `GetStaleTimestamp`.
+
+        The age is capped at half of `max_staleness`, so that the timestamp stays readable for as long again.
+        """
         return StaleTimestampResponse(self.timestamp_ago(now, min(seconds, max_staleness / 2), next_ts), max_staleness)
 
     def timestamp_ago(self, now: float, seconds: float, next_ts: int) -> int:
-        """The least tick known to be handed out after that moment; `following` is the one that comes next."""
+        """Return a read timestamp that covers every write acknowledged more than `seconds` ago.
+
+        The result lies just below the first sample taken since then, or just below `next_ts` if there is none.
+        """
         for sampled_at, ts in reversed(self._samples):
             if sampled_at < now - seconds:
                 break
@@ -57,10 +60,10 @@ class TimestampSamples:
 
 
 class TimestampWindow:
-    """The ticks [next, ceiling) of one leadership.
+    """The timestamps [next, upper_bound) that the current leader may allocate.
 
-    1. `ceiling` is applied through the log before a tick below it is handed out.
-    2. `next` begins at the ceiling that the log held when this leader began: above every older leader's window (O1).
+    An upper bound is applied through the log before any timestamp below it is allocated. `next` starts at the upper
+    bound that the log held when this leader took over, which is above the windows of all earlier leaders (rule O1).
     """
 
     __slots__ = ("next", "upper_bound")
@@ -70,7 +73,7 @@ class TimestampWindow:
         self.upper_bound = upper_bound
 
     def allocate(self, count: int) -> int | None:
-        """The first of `count` consecutive ticks, as a timestamp, or None if the window holds fewer."""
+        """Allocate `count` consecutive timestamps and return the first, or None if the window holds too few."""
         first = self.next
         if first + count > self.upper_bound:
             return None
@@ -78,15 +81,15 @@ class TimestampWindow:
         return first << LOGICAL_BITS
 
     def raise_upper_bound(self, upper_bound: int) -> None:
-        """The log holds this ceiling now; a lower one than before changes nothing."""
+        """Extend the window to an upper bound that the log has applied. A lower bound is ignored."""
         self.upper_bound = max(self.upper_bound, upper_bound)
 
     @property
     def is_low(self) -> bool:
-        """Less than half a window is left: time to extend it, well before it is used up."""
+        """Whether less than half a window is left, so that it should be extended before it runs out."""
         return self.upper_bound - self.next < WINDOW_TIMESTAMPS // 2
 
     @property
     def next_upper_bound(self) -> int:
-        """The ceiling to propose, so that a whole window lies ahead."""
+        """The upper bound to propose, which leaves a whole window ahead."""
         return max(self.next + WINDOW_TIMESTAMPS, self.upper_bound)

@@ -1,1 +1,10 @@
-"""The controller package."""
+"""The coroutines of the placement driver, which act on the cluster by sending requests.
+
+- `controller`: the scheduling loop and the execution of operators.
+- `leader_context`: sending of requests on behalf of one leadership term.
+- `admin`: validation of admin requests to split, merge and move ranges.
+- `merge`: the steps of a merge.
+- `decommission`: drain and decommission requests, and the removal of empty nodes.
+- `consistency_check`: verification and comparison of a group's replicas.
+- `heartbeat_sender`: the heartbeat loop, which runs on every node.
+"""

@@ -1,8 +1,4 @@
-"""Orders of people, checked: split here, merge there, move that replica, lead from there.
-
-Owns the checks of an order against the catalog. Does not own the steps (driver.py). Read next:
-ranges/placement/controller/controller.py.
-"""
+"""Validation of admin requests to split, merge or move a range, and their translation into operators."""
 
 from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.keys import is_valid_key
@@ -16,7 +12,7 @@ AdminRequest = AdminSplit | AdminMerge | MoveReplica | MoveLeader
 
 
 def to_operator(catalog: ClusterCatalog, request: AdminRequest) -> Operator | Refused | None:
-    """The move that an order asks for, None if nothing is left to do, or why it cannot be."""
+    """Return the operator for an admin request, None if it is already satisfied, or the reason for refusing it."""
     match request:
         case AdminSplit(key):
             return _split_operator(catalog, key)
@@ -31,7 +27,7 @@ def to_operator(catalog: ClusterCatalog, request: AdminRequest) -> Operator | Re
 def _split_operator(catalog: ClusterCatalog, key: bytes) -> Operator | Refused | None:
     entry = next(catalog.range_index.iter_from(key), None)
     if not is_valid_key(key) or entry is None or not entry.descriptor.start <= key:
-        return Refused(f"{key!r} is not a key that a range holds")
+        return Refused(f"cannot split at {key!r}: the key is invalid or no range contains it")
     if entry.descriptor.start == key:
         return None
     return SplitBySize(entry.descriptor.group_id, key)
@@ -40,10 +36,10 @@ def _split_operator(catalog: ClusterCatalog, key: bytes) -> Operator | Refused |
 def _merge_operator(catalog: ClusterCatalog, key: bytes) -> Operator | Refused:
     entry = next(catalog.range_index.iter_from(key), None) if is_valid_key(key) else None
     if entry is None or entry.descriptor.start != key:
-        return Refused(f"no range begins at {key!r}")
+        return Refused(f"no range starts at {key!r}; run `argosy ranges` to list the start keys")
     left = catalog.range_index.left_neighbor(entry)
     if left is None:
-        return Refused(f"the range that begins at {key!r} is the first one: nothing lies to its left")
+        return Refused(f"the range that starts at {key!r} is the first range and has no left neighbor to merge into")
     holders = {replica.node for each in (entry, left) for replica in each.descriptor.replicas}
     return _refuse_if_suspect(catalog, holders) or MergeRanges(entry.descriptor.group_id, left.descriptor.group_id)
 
@@ -53,14 +49,16 @@ def _move_replica_operator(
 ) -> Operator | Refused | None:
     placement = catalog.cluster_view.placement(group_id)
     if placement is None:
-        return Refused(f"there is no group {group_id}")
+        return Refused(f"range {group_id} does not exist; run `argosy ranges` to list the ranges")
     row = catalog.nodes.get(target)
     if row is None or row.state != "up":
-        return Refused(f"node {target} takes no replicas: it is unknown, draining, leaving or removed")
+        return Refused(f"node {target} cannot receive replicas: it is unknown, draining, leaving or removed")
     if source not in placement.voters:
-        return None if target in placement.voters else Refused(f"group {group_id} has no voter on node {source}")
+        return (
+            None if target in placement.voters else Refused(f"range {group_id} has no voting replica on node {source}")
+        )
     if target in placement.voters:
-        return Refused(f"group {group_id} has a voter on node {target} already")
+        return Refused(f"range {group_id} already has a voting replica on node {target}")
     return _refuse_if_suspect(catalog, {target}) or ChangeReplicas(
         group_id, tuple(sorted({*placement.voters, target} - {source}))
     )
@@ -69,13 +67,20 @@ def _move_replica_operator(
 def _move_leader_operator(catalog: ClusterCatalog, group_id: int, node: int) -> Operator | Refused | None:
     placement = catalog.cluster_view.placement(group_id)
     if placement is None or node not in placement.voters:
-        return Refused(f"group {group_id} has no voter on node {node}")
+        return Refused(f"range {group_id} has no voting replica on node {node}")
     if catalog.nodes[node].state == "draining":
-        return Refused(f"node {node} is draining: it leads nothing")
+        return Refused(f"node {node} is draining and cannot become a leader; run `argosy undrain {node}` first")
     return None if placement.set_leader == node else _refuse_if_suspect(catalog, {node}) or MoveLeader(group_id, node)
 
 
 def _refuse_if_suspect(catalog: ClusterCatalog, needed: set[int]) -> Refused | None:
-    """A refusal if one of these nodes does not answer: a leader that tries to hand over to it takes no writes."""
+    """Return a refusal if one of the needed nodes is suspect.
+
+    Trying anyway is harmful: a leader accepts no writes while it transfers leadership to an unresponsive node.
+    """
     suspects = needed - alive_nodes(catalog.refresh_view())
-    return Refused(f"node {min(suspects)} is silent, and needed for this: start it first") if suspects else None
+    return (
+        Refused(f"node {min(suspects)} is needed for this operation but is not responding; start it first")
+        if suspects
+        else None
+    )

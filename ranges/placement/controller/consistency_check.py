@@ -1,4 +1,4 @@
-"""Checks one group of a running cluster: verifies the stored rows of each replica, and compares the replicas."""
+"""The online consistency check of one group, which verifies each replica's stored rows and compares the replicas."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
@@ -12,15 +12,15 @@ VERIFY_TIMEOUT_SECONDS = 5.0  # for one node to answer one request
 VERIFY_ATTEMPTS = 2
 VERIFY_PAUSE_SECONDS = 0.01  # This is about as long as a request takes, so a check uses half of a core at most.
 
-CallLeader = Callable[[Any], Coro[Any]]  # It sends a request to the group's leader, and returns the reply or None.
+CallLeader = Callable[[Any], Coro[Any]]  # Sends a request to the group's leader, and returns the reply or None.
 
 
 @dataclass(slots=True)
 class GroupCheckResult:
     """The outcome of checking one group.
 
-    `corrupt` and `unchecked` map nodes to the reason. `diverged` are the nodes whose rows differ from a majority's, and
-    `inconsistent` those that differ from each other without a majority. `compared` says that a majority agrees.
+    `corrupt` and `unchecked` map nodes to the reason. `diverged` lists the nodes whose rows differ from a majority's,
+    and `inconsistent` those that differ from each other without a majority. `compared` is True if a majority agrees.
     """
 
     rows: int = 0
@@ -39,7 +39,7 @@ class GroupCheckResult:
 def check_group(group_id: int, nodes: Sequence[int], call_leader: CallLeader) -> Coro[GroupCheckResult]:
     """Check the replicas of a group on the given nodes.
 
-    The comparison is left out once a replica is corrupt, because its node is about to restart.
+    The comparison is skipped if a replica is corrupt, because its node is about to restart.
     """
     result = GroupCheckResult()
     yield from Gather(tuple([_verify_replica(group_id, node, result) for node in nodes]))

@@ -1,10 +1,10 @@
-"""The driver: carries the policy's moves out, where group 0 leads, for as long as it does.
+"""The operator controller, which runs the scheduler and executes its operators on the placement driver's leader.
 
-Owns the steps of each move: learners first, voters when these have caught up, leadership before its replica goes;
-ids before a split; both sides on the same nodes before a merge. One order for a range at a time (traps 15). After
-every wait it asks whether it still leads. A merge that an older leader left behind is settled before all else.
-Left out: another move cut short so is not resumed; the next policy finds the learner and decides anew.
-Does not own what is decided (policy.py). Read next: ranges/placement/controller/merge.py, ranges/placement/controller/heartbeat_sender.py.
+New replicas start as learners and become voters after they have caught up. Leadership is transferred before the
+leader's replica is removed. A split first allocates a group id, and a merge first moves both ranges to the same nodes.
+
+A merge left pending by an earlier leader is resolved before any other operator runs on its ranges. Other interrupted
+operators are not resumed: the scheduler finds the leftover learner and decides again.
 """
 
 from collections.abc import Callable
@@ -23,11 +23,11 @@ from argosy.node.protocol.messages import (
 )
 from argosy.node.protocol.state_machine import Request
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
-from argosy.ranges.placement.controller import merge as merger
 from argosy.ranges.placement.controller.admin import to_operator
 from argosy.ranges.placement.controller.consistency_check import check_group
 from argosy.ranges.placement.controller.decommission import Decommissioner
 from argosy.ranges.placement.controller.leader_context import LeaderContext
+from argosy.ranges.placement.controller.merge import resolve_merge, run_merge
 from argosy.ranges.placement.metadata.format import PendingMerge
 from argosy.ranges.placement.metadata.range_index import min_next_replica_id
 from argosy.ranges.placement.protocol.admin import AdminSplit, MoveLeader, MoveReplica
@@ -62,10 +62,14 @@ from argosy.ranges.state.split import FindLoadSplitKey, FindSizeSplitKey, Split,
 
 
 class OperatorController:
-    """One for each node; `run` is what a `Catalog` is given, `services` what the node offers to people.
+    """The executor of operators and admin requests. Every node has one, which is active while the node leads group 0.
 
-    1. A group has at most one order under way: `Picture.goals`.
-    2. Nothing is sent for a leadership that has ended.
+    `run` is passed to the `ClusterCatalog`, and `services` is registered with the node.
+
+    Invariants:
+
+    - A group has at most one operator in progress, tracked in `ClusterView.target_placements`.
+    - No request is sent on behalf of a leadership term that has ended.
     """
 
     def __init__(self, router: Router) -> None:
@@ -75,11 +79,11 @@ class OperatorController:
 
     @property
     def context(self) -> LeaderContext | None:
-        """The leadership of group 0 on this node, if there is one now."""
+        """The context of the current term, or None if this node does not lead the placement driver."""
         return self._context if self._context is not None and self._context.is_current else None
 
     def run(self, catalog: ClusterCatalog, term: int) -> Coro[None]:
-        """Decide again and again while this leadership lasts."""
+        """Schedule and start operators periodically until the term ends."""
         self._context = context = LeaderContext(catalog, term, self._router)
         while context.is_current:
             for merge in list(catalog.merges.pending.values()):
@@ -92,7 +96,7 @@ class OperatorController:
 
     @property
     def services(self) -> dict[type, Callable[[Request], Coro[Any]]]:
-        """Orders of people, carried out where group 0 leads; other nodes say where that may be."""
+        """The handlers of admin requests. A node that does not lead the placement driver answers `NotLeader`."""
         return dict.fromkeys(
             (AdminSplit, AdminMerge, MoveReplica, MoveLeader, GetNodePlan, AdminNodeOperation),
             self._handle_admin_request,
@@ -114,14 +118,16 @@ class OperatorController:
         for group_id in operator_groups(operator):
             if group_id in context.catalog.cluster_view.target_placements:
                 return Refused(
-                    f"group {group_id} is being changed, or was a moment ago: try again in some seconds", True
+                    f"range {group_id} is being changed or has just been changed; try again in a few seconds", True
                 )
         if (yield from self.execute(context, operator)):
             return Done()
-        return Refused(f"group {operator.group_id}: not known to be done; list the ranges to see what is")
+        return Refused(
+            f"the change to range {operator.group_id} was not confirmed; run `argosy ranges` to check its state"
+        )
 
     def execute(self, context: LeaderContext, operator: Operator) -> Coro[bool]:
-        """Carry one move out; whether it is known to be done."""
+        """Execute one operator, and return whether it is known to have succeeded."""
         return (
             yield from self._run_exclusively(
                 context, operator, _target_placements(context, operator), self._dispatch(context, operator)
@@ -129,18 +135,19 @@ class OperatorController:
         )
 
     def _resolve_merge(self, context: LeaderContext, merge: PendingMerge) -> Coro[bool]:
-        """End a merge that an older leadership began: nothing else is done with either side meanwhile."""
+        """Resolve a merge that was left pending, blocking other operators on both ranges meanwhile."""
         operator = MergeRanges(merge.right, merge.left)
         sides: dict[int, Placement | None] = dict.fromkeys(operator_groups(operator))
-        return (yield from self._run_exclusively(context, operator, sides, merger.resolve_merge(context, merge)))
+        return (yield from self._run_exclusively(context, operator, sides, resolve_merge(context, merge)))
 
     def _run_exclusively(
         self, context: LeaderContext, operator: Operator, targets: dict[int, Placement | None], action: Coro[bool]
     ) -> Coro[bool]:
-        """Act on these groups while nobody else does. They are left alone for a while after it.
+        """Run `action` while the groups in `targets` are reserved, and release them after a cooldown.
 
-        After a split at a given key they are not: thousands of splits may be ordered, each of what the last one left.
-        `passing`: what fails has changed nothing, and so does not keep a range waiting that has lost a replica since.
+        A successful split at an explicit key has no cooldown, because a client may request thousands of splits, each on
+        the result of the previous one. A failed leadership transfer has changed nothing, so it gets only the short
+        cooldown if the range has lost a voter and needs repair.
         """
         cluster_view = context.catalog.cluster_view
         needs_cooldown = not (isinstance(operator, SplitBySize) and operator.split_key is not None)
@@ -151,11 +158,13 @@ class OperatorController:
         for group_id in targets if context.is_current else ():
             cluster_view.end_operator(group_id, done)
             if done and not needs_cooldown:
-                # the catalog holds both sides by now: nothing depends on what is reported next
+                # The catalog already holds both sides, so there is no heartbeat to wait for.
                 cluster_view.record_split(group_id)
             else:
-                brief = done or (is_transfer and _has_dead_voter(context, group_id))
-                yield Spawn(_release_after(context, group_id, COOLDOWN_SECONDS if brief else FAILURE_COOLDOWN_SECONDS))
+                short_cooldown = done or (is_transfer and _has_dead_voter(context, group_id))
+                yield Spawn(
+                    _release_after(context, group_id, COOLDOWN_SECONDS if short_cooldown else FAILURE_COOLDOWN_SECONDS)
+                )
         return done
 
     def _dispatch(self, context: LeaderContext, operator: Operator) -> Coro[bool]:
@@ -190,18 +199,20 @@ class OperatorController:
         placement, alive = context.placement(group_id), alive_nodes(context.catalog.refresh_view())
         if placement is None:
             return False
-        asked = [node for node in voters if node in alive]
-        found = yield from check_group(group_id, asked, lambda message: context.call_leader(group_id, message))
-        if found.damaged or found.unchecked or not found.compared:
+        live_voters = [node for node in voters if node in alive]
+        check = yield from check_group(group_id, live_voters, lambda message: context.call_leader(group_id, message))
+        if check.damaged or check.unchecked or not check.compared:
             return False
         return (yield from self._change_members(context, group_id, placement.voters, voters, ()))
 
     def _add_learners(
         self, context: LeaderContext, group_id: int, placement: Placement, added: tuple[int, ...]
     ) -> Coro[bool]:
-        """New members learn first, so that they never count before they can follow (thesis 4.2.1).
+        """Add learners on the `added` nodes, and return whether they caught up.
 
-        Where reports say meanwhile that others vote, the order was made for what had been: nobody is taken back.
+        New members start as learners so that they do not count towards a quorum before they have the log (Raft thesis,
+        section 4.2.1). Learners that take too long are removed again. If heartbeats show meanwhile that the voters have
+        changed, the operator is stale and stops without changing the membership back.
         """
         if added != placement.learners and not (
             yield from self._change_members(context, group_id, placement.voters, placement.voters, added)
@@ -227,9 +238,9 @@ class OperatorController:
     def _move_leader_off(
         self, context: LeaderContext, group_id: int, placement: Placement, voters: tuple[int, ...]
     ) -> Coro[tuple[int, ...]]:
-        """A leader whose replica goes hands leadership on first, to one that stays.
+        """Transfer leadership to a remaining voter if the leader's replica is about to be removed.
 
-        Returns who votes then; nobody where it does not come about.
+        Returns the group's voters afterwards, or an empty tuple on failure.
         """
         progress = yield from context.call_leader(group_id, GetProgress())
         if type(progress) is not ProgressResponse or not context.is_current:
@@ -240,7 +251,7 @@ class OperatorController:
         nodes = context.catalog.refresh_view().nodes
         old_voters, staying = placement.voters, [node for node in voters if node in placement.voters and node in nodes]
         if not staying:
-            # Nobody stays who votes today: all of them vote for a moment.
+            # None of the current voters remains, so both the old and the new members vote temporarily.
             old_voters = tuple(sorted({*placement.voters, *voters}))
             if not (yield from self._change_members(context, group_id, placement.voters, old_voters, ())):
                 return ()
@@ -256,9 +267,10 @@ class OperatorController:
         voters: tuple[int, ...],
         learners: tuple[int, ...],
     ) -> Coro[bool]:
-        """Order these members until the order is taken, or reports say that they are there (an answer was lost).
+        """Request a membership change until it is accepted, or heartbeats show it applied (the reply was lost).
 
-        A core refuses while another change, or an election, is under way.
+        Raft refuses the request during another membership change or an election. The request names `old_voters` so that
+        the range's leader can refuse a change that was planned against a stale view.
         """
         for _ in range(COMMAND_ATTEMPTS):
             reply = yield from context.call_leader(group_id, ChangeMembers(voters, learners, old_voters))
@@ -270,7 +282,7 @@ class OperatorController:
     # -- leaders ---------------------------------------------------------------------------------------------------
 
     def _transfer_leader(self, context: LeaderContext, group_id: int, node: int) -> Coro[bool]:
-        """Ask for the transfer, and look until it has come about."""
+        """Request a leadership transfer to `node`, and poll until it has happened."""
         placement = context.placement(group_id)
         if placement is None or type((yield from context.call_leader(group_id, TransferLeader(node)))) is not Done:
             return False
@@ -284,7 +296,7 @@ class OperatorController:
     # -- splits and merges -----------------------------------------------------------------------------------------
 
     def _merge(self, context: LeaderContext, group_id: int, left: int) -> Coro[bool]:
-        """The right moves to the left's nodes first."""
+        """Move the range to the nodes of its left neighbor if necessary, and then merge the two."""
         placement, target = (context.placement(each) for each in (group_id, left))
         if placement is None or target is None or target.learners:
             return False
@@ -293,10 +305,10 @@ class OperatorController:
                 return False
             if not (yield from self._wait_until_placed(context, group_id, target.voters)):
                 return False
-        return (yield from merger.run_merge(context, group_id, left))
+        return (yield from run_merge(context, group_id, left))
 
     def _wait_until_placed(self, context: LeaderContext, group_id: int, voters: tuple[int, ...]) -> Coro[bool]:
-        """Wait until the catalog has heard where the group lies."""
+        """Wait until the catalog shows the group on exactly these voters."""
         for _ in range(COMMAND_ATTEMPTS * 2):
             if context.is_current and _is_placed(context, group_id, voters, ()):
                 return True
@@ -304,7 +316,7 @@ class OperatorController:
         return False
 
     def _split(self, context: LeaderContext, group_id: int, split_key: bytes | None) -> Coro[bool]:
-        """Ids first, then the order, then both sides into the catalog at once."""
+        """Allocate a group id, split the range, and store both descriptors in the catalog with one command."""
         key = split_key if split_key is not None else (yield from self._find_size_split_key(context, group_id))
         if key is None or not context.is_current:
             return False
@@ -313,31 +325,31 @@ class OperatorController:
             return False
         reply = yield from context.call_leader(group_id, Split(key, allocated.group_id))
         if type(reply) is not SplitResponse:
-            return False  # if it was done all the same, the left side's leader reports both
+            return False  # if the split was applied anyway, the left side's leader reports both sides
         sides = (reply.left, reply.right)
         put = PutDescriptors(sides, tuple(min_next_replica_id(side) for side in sides))
         return type((yield from context.call_pd(put))) is Done
 
     def _split_by_load(self, context: LeaderContext, group_id: int) -> Coro[bool]:
-        """Let the range be watched until it is known where half of its requests lie, then split it there."""
-        found = yield from self._poll_split_key(
+        """Have the range sample its requests, and split it at the key that divides them evenly."""
+        reply = yield from self._poll_split_key(
             context, group_id, FindLoadSplitKey(), LOAD_SPLIT_KEY_ATTEMPTS, POLL_SECONDS
         )
-        return type(found) is SplitKeyResponse and (yield from self._split(context, group_id, found.key))
+        return type(reply) is SplitKeyResponse and (yield from self._split(context, group_id, reply.key))
 
     def _find_size_split_key(self, context: LeaderContext, group_id: int) -> Coro[bytes | None]:
-        """Where half of the range's bytes lie; one that no key divides is left whole."""
-        found = yield from self._poll_split_key(
+        """Return the key that halves the range's bytes, or None. A range without such a key is marked unsplittable."""
+        reply = yield from self._poll_split_key(
             context, group_id, FindSizeSplitKey(), SPLIT_KEY_ATTEMPTS, SPLIT_KEY_PAUSE_SECONDS
         )
-        if type(found) is Refused:
+        if type(reply) is Refused:
             context.catalog.cluster_view.mark_unsplittable(group_id)
-        return found.key if type(found) is SplitKeyResponse else None
+        return reply.key if type(reply) is SplitKeyResponse else None
 
     def _poll_split_key(
         self, context: LeaderContext, group_id: int, query: Any, attempts: int, pause: float
     ) -> Coro[Any]:
-        """Ask where to split until there is an answer."""
+        """Repeat a split key query until the search finishes or the attempts are used up."""
         for _ in range(attempts):
             reply = yield from context.call_leader(group_id, query)
             if type(reply) is not SplitKeyResponse or reply.key is not None:
@@ -347,14 +359,14 @@ class OperatorController:
 
 
 def _has_dead_voter(context: LeaderContext, group_id: int) -> bool:
-    """Whether a node with a voter of this group seems to have died."""
+    """Return whether one of the group's voters is on a suspect or dead node."""
     cluster_view = context.catalog.refresh_view()
     placement = cluster_view.placement(group_id)
     return placement is not None and not alive_nodes(cluster_view).issuperset(placement.voters)
 
 
 def _target_placements(context: LeaderContext, operator: Operator) -> dict[int, Placement | None]:
-    """How the groups of a move will be placed when it is done; None: as they are."""
+    """Return the placement of each affected group after the operator. None means unchanged."""
     placement = context.placement(operator.group_id)
     match operator:
         case ChangeReplicas(group_id, voters) | RemoveDamaged(group_id, voters) if placement is not None:
@@ -388,6 +400,6 @@ def _has_caught_up(progress: ProgressResponse, added: tuple[int, ...]) -> bool:
 
 
 def _leader_node(progress: ProgressResponse, members: tuple[int, ...]) -> int:
-    """The member that answered: progress is of all others. 0 if it cannot be told."""
+    """Return the node that sent `progress`, or 0 if unknown. It is the one member that the response does not list."""
     others = {node for node, _ in progress.match}
     return next((node for node in members if node not in others), 0)

@@ -1,9 +1,8 @@
-"""Draining and decommissioning, where group 0 leads: the plan, the order, and the end.
+"""Handling of drain and decommission requests on the placement driver's leader.
 
-Owns that an order is given only if its plan is possible, one order at a time, and that who leaves is removed when
-nothing is left there. What moves in between the policy decides from the node's state alone, so a new leader of group 0
-goes on where the last one was. Does not own the plan (plans.py) nor the moves (driver.py). Read next:
-ranges/placement/scheduler/decommission_plan.py.
+A request only changes the node's state in the catalog, after its plan has been found feasible. The scheduler derives
+all moves from that state, so a new leader continues where the previous one stopped. A decommissioning node is removed
+once it holds no replicas.
 """
 
 from typing import Any
@@ -27,20 +26,20 @@ from argosy.ranges.placement.scheduler.health import drain_progress
 
 
 class Decommissioner:
-    """The nodes that are to go, as one node's driver sees to them.
+    """The handler of requests that change a node's state.
 
-    1. One order is looked at at a time: what its plan counted on still holds when it is written down.
+    Requests are handled one at a time, so that the assumptions of a plan still hold when the new state is stored.
     """
 
     def __init__(self) -> None:
         self._busy = False
 
     def handle(self, context: LeaderContext, message: GetNodePlan | AdminNodeOperation) -> Coro[Any]:
-        """The plan; or Done, Refused or NotLeader."""
+        """Handle a request, and return a `NodePlanResponse`, `Done`, `Refused` or `NotLeader`."""
         if isinstance(message, GetNodePlan):
             return (yield from self._plan(context.catalog, message.node, message.operation))
         if self._busy:
-            return Refused("another such order is being looked at: try again in some seconds", True)
+            return Refused("another drain or decommission request is being processed; try again in a few seconds", True)
         self._busy = True
         try:
             return (yield from self._change_node_state(context, message))
@@ -48,7 +47,7 @@ class Decommissioner:
             self._busy = False
 
     def remove_empty_nodes(self, context: LeaderContext) -> Coro[None]:
-        """Remove each node that leaves and holds nothing, nor is to get anything by an order under way."""
+        """Remove each decommissioning node that holds no replica and is not the target of a running operator."""
         catalog = context.catalog
         for row in [row for row in catalog.nodes.values() if row.state == "leaving"]:
             cluster_view = catalog.cluster_view
@@ -73,7 +72,11 @@ class Decommissioner:
             SetNodeState(message.node, TARGET_STATES[message.operation]),
             COMMAND_TIMEOUT_SECONDS,
         )
-        return Refused("not known to be done: `argosy nodes` shows what is") if reply is None else reply
+        return (
+            Refused("the change was not confirmed; run `argosy nodes` to check the node's state")
+            if reply is None
+            else reply
+        )
 
     def _plan(self, catalog: ClusterCatalog, node: int, operation: str) -> Coro[NodePlanResponse | Refused | NotLeader]:
         row = catalog.nodes.get(node)
@@ -84,4 +87,4 @@ class Decommissioner:
             if result is not None:
                 return result
             yield Sleep(PLAN_PAUSE_SECONDS)
-        raise AssertionError("a plan ends with what it found")
+        raise AssertionError("plan_node_operation must end by yielding a plan")

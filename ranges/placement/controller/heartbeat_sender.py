@@ -1,13 +1,8 @@
-"""The reporter: every node tells group 0's leader that it lives, and what changed.
+"""The heartbeat loop, by which every node reports its liveness and its replicas to the placement driver.
 
-Owns what has been told and what has not, and acts on the answers: addresses, routes of group 0, replicas to destroy.
-Idle ranges cost nothing: only what differs from what was told travels. Does not own the replicas themselves; it
-sees them through `Holdings`. Read next: ranges/placement/controller/heartbeat_sender.py, ranges/placement/catalog/leader_state.py.
-
-What the reporter sees of its node, and does to it.
-
-Owns the reading of a host's groups for reports, and hands on what the answers say. Does not own the groups.
-Read next: ranges/placement/controller/heartbeat_sender.py, node/raftstore/store.py.
+Heartbeats carry only what changed since the last acknowledged one, so idle ranges cost nothing. Responses bring node
+addresses, the placement driver's members, and replicas to destroy. `HeartbeatSender` tracks what was reported, and
+accesses the store through `LocalReplicas`.
 """
 
 from collections.abc import Callable, Iterable
@@ -38,10 +33,10 @@ UpdateAddresses = Callable[[tuple[tuple[int, str], ...], tuple[tuple[int, str], 
 
 
 class ReplicaStats(NamedTuple):
-    """A replica of this node in numbers: what its report would say is another one only if these are others.
+    """A cheap summary of a local replica. Its report can change only if these numbers do.
 
-    `term` is the one in which it leads, 0 if it does not, or is no range's; `epoch` is (span version, configuration
-    version); `size` is in bytes; `asked` counts requests that came while it led.
+    `term` is the term in which the replica leads, or 0 for a follower or a replica that is not a range. `epoch` is
+    (range version, configuration version). `size` is in bytes. `request_count` counts the requests received as leader.
     """
 
     replica_id: int
@@ -53,10 +48,10 @@ class ReplicaStats(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class LocalReplica:
-    """A replica of this node, as it can be reported.
+    """The data needed to report a local replica.
 
-    `descriptor` is None for group 0 and for replicas that wait for their first snapshot; `beside` is the right side
-    of its last split.
+    `descriptor` is None for the placement driver and for a replica that is waiting for its first snapshot.
+    `split_sibling` is the right side of the range's last split.
     """
 
     group_id: int
@@ -67,7 +62,11 @@ class LocalReplica:
 
 
 class LocalReplicas:
-    """The replicas of a host. It is made with who learns addresses of nodes (none: unchanged), and those of group 0."""
+    """The heartbeat sender's interface to the store.
+
+    `update_addresses` is called with the addresses of all nodes (empty if unchanged) and those of the placement
+    driver's members. `silent_seconds` is kept up to date with the suspect nodes in each response.
+    """
 
     def __init__(self, store: Store, update_addresses: UpdateAddresses, silent_seconds: dict[int, float]) -> None:
         self._store = store
@@ -75,15 +74,15 @@ class LocalReplicas:
         self._silent_seconds = silent_seconds
 
     def identity(self) -> NodeIdentity:
-        """The node, in its present life."""
+        """Return the node's identity, including its current incarnation."""
         return self._store.identity
 
     def now(self) -> float:
-        """Seconds of the host's clock."""
+        """Return the store's clock, in seconds."""
         return self._store.now
 
     def write_stall_reason(self) -> str:
-        """Why the node takes no writes; empty if it does."""
+        """Return the reason why the node rejects writes, or an empty string."""
         return self._store.write_stall_reason()
 
     def quarantined(self) -> list[tuple[int, int]]:
@@ -99,11 +98,14 @@ class LocalReplicas:
         return self._store.outbox.unreachable_nodes(self._store.now, BROKEN_LINK_SECONDS)
 
     def take_changed(self) -> Iterable[int]:
-        """Groups that were stepped, have come or gone since the last call (all at first); who sleeps costs nothing."""
+        """Return the groups that were stepped, created or removed since the last call, which excludes quiesced ones.
+
+        The first call returns all groups.
+        """
         return self._store.pop_changed_groups()
 
     def stats(self, group_id: int) -> ReplicaStats | None:
-        """The replica of a group in numbers, None if there is none (any more); costs little."""
+        """Return the summary of the group's local replica, or None if there is none."""
         replica = self._store.replicas.by_group.get(group_id)
         if replica is None:
             return None
@@ -114,46 +116,52 @@ class LocalReplicas:
         return ReplicaStats(replica.replica_id, replica.leader_term, epoch, machine.size, machine.request_count)
 
     def describe(self, group_id: int) -> LocalReplica | None:
-        """The replica of a group, None if there is none (any more)."""
+        """Return the full description of the group's local replica, or None if there is none."""
         stats = self.stats(group_id)
         if stats is None:
             return None
         machine = self._store.replicas.by_group[group_id].machine
         if type(machine) is not RangeStateMachine:
             return LocalReplica(group_id, stats, None, 0, None)
-        refusal = machine.routing_error(0)  # names the right side of the last split beside the range itself
+        refusal = machine.routing_error(0)  # this error includes the right side of the last split
         split_sibling = (
             refusal.descriptors[1] if type(refusal) is EpochNotMatch and len(refusal.descriptors) > 1 else None
         )
         return LocalReplica(group_id, stats, machine.descriptor, machine.configuration.next_replica_id, split_sibling)
 
     def apply_response(self, reply: NodeHeartbeatResponse) -> None:
-        """Take in what it says of nodes: who is silent is for the replica of group 0, if there comes to be one here."""
+        """Store the addresses and suspect nodes from a heartbeat response.
+
+        The suspect nodes are kept in case this node later leads the placement driver.
+        """
         self._update_addresses(reply.addresses, reply.pd_nodes)
         self._silent_seconds.clear()
         self._silent_seconds.update((node, silent_seconds / 1000) for node, silent_seconds in reply.suspect_nodes)
 
     def drop(self, group_id: int, replica_id: int) -> None:
-        """Destroy a replica that the catalog confirms as removed, and any with a smaller id; not one that its heir here
-        may still absorb (M3)."""
+        """Destroy the group's local replica if its id is at most `replica_id`, which the catalog confirms as removed.
+
+        A frozen replica is kept while its local merge target may still absorb it (rule M3).
+        """
         if not self._is_needed_for_merge(group_id):
             self._store.replicas.remove(group_id, replica_id)
 
     def stop_removed(self) -> None:
-        """The node was removed from the cluster, which is for ever: end it."""
+        """Stop the node because it was permanently removed from the cluster."""
         self._store.removed_from_cluster = True
         self._store.stop_reason = (
-            f"node {self._store.identity.node} was removed from its cluster, which is for ever: all that it held lies "
-            "on other nodes. Its directory may be deleted; to come back, start on an empty one with --join"
+            f"node {self._store.identity.node} was permanently removed from its cluster, and its replicas "
+            "have moved to other nodes. You can delete its data directory; to rejoin, start with an empty "
+            "data directory and --join"
         )
 
     def stop_superseded(self, address: str) -> None:
-        """Another process runs as this node: end this one, as two of them can lose writes."""
+        """Stop the node because another process runs with its id. Two such processes can lose writes."""
         self._store.superseded_by = address
         self._store.stop_reason = duplicate_node_message(self._store.identity.node, address)
 
     def _is_needed_for_merge(self, group_id: int) -> bool:
-        """The heir's replica may still come to the entry by which it absorbs this one, and must find it."""
+        """Return whether the local merge target may still apply `CommitMerge`, which needs this frozen replica."""
         groups = self._store.replicas.by_group
         machine = groups[group_id].machine if group_id in groups else None
         if (
@@ -168,11 +176,12 @@ class LocalReplicas:
         )
 
 
-CallPd = Callable[[Any, float], Coro[Any]]  # (message, seconds) -> the reply of group 0's leader, or None
+# Called with (request, timeout in seconds). Returns the placement driver's reply, or None.
+CallPd = Callable[[Any, float], Coro[Any]]
 
 
 class _Reported(NamedTuple):
-    """What was last said of a group, of its leadership only if `term` is not 0."""
+    """The last acknowledged report of a group. `epoch`, `size` and `load` are set only if `term` is not 0."""
 
     replica_id: int
     term: int
@@ -182,11 +191,13 @@ class _Reported(NamedTuple):
 
 
 class HeartbeatSender:
-    """One node's reports.
+    """The sender of one node's heartbeats.
 
-    1. `_told` is what the leader of `_generation` has taken; a leader of another generation is told everything.
-    2. `_dirty` are groups of which something is left to tell; `_loads` those that are not idle.
-    3. A group that was not stirred costs nothing, and one of which nothing is to be told is not described.
+    Invariants:
+
+    - `_reported` is what the leader of `_pd_term` has acknowledged. A leader of another term gets a full report.
+    - `_dirty` holds the groups with unreported changes, and `_loads` the groups that are not idle.
+    - An inactive group costs nothing, and a descriptor is built only for a group with something to report.
     """
 
     def __init__(self, replicas: LocalReplicas, call_pd: CallPd) -> None:
@@ -196,21 +207,21 @@ class HeartbeatSender:
         self._address_version = self._sequence = 0
         self._full_sync = True
         self._reported: dict[int, _Reported] = {}
-        self._follower_reports: dict[int, _Reported] = {}  # what is said of most, by replica id
+        self._follower_reports: dict[int, _Reported] = {}  # by replica id; shared between groups to save memory
         self._dirty: set[int] = set()
-        # requests, and the span version; of who was asked for any
+        # Group id -> (request count, range version) at the last sample, for groups that have received requests.
         self._request_counts: dict[int, tuple[int, int]] = {}
         self._loads: dict[int, float] = {}
         self._sampled_at = 0.0
 
     def run(self) -> Coro[None]:
-        """Report for as long as the node lives."""
+        """Send heartbeats for as long as the node runs."""
         while True:
             yield from self.send_heartbeat()
             yield Sleep(NODE_HEARTBEAT_SECONDS)
 
     def send_heartbeat(self) -> Coro[None]:
-        """Tell what there is to tell, in as many messages as it takes; stop at the first that is not taken."""
+        """Report all changes, in as many heartbeats as needed. Stop at the first one that is not acknowledged."""
         self._sample()
         changes = self._collect_changes()
         while True:
@@ -223,7 +234,7 @@ class HeartbeatSender:
             if type(reply) is not NodeHeartbeatResponse:
                 return
             if not self._handle_response(reply, batch):
-                changes = self._collect_changes()  # another leader: everything
+                changes = self._collect_changes()  # a new leader needs a full report
                 continue
             for group_id in batch:
                 del changes[group_id]
@@ -231,7 +242,7 @@ class HeartbeatSender:
                 return
 
     def _sample(self) -> None:
-        """Once for each report: who may have changed, and how much each was asked for meanwhile."""
+        """Update the moving average of each active group's load, and mark changed groups as dirty."""
         now = self._replicas.now()
         elapsed, self._sampled_at = now - self._sampled_at, now
         weight = 1 - exp(-elapsed / LOAD_AVERAGE_SECONDS)
@@ -245,7 +256,7 @@ class HeartbeatSender:
                 if stats.request_count:
                     self._request_counts[group_id] = stats.request_count, stats.epoch[0]
                 if range_version < stats.epoch[0]:
-                    load /= 2  # it was split: the other half of what was asked for is not asked for here any more
+                    load /= 2  # after a split, half of the requests go to the other side
                 if elapsed > 0:
                     load += ((stats.request_count - request_count) / elapsed - load) * weight
                 if load >= 1:
@@ -254,7 +265,7 @@ class HeartbeatSender:
                 self._dirty.add(group_id)
 
     def _collect_changes(self) -> dict[int, LocalReplica | None]:
-        """Groups whose present differs from what was told."""
+        """Return the groups whose state differs from their last report. None stands for a removed replica."""
         changes: dict[int, LocalReplica | None] = {}
         for group_id in sorted(self._dirty):
             if self._has_changed(group_id, self._replicas.stats(group_id)):
@@ -265,19 +276,19 @@ class HeartbeatSender:
 
     def _build_heartbeat(self, batch: dict[int, LocalReplica | None]) -> NodeHeartbeat:
         identity = self._replicas.identity()
-        leading: list[RangeReport] = []
-        holding: list[tuple[int, int]] = []
+        led_ranges: list[RangeReport] = []
+        replicas: list[tuple[int, int]] = []
         split_siblings: list[RangeDescriptor] = []
         for local in batch.values():
             if local is None:
                 continue
-            holding.append((local.group_id, local.stats.replica_id))
+            replicas.append((local.group_id, local.stats.replica_id))
             report = self._range_report(local)
             if report is not None:
-                leading.append(report)
+                led_ranges.append(report)
                 if local.split_sibling is not None:
                     split_siblings.append(local.split_sibling)
-        gone = tuple(group_id for group_id, local in batch.items() if local is None)
+        removed_groups = tuple(group_id for group_id, local in batch.items() if local is None)
         self._sequence += 1
         return NodeHeartbeat(
             identity.node,
@@ -286,10 +297,10 @@ class HeartbeatSender:
             self._pd_term,
             self._address_version,
             self._full_sync,
-            tuple(leading),
+            tuple(led_ranges),
             tuple(split_siblings),
-            tuple(holding),
-            gone,
+            tuple(replicas),
+            removed_groups,
             self._replicas.write_stall_reason()[:REASON_CHARACTERS_MAX],
             identity.labels,
             self._sequence,
@@ -299,7 +310,7 @@ class HeartbeatSender:
         )
 
     def _handle_response(self, reply: NodeHeartbeatResponse, batch: dict[int, LocalReplica | None]) -> bool:
-        """Whether the changes were taken: not by a leader of another generation."""
+        """Act on a response, and return whether the batch was accepted. A leader of another term does not accept it."""
         self._replicas.apply_response(reply)
         self._address_version = reply.address_version
         for drop in reply.drops:
@@ -327,7 +338,7 @@ class HeartbeatSender:
 
     def _load(self, group_id: int) -> int:
         load = int(self._loads.get(group_id, 0.0))
-        return load if load > REPORTED_LOAD_MIN else 0  # so that it is always told when a range becomes idle
+        return load if load > REPORTED_LOAD_MIN else 0  # so that dropping to idle is always reported
 
     def _as_reported(self, local: LocalReplica) -> _Reported:
         report, replica_id = self._range_report(local), local.stats.replica_id
@@ -344,10 +355,12 @@ class HeartbeatSender:
         if not stats.term:
             return False
         load = self._load(group_id)
-        moved = _changed_enough(stats.size, reported.size, 0) or _changed_enough(load, reported.load, REPORTED_LOAD_MIN)
-        return stats.epoch != reported.epoch or moved
+        has_drifted = _changed_enough(stats.size, reported.size, 0) or _changed_enough(
+            load, reported.load, REPORTED_LOAD_MIN
+        )
+        return stats.epoch != reported.epoch or has_drifted
 
 
 def _changed_enough(current: int, previous: int, min_delta: int) -> bool:
-    """A number is worth telling again when it moved by more than a share of itself."""
+    """Return whether a value has moved by more than `min_delta` and by more than `REPORT_CHANGE_FRACTION`."""
     return abs(current - previous) > max(min_delta, previous * REPORT_CHANGE_FRACTION)

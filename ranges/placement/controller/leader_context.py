@@ -1,8 +1,4 @@
-"""A leadership of group 0, and how its orders reach the groups that they are for.
-
-Owns that nothing is ordered for a leadership that has ended. Does not own the orders (driver.py, merger.py,
-departures.py). Read next: ranges/placement/controller/controller.py.
-"""
+"""The context in which the placement driver's leader sends requests. It sends none after its term has ended."""
 
 from dataclasses import dataclass
 from typing import Any
@@ -17,7 +13,7 @@ from argosy.ranges.routing.router import Router
 
 @dataclass(frozen=True, slots=True)
 class LeaderContext:
-    """A catalog that leads, its term, and the way to the leaders of ranges."""
+    """The catalog, term and router of one leadership of the placement driver."""
 
     catalog: ClusterCatalog
     term: int
@@ -25,19 +21,22 @@ class LeaderContext:
 
     @property
     def is_current(self) -> bool:
-        """Whether it still leads in that term. To be asked after every wait."""
+        """Whether this replica still leads in `term`. Check it after every wait."""
         return self.catalog.is_leader_in(self.term)
 
     def placement(self, group_id: int) -> Placement | None:
-        """How the group is placed in truth, or None if it is not known."""
+        """Return the group's actual placement, or None if the group is unknown."""
         return self.catalog.cluster_view.placement(group_id)
 
     def call_pd(self, message: Any) -> Coro[Any]:
-        """Group 0's own answer; None if there was none in time, or nobody should be asked any more."""
+        """Send a request to the local catalog. Returns the reply, or None on timeout or if the term has ended."""
         return (yield Send(LOCAL_NODE, PD_GROUP_ID, 0, message, COMMAND_TIMEOUT_SECONDS)) if self.is_current else None
 
     def call_leader(self, group_id: int, message: Any) -> Coro[Any]:
-        """The answer of the group's leader; None if nobody answered or nobody should be asked any more."""
+        """Send a request to the group's leader.
+
+        Returns the reply, or None on timeout, if the group is unknown or if the term has ended.
+        """
         if group_id == PD_GROUP_ID:
             return (yield from self.call_pd(message))
         entry = self.catalog.range_index.get(group_id) if self.is_current else None

@@ -1,13 +1,11 @@
-"""How a merge is driven through: freeze, see that all hold it, absorb; else forgo and thaw (rule M3).
+"""The placement driver's side of a range merge (rule M3).
 
-Owns the order of the steps and what becomes of a merge whose driver is gone: `settle` ends it, one way or the other,
-by what the left side's log says. Why the steps are right is said in ranges/state/merge.py. Does not own who lies where
-before it (driver.py). Read next: ranges/state/merge.py.
+The controller freezes the right range with `PrepareMerge`. It sends `CommitMerge` to the left range only after every
+right replica has confirmed a durable freeze, and every left replica that it is initialized. After any failure, also
+under a later leader, `resolve_merge` sends `AbortMerge` and lets the left range's log decide the outcome. The right
+range is unfrozen only after the left has logged the abort.
 
-1. `Absorb` is sent only after every replica of the frozen right has said that it holds the freeze durably, and
-   every one of the left that it holds rows.
-2. `Thaw` is sent only after the left has forgone the merge in its log.
-3. What begins is ended: by `merge` itself, or by `settle` under a later leadership.
+The commands are in `ranges/state/merge.py`. See "Merges" in `docs/internals/placement.md` for the correctness argument.
 """
 
 from typing import Any
@@ -41,16 +39,16 @@ FREEZE_POLL_ATTEMPTS = int(FREEZE_TIMEOUT_SECONDS / FREEZE_POLL_SECONDS)
 
 
 def run_merge(context: LeaderContext, group_id: int, left: int) -> Coro[bool]:
-    """Let the group's range join its left neighbour on the same nodes; whether it is known to be done."""
+    """Merge the range into its left neighbor, which must be on the same nodes. Returns True if known to be done."""
     range_index = context.catalog.range_index
-    for each in (left, group_id):  # a range is frozen only if all of its nodes are there
+    for each in (left, group_id):  # freeze only if all replicas of both ranges respond
         entry = range_index.get(each)
         if entry is None or not (yield from _all_replicas_durable(context, entry.descriptor, 0, 1)):
             return False
-    begun = yield from context.call_pd(BeginMerge(left, group_id))
-    if type(begun) is not BeginMergeResponse:
+    begin_reply = yield from context.call_pd(BeginMerge(left, group_id))
+    if type(begin_reply) is not BeginMergeResponse:
         return False
-    pending = PendingMerge(begun.merge_id, left, group_id)
+    pending = PendingMerge(begin_reply.merge_id, left, group_id)
     response = yield from _prepare_and_commit(context, pending)
     if type(response) is MergeCommitted:
         return (yield from _finish(context, pending, response))
@@ -58,7 +56,7 @@ def run_merge(context: LeaderContext, group_id: int, left: int) -> Coro[bool]:
 
 
 def _prepare_and_commit(context: LeaderContext, merge: PendingMerge) -> Coro[Any]:
-    """Absorbed, or anything else: then it is for `settle` to see what came of it."""
+    """Freeze the right range and commit the merge. Any result but `MergeCommitted` leaves the outcome open."""
     prepared = yield from _call_leader(context, merge.right, PrepareMerge(merge.merge_id, merge.left))
     if type(prepared) is not PrepareMergeResponse:
         return None
@@ -75,7 +73,7 @@ def _prepare_and_commit(context: LeaderContext, merge: PendingMerge) -> Coro[Any
 
 
 def _finish(context: LeaderContext, merge: PendingMerge, response: MergeCommitted) -> Coro[bool]:
-    """It has come about: the catalog takes the longer range in, and knows that the right is no more."""
+    """Store the merged range's descriptor in the catalog, and record that the right range is gone."""
     put = PutDescriptors((response.left,), (min_next_replica_id(response.left),))
     if type((yield from context.call_pd(put))) is not Done:
         return False
@@ -83,7 +81,10 @@ def _finish(context: LeaderContext, merge: PendingMerge, response: MergeCommitte
 
 
 def resolve_merge(context: LeaderContext, merge: PendingMerge) -> Coro[bool]:
-    """End the merge for ever, by what the left's log says; True if it has come about. Else the right thaws."""
+    """Abort the merge and unfreeze the right range, unless the left range's log has already committed it.
+
+    Returns True if the merge was committed and the catalog has recorded that.
+    """
     response = yield from _call_leader(context, merge.left, AbortMerge(merge.merge_id))
     if type(response) is MergeCommitted:
         return (yield from _finish(context, merge, response))
@@ -98,7 +99,10 @@ def resolve_merge(context: LeaderContext, merge: PendingMerge) -> Coro[bool]:
 def _all_replicas_durable(
     context: LeaderContext, descriptor: RangeDescriptor, merge_id: int, attempts: int
 ) -> Coro[bool]:
-    """Does each of its replicas hold rows, and durably the freeze of this merge (0: of none)? All must answer."""
+    """Return whether every replica is initialized and durably frozen for `merge_id` (0: not frozen).
+
+    Polls up to `attempts` times, but fails at once if a replica does not answer.
+    """
     for _ in range(attempts):
         confirmed = 0
         for each in descriptor.replicas:
@@ -107,10 +111,8 @@ def _all_replicas_durable(
             response = yield Send(each.node, descriptor.group_id, 0, GetDurableState(), DURABLE_TIMEOUT_SECONDS)
             if type(response) is not DurableStateResponse:
                 return False
-            confirmed += (response.replica_id, response.index > 0) == (
-                each.replica_id,
-                True,
-            ) and response.merge_id == merge_id
+            is_initialized = response.replica_id == each.replica_id and response.index > 0
+            confirmed += is_initialized and response.merge_id == merge_id
         if confirmed == len(descriptor.replicas):
             return True
         yield Sleep(FREEZE_POLL_SECONDS)
@@ -118,7 +120,7 @@ def _all_replicas_durable(
 
 
 def _call_leader(context: LeaderContext, group_id: int, message: Any) -> Coro[Any]:
-    """Send to the group's leader, whatever its span has become; None if nobody answers any more."""
+    """Send a request to the group's leader, following changes of its range version. Returns None without a reply."""
     entry = context.catalog.range_index.get(group_id)
     descriptor = None if entry is None else entry.descriptor
     for _ in range(COMMAND_ATTEMPTS):

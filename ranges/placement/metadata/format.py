@@ -1,8 +1,7 @@
-"""The catalog's rows: how nodes, descriptors, tokens, ids, rules and the ceiling stand in the map of bytes.
+"""The storage format of the cluster catalog.
 
-Owns the heads in [b"\\x00", b"\\x01") and the form of each value; a head is a letter, then fixed-length or
-escaped bytes, so that none is the prefix of another; every tail is empty. Does not own what changes them.
-Read next: ranges/placement/catalog/state_machine.py.
+All row prefixes lie in [CATALOG_START, CATALOG_END). A prefix is a zero byte, a letter for the kind of row, and then
+fixed-length or escaped bytes, so that no prefix starts with another one. Every suffix is empty.
 """
 
 from collections.abc import Iterator
@@ -34,7 +33,7 @@ CatalogRow = tuple[bytes, bytes, bytes]
 
 @dataclass(frozen=True, slots=True)
 class NodeRecord:
-    """A node as the catalog keeps it: its last known life and address, labels, and the state that people gave it."""
+    """A node's catalog entry: its latest incarnation, administrative state, address and labels."""
 
     node: int
     incarnation: int
@@ -43,13 +42,13 @@ class NodeRecord:
     labels: tuple[tuple[str, str], ...]
 
     def label(self, name: str) -> str:
-        """A label's value, empty if it has none."""
+        """Return the value of a label, or an empty string if it is not set."""
         return next((value for key, value in self.labels if key == name), "")
 
 
 @dataclass(frozen=True, slots=True)
 class NextIds:
-    """The next ids to hand out; none is used twice."""
+    """The next ids to allocate. Ids are never reused."""
 
     node: int
     group_id: int
@@ -58,7 +57,7 @@ class NextIds:
 
 @dataclass(frozen=True, slots=True)
 class PendingMerge:
-    """A merge that has begun and whose end is not known yet: `left` is to take over `right`, both groups."""
+    """A merge of the group `right` into the group `left` whose outcome the catalog does not know yet."""
 
     merge_id: int
     left: int
@@ -66,31 +65,31 @@ class PendingMerge:
 
 
 class CatalogStorage:
-    """The catalog's rows in a view."""
+    """Typed access to the catalog's rows."""
 
     def __init__(self, view: StateView) -> None:
         self._view = view
 
     def cluster_id(self) -> bytes:
-        """The cluster's id."""
+        """Return the cluster id."""
         cluster_id = self._view.get(_CLUSTER_KEY, EMPTY_SUFFIX)
-        assert cluster_id is not None, "the catalog's rows begin with the cluster's id"
+        assert cluster_id is not None, "the catalog has no cluster id"
         return cluster_id
 
     def put_cluster_id(self, cluster_id: bytes) -> None:
-        """Write the cluster's id."""
+        """Write the cluster id."""
         self._view.put(_CLUSTER_KEY, EMPTY_SUFFIX, cluster_id)
 
     def upper_bound(self) -> int:
-        """No tick at or above it was ever handed out."""
+        """Return the oracle's upper bound. No timestamp at or above it has been allocated."""
         return int.from_bytes(self._view.get(_UPPER_BOUND_KEY, EMPTY_SUFFIX) or b"\x01")
 
     def put_upper_bound(self, upper_bound: int) -> None:
-        """Write the ceiling."""
+        """Write the oracle's upper bound."""
         self._view.put(_UPPER_BOUND_KEY, EMPTY_SUFFIX, upper_bound.to_bytes(8))
 
     def next_ids(self) -> NextIds:
-        """The next ids; the first ones in an empty view, which waits for its snapshot."""
+        """Return the next ids, or the initial ones if this replica is still waiting for its snapshot."""
         row = self._view.get(_NEXT_IDS_KEY, EMPTY_SUFFIX)
         return NextIds(1, 1) if row is None else NextIds(*decode_plain(row))
 
@@ -99,80 +98,80 @@ class CatalogStorage:
         self._view.put(_NEXT_IDS_KEY, EMPTY_SUFFIX, encode_plain((ids.node, ids.group_id, ids.merge_id)))
 
     def settings(self) -> ClusterSettings:
-        """The rules, the standard ones if none were set."""
+        """Return the cluster settings, or the defaults if none are stored."""
         row = self._view.get(_SETTINGS_KEY, EMPTY_SUFFIX)
         settings = ClusterSettings() if row is None else decode(row)
-        assert type(settings) is ClusterSettings, "the row of rules holds rules"
+        assert type(settings) is ClusterSettings, "the settings row must hold ClusterSettings"
         return settings
 
     def put_settings(self, settings: ClusterSettings) -> None:
-        """Write the rules."""
+        """Write the cluster settings."""
         self._view.put(_SETTINGS_KEY, EMPTY_SUFFIX, encode(settings))
 
     def node_for_token(self, token: bytes) -> int | None:
-        """The node that joined with this token."""
+        """Return the node that joined with this token, if any."""
         row = self._view.get(_TOKEN_PREFIX + token, EMPTY_SUFFIX)
         return None if row is None else int.from_bytes(row)
 
     def put_token(self, token: bytes, node: int) -> None:
-        """Remember which node joined with this token, for ever."""
+        """Record permanently which node joined with this token."""
         self._view.put(_TOKEN_PREFIX + token, EMPTY_SUFFIX, node.to_bytes(8))
 
     def nodes(self) -> Iterator[NodeRecord]:
-        """Every node, by id."""
+        """Yield every node record, ordered by id."""
         for _, _, value in self._view.scan(_NODE_PREFIX, _prefix_end(_NODE_PREFIX)):
             yield NodeRecord(*decode_plain(value))
 
     def put_node(self, row: NodeRecord) -> None:
-        """Write a node."""
+        """Write a node record."""
         self._view.put(*_encode_node(row))
 
     def ranges(self) -> Iterator[RangeEntry]:
-        """Every descriptor, by start key."""
+        """Yield every range entry, ordered by start key."""
         for _, _, value in self._view.scan(_RANGE_PREFIX, _prefix_end(_RANGE_PREFIX)):
             yield _decode_range(value)
 
     def put_range(self, entry: RangeEntry) -> None:
-        """Write a descriptor at its start key."""
+        """Write a range entry under its start key."""
         self._view.put(*_encode_range(entry))
 
     def merges(self) -> Iterator[PendingMerge]:
-        """Every merge under way, by id."""
+        """Yield every pending merge, ordered by id."""
         for key, _, value in self._view.scan(_MERGE_PREFIX, _prefix_end(_MERGE_PREFIX)):
             yield PendingMerge(int.from_bytes(key[len(_MERGE_PREFIX) :]), *decode_plain(value))
 
     def put_merge(self, merge: PendingMerge) -> None:
-        """Write a merge that begins."""
+        """Write a pending merge."""
         self._view.put(
             _MERGE_PREFIX + merge.merge_id.to_bytes(8), EMPTY_SUFFIX, encode_plain((merge.left, merge.right))
         )
 
     def delete_merge(self, merge: PendingMerge) -> None:
-        """Remove a merge that is over."""
+        """Delete a merge that has ended."""
         self._view.delete(_MERGE_PREFIX + merge.merge_id.to_bytes(8), EMPTY_SUFFIX)
 
     def merged_groups(self) -> Iterator[int]:
-        """Every group that was merged away."""
+        """Yield every group that was merged away."""
         for key, _, _ in self._view.scan(_MERGED_PREFIX, _prefix_end(_MERGED_PREFIX)):
             yield int.from_bytes(key[len(_MERGED_PREFIX) :])
 
     def put_merged(self, merge: PendingMerge) -> None:
-        """Remember for ever that the right side is no more."""
+        """Record permanently that the merge's right group is gone."""
         self._view.put(_MERGED_PREFIX + merge.right.to_bytes(8), EMPTY_SUFFIX, encode_plain(merge.merge_id))
 
     def delete_range(self, entry: RangeEntry) -> None:
-        """Remove the descriptor at a start key."""
+        """Delete the range entry under this entry's start key."""
         self._view.delete(_RANGE_PREFIX + encode_key(entry.descriptor.start), EMPTY_SUFFIX)
 
 
 def bootstrap_rows(
     cluster_id: bytes, address: str, labels: tuple[tuple[str, str], ...] = (), settings: ClusterSettings | None = None
 ) -> list[CatalogRow]:
-    """A fresh cluster's catalog: node 1, and group 1 over all keys with replica 1 on it."""
-    everything = RangeDescriptor(1, MIN_KEY, MAX_KEY, 1, 0, (ReplicaDescriptor(1, 1, True),))
+    """Return the catalog rows of a new cluster: node 1, holding replica 1 of group 1, which covers all keys."""
+    descriptor = RangeDescriptor(1, MIN_KEY, MAX_KEY, 1, 0, (ReplicaDescriptor(1, 1, True),))
     rows = [
         (_CLUSTER_KEY, EMPTY_SUFFIX, cluster_id),
-        _encode_range(RangeEntry(everything, 2)),
+        _encode_range(RangeEntry(descriptor, 2)),
         (_NEXT_IDS_KEY, EMPTY_SUFFIX, encode_plain((2, 2))),
         _encode_node(NodeRecord(1, 0, "up", address, labels)),
         (_UPPER_BOUND_KEY, EMPTY_SUFFIX, (1).to_bytes(8)),
@@ -187,13 +186,15 @@ def _encode_node(row: NodeRecord) -> CatalogRow:
 
 
 def _encode_range(entry: RangeEntry) -> CatalogRow:
-    """Flat, without class tags: a third of the time, and a restart reads every range."""
-    each = entry.descriptor
-    replicas = tuple((replica.node, replica.replica_id, replica.is_voter) for replica in each.replicas)
+    """Encode an entry as a flat tuple. That takes a third of the time of tagged messages, and a restart reads all."""
+    descriptor = entry.descriptor
+    replicas = tuple((replica.node, replica.replica_id, replica.is_voter) for replica in descriptor.replicas)
     return (
-        _RANGE_PREFIX + encode_key(each.start),
+        _RANGE_PREFIX + encode_key(descriptor.start),
         EMPTY_SUFFIX,
-        encode_plain((each.group_id, each.start, each.end, *each.epoch, replicas, entry.next_replica_id)),
+        encode_plain(
+            (descriptor.group_id, descriptor.start, descriptor.end, *descriptor.epoch, replicas, entry.next_replica_id)
+        ),
     )
 
 

@@ -1,9 +1,8 @@
-"""Merges as group 0 keeps them: what is said of them, and those that have begun and not ended; class tags 80 to 83.
+"""The catalog's record of pending and completed merges.
 
-Owns the life of a merge's id: `BeginMerge` hands it out, once; `EndMerge` takes it out of `under_way`, for ever. A
-group is in one merge at a time, on either side, so that its ids rise in every log that they come to.
-Does not own whether a merge came about: the left side's log says that (ranges/state/merge.py). Read next:
-ranges/placement/controller/merge.py.
+`BeginMerge` allocates a merge id, and `EndMerge` retires it permanently. A group takes part in one merge at a time, on
+either side, so the merge ids in each range's log increase. The outcome of a merge is decided in the left range's log
+(`ranges/state/merge.py`), and only recorded here.
 """
 
 from collections.abc import Iterable
@@ -16,10 +15,10 @@ from argosy.ranges.placement.protocol.merge import BeginMerge, BeginMergeRespons
 
 
 class MergeTracker:
-    """The merges of a catalog.
+    """The merges known to the catalog.
 
-    1. `under_way` is what the rows hold; no group is in two of them.
-    2. `merged` are the groups that are no more.
+    `pending` mirrors the stored rows, and no group appears in two of its merges. `merged` holds the groups that were
+    merged away.
     """
 
     def __init__(self, storage: CatalogStorage) -> None:
@@ -30,14 +29,16 @@ class MergeTracker:
     def begin(
         self, message: BeginMerge, range_index: RangeIndex, ids: NextIds
     ) -> tuple[NextIds, BeginMergeResponse | Refused]:
-        """The ids as they are then, and the answer."""
+        """Register a merge if the ranges are adjacent and not already merging. Returns the next ids and the reply."""
         right = range_index.get(message.right)
         left = None if right is None else range_index.left_neighbor(right)
         if left is None or left.descriptor.group_id != message.left:
-            return ids, Refused(f"group {message.left} is not the left neighbour of group {message.right}")
+            return ids, Refused(f"range {message.left} is not the left neighbor of range {message.right}")
         for each in self.pending.values():
             if {each.left, each.right} & {message.left, message.right}:
-                return ids, Refused(f"group {each.right} is joining group {each.left}: try again when that is over")
+                return ids, Refused(
+                    f"range {each.right} is being merged into range {each.left}; try again when that has finished"
+                )
         merge = PendingMerge(ids.merge_id, message.left, message.right)
         ids = replace(ids, merge_id=ids.merge_id + 1)
         self._storage.put_next_ids(ids)
@@ -46,7 +47,7 @@ class MergeTracker:
         return ids, BeginMergeResponse(merge.merge_id)
 
     def end(self, message: EndMerge) -> PendingMerge | None:
-        """The merge that is over by this very message, if it is one that was done."""
+        """End a pending merge. Returns the merge if this message ended it as committed, and otherwise None."""
         merge = self.pending.pop(message.merge_id, None)
         if merge is not None:
             self._storage.delete_merge(merge)
@@ -57,7 +58,7 @@ class MergeTracker:
         return merge
 
     def reset(self, merged: Iterable[int], pending: Iterable[PendingMerge]) -> None:
-        """After a recovery: these groups are no more, and no other merges than these have begun and not ended."""
+        """Replace the pending merges and add to the merged groups, after recovery from loss of quorum."""
         for each in self.pending.values():
             self._storage.delete_merge(each)
         self.pending = {}

@@ -1,7 +1,6 @@
-"""What becomes of a node's row: who may pass from which state to which.
+"""The transitions of a node record, applied identically on every replica of the placement driver.
 
-Owns the rules by which commands change a row, the same on every replica of group 0. Does not own whether an order
-is a good one (plans.py). Read next: ranges/placement/protocol/decommission.py.
+Whether a drain or decommission is safe is checked earlier, in `ranges/placement/scheduler/decommission_plan.py`.
 """
 
 from dataclasses import replace
@@ -12,9 +11,10 @@ from argosy.ranges.placement.protocol.messages import NodeHeartbeat, PutNode, Se
 
 
 def is_superseded(record: NodeRecord, heartbeat: NodeHeartbeat) -> bool:
-    """Whether another process runs as this node: in a later life, or in the same one from a copy of the directory.
+    """Return whether another process runs with the sender's node id.
 
-    No process changes its address while it lives, so who says another one is another process.
+    That process has either a later incarnation, or the same one because the data directory was copied. A running
+    process never changes its address, so a different address identifies a different process.
     """
     return heartbeat.incarnation < record.incarnation or (
         heartbeat.incarnation == record.incarnation and heartbeat.address != record.address
@@ -22,24 +22,31 @@ def is_superseded(record: NodeRecord, heartbeat: NodeHeartbeat) -> bool:
 
 
 def with_incarnation(record: NodeRecord | None, message: PutNode) -> NodeRecord | Refused:
-    """The row of a node that lives this life, at this address. A drain ends where the node starts again.
+    """Return the record updated with a new incarnation and address, or a refusal.
 
-    Its labels are those that it was started with, if it was with any.
+    A restart ends a drain. The labels are replaced only if the node was started with any.
     """
     if record is None or record.state == "removed" or message.incarnation < record.incarnation:
-        return Refused(f"node {message.node} is not of this cluster, or was removed, or lives a newer life")
-    is_drained = record.state == "draining" and 0 < record.incarnation < message.incarnation
-    state = "up" if is_drained else record.state
+        return Refused(
+            f"node {message.node} is not a member of this cluster, was removed, or has restarted since this request"
+        )
+    ends_drain = record.state == "draining" and 0 < record.incarnation < message.incarnation
+    state = "up" if ends_drain else record.state
     labels = message.labels or record.labels
     return replace(record, incarnation=message.incarnation, address=message.address, state=state, labels=labels)
 
 
 def with_state(record: NodeRecord | None, message: SetNodeState, has_replicas: bool) -> NodeRecord | Refused:
-    """The row in another state. Removed is only who leaves and holds no replica."""
+    """Return the record in its new state, or a refusal. Only an empty, decommissioning node can be removed."""
     if record is None:
-        return Refused(f"there is no node {message.node}")
+        return Refused(f"node {message.node} does not exist")
     if record.state == "removed":
-        return Refused(f"node {message.node} was removed, which is for ever: join it as a new one")
+        return Refused(
+            f"node {message.node} was permanently removed; join it as a new node with an empty data directory"
+        )
     if message.state == "removed" and (record.state != "leaving" or has_replicas):
-        return Refused(f"node {message.node} is {record.state} and {'holds' if has_replicas else 'may get'} replicas")
+        return Refused(
+            f"node {message.node} cannot be removed: it is {record.state} and "
+            f"{'holds' if has_replicas else 'may receive'} replicas"
+        )
     return replace(record, state=message.state)

@@ -1,8 +1,8 @@
-"""The catalog's map from keys to ranges: the descriptors in memory, and the rule by which a newer one is taken.
+"""The catalog's in-memory index of range descriptors.
 
-Owns the order of descriptors and that they never overlap. Does not own rows on disk: `take` says which to change.
-Every key's owners follow each other by span version, whichever groups they are: so of two descriptors that
-overlap, the one with the larger span version is newer for each shared key. Read next: ranges/placement/catalog/state_machine.py.
+Successive owners of a key have increasing range versions, even across groups. Of two overlapping descriptors, the one
+with the larger range version is therefore newer for every shared key. The index does not write to storage; `update`
+returns the rows that the caller must change.
 """
 
 from collections.abc import Iterator
@@ -16,7 +16,7 @@ from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
 
 @dataclass(frozen=True, slots=True)
 class RangeEntry:
-    """A descriptor and the next free replica id of its group when it was current."""
+    """A descriptor, with its group's next free replica id at that time."""
 
     descriptor: RangeDescriptor
     next_replica_id: int
@@ -24,18 +24,21 @@ class RangeEntry:
 
 @dataclass(frozen=True, slots=True)
 class IndexUpdate:
-    """What taking a descriptor did: rows by start key to remove, and rows to write."""
+    """The entries that an update removed and wrote."""
 
     removed: tuple[RangeEntry, ...]
     written: tuple[RangeEntry, ...]
 
 
 class RangeIndex:
-    """Descriptors by start key and by group.
+    """Range descriptors, indexed by start key and by group id.
 
-    1. They never overlap.
-    2. A group has at most one; its epoch only grows while it is known, and its next replica id never falls, though who
-       tells of a split or a merge knows only the ids of those who are left.
+    Invariants:
+
+    - Descriptors never overlap.
+    - A group has at most one descriptor, whose epoch only increases.
+    - A group's next replica id never decreases, although the report of a split or merge derives it from the remaining
+      replicas alone.
     """
 
     def __init__(self) -> None:
@@ -47,7 +50,7 @@ class RangeIndex:
         return len(self._by_group)
 
     def load(self, entry: RangeEntry) -> None:
-        """Take a row in as it is."""
+        """Insert an entry without checking for overlaps."""
         replicas = self._interner.intern(entry.descriptor.replicas)
         start, end = self._intern_bounds(entry.descriptor)
         entry = replace(entry, descriptor=entry.descriptor.replace(start=start, end=end, replicas=replicas))
@@ -55,35 +58,38 @@ class RangeIndex:
         self._by_group[entry.descriptor.group_id] = entry
 
     def group_ids(self) -> list[int]:
-        """Every group, by id."""
+        """Return all group ids in ascending order."""
         return sorted(self._by_group)
 
     def get(self, group_id: int) -> RangeEntry | None:
-        """The group's descriptor, if there is one."""
+        """Return the group's entry, if there is one."""
         return self._by_group.get(group_id)
 
     def iter_from(self, key: bytes) -> Iterator[RangeEntry]:
-        """The range that holds `key`, or the first one after it, and all that follow."""
+        """Yield entries in key order, starting with the range that contains `key` or the first one after it."""
         for start in self._by_start.irange(self._first_start(key)):
             yield self._by_start[start]
 
     def has_replica_on(self, node: int) -> bool:
-        """Whether a range has a replica on this node."""
+        """Return whether any range has a replica on the node."""
         return any(node == each.node for entry in self._by_group.values() for each in entry.descriptor.replicas)
 
     def left_neighbor(self, entry: RangeEntry) -> RangeEntry | None:
-        """The range that ends where this one begins, if it is known."""
+        """Return the range that ends where this one starts, if it is known."""
         start = entry.descriptor.start
         index = self._by_start.bisect_left(start)
-        found: RangeEntry | None = self._by_start.peekitem(index - 1)[1] if index else None
-        return found if found is not None and found.descriptor.end == start else None
+        previous: RangeEntry | None = self._by_start.peekitem(index - 1)[1] if index else None
+        return previous if previous is not None and previous.descriptor.end == start else None
 
     def is_newer(self, descriptor: RangeDescriptor) -> bool:
-        """Whether `take` would take it."""
+        """Return whether `update` would accept the descriptor."""
         return self._superseded_by(descriptor) is not None
 
     def update(self, entry: RangeEntry) -> IndexUpdate | None:
-        """Take a descriptor if it is news. What it overlaps is older: clipped if it begins before, else dropped."""
+        """Insert the entry if it is newer than everything that it overlaps, and otherwise return None.
+
+        An overlapped entry is truncated if it starts earlier, and removed if not.
+        """
         descriptor = entry.descriptor
         superseded = self._superseded_by(descriptor)
         if superseded is None:
@@ -96,12 +102,15 @@ class RangeIndex:
         written = [
             replace(older, descriptor=older.descriptor.replace(end=descriptor.start))
             for older in superseded
-            if older.descriptor.start < descriptor.start  # a split leaves the left side where it was
+            if older.descriptor.start < descriptor.start  # the left side of a split keeps its start key
         ]
         written.append(entry)
-        stay = {(each.descriptor.start, each.descriptor.group_id) for each in written}
+        overwritten = {(each.descriptor.start, each.descriptor.group_id) for each in written}
         for each in removed:
-            if (each.descriptor.start, each.descriptor.group_id) not in stay:  # else it is replaced where it is
+            if (
+                each.descriptor.start,
+                each.descriptor.group_id,
+            ) not in overwritten:  # otherwise it is replaced in place
                 self._remove(each)
         for each in written:
             self.load(each)
@@ -111,11 +120,11 @@ class RangeIndex:
         """Assert the invariants."""
         end = b""
         for start, entry in self._by_start.items():
-            assert start == entry.descriptor.start, "rows lie at their start key"
-            assert end <= start < entry.descriptor.end, "descriptors never overlap"
-            assert self._by_group[entry.descriptor.group_id] is entry, "a group has one descriptor"
+            assert start == entry.descriptor.start, "an entry must be indexed under its start key"
+            assert end <= start < entry.descriptor.end, "descriptors must not overlap"
+            assert self._by_group[entry.descriptor.group_id] is entry, "a group must have exactly one descriptor"
             end = entry.descriptor.end
-        assert len(self._by_start) == len(self._by_group), "both maps hold the same descriptors"
+        assert len(self._by_start) == len(self._by_group), "both indexes must hold the same descriptors"
 
     def _first_start(self, key: bytes) -> bytes:
         index = self._by_start.bisect_right(key)
@@ -126,7 +135,10 @@ class RangeIndex:
         return key
 
     def _superseded_by(self, descriptor: RangeDescriptor) -> list[RangeEntry] | None:
-        """Those of other groups that share a key with a newer descriptor; None if it is not newer than all it meets."""
+        """Return the entries of other groups that the descriptor overlaps, or None unless it is newer than all.
+
+        The descriptor must also be newer than its own group's entry.
+        """
         existing = self._by_group.get(descriptor.group_id)
         if existing is not None and descriptor.epoch <= existing.descriptor.epoch:
             return None
@@ -138,13 +150,13 @@ class RangeIndex:
         return superseded
 
     def _intern_bounds(self, descriptor: RangeDescriptor) -> tuple[bytes, bytes]:
-        """Start and end, as the same objects that the neighbours hold: each key is in memory once."""
+        """Return the descriptor's bounds as the objects that its neighbors hold, so that each key is in memory once."""
         start, end = descriptor.start, descriptor.end
         index = self._by_start.bisect_left(start)
         if index:
             before = self._by_start.peekitem(index - 1)[1].descriptor.end
             start = before if before == start else start
-        for after in self._by_start.keys()[index : index + 2]:  # the first may be this one, as it was
+        for after in self._by_start.keys()[index : index + 2]:  # the first may be this range's previous entry
             end = after if after == end else end
         return start, end
 
@@ -154,5 +166,5 @@ class RangeIndex:
 
 
 def min_next_replica_id(descriptor: RangeDescriptor) -> int:
-    """The next free replica id, as far as a descriptor shows it."""
+    """Return the lowest next replica id that is consistent with the descriptor."""
     return max((each.replica_id for each in descriptor.replicas), default=0) + 1

@@ -1,7 +1,7 @@
-"""What group 0 takes in when a cluster begins again after a lost majority; class tag 84.
+"""The catalog command that restarts a cluster after loss of quorum.
 
-Owns `Recovered`, which nobody sends: a recovery puts it at the end of group 0's surviving log, before the descriptors
-of the ranges that begin again (`PutDescriptors`). Read next: ranges/placement/recovery/plan.py.
+The command is never sent. Offline recovery (`ranges/placement/recovery/plan.py`) appends it to the placement driver's
+surviving log, followed by `PutDescriptors` for the recovered ranges.
 """
 
 from collections.abc import Mapping
@@ -15,11 +15,11 @@ from argosy.ranges.placement.protocol.requests import PdCommand
 
 
 class UnsafeRecoverCluster(PdCommand, Message, frozen=True, tag=Tag.UNSAFE_RECOVER_CLUSTER):
-    """Command: the cluster is `cluster` now; `lost` nodes are removed, for ever.
+    """A command that gives the cluster the new id `cluster` and permanently removes the `lost` nodes.
 
-    `left` are (node, address) of all others: some may have joined after the log ended that survives.
-    No tick below `ceiling` and no id below `ids` (node, group, merge) is handed out any more. The groups in `merged`
-    are no more; `merges` (merge, left, right) may have begun and are still to be ended.
+    `survivors` lists (node, address) of all other nodes, since some may have joined after the surviving log ends.
+    Timestamps are allocated from `upper_bound` on, and ids from `next_ids` (node, group, merge) on. The groups in
+    `merged` are gone. `merges` lists (merge id, left, right) of the merges that still have to be resolved.
     """
 
     cluster: bytes
@@ -32,7 +32,7 @@ class UnsafeRecoverCluster(PdCommand, Message, frozen=True, tag=Tag.UNSAFE_RECOV
 
 
 def apply_recovery(message: UnsafeRecoverCluster, storage: CatalogStorage, merges: MergeTracker) -> NextIds:
-    """Act on it, but for the nodes; the ids as they are then."""
+    """Apply the command, except for its node records, and return the new id counters."""
     ids = NextIds(*message.next_ids)
     storage.put_cluster_id(message.cluster)
     storage.put_upper_bound(message.upper_bound)
@@ -42,6 +42,6 @@ def apply_recovery(message: UnsafeRecoverCluster, storage: CatalogStorage, merge
 
 
 def recovered_node_records(message: UnsafeRecoverCluster, nodes: Mapping[int, NodeRecord]) -> list[NodeRecord]:
-    """The rows of nodes that are others then. Of a node that was not known its first report says the rest."""
+    """Return the node records that the recovery changes. An unknown survivor's first heartbeat completes its record."""
     lost = [replace(nodes[node], state="removed") for node in message.lost if node in nodes]
     return lost + [NodeRecord(node, 0, "up", address, ()) for node, address in message.survivors if node not in nodes]

@@ -1,1 +1,9 @@
-"""The protocol package."""
+"""The messages and constants of the placement driver.
+
+- `requests`: base classes of requests, and validation helpers.
+- `messages`: timestamps, routes, joining, heartbeats, settings and internal commands.
+- `admin`: status queries, and requests to split and move ranges.
+- `decommission`: draining, decommissioning and removing nodes.
+- `merge`: starting and ending merges.
+- `config`: limits, timeouts and scheduling thresholds.
+"""

@@ -1,4 +1,4 @@
-"""Split from ranges/placement/protocol/messages.py: AdminSplit, ClusterStatusResponse, GetClusterStatus, ListNod"""
+"""Admin messages of the placement driver: status queries, and requests to split and move ranges."""
 
 from argosy.node.base.codec import Message
 from argosy.node.protocol.tags import Tag
@@ -13,15 +13,13 @@ from argosy.ranges.placement.protocol.requests import (
     require_count,
 )
 
-# -- for people ----------------------------------------------------------------------------------------------------
-
 
 class ListNodes(PdQuery, Message, frozen=True, tag=Tag.LIST_NODES):
-    """Query: every node and how it is."""
+    """A query for the status of every node."""
 
 
 class NodeStatus(Message, frozen=True, tag=Tag.NODE_STATUS):
-    """A node: its `state` by order, for how long it has been silent, what it holds, and why it takes no writes."""
+    """A node's administrative state, liveness, replica and leader counts, and reason for rejecting writes."""
 
     node: int
     address: str
@@ -36,24 +34,24 @@ class NodeStatus(Message, frozen=True, tag=Tag.NODE_STATUS):
 
 
 class ListNodesResponse(Message, frozen=True, tag=Tag.LIST_NODES_RESPONSE):
-    """All nodes, by id."""
+    """All nodes, ordered by id."""
 
     nodes: tuple[NodeStatus, ...]
 
 
 class ListRanges(PdQuery, Message, frozen=True, tag=Tag.LIST_RANGES):
-    """Query: ranges in key order from the one that holds `key` on, up to `count`."""
+    """A query for up to `count` ranges in key order, starting with the one that contains `key`."""
 
     key: bytes
     count: int
 
     def check(self) -> None:
-        """Its limits."""
+        """Raise ValueError if the count is out of range."""
         require_count(self.count, RANGES_PER_LOOKUP_MAX)
 
 
 class RangeStatus(Message, frozen=True, tag=Tag.RANGE_STATUS):
-    """A range as last reported; leader 0: nobody has said so to this leader of group 0."""
+    """A range as last reported. `leader` is 0 if no leader has reported it in the placement driver's current term."""
 
     descriptor: RangeDescriptor
     leader: int
@@ -62,20 +60,20 @@ class RangeStatus(Message, frozen=True, tag=Tag.RANGE_STATUS):
 
 
 class ListRangesResponse(Message, frozen=True, tag=Tag.LIST_RANGES_RESPONSE):
-    """Ranges in key order; `more` is where to go on, None at the end."""
+    """Ranges in key order. `resume_key` is the start of the next page, or None at the end."""
 
     ranges: tuple[RangeStatus, ...]
     resume_key: bytes | None
 
 
 class AdminSplit(PdService, Message, frozen=True, tag=Tag.ADMIN_SPLIT):
-    """Service: split the range that holds `key` at that key. Answered with `Done` or `Refused`."""
+    """A request to split the range that contains `key` at that key. The reply is `Done` or `Refused`."""
 
     key: bytes
 
 
 class MoveReplica(PdService, Message, frozen=True, tag=Tag.MOVE_REPLICA):
-    """Service: the group's replica on node `source` is to live on node `target`."""
+    """A request to move a group's replica from node `source` to node `target`."""
 
     group_id: int
     source: int
@@ -83,28 +81,34 @@ class MoveReplica(PdService, Message, frozen=True, tag=Tag.MOVE_REPLICA):
 
 
 class MoveLeader(PdService, Message, frozen=True, tag=Tag.MOVE_LEADER):
-    """Service: the group is to be led from this node, which holds a voter of it."""
+    """A request to transfer a group's leadership to `node`, which must hold a voter. Also used as an operator."""
 
     group_id: int
     node: int
 
 
 class GetClusterStatus(PdQuery, Message, frozen=True, tag=Tag.GET_CLUSTER_STATUS):
-    """Query: is all well, and how many more nodes may die?"""
+    """A query for the cluster's health and fault tolerance."""
 
 
 class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONSE):
-    """How the cluster is, as far as reports say.
+    """The health of the cluster according to node heartbeats.
 
-    `failures` is how many more nodes may die, whichever they are, before some range stops; `silent` are nodes not heard
-    for some seconds, dead or not. `short` counts groups with fewer live voters than wanted, `stopped` those without a
-    live majority, `leaderless` the ranges that nobody has said to lead. `leaving` are (node, replicas left there);
-    `full` says of each node without room for writes why. `moving` counts the groups that are being changed;
-    `splitting` are (group, whether by load) of those that are being split; `merging` are (left, right) of the merges
-    that have begun and not ended. `kept_seconds` is how far back a snapshot can surely be read. `quarantined` are
-    the damaged replicas as (group, node), and `replaced` the latest ones that this leader has seen removed.
-    `inconsistent` are the groups whose replicas differ without a majority.
-    `broken_links` are the pairs of running nodes that cannot connect to each other, the smaller id first.
+    - `fault_tolerance`: how many more nodes, whichever they are, can fail before a range becomes unavailable.
+    - `suspect_nodes`: the nodes without a recent heartbeat, including dead ones.
+    - `decommissioning`: (node, remaining replicas) pairs.
+    - `write_stall_reasons`: one reason for each node that rejects writes.
+    - `under_replicated`: the number of groups with fewer live voters than desired.
+    - `unavailable`: the number of groups without a live majority.
+    - `leaderless`: the number of ranges without a known live leader.
+    - `active_operators`: the number of groups that are being changed.
+    - `splitting`: (group id, whether by load) of the splits in progress.
+    - `merging`: (left, right) of the pending merges.
+    - `retention_seconds`: how far back a snapshot is guaranteed to be readable.
+    - `quarantined`: (group id, node) of the damaged replicas.
+    - `replaced`: the most recent damaged replicas whose removal this leader has seen.
+    - `inconsistent`: the groups whose replicas differ without a majority.
+    - `broken_links`: the pairs of running nodes that cannot connect to each other, the smaller id first.
     """
 
     healthy: bool

@@ -1,8 +1,4 @@
-"""Every constant of the placement driver, with its unit in its name; relations between them are asserted here.
-
-Owns numbers only. What people may change is in `Rules` (ranges/placement/protocol/messages.py). Read next:
-ranges/placement/scheduler/policy.py.
-"""
+"""Constants of the placement driver. Values that users can change are in `ClusterSettings`."""
 
 from argosy.node.base.config import OUTBOX_BYTES_MAX, SNAPSHOT_CHUNK_BYTES, SNAPSHOT_CHUNKS_IN_FLIGHT
 from argosy.ranges.base.config import LOAD_SAMPLING_SECONDS
@@ -10,83 +6,90 @@ from argosy.ranges.base.config import LOAD_SAMPLING_SECONDS
 # Messages
 TIMESTAMPS_PER_REQUEST_MAX = 65_536
 RANGES_PER_LOOKUP_MAX = 1_000
-RANGES_PER_HEARTBEAT_MAX = 500  # some 100 bytes each; taking them in holds the loop for less than 50 ms
+RANGES_PER_HEARTBEAT_MAX = 500  # about 100 bytes each; processing them blocks the loop for under 50 ms
 ADDRESS_CHARACTERS_MAX = 256
 REASON_CHARACTERS_MAX = 512
 LABELS_MAX = 16
 JOIN_TOKEN_BYTES = 16
 
-# Oracle
-WINDOW_TIMESTAMPS = 1 << 20  # a leader's window; a change of leader wastes at most two of 2**28 such
-WINDOW_TIMESTAMPS_MAX = 1 << 24  # one command extends the ceiling by no more
-EXTEND_TIMEOUT_SECONDS = 2.0  # the leader's own command, before it is tried again
+# Timestamp oracle
+WINDOW_TIMESTAMPS = 1 << 20  # There is room for 2**28 windows of this size, and a leader change wastes at most two.
+WINDOW_TIMESTAMPS_MAX = 1 << 24  # the largest extension by one command
+EXTEND_TIMEOUT_SECONDS = 2.0  # before the leader proposes the extension again
 
-# Reports
+# Heartbeats
 NODE_HEARTBEAT_SECONDS = 0.5
-NODE_HEARTBEAT_TIMEOUT_SECONDS = 2.0  # for an answer, before the same changes are told again
-REPORT_CHANGE_FRACTION = 0.125  # a size or load is told again when it has moved by this share
-REPORTED_LOAD_MIN = 20  # requests a second; a load is told when it moves by more, and counts as none up to it
-LOAD_AVERAGE_SECONDS = 5.0  # a load is a mean over about so long, the later seconds counting for more
-REPLACED_SHOWN_MAX = 20  # damaged replicas that the status still names after their removal
-LEADER_STALL_SECONDS = 2.0  # a leader that was not stepped for so long cannot tell who was silent
+NODE_HEARTBEAT_TIMEOUT_SECONDS = 2.0  # before the same changes are sent again
+REPORT_CHANGE_FRACTION = 0.125  # a size or load is reported again after changing by this fraction
+# In requests per second. A load up to this counts as zero, and only a larger change is reported.
+REPORTED_LOAD_MIN = 20
+LOAD_AVERAGE_SECONDS = 5.0  # time constant of the load's exponential moving average
+REPLACED_SHOWN_MAX = 20  # damaged replicas that the status still lists after their removal
+LEADER_STALL_SECONDS = 2.0  # a leader that was not stepped for this long restarts its silence clocks
 # A link counts as broken when one node has lacked it for this long while the other node kept reporting.
 BROKEN_LINK_SECONDS = 1.5
 
-# Policy
+# Scheduler
 SCHEDULE_INTERVAL_SECONDS = 1.0
-OPERATOR_BUDGET = 32  # for ranges that are being changed at the same time
-LIGHT_RANGE_BYTES = 256 << 10  # a range of at most so much takes 1 of the room: its snapshot leaves all at once
-HEAVY_RANGE_COST = 4  # of the room, for any other range
-SUSPECT_SECONDS = 3.0  # nothing moves to a node that was silent for so long
-SCATTER_WIDTH = 8  # other nodes that share a group with a node (copysets); a wish, not a bound
-PAIRS_COMPARED_MAX = 32  # pairs of nodes compared before a decision gives up on spreading replicas
+# The total cost of concurrent operators. Replacing a node with 1,000 small ranges took over four minutes with 8
+# concurrent moves (and an export process for each snapshot), and takes one minute with 32.
+OPERATOR_BUDGET = 32
+LIGHT_RANGE_BYTES = 256 << 10  # a range up to this size costs 1, because its snapshot is sent at once
+HEAVY_RANGE_COST = 4  # the cost of any other range
+SUSPECT_SECONDS = 3.0  # nothing is moved to a node that has been silent for this long
+SCATTER_WIDTH = 8  # soft limit on the other nodes with which a node shares groups (copysets)
+PAIRS_COMPARED_MAX = 32  # node pairs examined before a scheduling round stops balancing replicas
 LEADER_TRANSFERS_MAX = 32
-REPLICA_TOLERANCE_PERCENT = 5  # two nodes' replicas differ by more than this, of the mean, before any moves
+REPLICA_TOLERANCE_PERCENT = 5  # replicas move if two nodes differ by more than this share of the mean
 LEADER_TOLERANCE_PERCENT = 10
-# of `split_bytes` or its size: after so much change one that no key divides is looked at again
+# An unsplittable range is examined again after its size has changed by this fraction of that size or of `split_bytes`,
+# whichever is smaller.
 UNSPLITTABLE_RECHECK_FRACTION = 0.5
-MERGE_IDLE_SECONDS = 600.0  # a range that was not split, written to or met for so long may merge
+MERGE_IDLE_SECONDS = 600.0  # a range may merge after this long without splits, writes or load
 MERGE_BUDGET = 1
-LOAD_SPLIT_BUDGET = 2  # begun in one decision; splits by load: each watches its range for some seconds first
+LOAD_SPLIT_BUDGET = 2  # per scheduling round; small, because each load split first samples for seconds
 
-# Plans
-PLAN_OPERATORS_PER_STEP = 100  # of a plan in one go; some 50 µs each, so the loop is held for about 5 ms
-PLAN_PAUSE_SECONDS = 0.002  # then others have their turn
+# Drain and decommission plans
+PLAN_OPERATORS_PER_STEP = 100  # about 50 µs each, so a step blocks the loop for about 5 ms
+PLAN_PAUSE_SECONDS = 0.002  # between steps, to let other work run
 BLOCKED_SHOWN_MAX = 20
 
-# Driver
-COMMAND_TIMEOUT_SECONDS = 10.0  # for one order to a group's leader
+# Controller
+COMMAND_TIMEOUT_SECONDS = 10.0  # for one command to a group's leader
 CATCH_UP_SECONDS = 120.0
-CATCH_UP_BYTES_PER_SECOND = 1 << 20  # a large range may take longer: whoever copies more slowly is given up
-CATCH_UP_SHORT_SECONDS = 15.0  # then another node is tried, if there is one
-FAST_CATCH_UP_SECONDS = 5.0  # who took a small replica in so little time is not to blame
-FAST_NODE_EXPIRY_SECONDS = 60.0  # for so long, if another one is late: its range, or who sends it, is slow
-SLOW_NODE_EXPIRY_SECONDS = 300.0  # for so long after that a node is the last to be chosen, and then waited for
-CATCH_UP_ENTRIES = 64  # a learner this near to the end becomes a voter
-LEARNER_SUSPECT_SECONDS = 5.0  # a learner's node that is silent for longer will not catch up
+CATCH_UP_BYTES_PER_SECOND = 1 << 20  # the catch-up timeout grows with the range's size at this rate
+CATCH_UP_SHORT_SECONDS = 15.0  # the timeout if another node could take the replica instead
+FAST_CATCH_UP_SECONDS = 5.0  # a node that catches up within this time counts as fast
+# For this long, a late catch-up on a fast node is attributed to the range or its sender, not to the node.
+FAST_NODE_EXPIRY_SECONDS = 60.0
+SLOW_NODE_EXPIRY_SECONDS = 300.0  # for this long a slow node is chosen last, and gets the long timeout
+CATCH_UP_ENTRIES = 64  # a learner this close to the end of the log is promoted
+LEARNER_SUSPECT_SECONDS = 5.0  # a learner is abandoned if its node is silent for longer
 POLL_SECONDS = 0.25
-COMMAND_ATTEMPTS = 8  # with ASK_SECONDS between them
-FREEZE_TIMEOUT_SECONDS = 4.0  # a range is frozen for no longer before its merge is given up
+COMMAND_ATTEMPTS = 8  # POLL_SECONDS apart
+FREEZE_TIMEOUT_SECONDS = 4.0  # a merge is aborted if its freeze is not durable everywhere by then
 FREEZE_POLL_SECONDS = 0.1
-DURABLE_TIMEOUT_SECONDS = 1.0  # for a node to say what it holds
-LOAD_SPLIT_KEY_ATTEMPTS = 40  # with ASK_SECONDS between them: where a range's load is to be split
-SPLIT_KEY_ATTEMPTS = 1_000  # steps of a range's walk to its middle
-SPLIT_KEY_PAUSE_SECONDS = 0.01  # between them; about as long as one takes, so that others have their turn
-COOLDOWN_SECONDS = 3.0  # a range is left alone after an order, so that reports of it have come
+DURABLE_TIMEOUT_SECONDS = 1.0  # for a replica to answer GetDurableState
+LOAD_SPLIT_KEY_ATTEMPTS = 40  # polls for a load split key, POLL_SECONDS apart
+SPLIT_KEY_ATTEMPTS = 1_000  # steps of the scan for a size split key
+SPLIT_KEY_PAUSE_SECONDS = 0.01  # between steps; about the length of one, to let other work run
+COOLDOWN_SECONDS = 3.0  # after an operator, so that heartbeats report its effect before the next one
 FAILURE_COOLDOWN_SECONDS = 10.0
 
 assert LOAD_SPLIT_KEY_ATTEMPTS * POLL_SECONDS > 2 * LOAD_SAMPLING_SECONDS, (
-    "a change of leader while a range is watched costs no try"
+    "polling must outlast a second sampling period after a leader change"
 )
-assert WINDOW_TIMESTAMPS > 4 * TIMESTAMPS_PER_REQUEST_MAX, "a window serves several requests before it must be extended"
-assert WINDOW_TIMESTAMPS < WINDOW_TIMESTAMPS_MAX, "a leader may always extend by a whole window"
-assert OPERATOR_BUDGET * LIGHT_RANGE_BYTES < OUTBOX_BYTES_MAX, "the snapshots of light ranges share a link"
+assert WINDOW_TIMESTAMPS > 4 * TIMESTAMPS_PER_REQUEST_MAX, "a window must serve several requests before it is extended"
+assert WINDOW_TIMESTAMPS < WINDOW_TIMESTAMPS_MAX, "a leader must be able to extend by a whole window"
+assert OPERATOR_BUDGET * LIGHT_RANGE_BYTES < OUTBOX_BYTES_MAX, (
+    "concurrent snapshots of light ranges must fit in one outbox"
+)
 assert OPERATOR_BUDGET // HEAVY_RANGE_COST * SNAPSHOT_CHUNKS_IN_FLIGHT * SNAPSHOT_CHUNK_BYTES < OUTBOX_BYTES_MAX, (
-    "and those of heavy ones"
+    "concurrent snapshots of heavy ranges must fit in one outbox"
 )
-assert LEADER_STALL_SECONDS > 2 * NODE_HEARTBEAT_SECONDS, "a node's own reports step it more often than that"
-assert MERGE_IDLE_SECONDS > 10 * FAILURE_COOLDOWN_SECONDS, "a fresh split is not merged back at once"
-assert FREEZE_TIMEOUT_SECONDS > 10 * FREEZE_POLL_SECONDS, "a freeze has time to become durable"
+assert LEADER_STALL_SECONDS > 2 * NODE_HEARTBEAT_SECONDS, "the leader's own heartbeats must prevent false stalls"
+assert MERGE_IDLE_SECONDS > 10 * FAILURE_COOLDOWN_SECONDS, "a new split must not be merged back at once"
+assert FREEZE_TIMEOUT_SECONDS > 10 * FREEZE_POLL_SECONDS, "a freeze must have time to become durable"
 assert COOLDOWN_SECONDS > NODE_HEARTBEAT_SECONDS + NODE_HEARTBEAT_TIMEOUT_SECONDS, (
-    "an order's effects are reported while its range rests"
+    "an operator's effects must be reported during its cooldown"
 )

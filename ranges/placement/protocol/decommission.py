@@ -1,9 +1,12 @@
-"""Nodes that are to go: what people ask and order about one, and what is answered; class tags 72 to 77, and 68.
+"""Messages for draining, decommissioning and removing nodes.
 
-A node is `up`; `draining`, when it leads nothing and takes no replica, but keeps what it has (until it is taken back
-or starts again); `leaving`, when all that it holds moves to other nodes; then `removed`, which is for ever.
-Owns these messages. Does not own what is possible (plans.py) nor how it comes about (departures.py). Read next:
-ranges/placement/scheduler/decommission_plan.py.
+A node is in one of four states:
+
+- `up`: in normal service.
+- `draining`: it gives up its leaderships and receives no new replicas, but keeps those that it has. The drain ends on
+  request or when the node restarts.
+- `leaving`: it is being decommissioned, and all of its replicas move to other nodes.
+- `removed`: it is permanently out of the cluster.
 """
 
 from argosy.node.base.codec import Message
@@ -11,31 +14,35 @@ from argosy.node.protocol.tags import Tag
 from argosy.ranges.placement.protocol.requests import PdQuery, PdService, require, require_non_negative
 
 TARGET_STATES = {"drain": "draining", "undrain": "up", "decommission": "leaving", "recommission": "up"}
-PLANNED_OPERATIONS = ("drain", "decommission")  # what is shown before it is done
+PLANNED_OPERATIONS = ("drain", "decommission")  # operations that are checked by a plan first
 
 
 class GetNodePlan(PdService, Message, frozen=True, tag=Tag.GET_NODE_PLAN):
-    """Service: what `drain` or `decommission` of a node would do. -> PlanIs | Refused"""
+    """A request for the plan of a drain or decommission. The reply is `NodePlanResponse` or `Refused`."""
 
     node: int
     operation: str
 
     def check(self) -> None:
-        """Its limits."""
+        """Raise ValueError if the node id or operation is invalid."""
         require_non_negative(self.node)
         require(
-            self.operation in PLANNED_OPERATIONS, f"a plan is of one of {PLANNED_OPERATIONS}, not of {self.operation!r}"
+            self.operation in PLANNED_OPERATIONS,
+            f"the operation to plan must be one of {PLANNED_OPERATIONS}, not {self.operation!r}",
         )
 
 
 class NodePlanResponse(Message, frozen=True, tag=Tag.NODE_PLAN_RESPONSE):
-    """What an order would do now; it cannot be given if `why` says something.
+    """The effects that a drain or decommission would have now. It is impossible if `reason` is not empty.
 
-    `replicas` lie there, and are to move if it is decommissioned, with `bytes` to be copied; `leaders` are to be handed
-    on; as far as leaders have said who they are and what they hold (those of `unheard` ranges have not yet).
-    `targets` are (node, replicas or leaders, bytes): an estimate, since each is chosen when its turn comes.
-    `failures` is how many nodes may die now, `failures_after` how many then: of a drained node, while it is stopped.
-    `stuck` are (group, reason) of the first of `stuck_ranges` that hinder it.
+    - `replica_count`, `leader_count`: the replicas and leaders on the node.
+    - `bytes`: the data that a decommission would copy.
+    - `unreported_ranges`: the node's ranges whose leader and size are unknown, and so missing from these figures.
+    - `targets`: (node, replicas or leaders, bytes) for each recipient. This is an estimate, because each target is
+      chosen when its move is scheduled.
+    - `fault_tolerance`, `fault_tolerance_after`: how many nodes can fail now and afterwards. For a drain, the second
+      figure assumes that the node is stopped.
+    - `blocked`: (group id, reason) for the first of the `blocked_count` groups that prevent the operation.
     """
 
     node: int
@@ -56,27 +63,31 @@ class NodePlanResponse(Message, frozen=True, tag=Tag.NODE_PLAN_RESPONSE):
 
 
 class AdminNodeOperation(PdService, Message, frozen=True, tag=Tag.ADMIN_NODE_OPERATION):
-    """Service: drain, undrain, decommission or recommission a node. -> Done, when that is written down | Refused"""
+    """A request to drain, undrain, decommission or recommission a node.
+
+    The reply is `Done` once the node's new state is stored, or `Refused`.
+    """
 
     node: int
     operation: str
 
     def check(self) -> None:
-        """Its limits."""
+        """Raise ValueError if the node id or operation is invalid."""
         require_non_negative(self.node)
         require(
-            self.operation in TARGET_STATES, f"a node's order is one of {tuple(TARGET_STATES)}, not {self.operation!r}"
+            self.operation in TARGET_STATES,
+            f"the node operation must be one of {tuple(TARGET_STATES)}, not {self.operation!r}",
         )
 
 
 class GetDrainProgress(PdQuery, Message, frozen=True, tag=Tag.GET_DRAIN_PROGRESS):
-    """Query: what is left on a node? -> LeftIs | Refused"""
+    """A query for what remains on a node. The reply is `DrainProgressResponse` or `Refused`."""
 
     node: int
 
 
 class DrainProgressResponse(Message, frozen=True, tag=Tag.DRAIN_PROGRESS_RESPONSE):
-    """A node's state, the replicas it holds and their bytes, the ranges it leads, and those nobody is known to."""
+    """A node's state, its replicas and their bytes, and how many of them it leads or have no known leader."""
 
     state: str
     replicas: int
@@ -86,19 +97,19 @@ class DrainProgressResponse(Message, frozen=True, tag=Tag.DRAIN_PROGRESS_RESPONS
 
 
 class NodeRemoved(Message, frozen=True, tag=Tag.NODE_REMOVED):
-    """To a node that reports: it was removed from the cluster, which is for ever, and holds nothing any more."""
+    """The reply to a heartbeat from a node that was permanently removed from the cluster."""
 
 
 class NodeSuperseded(Message, frozen=True, tag=Tag.NODE_SUPERSEDED):
-    """To a process that reports as a node: another one at `address` does so too, in a later life or in the same one."""
+    """The reply to a heartbeat if the process at `address` has the same node id and an equal or later incarnation."""
 
     address: str
 
 
 def duplicate_node_message(node: int, address: str) -> str:
-    """What people are told of two processes that run as one node."""
+    """Return the error message for a process whose node id is already in use at `address`."""
     return (
-        f"node {node} runs at {address} already: one of the two directories is a copy, and only one may be used. "
-        "Do not start this one, and keep it until you know which copy is current. To add a node here, start on an "
-        "empty directory with --join"
+        f"node {node} is already running at {address}: one of the two data directories is a copy, and only "
+        "one may be used. Do not start this one, but keep it until you know which copy is current. To add a "
+        "node here, start with an empty data directory and --join"
     )

@@ -1,4 +1,4 @@
-"""Split from ranges/placement/metadata/merges.py: AdminMerge, BeginMerge, BeginMergeResponse, EndMerge."""
+"""Messages that request a merge and record its start and end in the cluster catalog."""
 
 from argosy.node.base.codec import Message
 from argosy.node.protocol.tags import Tag
@@ -6,26 +6,29 @@ from argosy.ranges.placement.protocol.requests import PdCommand, PdService
 
 
 class AdminMerge(PdService, Message, frozen=True, tag=Tag.ADMIN_MERGE):
-    """Service: the range that begins at `key` joins its left neighbour. Answered with `Done` or `Refused`."""
+    """A request to merge the range that starts at `key` into its left neighbor. The reply is `Done` or `Refused`."""
 
     key: bytes
 
 
 class BeginMerge(PdCommand, Message, frozen=True, tag=Tag.BEGIN_MERGE):
-    """Command: `left` is to take over `right`; neither is in a merge. -> MergeBegun | Refused"""
+    """A command that registers a merge of `right` into `left`, neither of which may be in another merge.
+
+    The reply is `BeginMergeResponse` or `Refused`.
+    """
 
     left: int
     right: int
 
 
 class BeginMergeResponse(Message, frozen=True, tag=Tag.BEGIN_MERGE_RESPONSE):
-    """Its id, larger than all before."""
+    """The id of the new merge, which is larger than all earlier ones."""
 
     merge_id: int
 
 
 class EndMerge(PdCommand, Message, frozen=True, tag=Tag.END_MERGE):
-    """Command: the merge is over, for ever: it came about (`done`), or its right side was thawed. -> Done"""
+    """A command that ends a merge permanently, after its commit or rollback. The reply is `Done`."""
 
     merge_id: int
     committed: bool

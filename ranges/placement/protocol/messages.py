@@ -1,8 +1,4 @@
-"""What is said to group 0, the placement driver; class tags 100 to 127.
-
-Owns the protocol of the control plane: ticks, routes, joining, reports, ids, orders of people, and its statuses; but
-for merges (merges.py). Does not own how each sort travels (forms.py), nor what is done about it. Read next: catalog.py.
-"""
+"""Core messages of the placement driver: timestamps, routes, joining, heartbeats, settings and internal commands."""
 
 from argosy.node.base.codec import Message
 from argosy.node.protocol.messages import DropReplica
@@ -28,40 +24,40 @@ from argosy.ranges.placement.protocol.requests import (
 NODE_STATES = ("up", "draining", "leaving", "removed")
 
 
-# -- time and routes -----------------------------------------------------------------------------------------------
+# -- timestamps and routes -------------------------------------------------------------------------------------------
 
 
 class GetTimestamps(PdQuery, Message, frozen=True, tag=Tag.GET_TIMESTAMPS):
-    """Query: so many new ticks (O1, O2). A node asks once for all its clients that are waiting (O3)."""
+    """A query for `count` new timestamps. A node sends one for all of its waiting callers (rule O3)."""
 
     count: int
 
     def check(self) -> None:
-        """Its limits."""
+        """Raise ValueError if the count is out of range."""
         require_count(self.count, TIMESTAMPS_PER_REQUEST_MAX)
 
 
 class TimestampsResponse(Message, frozen=True, tag=Tag.TIMESTAMPS_RESPONSE):
-    """`first` is a timestamp; the k-th tick, counted from 0, is `first + (k << 16)`."""
+    """A block of timestamps. The k-th one, counted from 0, is `first + (k << 16)`."""
 
     first: int
 
 
 class GetRoutes(PdQuery, Message, frozen=True, tag=Tag.GET_ROUTES):
-    """Query: the descriptors of the range that holds `key` and of those after it, up to `count`."""
+    """A query for up to `count` descriptors in key order, starting with the range that contains `key`."""
 
     key: bytes
     count: int
 
     def check(self) -> None:
-        """Its limits."""
+        """Raise ValueError if the count is out of range."""
         require_count(self.count, RANGES_PER_LOOKUP_MAX)
 
 
 class RoutesResponse(Message, frozen=True, tag=Tag.ROUTES_RESPONSE):
-    """Descriptors in key order, the addresses of their nodes, and for each the node that last led it (0: unknown).
+    """Descriptors in key order, the addresses of their nodes, and each range's last known leader (0 if unknown).
 
-    `control` are group 0's nodes and their addresses, so that who asks for routes knows where to ask next time.
+    `pd_nodes` lists the placement driver's nodes and addresses, so that the caller knows where to ask next time.
     """
 
     descriptors: tuple[RangeDescriptor, ...]
@@ -74,21 +70,21 @@ class RoutesResponse(Message, frozen=True, tag=Tag.ROUTES_RESPONSE):
 
 
 class JoinCluster(PdCommand, Message, frozen=True, tag=Tag.JOIN_CLUSTER):
-    """Command: take this process in as a node. The same `token` gets the same node id, however often it asks."""
+    """A command that adds a node to the cluster. Retries with the same `token` get the same node id."""
 
     token: bytes
     address: str
     labels: tuple[tuple[str, str], ...] = ()
 
     def check(self) -> None:
-        """Its limits."""
-        require(len(self.token) == JOIN_TOKEN_BYTES, f"a token has {JOIN_TOKEN_BYTES} bytes")
+        """Raise ValueError if the token, address or labels are invalid."""
+        require(len(self.token) == JOIN_TOKEN_BYTES, f"a join token must be {JOIN_TOKEN_BYTES} bytes long")
         require_address(self.address)
         require_labels(self.labels)
 
 
 class JoinResponse(Message, frozen=True, tag=Tag.JOIN_RESPONSE):
-    """The cluster's id, the new node's own id, and the nodes of group 0 with their addresses."""
+    """The cluster id, the new node's id, and the placement driver's nodes with their addresses."""
 
     cluster: bytes
     node: int
@@ -96,10 +92,7 @@ class JoinResponse(Message, frozen=True, tag=Tag.JOIN_RESPONSE):
 
 
 class RangeReport(Message, frozen=True, tag=Tag.RANGE_REPORT):
-    """What a range's leader says of it: its descriptor, the next free replica id, the term it leads in.
-
-    `size` is in bytes, `load` in requests a second.
-    """
+    """A leader's report on its range. `size` is in bytes, and `load` in requests per second."""
 
     descriptor: RangeDescriptor
     next_replica_id: int
@@ -108,21 +101,23 @@ class RangeReport(Message, frozen=True, tag=Tag.RANGE_REPORT):
     load: int
 
     def check(self) -> None:
-        """Its limits."""
+        """Raise ValueError if a number is negative."""
         require_non_negative(self.next_replica_id, self.term, self.size, self.load)
 
 
 class NodeHeartbeat(PdQuery, Message, frozen=True, tag=Tag.NODE_HEARTBEAT):
-    """Query, from every node every half second: it lives, and what changed since the last report that was taken.
+    """The query that every node sends twice a second, with the changes since its last acknowledged heartbeat.
 
-    `generation` and `seen` are those of the last `ReportTaken`; a `generation` that is not the leader's own is
-    answered without being taken in (its changes build on what another leader was told), and all is told anew.
-    `leading` are ranges it leads, `beside` the right sides of their last splits; `holding` are (group, replica) it has,
-    `gone` are groups it has no more. `whole`: the first of a series that tells everything. `short` is why the node
-    takes no writes, for want of room; empty if it does. `number` rises with each report of a life: one that was given
-    up may still come, behind those that took its place. `quarantined` are the node's damaged replicas as (group,
-    replica id), and `inconsistent` its groups whose replicas differ without a majority; every report repeats both.
-    `unreachable` are the nodes to which it has had no link for BROKEN_LINK_SECONDS.
+    - `pd_term`, `address_version`: copied from the last response. A leader of another term answers but ignores the
+      changes, which build on what its predecessor knew. The node then sends a full report.
+    - `full_sync`: True in the first heartbeat of a full report.
+    - `led_ranges`, `split_siblings`: ranges that the node leads, and the right sides of their last splits.
+    - `replicas`, `removed_groups`: (group id, replica id) of replicas that it holds, and groups that it has dropped.
+    - `write_stall_reason`: why the node rejects writes for lack of space, or empty.
+    - `sequence`: increases within an incarnation, because a timed-out heartbeat can arrive after its successors.
+    - `quarantined`, `inconsistent`: (group id, replica id) of damaged replicas, and groups whose replicas differ
+      without a majority. Every heartbeat repeats both.
+    - `unreachable`: the nodes to which it has had no connection for `BROKEN_LINK_SECONDS`.
     """
 
     node: int
@@ -143,11 +138,13 @@ class NodeHeartbeat(PdQuery, Message, frozen=True, tag=Tag.NODE_HEARTBEAT):
     unreachable: tuple[int, ...] = ()
 
     def check(self) -> None:
-        """Its limits."""
+        """Raise ValueError if a field exceeds its limit."""
         require_non_negative(self.node, self.incarnation)
         require_address(self.address)
         require_labels(self.labels)
-        require(len(self.write_stall_reason) <= REASON_CHARACTERS_MAX, "a report's reason is too long")
+        require(
+            len(self.write_stall_reason) <= REASON_CHARACTERS_MAX, "the write stall reason in the heartbeat is too long"
+        )
         require_batch_size(
             self.led_ranges,
             self.split_siblings,
@@ -162,10 +159,11 @@ class NodeHeartbeat(PdQuery, Message, frozen=True, tag=Tag.NODE_HEARTBEAT):
 
 
 class NodeHeartbeatResponse(Message, frozen=True, tag=Tag.NODE_HEARTBEAT_RESPONSE):
-    """The leader's generation (its term), the version of the address list, and what the node should know.
+    """The reply to a heartbeat, with the leader's term and the version of its address list.
 
-    `addresses` is the whole list if the node's was older, else empty; `routes` are group 0's nodes; `drops` are
-    replicas that the catalog confirms as removed; `silent` are nodes that are, and for how long.
+    `addresses` is the whole list if the node's copy is outdated, and otherwise empty. `pd_nodes` lists the placement
+    driver's nodes. `drops` lists the node's replicas that the catalog confirms as removed. `suspect_nodes` lists the
+    silent nodes with the duration of their silence.
     """
 
     pd_term: int
@@ -173,47 +171,52 @@ class NodeHeartbeatResponse(Message, frozen=True, tag=Tag.NODE_HEARTBEAT_RESPONS
     addresses: tuple[tuple[int, str], ...]
     pd_nodes: tuple[tuple[int, str], ...]
     drops: tuple[DropReplica, ...]
-    suspect_nodes: tuple[tuple[int, int], ...] = ()  # milliseconds
+    suspect_nodes: tuple[tuple[int, int], ...] = ()  # (node, milliseconds)
 
 
-# -- commands within group 0 ---------------------------------------------------------------------------------------
+# -- catalog commands ------------------------------------------------------------------------------------------------
 
 
 class ExtendWindow(PdCommand, Message, frozen=True, tag=Tag.EXTEND_WINDOW):
-    """Command of the oracle: no tick at or above `ceiling` has been handed out, all below may be (O1)."""
+    """A command that reserves all timestamps below `upper_bound` before the oracle allocates them (rule O1)."""
 
     upper_bound: int
 
     def check(self) -> None:
-        """Its limits."""
-        require(0 <= self.upper_bound < 1 << 48, "a tick has 48 bits")
+        """Raise ValueError if the bound is out of range."""
+        require(0 <= self.upper_bound < 1 << 48, "the timestamp upper bound must fit in 48 bits")
 
 
 class AllocateGroup(PdCommand, Message, frozen=True, tag=Tag.ALLOCATE_GROUP):
-    """Command: a group id that was never handed out before. A lost reply wastes one."""
+    """A command that allocates a new group id. A lost reply wastes the id."""
 
 
 class AllocateGroupResponse(Message, frozen=True, tag=Tag.ALLOCATE_GROUP_RESPONSE):
-    """A fresh group id."""
+    """A newly allocated group id."""
 
     group_id: int
 
 
 class PutDescriptors(PdCommand, Message, frozen=True, tag=Tag.PUT_DESCRIPTORS):
-    """Command: take each of these whose epoch is larger than what is known; `next_replicas` go with them."""
+    """A command that stores each descriptor that is newer than the catalog's, with its next replica id."""
 
     descriptors: tuple[RangeDescriptor, ...]
     next_replica_ids: tuple[int, ...]
 
     def check(self) -> None:
-        """Its limits."""
+        """Raise ValueError if the lists are too long, differ in length or contain a negative id."""
         require_batch_size(self.descriptors)
         require_non_negative(0, *self.next_replica_ids)
-        require(len(self.descriptors) == len(self.next_replica_ids), "one next replica id for each descriptor")
+        require(
+            len(self.descriptors) == len(self.next_replica_ids), "each descriptor needs exactly one next replica id"
+        )
 
 
 class PutNode(PdCommand, Message, frozen=True, tag=Tag.PUT_NODE):
-    """Command: a known node lives its `life` now, at this address. An older life, and no labels, change nothing."""
+    """A command that records a known node's incarnation, address and labels.
+
+    An older incarnation is refused. Empty `labels` keep the stored ones.
+    """
 
     node: int
     incarnation: int
@@ -221,31 +224,35 @@ class PutNode(PdCommand, Message, frozen=True, tag=Tag.PUT_NODE):
     labels: tuple[tuple[str, str], ...] = ()
 
     def check(self) -> None:
-        """Its limits."""
+        """Raise ValueError if a field exceeds its limit."""
         require_labels(self.labels)
         require_non_negative(self.node, self.incarnation)
         require_address(self.address)
 
 
 class SetNodeState(PdCommand, Message, frozen=True, tag=Tag.SET_NODE_STATE):
-    """Command: a node is in this state from now on (ranges/placement/protocol/decommission.py); `removed` is for ever."""
+    """A command that sets a node's administrative state. The state `removed` is permanent."""
 
     node: int
     state: str
 
     def check(self) -> None:
-        """Its limits."""
-        require(self.state in NODE_STATES, f"a node's state is one of {NODE_STATES}, not {self.state!r}")
+        """Raise ValueError if the state is unknown."""
+        require(self.state in NODE_STATES, f"the node state must be one of {NODE_STATES}, not {self.state!r}")
 
 
 class ClusterSettings(Message, frozen=True, tag=Tag.CLUSTER_SETTINGS):
-    """What the policy aims at: replicas of each range, the size and load to split at (0: never), a dead node's grace.
+    """The cluster-wide scheduling settings, shown and changed by `argosy rules`.
 
-    No load splits by default: a node is one process for all of its ranges, so a split alone gives a busy range no more
-    to run on. It helps who has few ranges and several nodes; then about half of what one node can do is a good number.
+    - `replicas`: the replication factor.
+    - `split_bytes`, `split_load`: the size and the requests per second above which a range splits (0: never).
+    - `dead_milliseconds`: the silence after which a node is dead and its replicas are rebuilt elsewhere.
+    - `merge_bytes`: idle neighbors merge if their combined size is below this and below half of `split_bytes` (0:
+      never).
 
-    Bytes, requests a second, milliseconds. Cold neighbours merge that hold less than `merge_bytes` together (0:
-    never), and less than half of what is split.
+    Load splits are off by default. A node runs all of its ranges in one process, so a split alone gives a busy range no
+    more CPU. They help a cluster with few ranges and several nodes; about half of one node's capacity is then a good
+    threshold.
     """
 
     replicas: int = 3
@@ -255,18 +262,18 @@ class ClusterSettings(Message, frozen=True, tag=Tag.CLUSTER_SETTINGS):
     merge_bytes: int = 16 << 20
 
     def check(self) -> None:
-        """Its limits."""
+        """Raise ValueError if a setting is invalid."""
         require_non_negative(self.split_bytes, self.split_load, self.dead_milliseconds, self.merge_bytes)
-        require(self.replicas in (1, 3, 5, 7), f"a group has 1, 3, 5 or 7 replicas, not {self.replicas}")
+        require(self.replicas in (1, 3, 5, 7), f"the number of replicas must be 1, 3, 5 or 7, not {self.replicas}")
 
 
 class SetSettings(PdCommand, Message, frozen=True, tag=Tag.SET_SETTINGS):
-    """Command of people: follow these rules from now on."""
+    """A command that replaces the cluster settings."""
 
     settings: ClusterSettings
 
     def check(self) -> None:
-        """Those of the rules."""
+        """Raise ValueError if a setting is invalid."""
         self.settings.check()
 
 
@@ -274,21 +281,23 @@ STALENESS_SECONDS_MAX = 1e9
 
 
 class GetStaleTimestamp(PdQuery, Message, frozen=True, tag=Tag.GET_STALE_TIMESTAMP):
-    """Query: a time at which all is seen that was acknowledged more than so many seconds before this was asked."""
+    """A query for a read timestamp that covers every write acknowledged more than `seconds` before the query."""
 
     seconds: float
 
     def check(self) -> None:
-        """Its limits."""
+        """Raise ValueError if the staleness is out of range."""
         require(
-            0.0 <= self.seconds <= STALENESS_SECONDS_MAX, f"a moment lies 0 to {STALENESS_SECONDS_MAX:g} seconds back"
+            0.0 <= self.seconds <= STALENESS_SECONDS_MAX,
+            f"the staleness must be between 0 and {STALENESS_SECONDS_MAX:g} seconds",
         )
 
 
 class StaleTimestampResponse(Message, frozen=True, tag=Tag.STALE_TIMESTAMP_RESPONSE):
-    """The last sub-step before a tick: everything at or below it has been decided, or is at work.
+    """A read timestamp that lies just below one of the oracle's timestamps.
 
-    What stood more than `most` seconds ago may be gone before it is read.
+    Every transaction that can commit at or below `read_ts` has already started. Data older than `max_staleness` seconds
+    may be garbage collected before it is read.
     """
 
     read_ts: int

@@ -1,7 +1,7 @@
-"""How messages of the control plane travel, and the limits of their fields.
+"""Base classes and validation helpers for requests to the placement driver.
 
-Owns the three sorts and the checks that run when a message is made, so that none that breaks a limit reaches
-`apply`; types are checked where bytes become messages (node/base/codec.py). Read next: ranges/placement/protocol/messages.py.
+A request's `check` method enforces its limits, so that no invalid request reaches `apply`. Field types are checked
+during decoding, in `node/base/codec.py`.
 """
 
 from argosy.node.protocol.requests import CommandRequest, QueryRequest, ServiceRequest
@@ -9,64 +9,71 @@ from argosy.ranges.placement.protocol.config import ADDRESS_CHARACTERS_MAX, LABE
 
 
 class PdRequest:
-    """What is meant for group 0, whichever group it is sent to."""
+    """A request for the placement driver, which every range rejects."""
 
     __slots__ = ()
 
     def within(self, start: bytes, end: bytes) -> bool:
-        """Does a range hold it? Never."""
+        """Return False, because the request belongs to no range."""
         return False
 
 
 class PdCommand(PdRequest, CommandRequest):
-    """Goes through group 0's log."""
+    """A request that is replicated through the placement driver's log."""
 
     __slots__ = ()
 
 
 class PdQuery(PdRequest, QueryRequest):
-    """Answered by the leader of group 0, under its lease."""
+    """A request that the placement driver's leader answers under its lease."""
 
     __slots__ = ()
 
 
 class PdService(ServiceRequest):
-    """Run as a flow on the node that leads group 0; others answer `NotLeader`."""
+    """A request that runs as a coroutine on the placement driver's leader. Other nodes answer `NotLeader`."""
 
     __slots__ = ()
 
 
 def require(condition: bool, message: str) -> None:
-    """A form that does not hold is refused where the message is made."""
+    """Raise ValueError with `message` unless the condition holds."""
     if not condition:
         raise ValueError(message)
 
 
 def require_count(count: int, maximum: int) -> None:
-    """How many of something are asked for."""
-    if not 1 <= count <= maximum:  # no text is made before: each tick passes here
-        raise ValueError(f"a count from 1 to {maximum} is needed, not {count}")
+    """Raise ValueError unless `count` is between 1 and `maximum`."""
+    # This is on the path of every timestamp request, so the message is formatted only on failure.
+    if not 1 <= count <= maximum:
+        raise ValueError(f"the count must be between 1 and {maximum}, not {count}")
 
 
 def require_address(address: str) -> None:
-    """Where a node listens."""
+    """Raise ValueError if a node address is empty or too long."""
     maximum = ADDRESS_CHARACTERS_MAX
-    require(0 < len(address) <= maximum, f"an address has 1 to {maximum} characters, not {len(address)}")
+    require(0 < len(address) <= maximum, f"an address must have 1 to {maximum} characters, not {len(address)}")
 
 
 def require_labels(labels: tuple[tuple[str, str], ...]) -> None:
-    """What a node is started with: (name, value), such as the host that it runs on."""
-    require(len(labels) <= LABELS_MAX, f"a node has up to {LABELS_MAX} labels")
+    """Raise ValueError if a node has too many (name, value) labels, or one is too long."""
+    require(len(labels) <= LABELS_MAX, f"a node can have at most {LABELS_MAX} labels")
     longest = max((len(text) for pair in labels for text in pair), default=0)
-    require(longest <= ADDRESS_CHARACTERS_MAX, f"a label has up to {ADDRESS_CHARACTERS_MAX} characters")
+    require(
+        longest <= ADDRESS_CHARACTERS_MAX,
+        f"a label's name and value can each have at most {ADDRESS_CHARACTERS_MAX} characters",
+    )
 
 
 def require_non_negative(*numbers: int) -> None:
-    """None is negative."""
-    require(min(numbers) >= 0, f"none of these may be negative: {numbers}")
+    """Raise ValueError if any of the numbers is negative."""
+    require(min(numbers) >= 0, f"values must not be negative: {numbers}")
 
 
 def require_batch_size(*lists: tuple[object, ...]) -> None:
-    """Each has no more elements than one message may carry."""
+    """Raise ValueError if a list has more items than one message may carry."""
     longest = max(len(each) for each in lists)
-    require(longest <= RANGES_PER_HEARTBEAT_MAX, f"{longest} are more than {RANGES_PER_HEARTBEAT_MAX} at once")
+    require(
+        longest <= RANGES_PER_HEARTBEAT_MAX,
+        f"a message can carry at most {RANGES_PER_HEARTBEAT_MAX} items per list, not {longest}",
+    )

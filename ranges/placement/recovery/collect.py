@@ -1,8 +1,7 @@
-"""What a stopped node holds of each group, read from its directory as it lies: the ground for a recovery's plan.
+"""Collection of a stopped node's replicas from its data directory, as input for a recovery plan.
 
-Owns the forms (class tags 85 to 87) and the reading of them. A log is played to its end, in memory only: a replica is
-told with the span that it will have when all of its log counts, and right sides of splits that are still to be made
-are told, too. Does not own what is made of it (ranges/placement/recovery/plan.py). Read next: node/storage/recovery.py.
+Each log is replayed to its end, in memory only. A replica is therefore described with the span that it would have if
+its whole log were committed. The right sides of splits that are still unapplied are included.
 """
 
 from collections import deque
@@ -27,13 +26,18 @@ from argosy.ranges.state.state_machine import RangeStateMachine
 
 
 class RecoveryReplicaInfo(Message, frozen=True, tag=Tag.RECOVERY_REPLICA_INFO):
-    """A replica that holds rows, or will when its node has started again.
+    """A replica that is initialized, or will be after its node restarts.
 
-    `parent` is the group whose log makes it by a split (0: it is there); `sure` says that this will happen whatever
-    becomes of the rest of that log, since it had happened before. `anew`: its log begins anew after `base`. `journal`
-    is (last index, its term) and `journal_term` the term as the journal has them, `last` the position that counts.
-    `settled` is the last index that was known to be committed here. `configuration` is the latest in the log, encoded;
-    the span and what follows are those after the last entry (of group 0 empty). `newest` is the largest timestamp.
+    - `parent_group_id`: the group whose log creates this replica by a split, or 0 if the replica exists.
+    - `is_certain`: the replica exists or its split is known to be committed, whatever happens to the rest of the
+      parent's log.
+    - `log_reset`: the log restarts after `log_base` when the node starts.
+    - `stored_last`, `stored_term`: (index, term) of the last entry, and the current term, as found in the log store.
+    - `last`: (index, term) of the last entry after a restart, by which survivors are compared.
+    - `committed`: the highest index known to be committed on this node.
+    - `configuration`: the latest configuration in the log, encoded.
+    - `start` and the following fields: the state after the last entry, empty for the placement driver. `max_ts` is the
+      largest timestamp in the range.
     """
 
     group_id: int
@@ -62,10 +66,10 @@ class RecoveryReplicaInfo(Message, frozen=True, tag=Tag.RECOVERY_REPLICA_INFO):
 
 
 class RecoveryCatalogInfo(Message, frozen=True, tag=Tag.RECOVERY_CATALOG_INFO):
-    """What a replica of group 0 knows when all of its log counts.
+    """The contents of a catalog replica after its whole log has been applied.
 
-    `nodes` are (node, state, address), `ids` the next of (node, group, merge), `descriptors` with their
-    `next_replicas`, `merged` the groups that are no more.
+    `nodes` lists (node, state, address). `next_ids` is (node, group, merge). `next_replica_ids` is parallel to
+    `descriptors`. `merged` lists the groups that were merged away.
     """
 
     nodes: tuple[tuple[int, str, str], ...]
@@ -77,7 +81,7 @@ class RecoveryCatalogInfo(Message, frozen=True, tag=Tag.RECOVERY_CATALOG_INFO):
 
 
 class RecoveryNodeInfo(Message, frozen=True, tag=Tag.RECOVERY_NODE_INFO):
-    """What one stopped node holds. `gone` are groups of which it held a replica once, or holds an empty one."""
+    """The replicas of one stopped node. `removed_groups` lists groups with a tombstone or an uninitialized replica."""
 
     cluster: bytes
     node: int
@@ -90,7 +94,7 @@ class RecoveryNodeInfo(Message, frozen=True, tag=Tag.RECOVERY_NODE_INFO):
 
 @dataclass(slots=True)
 class _ReplayTask:
-    """A replica whose log is to be played."""
+    """A replica whose log is to be replayed."""
 
     group_id: int
     replica_id: int
@@ -103,23 +107,23 @@ class _ReplayTask:
 
 
 def collect_node_info(stopped_node: StoppedNode) -> RecoveryNodeInfo:
-    """Everything that the node holds. Raises `DiskError`."""
+    """Describe all replicas of a stopped node. Raises `DiskError` if its data cannot be read."""
     return _InfoCollector(stopped_node).read()
 
 
 class _InfoCollector:
-    """One walk over a directory: marks first, then the right sides of splits that logs still make."""
+    """One pass over a data directory: first the stored replicas, then those that splits in their logs create."""
 
     def __init__(self, stopped_node: StoppedNode) -> None:
         self._stopped_node = stopped_node
         self._queue: deque[_ReplayTask] = deque()
         self._queued_groups: set[int] = set()
-        self._tombstones: dict[int, int] = {}  # group -> the least replica id that may still come
+        self._tombstones: dict[int, int] = {}  # group id -> lowest replica id that may still be created
         self._catalog: RecoveryCatalogInfo | None = None
 
     def read(self) -> RecoveryNodeInfo:
         identity = self._stopped_node.identity
-        empty = []
+        uninitialized = []
         for group_id, (applied, replica_state) in sorted(self._stopped_node.replica_states.items()):
             min_replica_id = decode_tombstone(replica_state)
             if min_replica_id:
@@ -130,16 +134,16 @@ class _InfoCollector:
                 self._queued_groups.add(group_id)
                 self._queue.append(_ReplayTask(group_id, replica_id, configuration, machine, applied, start))
             else:
-                empty.append(group_id)
+                uninitialized.append(group_id)
         replicas = tuple(sorted(self._replay_all(), key=lambda each: each.group_id))
-        gone = sorted({*self._tombstones, *empty} - self._queued_groups)
+        removed_groups = sorted({*self._tombstones, *uninitialized} - self._queued_groups)
         return RecoveryNodeInfo(
             identity.cluster,
             identity.node,
             identity.incarnation,
             identity.address,
             replicas,
-            tuple(gone),
+            tuple(removed_groups),
             self._catalog,
         )
 
@@ -155,15 +159,26 @@ class _InfoCollector:
         machine.configuration = latest = task.configuration
         for index, entry in enumerate(entries, base.index + 1):
             if entry.kind == EntryKind.CONFIGURATION:
-                known = decode_configuration(entry.body)
-                latest = known if known.version > latest.version else latest
+                configuration = decode_configuration(entry.body)
+                latest = configuration if configuration.version > latest.version else latest
             if index > task.applied and self._apply(task, machine, entry, index <= committed):
                 committed = max(committed, index)
         last = EntryId(base.index + len(entries), entries[-1].term if entries else base.term)
         return RecoveryReplicaInfo(
-            task.group_id, task.replica_id, task.parent_group_id, task.is_certain, log_reset, base, last_entry_id(stored), stored.hard_state[0], last,
-            committed, task.applied, encode_configuration(latest), *self._range_summary(machine),
-        )  # fmt: skip
+            task.group_id,
+            task.replica_id,
+            task.parent_group_id,
+            task.is_certain,
+            log_reset,
+            base,
+            last_entry_id(stored),
+            stored.hard_state[0],
+            last,
+            committed,
+            task.applied,
+            encode_configuration(latest),
+            *self._range_summary(machine),
+        )
 
     def _create_machine(self, task: _ReplayTask) -> StateMachine:
         view = self._stopped_node.view
@@ -172,26 +187,29 @@ class _InfoCollector:
         return RangeStateMachine(task.group_id, view, task.machine_state, _unreachable, _unreachable)
 
     def _apply(self, task: _ReplayTask, machine: StateMachine, entry: Entry, committed: bool) -> bool:
-        """Whether the entry turns out to have been applied here before, whatever the log says of its commit."""
-        known = False
+        """Apply one entry. Returns True if this node evidently applied it before, so that it is committed."""
+        was_applied = False
         if entry.kind == EntryKind.CONFIGURATION:
             machine.configuration = decode_configuration(entry.body)
         elif entry.kind == EntryKind.COMMAND:
             for effect in machine.apply(entry.body, None).effects:
                 if isinstance(effect, StartGroup):
-                    known |= self._split_off(task, effect, committed)
-        return known
+                    was_applied |= self._split_off(task, effect, committed)
+        return was_applied
 
     def _split_off(self, parent: _ReplayTask, effect: StartGroup, committed: bool) -> bool:
-        """As node/replica/lifecycle.py:ReplicaManager.apply_split does; True if it did so before, which shows that it was committed."""
+        """Queue the right side of a split for replay, mirroring `ReplicaManager.apply_split`.
+
+        Returns True if the node has applied this split before, which proves that it was committed.
+        """
         group_id, node = effect.group_id, self._stopped_node.identity.node
         configuration = decode_configuration(effect.configuration)
         replica_id = next((each.replica_id for each in all_members(configuration) if each.node == node), 0)
         if not replica_id or self._tombstones.get(group_id, 0) > replica_id or group_id in self._queued_groups:
             return False
         self._queued_groups.add(group_id)
-        known = group_id in self._stopped_node.logs and self._stopped_node.logs[group_id].base == INITIAL_ENTRY_ID
-        is_certain = parent.is_certain and (committed or known)
+        was_applied = group_id in self._stopped_node.logs and self._stopped_node.logs[group_id].base == INITIAL_ENTRY_ID
+        is_certain = parent.is_certain and (committed or was_applied)
         self._queue.append(
             _ReplayTask(
                 group_id,
@@ -204,10 +222,13 @@ class _InfoCollector:
                 is_certain,
             )
         )
-        return known
+        return was_applied
 
     def _range_summary(self, machine: StateMachine) -> tuple[bytes, bytes, int, int, int, int]:
-        """Start, end, span version, merge, heir and newest timestamp of a range; group 0 is told for itself."""
+        """Return a range's start, end, range version, frozen merge id, merge target and largest timestamp.
+
+        For the placement driver, store its catalog separately and return empty values.
+        """
         if isinstance(machine, RangeStateMachine):
             max_ts = max(machine.min_start_ts, machine.safe_point, machine.mvcc.max_timestamp(*machine.span()))
             return (
@@ -218,30 +239,30 @@ class _InfoCollector:
                 machine.merge_target,
                 max_ts,
             )
-        assert isinstance(machine, ClusterCatalog), "a group is a range, or group 0"
+        assert isinstance(machine, ClusterCatalog), "a group must be a range or the placement driver"
         self._catalog = _catalog_info(machine, CatalogStorage(self._stopped_node.view))
         return b"", b"", 0, 0, 0, 0
 
 
 def _log_after_restart(task: _ReplayTask, stored: RecoveredLog) -> tuple[EntryId, Sequence[Entry], bool]:
-    """(base, entries, whether the log begins anew) as they will be when its node has started."""
+    """Return (base, entries, whether the log is reset) as they will be after the node has started."""
     if task.parent_group_id and stored.base != INITIAL_ENTRY_ID:
         return INITIAL_ENTRY_ID, (), True
     return reconcile_log(task.group_id, task.applied, task.start, stored)
 
 
 def _catalog_info(catalog: ClusterCatalog, storage: CatalogStorage) -> RecoveryCatalogInfo:
-    placed = [catalog.range_index.get(group_id) for group_id in catalog.range_index.group_ids()]
-    known = [each for each in placed if each is not None]
+    lookups = [catalog.range_index.get(group_id) for group_id in catalog.range_index.group_ids()]
+    entries = [each for each in lookups if each is not None]
     return RecoveryCatalogInfo(
         tuple((row.node, row.state, row.address) for _, row in sorted(catalog.nodes.items())),
         (catalog.next_ids.node, catalog.next_ids.group_id, catalog.next_ids.merge_id),
         storage.upper_bound(),
-        tuple(each.descriptor for each in known),
-        tuple(each.next_replica_id for each in known),
+        tuple(each.descriptor for each in entries),
+        tuple(each.next_replica_id for each in entries),
         tuple(sorted(catalog.merges.merged)),
     )
 
 
 def _unreachable(*_: object) -> Coro[None]:
-    raise AssertionError("a log is played without a leader")
+    raise AssertionError("log replay must not run leader-only code")

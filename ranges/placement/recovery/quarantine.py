@@ -1,4 +1,4 @@
-"""Decides which replicas of a node must be quarantined when some of its stored keys are lost."""
+"""Selection of the replicas that a node must quarantine when some of its stored keys are lost."""
 
 from collections.abc import Collection, Mapping
 
@@ -12,13 +12,13 @@ from argosy.ranges.state.state_machine import RangeState, unpack_range_state
 
 def stored_ranges(replica_states: Mapping[int, tuple[int, bytes]]) -> dict[int, RangeState | None]:
     """Return the durable state of every replica that holds rows. It is None for the cluster catalog."""
-    found: dict[int, RangeState | None] = {}
+    states: dict[int, RangeState | None] = {}
     for group_id, (_, state) in sorted(replica_states.items()):
         if not decode_tombstone(state):
             _, configuration, machine, _ = decode_replica_state(state)
             if configuration.voters:
-                found[group_id] = None if group_id == PD_GROUP_ID else unpack_range_state(machine)
-    return found
+                states[group_id] = None if group_id == PD_GROUP_ID else unpack_range_state(machine)
+    return states
 
 
 def affected_groups(
@@ -35,21 +35,21 @@ def affected_groups(
         group_id: (CATALOG_START, CATALOG_END) if state is None else (encode_key(state.start), encode_key(state.end))
         for group_id, state in ranges.items()
     }
-    found: dict[int, Span] = {}
+    affected: dict[int, Span] = {}
     dropped = SpanSet()
-    fresh = [group_id for group_id, span in spans.items() if group_id in diverged or lost.intersection(*span)]
-    while fresh:
+    newly_affected = [group_id for group_id, span in spans.items() if group_id in diverged or lost.intersection(*span)]
+    while newly_affected:
         targets = set()
-        for group_id in fresh:
-            found[group_id] = spans[group_id]
+        for group_id in newly_affected:
+            affected[group_id] = spans[group_id]
             dropped.add(*spans[group_id])
             state = ranges[group_id]
             target = ranges.get(state.merge_target) if state is not None and state.frozen_merge_id else None
             if state is not None and target is not None and target.finished_merge_id < state.frozen_merge_id:
                 targets.add(state.merge_target)
-        fresh = [
+        newly_affected = [
             group_id
             for group_id, span in spans.items()
-            if group_id not in found and (group_id in targets or dropped.intersection(*span))
+            if group_id not in affected and (group_id in targets or dropped.intersection(*span))
         ]
-    return found
+    return affected

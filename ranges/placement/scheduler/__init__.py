@@ -1,1 +1,13 @@
-"""The scheduler package."""
+"""The scheduler, which derives operators from a view of the cluster without doing any I/O.
+
+- `policy`: the scheduling rules and their order.
+- `operators`: the changes that the scheduler can request.
+- `cluster_view`: the scheduler's input, which is updated incrementally.
+- `range_info`: the view's record of one group.
+- `placement_index`: groups indexed by the nodes of their voters, learners and leader.
+- `merge_candidates`: adjacent small ranges, ordered by idle time.
+- `projection`: the view during one scheduling round, with the operators chosen so far counted as done.
+- `decommission_plan`: a dry run of a drain or decommission.
+- `health`: status reports and route lookups.
+- `connectivity`: detection of broken links between running nodes.
+"""

@@ -1,9 +1,7 @@
-"""What the policy looks at: nodes, and every range's place, size and leader, gathered by what may be done with it.
+"""The scheduler's input: the nodes, and the placement, size and load of every range.
 
-Owns the counting, kept up to date range by range, so that a decision costs as much as there is to do, not as there
-are ranges. A group's row is in known.py, the placements are gathered in cells.py, pairs that may merge in
-neighbours.py. Does not own where the facts come from (catalog.py) nor what follows from them (policy.py). Read next:
-ranges/placement/scheduler/policy.py.
+The view is updated incrementally, one range at a time, and indexes ranges by the action that they need. The cost of a
+scheduling round therefore depends on the work to do, not on the number of ranges.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -38,9 +36,10 @@ from argosy.ranges.placement.scheduler.range_info import UNKNOWN_STATS, RangeInf
 
 @dataclass(frozen=True, slots=True)
 class NodeView:
-    """A node as the policy sees it; `silent` in seconds since its last report, `short` why it takes no writes.
+    """A node as the scheduler sees it.
 
-    `linked`: there is a link to it, which a process that ends takes along.
+    `silent_seconds` is the time since its last heartbeat. `connected` is False if there is no connection to the node,
+    which reveals a stopped process sooner than silence does.
     """
 
     node: int
@@ -52,12 +51,16 @@ class NodeView:
 
 
 class ClusterView:
-    """Every range's cell.
+    """The state of all nodes and groups, as known to the placement driver.
 
-    1. Each known group is in exactly one cell: the goal of the order that is under way for it, else the truth.
-    2. `large` are the groups that hold more than the rules want, and that a key may divide, `busy` those that are asked
-       for more; none that an order holds, nor group 0. A large one is not busy.
-    3. A pair of neighbours waits to merge exactly while both are small, and so together.
+    Invariants:
+
+    - Each known group is indexed under exactly one placement: the target of its running operator, or else its actual
+      placement.
+    - `oversized` holds the splittable groups above the size threshold, and `overloaded` the other groups above the load
+      threshold. Neither contains a reserved group or the placement driver's group.
+    - Two neighbors are a merge candidate exactly while both are mergeable and their combined size is below the merge
+      threshold.
     """
 
     def __init__(self, settings: ClusterSettings) -> None:
@@ -69,16 +72,16 @@ class ClusterView:
         self._ranges: dict[int, RangeInfo] = {}
         self.merge_candidates = MergeCandidates(self._ranges)
         self.oversized: SortedSet[int] = SortedSet()
-        self.overloaded: dict[int, None] = {}  # in the order in which they came to be free: each has its turn
+        self.overloaded: dict[int, None] = {}  # in insertion order, so that each range gets its turn
         self.target_placements: dict[int, Placement] = {}
-        self.operator_costs: dict[int, int] = {}  # the groups that are being changed, and their weights
-        self.operators: dict[int, Operator] = {}  # what is being done to them, for people
+        self.operator_costs: dict[int, int] = {}  # the cost of each group that is being changed
+        self.operators: dict[int, Operator] = {}  # the running operators, for status reports
         self.quarantined: dict[int, set[int]] = {}  # the nodes on which a member of each group is damaged
         self.inconsistent: set[int] = set()  # the groups whose replicas differ without a majority
-        self._interner = Interner[Any]()  # places, cells and facts
-        self._unsplittable: dict[int, int] = {}  # the groups that no key divides, and their sizes when that was found
-        self._fast_nodes: dict[int, float] = {}  # nodes that took a replica at once, and when
-        # nodes that took too long for a replica, and when; for later leaderships too
+        self._interner = Interner[Any]()  # member lists, placements and statistics
+        self._unsplittable: dict[int, int] = {}  # groups without a split key, and their size at that time
+        self._fast_nodes: dict[int, float] = {}  # node -> time of its last fast catch-up
+        # Node -> time of its last catch-up timeout. This is kept across leadership terms.
         self._slow_nodes: dict[int, float] = {}
 
     def __len__(self) -> int:
@@ -86,27 +89,27 @@ class ClusterView:
 
     @property
     def groups_by_placement(self) -> Mapping[Placement, set[int]]:
-        """The groups of each placement."""
+        """The ids of the groups with each placement."""
         return self._index.groups
 
     @property
     def index(self) -> PlacementIndex:
-        """The placements, by what is asked of them."""
+        """The placement index, brought up to date."""
         self._index.refresh()
         return self._index
 
     @property
     def node_count(self) -> int:
-        """How many nodes the cluster has, dead and draining ones too, but none that leaves."""
+        """The number of nodes, including dead and draining ones but not decommissioning or removed ones."""
         return sum(view.state not in ("leaving", "removed") for view in self.nodes.values())
 
     def stats(self, group_id: int) -> RangeStats:
-        """What the group's leader last said; zeros if it never did."""
+        """Return the statistics that the group's leader last reported, or zeros if there are none."""
         info = self._ranges.get(group_id)
         return UNKNOWN_STATS if info is None else info.stats
 
     def placement(self, group_id: int) -> Placement | None:
-        """How the group is placed in truth, or None if it is not known."""
+        """Return the group's actual placement, or None if the group is unknown."""
         info = self._ranges.get(group_id)
         if info is None:
             return None
@@ -114,7 +117,7 @@ class ClusterView:
         return Placement(voters, learners, leader if leader in voters else 0)
 
     def effective_placement(self, group_id: int) -> Placement | None:
-        """Like `cell`, but a damaged voter is on the negated node id, so it counts as a voter that is never alive."""
+        """Return the placement with the node ids of damaged voters negated, so that they never count as alive."""
         placement, damaged = self.placement(group_id), self.quarantined.get(group_id)
         if placement is None or not damaged:
             return placement
@@ -122,53 +125,56 @@ class ClusterView:
         return Placement(voters, placement.learners, 0 if placement.set_leader in damaged else placement.set_leader)
 
     def is_mergeable(self, group_id: int) -> bool:
-        """Whether it may merge: it holds little, nobody asks it for anything, and no order holds it."""
+        """Return whether the range is small, has no load and is not reserved by an operator."""
         stats = self.stats(group_id)
         return (
             self._is_schedulable(group_id) and stats.term > 0 and stats.size < self.merge_threshold() and not stats.load
         )
 
     def idle_since(self, group_id: int, stats: RangeStats, now: float) -> float:
-        """Since when nothing has happened to the range, whose leader now says this, as this leadership knows.
+        """Return the time since which the range has been idle in this term, given its newly reported `stats`.
 
-        Something has if the range is new here, is asked for anything, was written to, or has another span.
+        The idle time restarts at the first report, and whenever the range has load or its size or version changes.
         """
         info = self._ranges.get(group_id)
         if info is None or not info.stats.term or stats.load:
             return now
-        before = info.stats
-        return info.idle_since if (stats.range_version, stats.size) == (before.range_version, before.size) else now
+        previous = info.stats
+        return info.idle_since if (stats.range_version, stats.size) == (previous.range_version, previous.size) else now
 
     def operator_cost(self, group_id: int) -> int:
-        """How much room a change of the group takes; one whose size is not known counts as heavy."""
+        """Return the share of the operator budget that changing the group takes. An unknown size counts as heavy."""
         stats = self.stats(group_id)
         return 1 if stats.term and stats.size <= LIGHT_RANGE_BYTES else HEAVY_RANGE_COST
 
     def is_slow(self, node: int) -> bool:
-        """Whether the node took too long for a replica lately, as with a slow disk: better none is sent there."""
+        """Return whether a catch-up on the node timed out recently, for example because its disk is slow."""
         return self.now - self._slow_nodes.get(node, float("-inf")) < SLOW_NODE_EXPIRY_SECONDS
 
     def catch_up_timeout(self, group_id: int, nodes: Sequence[int]) -> float:
-        """For how many seconds new members of a small range are waited for: not for long while others may do better.
+        """Return the base timeout, in seconds, for learners on `nodes`. It is short if another node might do better.
 
-        Who is known to be slow was chosen for want of others. So where all nodes are slow, each is given up only once.
+        A node that is known to be slow was chosen for lack of alternatives, and gets the long timeout. So if all nodes
+        are slow, each one is abandoned only once.
         """
         placement = self.placement(group_id) or Placement(())
         others = self.nodes.keys() - {*placement.voters, *nodes}
-        tried = [
+        alternatives = [
             view for view in map(self.nodes.__getitem__, others) if view.state == "up" and not view.write_stall_reason
         ]
-        better = any(view.silent_seconds < SUSPECT_SECONDS and not self.is_slow(view.node) for view in tried)
-        return CATCH_UP_SHORT_SECONDS if better and not any(map(self.is_slow, nodes)) else CATCH_UP_SECONDS
+        has_better_node = any(
+            view.silent_seconds < SUSPECT_SECONDS and not self.is_slow(view.node) for view in alternatives
+        )
+        return CATCH_UP_SHORT_SECONDS if has_better_node and not any(map(self.is_slow, nodes)) else CATCH_UP_SECONDS
 
     def should_wait_for_learners(
         self, group_id: int, nodes: Sequence[int], seconds: float, timeout: float = CATCH_UP_SECONDS
     ) -> bool:
-        """Whether new members are still worth waiting for, after so many seconds: longer for a large range, unless one
-        of them has no room for it.
+        """Return whether to keep waiting for learners that have been catching up for `seconds`.
 
-        If not, they are slow, but for those that took another replica at once lately: with these the range is slow, or
-        who sends it, and would be so with any other node.
+        The timeout grows with the range's size, unless one of the nodes is out of space. On timeout the nodes are
+        marked slow, except for those that caught up quickly on another range recently. In their case the range or its
+        sender is slow, and would be with any other node.
         """
         views = [self.nodes[node] for node in nodes if node in self.nodes]
         if len(views) < len(nodes) or any(view.silent_seconds > LEARNER_SUSPECT_SECONDS for view in views):
@@ -176,33 +182,33 @@ class ClusterView:
         if not self.quarantined.get(group_id, set()).isdisjoint(nodes):
             return False
         size = 0 if any(view.write_stall_reason for view in views) else self.stats(group_id).size
-        blamed = [
+        possibly_slow = [
             node for node in nodes if self.now - self._fast_nodes.get(node, float("-inf")) > FAST_NODE_EXPIRY_SECONDS
         ]
-        if seconds < (timeout if blamed else CATCH_UP_SECONDS) + size / CATCH_UP_BYTES_PER_SECOND:
+        if seconds < (timeout if possibly_slow else CATCH_UP_SECONDS) + size / CATCH_UP_BYTES_PER_SECOND:
             return True
-        self._slow_nodes.update(dict.fromkeys(blamed, self.now))
+        self._slow_nodes.update(dict.fromkeys(possibly_slow, self.now))
         return False
 
     def record_catch_up(self, nodes: Sequence[int], seconds: float) -> None:
-        """New members on these nodes have caught up, after so many seconds."""
+        """Record that learners on these nodes caught up in `seconds`."""
         if seconds < FAST_CATCH_UP_SECONDS:
             self._fast_nodes.update(dict.fromkeys(nodes, self.now))
 
     def idle_pairs(self) -> Iterator[int]:
-        """The right sides of small neighbours that have both been left alone for long, the longest first."""
+        """Yield the right side of each pair of small neighbors that is idle enough to merge, longest idle first."""
         return self.merge_candidates.idle_pairs(self.now - self.merge_idle_seconds)
 
-    # -- what is true ----------------------------------------------------------------------------------------------
+    # -- updates from the catalog and from heartbeats ----------------------------------------------------------------
 
     def update_nodes(self, nodes: dict[int, NodeView], now: float) -> None:
-        """The nodes are like this now."""
+        """Replace the node views and advance the view's clock."""
         self.nodes = nodes
         self.now = now
         self._index.update_hosts({node: view.host for node, view in nodes.items() if view.host})
 
     def set_members(self, group_id: int, voters: Sequence[int], learners: Sequence[int] = ()) -> None:
-        """The group's members are on these nodes."""
+        """Set the nodes of the group's voters and learners, adding the group if it is new."""
         members = self._interner.intern((tuple(sorted(voters)), tuple(sorted(learners))))
         info = self._ranges.get(group_id)
         if info is None:
@@ -212,12 +218,12 @@ class ClusterView:
         self._refresh(group_id)
 
     def set_left_neighbor(self, group_id: int, left: int) -> None:
-        """The group's left neighbour is this one now; 0 if it has none."""
+        """Set the group's left neighbor, or 0 for none."""
         self.merge_candidates.set_left_neighbor(group_id, left)
         self._update_merge_candidate(group_id)
 
     def remove(self, group_id: int) -> None:
-        """The group is no more."""
+        """Remove a group from the view."""
         info = self._ranges.get(group_id)
         if info is None:
             return
@@ -231,7 +237,7 @@ class ClusterView:
         self.overloaded.pop(group_id, None)
 
     def update_stats(self, group_id: int, stats: RangeStats, idle_since: float = 0.0) -> None:
-        """The group's leader says so, one of an older term is not believed any more; alone since then."""
+        """Store the statistics reported by the group's leader, unless they are from an older term."""
         info = self._ranges[group_id]
         if stats.term >= info.stats.term:
             info.stats, info.idle_since = self._interner.intern(stats), idle_since
@@ -241,13 +247,13 @@ class ClusterView:
             self._refresh(group_id)
 
     def update_settings(self, settings: ClusterSettings) -> None:
-        """The rules are others now."""
+        """Apply new cluster settings and reclassify all groups."""
         self.settings = settings
         for group_id in self._ranges:
             self._refresh(group_id)
 
     def reset_leader_state(self) -> None:
-        """Leadership of group 0 is over: reports and orders were this leader's own."""
+        """Discard the statistics and operators of a leadership term that has ended."""
         for table in (
             self._unsplittable,
             self.target_placements,
@@ -263,9 +269,9 @@ class ClusterView:
             self._reindex(group_id, info, self.placement(group_id))
 
     def hypothetical(self, nodes: dict[int, NodeView]) -> "ClusterView":
-        """Another picture: the nodes are these, and each order under way has been carried out.
+        """Return a copy of the view with the given nodes, in which all running operators have completed.
 
-        It knows no neighbours: nothing is to be split or merged in it.
+        The copy has no neighbor links, and must not be used to plan splits or merges.
         """
         result = ClusterView(self.settings)
         result._index = self._index.copy()
@@ -278,11 +284,14 @@ class ClusterView:
         result.quarantined = self.quarantined
         return result
 
-    # -- what is under way -----------------------------------------------------------------------------------------
+    # -- running operators -------------------------------------------------------------------------------------------
 
     def begin_operator(self, group_id: int, target: Placement | None, operator: Operator | None = None) -> None:
-        """An order is under way: count the group as if it were done, and let nobody else touch it."""
-        assert group_id not in self.target_placements, f"two orders for group {group_id} at once (traps 15)"
+        """Reserve the group for an operator, and index it under the target placement as if the operator were done.
+
+        Operators on one group must never overlap, because each assumes the span and members that it was planned for.
+        """
+        assert group_id not in self.target_placements, f"group {group_id} already has an operator"
         self.target_placements[group_id] = target or self.placement(group_id) or Placement(())
         self.operator_costs[group_id] = self.operator_cost(group_id)
         if operator is not None:
@@ -290,8 +299,8 @@ class ClusterView:
         self._refresh(group_id)
 
     def end_operator(self, group_id: int, done: bool) -> None:
-        """The order has ended; the group is left alone until `release`, so that reports of it have come."""
-        assert group_id in self.target_placements, f"no order is under way for group {group_id}"
+        """Record the end of an operator. The group stays reserved until `release`, so that heartbeats can catch up."""
+        assert group_id in self.target_placements, f"group {group_id} has no operator"
         del self.operator_costs[group_id]
         self.operators.pop(group_id, None)
         if not done:
@@ -299,19 +308,19 @@ class ClusterView:
             self._refresh(group_id)
 
     def release(self, group_id: int) -> None:
-        """The truth counts again, and other orders may come."""
+        """Index the group under its actual placement again, and allow new operators on it."""
         self.target_placements.pop(group_id, None)
         self._refresh(group_id)
 
     def record_split(self, group_id: int) -> None:
-        """The group's range was split, which the catalog knows: about half of what was said of it counts, at once."""
+        """Halve the range's size and load after a split that the catalog has stored, and release it at once."""
         info = self._ranges.get(group_id)
         if info is not None:
             info.stats = info.stats._replace(size=info.stats.size // 2, load=info.stats.load // 2)
         self.release(group_id)
 
     def mark_unsplittable(self, group_id: int) -> None:
-        """No key divides the group's range: it does not count as large until its size is clearly another one."""
+        """Exclude a range without a split key from `oversized` until its size changes significantly."""
         self._unsplittable[group_id] = self.stats(group_id).size
 
     def check(self) -> None:
@@ -319,18 +328,18 @@ class ClusterView:
         seen: dict[int, Placement] = {}
         for placement, members in self.groups_by_placement.items():
             for group_id in members:
-                assert group_id not in seen, "a group is in one cell"
+                assert group_id not in seen, "a group must be indexed under only one placement"
                 seen[group_id] = placement
         for group_id in self._ranges:
             assert seen.pop(group_id) == self.target_placements.get(group_id, self.placement(group_id)), (
-                "a group is where it counts"
+                "a group must be indexed under its target or actual placement"
             )
-        assert not seen, "only known groups are in cells"
+        assert not seen, "only known groups may be indexed"
         self._index.check()
         self.merge_candidates.check()
 
     def merge_threshold(self) -> int:
-        """Neighbours merge that hold less together: never so much that they would soon be split again."""
+        """Return the combined size below which neighbors merge. It is capped so that they do not soon split again."""
         settings = self.settings
         return min(settings.merge_bytes, settings.split_bytes // 2) if settings.split_bytes else settings.merge_bytes
 
@@ -340,14 +349,14 @@ class ClusterView:
             return
         self._reindex(group_id, info, self.target_placements.get(group_id) or self.placement(group_id))
         stats, settings = info.stats, self.settings
-        free = self._is_schedulable(group_id)
-        large = free and 0 < settings.split_bytes < stats.size and group_id not in self._unsplittable
-        busy = free and not large and 0 < settings.split_load < stats.load
-        if large:
+        is_schedulable = self._is_schedulable(group_id)
+        is_oversized = is_schedulable and 0 < settings.split_bytes < stats.size and group_id not in self._unsplittable
+        is_overloaded = is_schedulable and not is_oversized and 0 < settings.split_load < stats.load
+        if is_oversized:
             self.oversized.add(group_id)
         else:
             self.oversized.discard(group_id)
-        if busy:
+        if is_overloaded:
             self.overloaded.setdefault(group_id)
         else:
             self.overloaded.pop(group_id, None)
@@ -356,25 +365,25 @@ class ClusterView:
             self._update_merge_candidate(info.right)
 
     def _is_schedulable(self, group_id: int) -> bool:
-        """Whether an order may begin: the group is known, none holds it, and it is not group 0."""
+        """Return whether the group is a known range that no operator has reserved."""
         return group_id in self._ranges and group_id not in self.target_placements and group_id != PD_GROUP_ID
 
     def _reindex(self, group_id: int, info: RangeInfo, placement: Placement | None) -> None:
-        before = info.placement
-        if before == placement:
+        previous = info.placement
+        if previous == placement:
             return
-        if before is not None:
-            self._index.discard(group_id, before)
+        if previous is not None:
+            self._index.discard(group_id, previous)
         info.placement = placement = self._interner.intern(placement)
         if placement is not None:
             self._index.add(group_id, placement)
 
     def _update_merge_candidate(self, right: int) -> None:
-        """Whether this group and its left neighbour wait to merge, and since when."""
+        """Update whether, and since when, the group and its left neighbor are a merge candidate."""
         left = self.merge_candidates.left_neighbor(right)
         idle_since = inf
         if self.is_mergeable(left) and self.is_mergeable(right):
-            one, other = self._ranges[left], self._ranges[right]
-            if one.stats.size + other.stats.size < self.merge_threshold():
-                idle_since = max(one.idle_since, other.idle_since)
+            left_info, right_info = self._ranges[left], self._ranges[right]
+            if left_info.stats.size + right_info.stats.size < self.merge_threshold():
+                idle_since = max(left_info.idle_since, right_info.idle_since)
         self.merge_candidates.update(right, idle_since)

@@ -1,6 +1,6 @@
-"""Detection of broken links between running nodes, from their reports.
+"""Detection of broken links between running nodes, from their heartbeats.
 
-A node cannot tell a broken link from a stopped peer. The placement driver can, because the reports of a running peer
+A node cannot tell a broken link from a stopped peer. The placement driver can, because the heartbeats of a running peer
 still arrive, through a third node if necessary.
 """
 
@@ -12,7 +12,7 @@ from argosy.ranges.placement.protocol.messages import NodeHeartbeat
 
 @dataclass(frozen=True, slots=True)
 class _LastHeartbeat:
-    """The last report of a node. `steady_since` is when its present series of reports without a gap began."""
+    """The last heartbeat of a node. `steady_since` is the start of its current unbroken series of heartbeats."""
 
     incarnation: int
     received_at: float
@@ -27,7 +27,7 @@ class Connectivity:
         self._heartbeats: dict[int, _LastHeartbeat] = {}
 
     def record(self, heartbeat: NodeHeartbeat, now: float) -> None:
-        """Record a report."""
+        """Record a heartbeat."""
         last, since = self._heartbeats.get(heartbeat.node), now
         if (
             last is not None

@@ -1,9 +1,8 @@
-"""What draining or decommissioning a node would do: the policy's own decisions, over a picture where it goes. Pure.
+"""A dry run of a drain or decommission, which applies the scheduling rules to a hypothetical cluster view.
 
-Owns the plan, in steps between which others may have their turn, and what makes an order impossible. Of a plan that
-is possible, as long as nothing else changes: each replica of the node moves once, and others only where a group lacks
-one that it is to have no more; where to is chosen when its turn comes, so `targets` is an estimate. Does not own the
-decisions themselves (policy.py) nor how they are carried out (departures.py). Read next: ranges/placement/scheduler/policy.py.
+If a decommission is feasible and nothing else changes, each of the node's replicas moves once. Other replicas move only
+where a group needs repair anyway. The real targets are chosen when each move is scheduled, so those in the plan are an
+estimate.
 """
 
 from collections import Counter
@@ -26,21 +25,23 @@ PAST_TENSE = {"drain": "drained", "decommission": "decommissioned"}
 
 
 def check_transition(state: str | None, node: int, operation: str) -> Refused | None:
-    """Why a node in that state (None: unknown) cannot be given the order, whatever lies on it."""
+    """Return a refusal if the operation is invalid for a node in `state`, which is None for an unknown node."""
     match state, operation:
         case None, _:
-            return Refused(f"there is no node {node}: `argosy nodes` lists them")
+            return Refused(f"node {node} does not exist; run `argosy nodes` to list the nodes")
         case "removed", _:
-            return Refused(f"node {node} was removed, which is for ever")
+            return Refused(f"node {node} was permanently removed from the cluster")
         case "leaving", "drain" | "undrain":
-            return Refused(f"node {node} is leaving: `argosy recommission {node}` keeps it")
+            return Refused(f"node {node} is being decommissioned; run `argosy recommission {node}` to cancel that")
         case "draining", "recommission":
-            return Refused(f"node {node} is draining, not leaving: `argosy undrain {node}` ends that")
+            return Refused(
+                f"node {node} is draining, not being decommissioned; run `argosy undrain {node}` to end the drain"
+            )
     return None
 
 
 def plan_node_operation(cluster_view: ClusterView, node: int, operation: str) -> Iterator[NodePlanResponse | None]:
-    """Nothing, again and again, and at last the plan for a node that the picture knows."""
+    """Plan the operation on a known node. Yields None between steps to let the caller pause, and then the plan."""
     view = cluster_view.nodes[node]
     hypothetical = cluster_view.hypothetical(
         {**cluster_view.nodes, node: replace(view, state=TARGET_STATES[operation])}
@@ -53,33 +54,35 @@ def plan_node_operation(cluster_view: ClusterView, node: int, operation: str) ->
         if count % PLAN_OPERATORS_PER_STEP == 0:
             yield None
     blocked = _blocked_groups(projection, node, operation)
-    names = sorted((group_id, reason) for reason, groups in blocked.items() for group_id in groups)
+    blockers = sorted((group_id, reason) for reason, groups in blocked.items() for group_id in groups)
     placements = hypothetical.index.by_node.get(node, set())
-    held = [hypothetical.groups_by_placement[placement] for placement in placements]
-    led = [len(hypothetical.groups_by_placement[placement]) for placement in placements if node == placement.set_leader]
+    held_groups = [hypothetical.groups_by_placement[placement] for placement in placements]
+    led_counts = [
+        len(hypothetical.groups_by_placement[placement]) for placement in placements if node == placement.set_leader
+    ]
     yield NodePlanResponse(
         node,
         operation,
         view.state,
         is_dead(view, cluster_view),
         int(view.silent_seconds * 1000),
-        sum(map(len, held)),
-        sum(led),
+        sum(map(len, held_groups)),
+        sum(led_counts),
         sizes.total(),
-        sum(hypothetical.stats(group_id).term == 0 for members in held for group_id in members - {PD_GROUP_ID}),
+        sum(hypothetical.stats(group_id).term == 0 for members in held_groups for group_id in members - {PD_GROUP_ID}),
         tuple((each, count, sizes[each]) for each, count in sorted(targets.items())),
         fault_tolerance(cluster_view),
         max(0, spare_voters(_final_placements(projection), alive_nodes(hypothetical) - {node})),
-        len(names),
-        tuple(names[:BLOCKED_SHOWN_MAX]),
-        _refusal_reason(projection, view, operation, names),
+        len(blockers),
+        tuple(blockers[:BLOCKED_SHOWN_MAX]),
+        _refusal_reason(projection, view, operation, blockers),
     )
 
 
 def _recipients(cluster_view: ClusterView, node: int, operator: Operator) -> list[tuple[int, int]]:
-    """Who gets a replica or the leadership that this node has, and how many bytes are copied for it."""
+    """Return (target node, bytes to copy) for each replica or leadership that the operator moves off `node`."""
     placement = cluster_view.placement(operator.group_id)
-    assert placement is not None, "what moves is known"
+    assert placement is not None, "an operator's group must be known"
     match operator:
         case MoveLeader(_, target) if placement.set_leader == node:
             return [(target, 0)]
@@ -89,90 +92,92 @@ def _recipients(cluster_view: ClusterView, node: int, operator: Operator) -> lis
 
 
 def _final_placements(projection: ProjectedView) -> set[Placement]:
-    """How groups are placed when all moves are done, those that the node holds nothing of, too."""
+    """Return the placements of all groups after the planned operators, including groups that do not use the node."""
     placements = projection.cluster_view.groups_by_placement.items()
     return {placement for placement, members in placements if members - projection.target_placements.keys()} | set(
         projection.target_placements.values()
     )
 
 
-# -- what is impossible ----------------------------------------------------------------------------------------------
+# -- reasons for refusal ---------------------------------------------------------------------------------------------
 
 
 def _blocked_groups(projection: ProjectedView, node: int, operation: str) -> dict[str, list[int]]:
-    """The groups that hinder the order, by reason."""
-    found: dict[str, list[int]] = {}
+    """Return the groups that prevent the operation, keyed by reason."""
+    by_reason: dict[str, list[int]] = {}
     for placement in projection.index.by_node.get(node, ()):
         members = projection.cluster_view.groups_by_placement[placement]
         damaged = members & projection.cluster_view.quarantined.keys()
         if damaged:
-            found.setdefault("it has a damaged replica: wait until `argosy status` shows it replaced", []).extend(
-                damaged
-            )
+            by_reason.setdefault(
+                "it has a damaged replica; wait until `argosy status` shows that it was replaced", []
+            ).extend(damaged)
             members = members - damaged
-        left = members - projection.target_placements.keys()
+        unplanned = members - projection.target_placements.keys()
         if operation == "drain":
             reason = _drain_blocker(projection, placement, node)
-            hindered = set(members) if reason else left if placement.set_leader == node else set()
-            reason = reason or "none of the others that hold it may lead it"
+            blocking = set(members) if reason else unplanned if placement.set_leader == node else set()
+            reason = reason or "none of its other replicas can become the leader"
         else:
-            stayed = {
+            still_on_node = {
                 group_id
                 for group_id in members & projection.target_placements.keys()
                 if node in projection.target_placements[group_id].voters
             }
-            hindered = left | stayed
+            blocking = unplanned | still_on_node
             reason = _decommission_blocker(projection, placement)
-        if hindered:
-            found.setdefault(reason, []).extend(hindered)
-    return found
+        if blocking:
+            by_reason.setdefault(reason, []).extend(blocking)
+    return by_reason
 
 
 def _drain_blocker(projection: ProjectedView, placement: Placement, node: int) -> str:
-    """Why the group does not go on while this node is stopped, and all that drain already; empty if it does."""
-    rest = [each for each in placement.voters if each != node and projection.is_responsive(each)]
-    most = len(placement.voters) // 2
-    if node not in placement.voters or sum(each not in projection.draining for each in rest) > most:
+    """Return why the group would be unavailable with this node and all draining nodes stopped, or an empty string."""
+    live_others = [each for each in placement.voters if each != node and projection.is_responsive(each)]
+    half = len(placement.voters) // 2
+    if node not in placement.voters or sum(each not in projection.draining for each in live_others) > half:
         return ""
     if len(placement.voters) == 1:
-        return "it has its only replica there, and stops with it: add nodes, or move it first"
-    if len(rest) > most:
-        return "too few others that hold it stay up beside those that drain already: start these again, or undrain them"
-    return "its other live replicas are no majority, so it stops with this one: start their nodes first"
+        return "its only replica is on this node, so it would become unavailable; add nodes or move the replica first"
+    if len(live_others) > half:
+        return "it would lose its majority because other nodes that hold it are draining; restart or undrain them first"
+    return "its other live replicas are not a majority, so it would become unavailable; start their nodes first"
 
 
 def _decommission_blocker(projection: ProjectedView, placement: Placement) -> str:
-    """Why the group does not leave."""
-    wanted, places = projection.desired_voters(placement), len(projection.targets)
+    """Return why the group's replica cannot be moved off the node."""
+    desired, eligible = projection.desired_voters(placement), len(projection.targets)
     if not projection.has_majority(placement.voters):
-        return "its live replicas are no majority, so nothing about it can change: start the others' nodes first"
-    if places < wanted:
-        fewer = "add a node, or have fewer replicas by `argosy rules --replicas`"
-        return f"it is to have {wanted} replicas, and {places} nodes may hold them: {fewer}"
-    return "no other members can be agreed on now: try again when all its nodes are up"
+        return "its live replicas are not a majority, so its membership cannot change; start their nodes first"
+    if eligible < desired:
+        advice = "add a node, or lower the number of replicas with `argosy rules --replicas`"
+        return f"it needs {desired} replicas, but only {eligible} nodes can hold them; {advice}"
+    return "its membership cannot change now; try again when all of its nodes are up"
 
 
 def _refusal_reason(projection: ProjectedView, view: NodeView, operation: str, blocked: list[tuple[int, str]]) -> str:
-    """Why the order is impossible, and what to do; empty if it is not."""
+    """Return the message that explains why the operation is impossible, or an empty string if it is possible."""
     node, cluster_view = view.node, projection.cluster_view
     others = [each for each in cluster_view.nodes.values() if each.node != node and each.state != "removed"]
     if not others:
-        return f"node {node} is the only node: add another first"
+        return f"node {node} is the only node; add another node first"
     if operation == "drain" and not projection.is_responsive(node):
-        return f"node {node} has not been heard of for {int(view.silent_seconds)} s: there is nothing that it could hand on"
+        return f"node {node} has been silent for {int(view.silent_seconds)} s, so it has no leaders to move"
     if not blocked:
         return ""
     group_id, reason = blocked[0]
-    name = "group 0" if group_id == PD_GROUP_ID else f"range {group_id}"
-    which = name if len(blocked) == 1 else f"{len(blocked)} groups, the first is {name}"
-    unable = ", ".join(
+    name = "the placement driver" if group_id == PD_GROUP_ID else f"range {group_id}"
+    subject = name if len(blocked) == 1 else f"{len(blocked)} Raft groups, starting with {name}"
+    ineligible = ", ".join(
         f"node {each.node} is {text}" for each in others if (text := _ineligible_reason(cluster_view, each))
     )
-    return f"node {node} cannot be {PAST_TENSE[operation]} ({which}): {reason}{f' ({unable})' if unable else ''}"
+    return (
+        f"node {node} cannot be {PAST_TENSE[operation]} ({subject}): {reason}{f' ({ineligible})' if ineligible else ''}"
+    )
 
 
 def _ineligible_reason(cluster_view: ClusterView, view: NodeView) -> str:
-    """Why a node takes nothing, empty if it does."""
+    """Return why a node cannot receive replicas, or an empty string if it can."""
     if is_dead(view, cluster_view):
         return "dead"
     if view.state != "up":

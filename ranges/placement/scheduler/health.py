@@ -1,7 +1,4 @@
-"""What people are told: nodes, ranges, and whether all is well.
-
-Owns the reading of a picture for people. Decides nothing. Read next: ranges/placement/scheduler/policy.py.
-"""
+"""Read-only reports from the cluster view: node and range lists, cluster health, drain progress and routes."""
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Set
@@ -28,19 +25,21 @@ from argosy.ranges.placement.scheduler.projection import desired_voter_count, is
 
 
 def actual_placements(cluster_view: ClusterView) -> list[tuple[Placement, set[int]]]:
-    """How groups are placed in truth, and which: an order that is under way has moved nothing yet."""
-    apart = {*cluster_view.target_placements, *cluster_view.quarantined}
-    found = [(placement, members - apart) for placement, members in cluster_view.groups_by_placement.items()]
-    found += [
+    """Return the actual placements with their groups. A running operator does not count as done here."""
+    special_groups = {*cluster_view.target_placements, *cluster_view.quarantined}
+    placements = [
+        (placement, members - special_groups) for placement, members in cluster_view.groups_by_placement.items()
+    ]
+    placements += [
         (actual, {group_id})
-        for group_id in sorted(apart)
+        for group_id in sorted(special_groups)
         if (actual := cluster_view.effective_placement(group_id)) is not None
     ]
-    return [(placement, members) for placement, members in found if members]
+    return [(placement, members) for placement, members in placements if members]
 
 
 def list_nodes(cluster_view: ClusterView, rows: Mapping[int, NodeRecord]) -> ListNodesResponse:
-    """Every node, with what it holds and leads."""
+    """Return the status of every node, with its replica and leader counts."""
     replicas: Counter[int] = Counter()
     leaders: Counter[int] = Counter()
     for placement, members in actual_placements(cluster_view):
@@ -67,25 +66,25 @@ def list_nodes(cluster_view: ClusterView, rows: Mapping[int, NodeRecord]) -> Lis
 
 
 def list_ranges(cluster_view: ClusterView, range_index: RangeIndex, request: ListRanges) -> ListRangesResponse:
-    """Ranges in key order from a key on."""
-    found: list[RangeStatus] = []
+    """Return one page of ranges in key order."""
+    ranges: list[RangeStatus] = []
     for entry in range_index.iter_from(request.key):
         descriptor = entry.descriptor
-        if len(found) == request.count:
-            return ListRangesResponse(tuple(found), descriptor.start)
+        if len(ranges) == request.count:
+            return ListRangesResponse(tuple(ranges), descriptor.start)
         stats = cluster_view.stats(descriptor.group_id)
-        found.append(RangeStatus(descriptor, stats.leader, stats.size, stats.load))
-    return ListRangesResponse(tuple(found), None)
+        ranges.append(RangeStatus(descriptor, stats.leader, stats.size, stats.load))
+    return ListRangesResponse(tuple(ranges), None)
 
 
 def drain_progress(cluster_view: ClusterView, row: NodeRecord | NodeView) -> DrainProgressResponse:
-    """What is on a node in truth: an order that is under way has moved nothing yet."""
+    """Return what is actually on a node. A running operator does not count as done here."""
     replicas = size = leaders = leaderless = 0
-    settled = [
+    unreserved = [
         cluster_view.groups_by_placement[placement] - cluster_view.target_placements.keys()
         for placement in cluster_view.index.by_node.get(row.node, ())
     ]
-    for group_id in chain(*settled, cluster_view.target_placements):
+    for group_id in chain(*unreserved, cluster_view.target_placements):
         actual = cluster_view.placement(group_id)
         if actual is None or row.node not in actual.nodes:
             continue
@@ -97,7 +96,7 @@ def drain_progress(cluster_view: ClusterView, row: NodeRecord | NodeView) -> Dra
 
 
 def alive_nodes(cluster_view: ClusterView) -> set[int]:
-    """Who can be counted on: not who has been silent for some seconds."""
+    """Return the nodes that are neither removed, dead nor suspect."""
     views = [
         view for view in cluster_view.nodes.values() if view.state != "removed" and not is_dead(view, cluster_view)
     ]
@@ -105,24 +104,24 @@ def alive_nodes(cluster_view: ClusterView) -> set[int]:
 
 
 def effective_silence(view: NodeView) -> float:
-    """For how many seconds a node has been silent; without a link to it, for too long to count on it."""
+    """Return the node's silence in seconds, raised above the suspect threshold if there is no connection to it."""
     return view.silent_seconds if view.connected else max(view.silent_seconds, SUSPECT_SECONDS + NODE_HEARTBEAT_SECONDS)
 
 
 def spare_voters(placements: Iterable[Placement], alive: Set[int]) -> int:
-    """How many of those alive may die, whichever they are, before a group stops; less than 0 if one has."""
+    """Return how many `alive` nodes can fail before any group loses its majority. It is negative if one already has."""
     return min((placement.spare_voters(alive) for placement in placements), default=0)
 
 
 def fault_tolerance(cluster_view: ClusterView) -> int:
-    """How many more nodes may die now, whichever they are, before some group stops."""
+    """Return how many more nodes, whichever they are, can fail before a group becomes unavailable."""
     return max(
         0, spare_voters((placement for placement, _ in actual_placements(cluster_view)), alive_nodes(cluster_view))
     )
 
 
 def _fault_tolerance_with_links(cluster_view: ClusterView, broken_links: Iterable[tuple[int, int]]) -> int:
-    """Return `failures`, given that the two ends of a broken link may not both count towards a quorum."""
+    """Return the fault tolerance, given that the two ends of a broken link cannot both count towards a quorum."""
     alive, placements = alive_nodes(cluster_view), [placement for placement, _ in actual_placements(cluster_view)]
     for one, other in broken_links:
         if one in alive and any(one in placement.voters and other in placement.voters for placement in placements):
@@ -136,42 +135,32 @@ def cluster_status(
     retention_seconds: float,
     broken_links: tuple[tuple[int, int], ...] = (),
 ) -> ClusterStatusResponse:
-    """Counts over all placements; `failures` is that of the weakest range.
+    """Summarize the cluster's health. The fault tolerance is that of the weakest group.
 
-    Who has been silent for some seconds cannot be counted on: people hear of it long before the policy replaces it.
+    A suspect node counts as down, so that users see the problem long before the scheduler replaces the node. Learners
+    do not count as replicas.
     """
     alive = alive_nodes(cluster_view)
-    under_replicated = unavailable = leaderless = 0
-    decommissioning = [
-        cluster_view.nodes[node] for node in sorted(cluster_view.nodes) if cluster_view.nodes[node].state == "leaving"
-    ]
-    for placement, members in actual_placements(cluster_view):
-        live = sum(node in alive for node in placement.voters)
-        wanted = desired_voter_count(cluster_view.settings.replicas, cluster_view.node_count, len(placement.voters))
-        under_replicated += len(members) if live < wanted else 0
-        unavailable += len(members) if placement.spare_voters(alive) < 0 else 0
-        leaderless += _count_leaderless(placement, members, alive)
-    silent = tuple(
-        sorted(node for node, view in cluster_view.nodes.items() if view.state != "removed" and node not in alive)
-    )
-    full = tuple(
-        view.write_stall_reason
-        for _, view in sorted(cluster_view.nodes.items())
-        if view.write_stall_reason and view.node in alive
-    )
+    views = sorted(cluster_view.nodes.items())
+    decommissioning = [view for _, view in views if view.state == "leaving"]
+    under_replicated, unavailable, leaderless = _count_unhealthy_groups(cluster_view, alive)
+    suspects = tuple(node for node, view in views if view.state != "removed" and node not in alive)
+    stall_reasons = tuple(view.write_stall_reason for node, view in views if view.write_stall_reason and node in alive)
     damaged = cluster_view.quarantined or cluster_view.inconsistent
     splits = [
         operator for operator in cluster_view.operators.values() if isinstance(operator, SplitBySize | SplitByLoad)
     ]
     return ClusterStatusResponse(
-        healthy=not (silent or full or under_replicated or unavailable or leaderless or broken_links or damaged),
+        healthy=not (
+            suspects or stall_reasons or under_replicated or unavailable or leaderless or broken_links or damaged
+        ),
         fault_tolerance=_fault_tolerance_with_links(cluster_view, broken_links),
-        nodes=len(alive) + len(silent),
+        nodes=len(alive) + len(suspects),
         ranges=len(cluster_view) - 1,
-        suspect_nodes=silent,
+        suspect_nodes=suspects,
         draining=tuple(sorted(node for node, view in cluster_view.nodes.items() if view.state == "draining")),
         decommissioning=tuple((view.node, drain_progress(cluster_view, view).replicas) for view in decommissioning),
-        write_stall_reasons=full,
+        write_stall_reasons=stall_reasons,
         under_replicated=under_replicated,
         unavailable=unavailable,
         leaderless=leaderless,
@@ -188,8 +177,20 @@ def cluster_status(
     )
 
 
+def _count_unhealthy_groups(cluster_view: ClusterView, alive: set[int]) -> tuple[int, int, int]:
+    """Return the numbers of under-replicated, unavailable and leaderless groups."""
+    under_replicated = unavailable = leaderless = 0
+    for placement, members in actual_placements(cluster_view):
+        live = sum(node in alive for node in placement.voters)
+        desired = desired_voter_count(cluster_view.settings.replicas, cluster_view.node_count, len(placement.voters))
+        under_replicated += len(members) if live < desired else 0
+        unavailable += len(members) if placement.spare_voters(alive) < 0 else 0
+        leaderless += _count_leaderless(placement, members, alive)
+    return under_replicated, unavailable, leaderless
+
+
 def _count_leaderless(placement: Placement, members: set[int], alive: set[int]) -> int:
-    """Ranges whose leader is dead or unknown; group 0 leads, else nobody would ask."""
+    """Count the ranges whose leader is down or unknown. The placement driver has a leader, since it is answering."""
     return 0 if placement.set_leader in alive else len(members - {PD_GROUP_ID})
 
 
@@ -200,16 +201,16 @@ def lookup_routes(
     message: GetRoutes,
     pd_nodes: tuple[tuple[int, str], ...],
 ) -> RoutesResponse:
-    """The ranges from a key on, with who leads them and where their nodes are."""
-    found = tuple(entry.descriptor for entry in islice(range_index.iter_from(message.key), message.count))
-    nodes = sorted({replica.node for descriptor in found for replica in descriptor.replicas})
+    """Return the descriptors from a key on, with their leaders and the addresses of their nodes."""
+    descriptors = tuple(entry.descriptor for entry in islice(range_index.iter_from(message.key), message.count))
+    nodes = sorted({replica.node for descriptor in descriptors for replica in descriptor.replicas})
     addresses = tuple((node, rows[node].address) for node in nodes if node in rows)
-    leaders = tuple(cluster_view.stats(each.group_id).leader for each in found)
-    return RoutesResponse(found, addresses, leaders, pd_nodes)
+    leaders = tuple(cluster_view.stats(each.group_id).leader for each in descriptors)
+    return RoutesResponse(descriptors, addresses, leaders, pd_nodes)
 
 
 def format_node_state(node: NodeStatus) -> str:
-    """A node's state for people: silent, dead or without room, too."""
+    """Format a node's state for display, including whether it is silent, dead or rejecting writes."""
     if node.state == "removed":
         return "removed"
     if node.dead or node.silent_milliseconds > SUSPECT_SECONDS * 1000:

@@ -1,8 +1,6 @@
-"""Which ranges lie side by side, and which of them wait to merge.
+"""Neighbor links between ranges, and the queue of adjacent small ranges that may merge.
 
-Owns the order in which pairs of small neighbours become cold: a decision looks at those that are, and at none that
-only will be. Does not own what is small (picture.py) nor whether two merge (policy.py). Read next:
-ranges/placement/scheduler/cluster_view.py.
+The queue is ordered by idle time, so a scheduling round visits only the pairs that have been idle for long enough.
 """
 
 from collections.abc import Iterator, Mapping
@@ -14,10 +12,13 @@ from argosy.ranges.placement.scheduler.range_info import RangeInfo
 
 
 class MergeCandidates:
-    """A pair is named by its right side.
+    """The pairs of adjacent ranges that may merge. A pair is identified by its right range.
 
-    1. Each group's `left` has it as its `right`, and the other way round; 0 stands for none.
-    2. `_waiting` holds exactly the groups whose `waits` is finite, in order: since then both sides were left alone.
+    Invariants:
+
+    - The `left` and `right` links in `RangeInfo` are symmetric, and 0 means no neighbor.
+    - `_candidates` holds exactly the ranges with a finite `mergeable_since`, in that order. It is the time since which
+      both sides have been idle.
     """
 
     def __init__(self, ranges: Mapping[int, RangeInfo]) -> None:
@@ -25,22 +26,22 @@ class MergeCandidates:
         self._candidates: SortedList[RangeInfo] = SortedList()
 
     def left_neighbor(self, group_id: int) -> int:
-        """The left neighbour; 0 if there is none."""
+        """Return the group's left neighbor, or 0 if it has none."""
         info = self._ranges.get(group_id)
         return 0 if info is None else info.left
 
     def set_left_neighbor(self, group_id: int, left: int) -> None:
-        """The group's left neighbour is this one now; 0 if it has none."""
+        """Set the group's left neighbor, or 0 for none."""
         info = self._ranges[group_id]
-        before = self._ranges.get(info.left)
-        if before is not None and before.right == group_id:
-            before.right = 0
+        previous = self._ranges.get(info.left)
+        if previous is not None and previous.right == group_id:
+            previous.right = 0
         info.left = left
         if left:
             self._ranges[left].right = group_id
 
     def update(self, right: int, idle_since: float) -> None:
-        """Both sides are small and have been left alone since then; infinite: they do not merge as they are."""
+        """Record since when both sides of a pair have been small and idle. Infinity removes the candidate."""
         info = self._ranges[right]
         if info.mergeable_since == idle_since:
             return
@@ -51,13 +52,13 @@ class MergeCandidates:
             self._candidates.add(info)
 
     def clear(self) -> None:
-        """No pair waits."""
+        """Remove all candidates."""
         for info in self._candidates:
             info.mergeable_since = inf
         self._candidates.clear()
 
     def idle_pairs(self, cutoff: float) -> Iterator[int]:
-        """The pairs that have been left alone since `until` or longer, the longest first."""
+        """Yield the pairs that have been idle since `cutoff` or earlier, longest idle first."""
         for info in self._candidates:
             if info.mergeable_since > cutoff:
                 return
@@ -66,7 +67,9 @@ class MergeCandidates:
     def check(self) -> None:
         """Assert the invariants."""
         lefts = {(info.left, group_id) for group_id, info in self._ranges.items() if info.left}
-        assert lefts == {(group_id, info.right) for group_id, info in self._ranges.items() if info.right}, "both say it"
+        assert lefts == {(group_id, info.right) for group_id, info in self._ranges.items() if info.right}, (
+            "neighbor links must be symmetric"
+        )
         assert list(self._candidates) == sorted(info for info in self._ranges.values() if info.mergeable_since < inf), (
-            "each once"
+            "each candidate must be queued exactly once, in order"
         )

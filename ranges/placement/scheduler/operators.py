@@ -1,7 +1,4 @@
-"""What the policy may decide: the closed list of moves.
-
-Owns their forms. Does not own how they are carried out (driver.py). Read next: ranges/placement/scheduler/policy.py.
-"""
+"""Operators: the changes that the scheduler can request. `OperatorController` executes them."""
 
 from dataclasses import dataclass
 
@@ -10,7 +7,7 @@ from argosy.ranges.placement.protocol.admin import MoveLeader
 
 @dataclass(frozen=True, slots=True)
 class ChangeReplicas:
-    """Move: these nodes shall hold the group's voters, and nobody a learner."""
+    """An operator that places the group's voters on exactly these nodes and removes its learners."""
 
     group_id: int
     voters: tuple[int, ...]
@@ -21,7 +18,7 @@ class ChangeReplicas:
 
 @dataclass(frozen=True, slots=True)
 class RemoveDamaged:
-    """Move: check the replicas on `voters`, then remove all others. A later move adds their replacements."""
+    """An operator that checks the replicas on `voters` and removes all others. A later operator replaces them."""
 
     group_id: int
     voters: tuple[int, ...]
@@ -32,7 +29,7 @@ class RemoveDamaged:
 
 @dataclass(frozen=True, slots=True)
 class SplitBySize:
-    """Move: split the group's range about its middle, or at `at`."""
+    """An operator that splits the range at `split_key`, or else at the middle of its data."""
 
     group_id: int
     split_key: bytes | None = None
@@ -43,7 +40,7 @@ class SplitBySize:
 
 @dataclass(frozen=True, slots=True)
 class SplitByLoad:
-    """Move: split the group's range about the middle of what it is asked for, if there is one."""
+    """An operator that splits the range at a key that divides its requests evenly, if there is one."""
 
     group_id: int
 
@@ -53,7 +50,7 @@ class SplitByLoad:
 
 @dataclass(frozen=True, slots=True)
 class MergeRanges:
-    """Move: the group's range joins its left neighbour, which `left` serves."""
+    """An operator that merges the range into its left neighbor, the group `left`."""
 
     group_id: int
     left: int
@@ -66,5 +63,5 @@ Operator = ChangeReplicas | RemoveDamaged | SplitBySize | SplitByLoad | MoveLead
 
 
 def operator_groups(operator: Operator) -> tuple[int, ...]:
-    """Every group that nothing else may be done with meanwhile."""
+    """Return the groups that the operator reserves while it runs."""
     return (operator.left, operator.group_id) if isinstance(operator, MergeRanges) else (operator.group_id,)

@@ -1,8 +1,7 @@
-"""Groups gathered by like placement, and placements by what is asked of them.
+"""An index of groups by placement, with per-node counts.
 
-Owns the cells, the counts over them and their indexes, kept up to date group by group: a decision then looks at
-what is wrong, never at all that is well. Does not own which cell a group is in (picture.py) nor what is wrong
-(draft.py, policy.py). Read next: ranges/placement/scheduler/projection.py.
+Groups with the same voters, learners and leader share one `Placement`. Secondary indexes find placements by node, shape
+and host, so that the scheduler visits only those that need attention.
 """
 
 from collections import Counter
@@ -17,7 +16,7 @@ V = TypeVar("V")
 
 
 class Placement(NamedTuple):
-    """How a range is placed: the nodes of its voters and learners, ascending, and of its leader (0: unknown)."""
+    """The nodes of a group's voters and learners, in ascending order, and of its leader (0 if unknown)."""
 
     voters: tuple[int, ...]
     learners: tuple[int, ...] = ()
@@ -25,22 +24,23 @@ class Placement(NamedTuple):
 
     @property
     def nodes(self) -> tuple[int, ...]:
-        """Of voters and learners."""
+        """The nodes of all voters and learners."""
         return self.voters + self.learners
 
     def with_voters(self, voters: tuple[int, ...]) -> "Placement":
-        """Its groups on these nodes instead, without learners: who leads them leads on if he stays."""
+        """Return a placement with these voters and no learners. The leader is kept if it remains a voter."""
         return Placement(voters, (), self.set_leader if self.set_leader in voters else 0)
 
     def spare_voters(self, alive: Container[int]) -> int:
-        """How many more voters may die before its groups stop; less than 0 if they have."""
+        """Return how many more voters can fail before the majority is lost. It is negative if it is already lost."""
         return sum([node in alive for node in self.voters]) - len(self.voters) // 2 - 1
 
 
 class NodeCounts:
-    """By node: replicas, leaders, partners (others that share a group with it); by pair of nodes: shared groups.
+    """The number of replicas, leaders and partners of each node, and of groups shared by each pair of nodes.
 
-    Group 0 counts for nobody: where it is says nothing of how full a node is.
+    A node's partners are the other nodes that share a group with it. The placement driver's group is not counted,
+    because it says nothing about how full a node is.
     """
 
     __slots__ = ("leaders", "pairs", "partners", "replicas")
@@ -52,14 +52,14 @@ class NodeCounts:
         self.pairs: Counter[tuple[int, int]] = Counter()
 
     def copy(self) -> "NodeCounts":
-        """The same numbers, to go on from."""
+        """Return an independent copy."""
         result = NodeCounts()
         result.replicas, result.leaders = self.replicas.copy(), self.leaders.copy()
         result.partners, result.pairs = self.partners.copy(), self.pairs.copy()
         return result
 
     def add(self, placement: Placement, group_count: int) -> None:
-        """So many more groups are placed like this."""
+        """Count `group_count` more groups with this placement. The count may be negative."""
         replicas, pairs, partners = self.replicas, self.pairs, self.partners
         nodes = placement.nodes
         for node in nodes:
@@ -67,22 +67,27 @@ class NodeCounts:
         for pair in combinations(sorted(nodes), 2):
             before = pairs[pair]
             pairs[pair] = before + group_count
-            fresh = (before + group_count > 0) - (before > 0)
-            if fresh:
+            partner_delta = (before + group_count > 0) - (before > 0)
+            if partner_delta:
                 for node in pair:
-                    partners[node] += fresh
+                    partners[node] += partner_delta
         if placement.set_leader:
             self.leaders[placement.set_leader] += group_count
 
 
 class PlacementIndex:
-    """Every group's cell.
+    """The groups of each placement, and secondary indexes over the placements.
 
-    1. `groups` has no empty set.
-    2. After `settle` the indexes hold exactly its cells: `on` by node, `led` by (leader, another voter), `shapes` by
-       the numbers of voters and learners; `crowded`, by the hosts of the voters, only those of which two voters share
-       one; and `counts` are over all groups but group 0. Until then `_changed` are the cells that may be others, and
-       by how many groups: who does not decide keeps no index.
+    `groups` is always current and contains no empty set. The following are current only after `refresh`, so that
+    replicas that do not schedule pay nothing for them:
+
+    - `by_node`: placements by the node of each member.
+    - `by_leader`: placements by (leader, another voter).
+    - `by_shape`: placements by (number of voters, number of learners).
+    - `colocated`: placements in which two voters share a host, by the set of their voters' hosts.
+    - `counts`: totals over all groups except the placement driver's.
+
+    Until then, `_changed` maps each touched placement to the change in its number of groups.
     """
 
     def __init__(self) -> None:
@@ -96,7 +101,7 @@ class PlacementIndex:
         self._hosts: Mapping[int, str] = {}
 
     def copy(self) -> "PlacementIndex":
-        """The same, to go on from: as much work as there are placements."""
+        """Return an independent, refreshed copy."""
         self.refresh()
         result = PlacementIndex()
         result.groups = _copy_index(self.groups)
@@ -111,11 +116,11 @@ class PlacementIndex:
         return result
 
     def host(self, node: int) -> str:
-        """What a node shares its fate with: its `host` label; nodes without one share with nobody."""
+        """Return the node's failure domain: its `host` label, or a unique name if it has none."""
         return self._hosts.get(node) or f"node {node}"
 
     def update_hosts(self, hosts: Mapping[int, str]) -> None:
-        """The labels of nodes, as they are now."""
+        """Set the nodes' host labels, and rebuild `colocated` if they have changed."""
         if hosts != self._hosts:
             self.refresh()
             self._hosts = hosts
@@ -124,12 +129,12 @@ class PlacementIndex:
                 self._index_hosts(placement)
 
     def add(self, group_id: int, placement: Placement) -> None:
-        """The group is placed like this."""
+        """Add the group to a placement."""
         self.groups.setdefault(placement, set()).add(group_id)
         self._changed[placement] = self._changed.get(placement, 0) + (group_id != PD_GROUP_ID)
 
     def discard(self, group_id: int, placement: Placement) -> None:
-        """The group is placed like this no more."""
+        """Remove the group from a placement."""
         members = self.groups[placement]
         members.discard(group_id)
         if not members:
@@ -137,16 +142,16 @@ class PlacementIndex:
         self._changed[placement] = self._changed.get(placement, 0) - (group_id != PD_GROUP_ID)
 
     def refresh(self) -> None:
-        """Bring counts and indexes up to date."""
+        """Bring the counts and secondary indexes up to date."""
         changed, self._changed = self._changed, {}
-        for placement, groups in changed.items():
-            if groups:
-                self.counts.add(placement, groups)
-            known = placement in self.by_shape.get(_shape(placement), ())
+        for placement, group_delta in changed.items():
+            if group_delta:
+                self.counts.add(placement, group_delta)
+            is_indexed = placement in self.by_shape.get(_shape(placement), ())
             if placement in self.groups:
-                if not known:
+                if not is_indexed:
                     self._index(placement)
-            elif known:
+            elif is_indexed:
                 self._unindex(placement)
 
     def _index(self, placement: Placement) -> None:
@@ -173,14 +178,16 @@ class PlacementIndex:
         rebuilt = PlacementIndex()
         rebuilt._hosts = self._hosts
         for placement, members in self.groups.items():
-            assert members, "empty cells are dropped"
+            assert members, "a placement without groups must be dropped"
             for group_id in members:
                 rebuilt.add(group_id, placement)
         rebuilt.refresh()
         for name in ("by_node", "by_leader", "by_shape", "colocated"):
-            assert getattr(self, name) == getattr(rebuilt, name), f"the index {name} holds exactly the cells"
+            assert getattr(self, name) == getattr(rebuilt, name), f"the index {name} must match the placements"
         for name in ("replicas", "leaders", "partners", "pairs"):
-            assert getattr(self.counts, name) == getattr(rebuilt.counts, name), f"{name} are counted right"
+            assert getattr(self.counts, name) == getattr(rebuilt.counts, name), (
+                f"the counts of {name} must match the placements"
+            )
 
     def _index_hosts(self, placement: Placement) -> None:
         hosts = self._shared_hosts(placement)
@@ -188,7 +195,7 @@ class PlacementIndex:
             self.colocated.setdefault(hosts, set()).add(placement)
 
     def _shared_hosts(self, placement: Placement) -> frozenset[str] | None:
-        """The hosts of the voters, if two of them share one."""
+        """Return the hosts of the voters if two of them share one, and otherwise None."""
         if not self._hosts:
             return None
         hosts = frozenset([self.host(node) for node in placement.voters])

@@ -1,9 +1,10 @@
-"""The policy: from a picture of the cluster to the few moves that make it better. Pure.
+"""The scheduling rules, which derive the next operators from a cluster view.
 
-Owns what is wanted: enough replicas, none on dead or leaving nodes, none that share a host, small ranges, replicas
-and leaders spread evenly, few partners for each node (copysets). Does not own how a move is carried out (driver.py).
-Each move lowers one of these measures and raises none that stands before it in RULES, so moves come to an end.
-Read next: ranges/placement/scheduler/cluster_view.py.
+The rules aim for enough replicas, none on dead or decommissioning nodes, no two on one host, small ranges, evenly
+spread replicas and leaders, and few partners per node (copysets). Scheduling converges because each operator improves
+one of these measures without worsening any that comes earlier in `SCHEDULING_RULES`.
+
+A round costs time in proportion to the work to do: about 1 ms for an idle cluster of 100 nodes and 100,000 ranges.
 """
 
 from collections import Counter
@@ -27,13 +28,13 @@ from argosy.ranges.placement.scheduler.projection import ProjectedView, is_dead
 
 
 def schedule(cluster_view: ClusterView) -> tuple[Operator, ...]:
-    """The moves to begin now, the most urgent first; none when all is well. Does not change the picture."""
+    """Return the operators to start now, most urgent first. The cluster view is not modified."""
     projection = ProjectedView(cluster_view)
     operators: list[Operator] = []
     budget = OPERATOR_BUDGET - sum(cluster_view.operator_costs.values())
     for rule, rule_budget in SCHEDULING_RULES:
-        found, left = rule(projection), max(0, budget - rule_budget)
-        while budget > left and (operator := next(found, None)) is not None:
+        candidates, reserved_budget = rule(projection), max(0, budget - rule_budget)
+        while budget > reserved_budget and (operator := next(candidates, None)) is not None:
             operators.append(operator)
             budget -= cluster_view.operator_cost(operator.group_id)
         if rule is repair:  # Moving a replica of an inconsistent group would destroy one of the differing copies.
@@ -42,11 +43,11 @@ def schedule(cluster_view: ClusterView) -> tuple[Operator, ...]:
     return tuple(operators)
 
 
-# -- rules ---------------------------------------------------------------------------------------------------------
+# -- scheduling rules ------------------------------------------------------------------------------------------------
 
 
 def remove_damaged(projection: ProjectedView) -> Iterator[Operator]:
-    """Remove quarantined replicas where the sound ones are a live majority. No other rule touches their groups."""
+    """Remove quarantined replicas if the intact ones are a live majority. No other rule touches these groups."""
     cluster_view = projection.cluster_view
     for group_id in sorted(cluster_view.quarantined):
         placement = cluster_view.effective_placement(group_id)
@@ -59,7 +60,10 @@ def remove_damaged(projection: ProjectedView) -> Iterator[Operator]:
 
 
 def repair(projection: ProjectedView) -> Iterator[Operator]:
-    """Enough voters, none on nodes that are dead or leaving, no learner left over from a move that was cut short."""
+    """Restore the desired number of voters, replace those on dead or leaving nodes, and remove leftover learners.
+
+    The groups that are closest to losing their majority come first.
+    """
     return _change_voters(
         projection,
         sorted(
@@ -71,23 +75,26 @@ def repair(projection: ProjectedView) -> Iterator[Operator]:
 
 
 def split_by_size(projection: ProjectedView) -> Iterator[Operator]:
-    """Ranges stay small enough to move."""
+    """Split the ranges above the size threshold, so that they stay small enough to move."""
     for group_id in projection.cluster_view.oversized:
         if projection.can_split(group_id):
             yield projection.plan_split(group_id)
 
 
 def split_by_load(projection: ProjectedView) -> Iterator[Operator]:
-    """No range is asked for more than the rules want of one."""
+    """Split the ranges above the load threshold.
+
+    They take turns, so that a range that cannot be split (one hot key) does not occupy the budget permanently.
+    """
     for group_id in projection.cluster_view.overloaded:
         if projection.can_split(group_id):
             yield projection.plan_split(group_id, by_load=True)
 
 
 def merge_idle(projection: ProjectedView) -> Iterator[Operator]:
-    """Small, cold neighbours become one range, while who holds anything is there to stay and nothing is broken.
+    """Merge small, idle neighbors, but only while no group needs repair and every node with replicas is in service.
 
-    A merge needs every replica of both, and it is never urgent.
+    A merge needs every replica of both ranges, and is never urgent.
     """
     cluster_view = projection.cluster_view
     if projection.unhealthy_placements() or not projection.index.by_node.keys() <= set(projection.targets):
@@ -99,20 +106,23 @@ def merge_idle(projection: ProjectedView) -> Iterator[Operator]:
 
 
 def diversify(projection: ProjectedView) -> Iterator[Operator]:
-    """Replicas that share a host part, if there is a host without one."""
+    """Separate replicas that share a host, if another host has none of the group's replicas."""
     return _change_voters(projection, projection.colocated_placements(), _diversified_voters)
 
 
 def balance_replicas(projection: ProjectedView) -> Iterator[Operator]:
-    """Replicas move from the fullest node to the emptiest, while they differ by more than the gap."""
+    """Move replicas from the fullest nodes to the emptiest while their counts differ by more than the tolerance."""
     while (operator := _next_balance_operator(projection)) is not None:
         yield operator
 
 
 def drain_leaders(projection: ProjectedView) -> Iterator[Operator]:
-    """A node that drains leads nothing, where another voter may: who leads least. Group 0, which orders this, last."""
-    led, pairs = projection.index.by_leader, product(projection.draining, projection.targets)
-    for placement in sorted({placement for pair in pairs for placement in led.get(pair, ())}):
+    """Transfer leaderships from draining nodes to the eligible voter with the fewest leaders.
+
+    The placement driver's own leadership moves last, because its leader executes these transfers.
+    """
+    by_leader, pairs = projection.index.by_leader, product(projection.draining, projection.targets)
+    for placement in sorted({placement for pair in pairs for placement in by_leader.get(pair, ())}):
         while (new_leader := _new_leader(projection, placement)) and (
             group_id := projection.next_free_group(placement)
         ) is not None:
@@ -123,7 +133,7 @@ def drain_leaders(projection: ProjectedView) -> Iterator[Operator]:
 
 
 def balance_leaders(projection: ProjectedView) -> Iterator[Operator]:
-    """Leaders move to the voter that leads least, while both differ by more than the gap."""
+    """Transfer leaderships to voters with fewer leaders while the counts differ by more than the tolerance."""
     counts = projection.leaders
     tolerance = _tolerance(counts, projection.targets, LEADER_TOLERANCE_PERCENT)
     moved = True
@@ -138,10 +148,15 @@ def balance_leaders(projection: ProjectedView) -> Iterator[Operator]:
                     yield projection.plan_leader(group_id, placement, node)
 
 
-# In this order, because: lost replicas are what one more death turns into lost keys; a large range is slow to move,
-# so it is split before it moves; a busy one is watched for some seconds before it is known where to split it, if at
-# all, so these never take all of the room; hosts are about safety, evenness only about speed. Leaders, who go where
-# replicas are, come last and cost nothing, so they have a room of their own. Merges wait until all else is well.
+# The rules in order of priority, each with its share of the operator budget.
+#
+# - Repair comes first, because one more failure can turn a missing replica into lost data.
+# - A large range is slow to move, so it is split before it is moved.
+# - A load split first samples for some seconds and may find no key, so these get only a small budget.
+# - Host diversity affects safety, whereas balance affects only speed.
+# - Merges wait until everything else is in order.
+#
+# Leadership transfers follow the replicas and copy no data, so `schedule` adds them last, with a separate limit.
 SCHEDULING_RULES: tuple[tuple[Callable[[ProjectedView], Iterator[Operator]], int], ...] = (
     (remove_damaged, OPERATOR_BUDGET),
     (repair, OPERATOR_BUDGET),
@@ -158,7 +173,7 @@ def _change_voters(
     placements: Iterable[Placement],
     choose_voters: Callable[[ProjectedView, Placement], tuple[int, ...] | None],
 ) -> Iterator[Operator]:
-    """Group 0 first, then the groups of these cells, each cell as long as there are better voters for it."""
+    """Yield operators for as long as `choose_voters` finds better voters, starting with the placement driver."""
     pd_placement = projection.free_pd_placement()
     if pd_placement is not None and (new_voters := choose_voters(projection, pd_placement)) is not None:
         yield projection.plan_replicas(PD_GROUP_ID, pd_placement, new_voters)
@@ -170,17 +185,17 @@ def _change_voters(
 
 
 def _new_leader(projection: ProjectedView, placement: Placement) -> int:
-    """Who is to lead in place of a node that drains; 0 if the leader stays."""
-    heirs = (
+    """Return the voter that should take over from a draining leader, or 0 if the leader stays."""
+    candidates = (
         [node for node in placement.voters if node in projection.targets]
         if placement.set_leader in projection.draining
         else []
     )
-    return min(heirs, key=lambda node: (projection.leaders[node], node), default=0)
+    return min(candidates, key=lambda node: (projection.leaders[node], node), default=0)
 
 
 def _repaired_voters(projection: ProjectedView, placement: Placement) -> tuple[int, ...] | None:
-    """Better voters for an unsound group, if there are any and a change can be agreed on."""
+    """Return better voters for an unhealthy group, or None if there are none or either set lacks a live majority."""
     if projection.is_healthy(placement) or not projection.has_majority(placement.voters):
         return None
     new_voters = _target_voters(projection, placement)
@@ -190,7 +205,7 @@ def _repaired_voters(projection: ProjectedView, placement: Placement) -> tuple[i
 
 
 def _target_voters(projection: ProjectedView, placement: Placement) -> tuple[int, ...]:
-    """The best voters for such a group, given where it is."""
+    """Return the best voters for a group, keeping as many of the current ones as possible."""
     keep = [node for node in placement.voters if not projection.is_leaving(node)]
     while len(keep) > projection.desired_voters(placement):
         keep.remove(_voter_to_remove(projection, tuple(keep), placement.set_leader))
@@ -199,13 +214,16 @@ def _target_voters(projection: ProjectedView, placement: Placement) -> tuple[int
         if node is None:
             break
         keep.append(node)
-    # Where there is nowhere to go, replicas stay where they are: first with who is heard, since no change is agreed
-    # on without a majority of them; then on a node that leaves before one that is removed or dead.
-    rest = [node for node in placement.voters if projection.is_leaving(node)]
-    for node in sorted(rest, key=lambda node: (not projection.is_responsive(node), _is_lost(projection, node), node)):
+    # If there are too few targets, replicas stay where they are. Responsive nodes are kept first, because a membership
+    # change needs a majority of them. Then a decommissioning node is preferred to a removed or dead one.
+    departing = [node for node in placement.voters if projection.is_leaving(node)]
+    for node in sorted(
+        departing, key=lambda node: (not projection.is_responsive(node), _is_lost(projection, node), node)
+    ):
         if len(keep) < projection.desired_voters(placement):
             keep.append(node)
-    if len(keep) % 2 == 0 and keep[-1] not in placement.voters:  # not two: either's death would stop the range
+    # Do not grow to an even number. With two voters, the failure of either one would stop the range.
+    if len(keep) % 2 == 0 and keep[-1] not in placement.voters:
         keep.pop()
     return tuple(sorted(keep)) if keep else placement.voters
 
@@ -216,30 +234,30 @@ def _is_lost(projection: ProjectedView, node: int) -> bool:
 
 
 def _voter_to_remove(projection: ProjectedView, keep: tuple[int, ...], leader: int) -> int:
-    """Which voter goes first: one that crowds a host, one that is silent, not the leader, the fullest."""
+    """Choose a voter to remove. Prefer one that shares a host, then a suspect one, a follower, and the fullest."""
 
     def rank(node: int) -> tuple[bool, bool, bool, int, int]:
         rest = tuple(each for each in keep if each != node)
-        crowds = projection.colocation(rest) < projection.colocation(keep)
-        return crowds, not projection.is_responsive(node), node != leader, projection.replicas[node], node
+        shares_host = projection.colocation(rest) < projection.colocation(keep)
+        return shares_host, not projection.is_responsive(node), node != leader, projection.replicas[node], node
 
     return max(keep, key=rank)
 
 
 def _diversified_voters(projection: ProjectedView, placement: Placement) -> tuple[int, ...] | None:
-    crowds = projection.colocation(placement.voters)
-    if not crowds or not projection.can_change(placement):
+    colocation = projection.colocation(placement.voters)
+    if not colocation or not projection.can_change(placement):
         return None
     source = _voter_to_remove(projection, placement.voters, placement.set_leader)
     rest = tuple(node for node in placement.voters if node != source)
     target = projection.best_target(rest)
-    if target is None or projection.colocation((*rest, target)) >= crowds:
+    if target is None or projection.colocation((*rest, target)) >= colocation:
         return None
     return (*rest, target)
 
 
 def _tolerance(counts: Counter[int], nodes: list[int], percent: int) -> int:
-    """By how much two nodes may differ: hysteresis, so that small changes move nothing."""
+    """Return by how much two nodes' counts may differ. This hysteresis keeps small changes from causing moves."""
     return max(1, sum(counts[node] for node in nodes) * percent // (100 * max(1, len(nodes))))
 
 
@@ -264,9 +282,10 @@ def _next_balance_operator(projection: ProjectedView) -> Operator | None:
 
 
 def _balance_between(projection: ProjectedView, source: int, target: int) -> Operator | None:
-    """Move the range that minds least: (strangers, not the leader's own replica).
+    """Plan to move one replica from `source` to `target`, preferring few new partners and then a follower.
 
-    A lone replica stays until others can stand beside it: spread over two nodes, ranges would stop with either.
+    An unreplicated range stays in place until there are enough nodes to replicate it. If such ranges were spread over
+    two nodes, the failure of either node would stop some of them.
     """
     best: tuple[tuple[int, int, bool, Placement], int, tuple[int, ...]] | None = None
     for placement in projection.movable_placements(source):
@@ -285,10 +304,10 @@ def _balance_between(projection: ProjectedView, source: int, target: int) -> Ope
 
 
 def _leader_transfer_pairs(projection: ProjectedView, tolerance: int) -> list[tuple[int, int]]:
-    """(leader, another voter that leads so much less) where they share groups; the widest gap first."""
+    """Return the (leader, other voter) node pairs whose leader counts exceed the tolerance, widest gap first."""
     counts = projection.leaders
-    least = min([counts[node] for node in projection.targets], default=0)
-    leaders = [node for node in projection.targets if counts[node] - least > tolerance]
+    min_count = min([counts[node] for node in projection.targets], default=0)
+    leaders = [node for node in projection.targets if counts[node] - min_count > tolerance]
     choices = [
         (counts[node] - counts[leader], leader, node)
         for leader in leaders

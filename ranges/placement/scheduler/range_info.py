@@ -1,8 +1,7 @@
-"""What group 0 knows of one group: one row for all parts of the picture.
+"""The cluster view's record of one group.
 
-Owns the row and what a leader says (`Facts`). There are as many rows as ranges, on each node that holds group 0, so
-what is the same for many is held once (node/base/intern.py), and nothing has a map of its own. Does not own who changes
-what in it. Read next: ranges/placement/scheduler/cluster_view.py.
+Every replica of the placement driver holds one record per range. To save memory, all parts of the view share this
+record instead of keeping their own maps, and equal values are interned (`node/base/intern.py`).
 """
 
 from math import inf
@@ -10,11 +9,11 @@ from typing import NamedTuple
 
 from argosy.ranges.placement.scheduler.placement_index import Placement
 
-MemberNodes = tuple[tuple[int, ...], tuple[int, ...]]  # nodes of voters, of learners
+MemberNodes = tuple[tuple[int, ...], tuple[int, ...]]  # (nodes of the voters, nodes of the learners)
 
 
 class RangeStats(NamedTuple):
-    """What a range's leader last said: the term and node it leads in, bytes, requests a second, its span version."""
+    """A range's last report: the leader's term and node, size in bytes, requests per second and range version."""
 
     term: int
     leader: int
@@ -27,9 +26,11 @@ UNKNOWN_STATS = RangeStats(0, 0, 0, 0)
 
 
 class RangeInfo:
-    """One group: `place` is where it is, `cell` how it counts, which an order may have changed already.
+    """The record of one group.
 
-    `facts` and `since` are this leadership's own. `left`, `right` and `waits` are explained in neighbours.py.
+    `members` is the actual membership. `placement` is the one under which the group is indexed, which may be the target
+    of a running operator. `stats` and `idle_since` belong to the current leadership term. `left`, `right` and
+    `mergeable_since` are maintained by `MergeCandidates`.
     """
 
     __slots__ = ("group_id", "idle_since", "left", "members", "mergeable_since", "placement", "right", "stats")
@@ -39,12 +40,12 @@ class RangeInfo:
         self.members = members
         self.placement: Placement | None = None
         self.stats = UNKNOWN_STATS
-        self.idle_since = 0.0  # when something last happened to the range
+        self.idle_since = 0.0  # the time of the range's last activity
         self.left = self.right = 0
         self.mergeable_since = inf
 
     def __lt__(self, other: "RangeInfo") -> bool:
-        """Whose neighbours have been left alone for longer; groups in their order where both have."""
+        """Order by `mergeable_since`, and then by group id."""
         return (
             self.group_id < other.group_id
             if self.mergeable_since == other.mergeable_since
@@ -52,7 +53,7 @@ class RangeInfo:
         )
 
     def copy_without_neighbors(self) -> "RangeInfo":
-        """The same group without its neighbours."""
+        """Return a copy without neighbor links."""
         result = RangeInfo(self.group_id, self.members)
         result.placement, result.stats, result.idle_since = self.placement, self.stats, self.idle_since
         return result

@@ -1,19 +1,40 @@
-"""Floor 1: a node. Groups, logs, links and the loop; an ordered map of bytes with spans, and nothing of what they mean.
+"""The node layer: Raft groups, storage, networking and the event loop of one process.
 
-    driver (trio, blocking, simulator)  sockets, disk, clock
+This layer replicates an ordered map of bytes, divided into spans. It does not interpret keys or values; the range and
+transaction layers do, through the `StateMachine` protocol.
+
+    driver (trio, blocking, simulator)      owns the sockets, the disk and the clock
        │ events ▲ effects
-      Host ───── Intake ── services, ticks            (who a request is for)
+     Store ───── Dispatcher                 routes a request to a service or a replica
        │
-      Group ──── Raft core (node/raft)  ◀──▶ the same group elsewhere
-       │  └───── Machine (floors 2 and 3)             (what it means)
-      journal: one synced record per step for all groups      state: rows, by a writer process
+     Replica ─── Raft core  ◀──▶ the group's replicas on other nodes
+       │  └───── StateMachine               evaluates and applies requests
+     LogStore: one synced record per step for all groups
+     StateStore: applied rows, written by a child process
 
-1. Everything that decides is sans-IO: `Host.step(now, events) -> Effects` (node/protocol/events.py has both lists).
-2. Nothing is acknowledged before a majority's journals hold it, synced.
-3. Entries are applied only when the own journal holds them, and rows are durable together with their applied index.
-4. Time is one clock port; liveness is kept between nodes (node/liveness/support.py has the rules of leases and sleep).
-5. What came from outside is checked whole (node/raftstore/inbox.py) before anything acts on it.
+Design rules:
 
-Left out: promises on disk, more than one loop in a node (run more nodes: a label `host` keeps their replicas apart).
-Read next: node/raftstore/store.py.
+1. All logic is free of I/O: `Store.step(now, events)` returns `Effects` (node/protocol/events.py lists both).
+2. A write is acknowledged only after a majority of the voters have synced it to their log stores.
+3. A replica applies an entry only after its own log store holds it. Rows become durable atomically with their applied
+   index.
+4. All time comes from one injected clock. Liveness is tracked between nodes, not between replicas
+   (node/liveness/support.py has the rules for leases and quiescence).
+5. A received frame is validated completely before any part of it takes effect (node/raftstore/inbox.py).
+
+Packages:
+
+- `base`: constants, errors, encoding, coroutines and operating system helpers.
+- `raft`: the Raft algorithm.
+- `protocol`: messages, events, and the interfaces to drivers and state machines.
+- `liveness`: the support protocol between nodes, on which leases rest.
+- `transport`: connections, frames and TLS.
+- `storage`: the data directory, the log store and the state store.
+- `replica`: one replica, and the managers that a node's replicas share.
+- `admission`: limits on client requests, and on writes to nearly full disks.
+- `raftstore`: the store, which steps all replicas. Start reading at node/raftstore/store.py.
+- `drivers`: the event loop, and its trio and blocking drivers.
+
+Liveness support is not persisted, and a node has one event loop. To use more cores, run several nodes on a machine and
+give them the same `host` label, which keeps the replicas of a range on different machines.
 """

@@ -3,13 +3,14 @@
 A follower cannot decline log entries, so the leader decides for the whole group. Each node that is low on space sends
 its budget to its peers, and the leader checks every command against the budget of every live voter:
 
-- New data needs a quorum with space above the reserve (node/storage/disk/space.py). Deletes may use most of the reserve. Commands
-  that resolve transactions or collect garbage are never refused, because readers and the recovery of space need them.
+- New data needs a quorum with space above the reserve (node/storage/disk/space.py). Deletes may use most of the
+  reserve. Commands that resolve transactions or collect garbage are never refused, because readers and the recovery of
+  space need them.
 - All three kinds are paced. LMDB copies every page that a commit touches and reuses the old copy two commits later, so
   even a delete can need as much space as the rows that it removes. Small commits keep that need within the reserve.
 
-A command takes part by setting `row_count`. It sets `only_deletes` or `ends` to be of the second or third kind.
-While all disks have ample space, `DiskAdmission.active` is False and commands bypass this module.
+A command takes part by setting `row_count`. It sets `only_deletes` or `allowed_when_disk_full` to be of the second or
+third kind. While all disks have ample space, `DiskAdmission.active` is False and commands bypass this module.
 """
 
 from collections.abc import Sequence
@@ -30,11 +31,11 @@ from argosy.node.replica.replica import Replica
 from argosy.node.storage.disk.space import PAGE_BYTES, DiskSpaceMonitor, disk_monitor_of
 
 AMPLE_BYTES: Final = 512 << 20  # More than a node can write between two measurements.
-LOW_SPACE_CHECK_SECONDS: Final = 0.1  # between measurements and reports while space is not ample
-PACED_CHECK_SECONDS: Final = 0.01  # the same, while commands are being paced
-QUEUE_SECONDS: Final = 0.3  # The longest wait in the queue. It must end before the client sends a second copy.
+LOW_SPACE_CHECK_SECONDS: Final = 0.1  # The interval of measurements and reports while space is not ample.
+PACED_CHECK_SECONDS: Final = 0.01  # The same interval while commands are being paced.
+QUEUE_SECONDS: Final = 0.3  # The longest wait in the queue. It must end before the client retries the request.
 QUEUE_REQUESTS_MAX: Final = 256
-SCARCE_BYTES: Final = 128 << 20  # With less room for deletes, rows are committed without delay.
+SCARCE_BYTES: Final = 128 << 20  # With less headroom for deletes, rows are committed without delay.
 REPORT_VALID_SECONDS: Final = 3.0
 IDLE_IN_FLIGHT_BYTES: Final = 256 << 10  # With no more than this in flight, any command that fits at all is admitted.
 INDIVISIBLE_ROWS: Final = 64
@@ -55,7 +56,7 @@ class DiskDemand(NamedTuple):
     """The disk space that a command needs."""
 
     rows: int
-    size: int  # The bytes that it adds for good.
+    size: int  # The bytes that it adds permanently.
     peak: int  # The bytes that it may need until its commit is done.
     only_deletes: bool
     essential: bool
@@ -106,7 +107,7 @@ class DiskAdmission:
     """The disk budgets of a node and of its peers.
 
     Each admitted command is added to `in_flight` of the budgets that it affects, until a new measurement or report
-    replaces them. `_charged` holds the groups that may have admitted commands which are not applied yet.
+    replaces them. `_charged_groups` holds the groups that may have admitted commands which are not applied yet.
     """
 
     def __init__(
@@ -117,7 +118,8 @@ class DiskAdmission:
         self._peers = peers
         self._support = support
         self._monitors: Sequence[DiskSpaceMonitor] = ()
-        self._budgets: dict[int, DiskReport] = {}  # of the nodes that are low on space, possibly including this one
+        # The budgets of the nodes that are low on space, possibly including this one.
+        self._budgets: dict[int, DiskReport] = {}
         self._updated_at: dict[int, float] = {}  # The time at which each budget was measured or received.
         self._charged_groups: set[int] = set()
         self._queue: list[Request] = []  # Commands that wait for a commit or for a fresh budget.
@@ -134,7 +136,8 @@ class DiskAdmission:
                 for monitor in monitors:
                     monitor.adjust_ballast()
             elif (state := disk_monitor_of(store.state)) is not None:
-                state.release_ballast()  # The journal keeps its ballast until it needs it: reads depend on it.
+                # The log store keeps its own ballast until it needs it, because reads depend on the log.
+                state.release_ballast()
             low_space = _is_low_on_space(budget)
             if low_space or was_low_space:
                 for node in list(self._peers.connection_by_node):
@@ -282,8 +285,8 @@ class DiskAdmission:
         """Return the error text for a command that does not fit on these nodes."""
         first = self._budgets[nodes[0]]
         reason = first.reason or (
-            f"the disk of node {first.node} is too full for a write of {demand.size:,} bytes; write less at a time, or "
-            "make room there"
+            f"the disk of node {first.node} is too full for a write of {demand.size:,} bytes; write less at "
+            "a time, or free space on that disk"
         )
         if len(nodes) > 1:
             reason += f"; also out of disk space: {', '.join([f'node {node}' for node in nodes[1:]])}"

@@ -1,8 +1,9 @@
 """Admission control: a bound on the client requests that a node works on at one time.
 
 A request beyond the bound is answered with `OVERLOADED` before it is decoded, which costs a small fraction of serving
-it. The node keeps no queue of such requests. The client queues them and sends fewer at once (txn/client/flow_control.py).
-Requests from other nodes are not limited here, because they derive from requests that some node has admitted.
+it. The node keeps no queue of such requests. The client queues them and sends fewer at once
+(txn/client/flow_control.py). Requests from other nodes are not limited here, because they derive from requests that
+some node has admitted.
 """
 
 from collections.abc import Sequence
@@ -13,7 +14,7 @@ from argosy.node.protocol.state_machine import Request
 
 EncodedRequest = tuple[int, int, int, bytes]  # The request id, group id, range version and body, as in a frame.
 
-# Services are addressed to group 0. The costly one, a commit over several ranges, sends several requests of its own.
+# Services are addressed to group 0. The costliest, a multi-range commit, sends several requests of its own.
 SERVICE_COST_BYTES: Final = 4 * REQUEST_COST_BYTES
 # Some requests are never answered, for example after a change of leader. A request therefore counts for at most two
 # periods of this length.
@@ -32,7 +33,7 @@ class RequestAdmission:
     """
 
     def __init__(self) -> None:
-        self.completed: list[Request] = []  # in this step
+        self.completed: list[Request] = []  # The requests that were answered in this step.
         self.is_light_step = True
         self.total = 0
         self._period_start = 0.0

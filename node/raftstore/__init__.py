@@ -1,1 +1,11 @@
-"""The raftstore package."""
+"""The store, which steps all replicas of a node and routes their requests and messages. It performs no I/O.
+
+- `store`: the `Store` class and the order of work within a step.
+- `inbox`: validates received frames and delivers their contents.
+- `access`: lists the requests that a client certificate permits.
+- `dispatcher`: routes a request to a service or a replica, batches commands and assigns timestamps.
+- `local_reads`: answers the node's own queries under a lease, without a message.
+- `outbox`: collects a step's outgoing messages into frames, and tracks the connections to other nodes.
+- `proxy`: reaches a node through a third node.
+- `scrub`: verifies stored rows and compares replicas in the background.
+"""

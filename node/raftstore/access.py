@@ -57,7 +57,7 @@ def permission_denied_reason(message: Any) -> str:
         try:
             message = decode(message.body)
         except Malformed:
-            return ""  # the proxy service refuses it, and names the reason
+            return ""  # The proxy service refuses a malformed request and gives the reason.
     if message.__struct_config__.tag in CLIENT_TAGS:
         return ""
     return (

@@ -1,8 +1,4 @@
-"""What becomes of a request when it reaches a node: a service's flow, an order to a group, a tick, or its group.
-
-Owns the way from a whole, decoded request to its group. Does not own frames (node/raftstore/inbox.py) nor what a group does
-with it (node/replica/replica.py). Read next: node/replica/replica.py.
-"""
+"""Routing of decoded requests to services, to the admin handlers and to replicas."""
 
 from collections.abc import Callable, Mapping
 from itertools import filterfalse
@@ -32,14 +28,17 @@ CLOSED_CONNECTIONS_MAX = 4_096
 
 
 class Dispatcher(DispatchQueues):
-    """The requests of one node that have not reached their group yet.
+    """The requests of one node that have not reached their replica yet.
 
-    1. `ticking` is emptied once in each round of a step: one question for all that came before it (O3, C2a).
-    2. While the journal is busy, or there is company to wait for (node/replica/proposal_batch.py), commands gather in `held`, by
-       group: the next record, entry, Append and tick then serve all of them. Who comes while others are held joins
-       them. Nothing of them has been looked at before, so nothing can be out of date (L4).
-    3. Long queries begin only while a step has looked at less than LOOKS_PER_STEP keys; the others are `postponed`. All
-       that came at once would be one step, and promises between nodes lapse before its end.
+    1. `awaiting_timestamp` is emptied once in each round of a step, with a single request to the timestamp oracle.
+       Every request thus gets a timestamp that was requested after it arrived (rules O3 and C2a).
+    2. Commands collect in `batched`, by group, while the log store is busy or the group's batch window is open
+       (node/replica/proposal_batch.py). They then share one log record, entry, Append and timestamp request. A command
+       that arrives while others of its group wait joins them. Batched commands have not been evaluated yet, so the wait
+       cannot invalidate a check (rule L4).
+    3. A long query starts only while the step has scanned fewer than KEYS_SCANNED_PER_STEP keys, and otherwise goes to
+       `deferred`. Without this limit, a burst of scans would run in a single step, and leases would expire before it
+       ended.
     """
 
     def __init__(
@@ -55,16 +54,19 @@ class Dispatcher(DispatchQueues):
         self._fetch_timestamps = fetch_timestamps
         self.deferred: list[Request] = []
         self._batched_count = 0
-        self._last_sync_step = -1  # the step in which the journal answered last
+        self._last_sync_step = -1  # The step in which the log store last reported a sync.
         self.follower_reads = FollowerReads(store)
-        self.interruptible: dict[tuple[int, int], Request] = {}  # services in progress, by link and copy
-        self.client_cert_connections: set[int] = set()  # the links that may not send what is reserved for nodes
+        # The running services that have a `reply_if_cut_off`, by connection and request id.
+        self.interruptible: dict[tuple[int, int], Request] = {}
+        # The connections that may not send requests reserved for nodes.
+        self.client_cert_connections: set[int] = set()
         self._next_flush_at = -inf
-        self._closed_connections: dict[int, float] = {}  # client links that have closed, and when, in that order
+        # The time at which each client connection closed, oldest first.
+        self._closed_connections: dict[int, float] = {}
 
     @property
     def wake_at(self) -> float:
-        """When `release` is due even if nothing happens."""
+        """The time at which `release_batches` is due even if no event arrives."""
         if not self.batched or self._store.log_batcher.is_busy:
             return inf
         replicas = self._store.replicas.by_group
@@ -72,9 +74,9 @@ class Dispatcher(DispatchQueues):
         return min([self._store.now if each is None else each.deadline for each in windows])
 
     def on_client_closed(self, conn_id: int) -> None:
-        """Drop the waiting requests of a client that has gone, each when its turn comes.
+        """Record that a client has disconnected, so that its waiting requests are dropped instead of dispatched.
 
-        Nothing waits for longer than REQUEST_SECONDS, so older links are forgotten.
+        No request waits longer than REQUEST_TIMEOUT_SECONDS, so connections that closed before that are forgotten.
         """
         self.client_cert_connections.discard(conn_id)
         closed, now = self._closed_connections, self._store.now
@@ -85,7 +87,7 @@ class Dispatcher(DispatchQueues):
         closed[conn_id] = now
 
     def flush_early(self) -> None:
-        """Flush the overlay before it fills and writes have to be rejected, at most every FLUSH_AGAIN_SECONDS."""
+        """Flush the memtable before it fills and writes have to be rejected, at most every FLUSH_RETRY_SECONDS."""
         if self._store.now >= self._next_flush_at:
             self._next_flush_at = self._store.now + FLUSH_RETRY_SECONDS
             self._store.state.flush()
@@ -97,7 +99,7 @@ class Dispatcher(DispatchQueues):
         )
 
     def try_defer(self, request: Request) -> bool:
-        """Where a step has done enough: a long query begins again with the next one, if not too many wait for that."""
+        """Defer a long query to the next step, or reject it if too many wait. Returns False if it is not long."""
         if not cast(QueryRequest, request.message).is_long:
             return False
         if len(self.deferred) < DEFERRED_QUERIES_MAX:
@@ -107,29 +109,30 @@ class Dispatcher(DispatchQueues):
         return True
 
     def resume_deferred(self) -> None:
-        """Begin what the last step has left, before what has come since."""
+        """Dispatch the queries that the previous step deferred, ahead of newer requests."""
         requests, self.deferred = self.deferred, []
         for request in requests:
             self.dispatch(request)
 
     def on_log_synced(self) -> None:
-        """The journal has answered: the next record is for what is held, even if another one is under way."""
+        """Record a log sync, which lets this step release batched commands even if the log store is still busy."""
         self._last_sync_step = self._store.steps
 
     def release_batches(self) -> bool:
-        """Begin what has waited for long enough; whether there was any."""
+        """Dispatch the batches that have finished waiting. Returns whether there were any."""
         if self._store.log_batcher.is_busy and self._last_sync_step != self._store.steps:
             return False
         ready = list(filterfalse(self._should_wait_for_batch, self.batched))
         oldest = self._store.now - REQUEST_TIMEOUT_SECONDS
         for group_id in ready:
             for request in self._pop_batch(group_id):
-                if request.arrived_at >= oldest:  # a journal may wait for room for long
+                # On a full disk, the wait for the log store can outlast the request.
+                if request.arrived_at >= oldest:
                     self.dispatch_to_replica(request)
         return bool(ready)
 
     def reject_batched(self, reason: str) -> None:
-        """The journal does not answer: who waits for it is told why."""
+        """Answer all batched commands with `Busy`, because the log store cannot write."""
         for group_id in list(self.batched):
             for request in self._pop_batch(group_id):
                 self._store.reply(request, Busy(reason))
@@ -149,7 +152,7 @@ class Dispatcher(DispatchQueues):
         return batched
 
     def dispatch(self, request: Request) -> None:
-        """Send a request on its way."""
+        """Run a service, add a command to its group's batch, or pass a request to its replica."""
         kind = request.message.kind
         if kind == "service":
             self._run_service(request)
@@ -169,7 +172,7 @@ class Dispatcher(DispatchQueues):
             self.dispatch_to_replica(request)
 
     def dispatch_to_replica(self, request: Request) -> None:
-        """Have its group take it, with a tick if it wants one."""
+        """Pass a request to its replica, or queue it for a timestamp if it needs one first."""
         store, message = self._store, request.message
         if request.conn_id in self._closed_connections:
             store.admission.completed.append(request)
@@ -198,7 +201,11 @@ class Dispatcher(DispatchQueues):
             replica.handle_request(request)
 
     def _no_replica_reply(self, request: Request) -> GroupNotFound | NotLeader:
-        """Any node may be asked for group 0 and knows its members; of other groups it knows nothing."""
+        """Return the reply for a group that has no replica on this node.
+
+        Every node knows the members of the placement driver, and redirects to one of them. It does not know where other
+        groups are.
+        """
         pd_nodes = self._store.hooks.routes.pd_addresses() if request.group_id == 0 else ()
         if not pd_nodes:
             return GroupNotFound(request.group_id)
@@ -208,37 +215,35 @@ class Dispatcher(DispatchQueues):
         store, service = self._store, self._services.get(type(request.message))
         if service is None:
             name = type(request.message).__name__
-            store.reply(request, Refused(f"node {store.identity.node} does not offer {name}"))
+            store.reply(request, Refused(f"node {store.identity.node} has no handler for {name} requests"))
             return
-        key, interruptible = (
-            (request.conn_id, request.request_id),
-            cast(ServiceRequest, request.message).reply_if_cut_off is not None,
-        )
+        key = request.conn_id, request.request_id
+        interruptible = cast(ServiceRequest, request.message).reply_if_cut_off is not None
         if interruptible:
             if self.is_partitioned():
                 store.reply(request, NotLeader(request.group_id, 0))
                 return
             self.interruptible[key] = request
 
-        def served(reply: Any, error: BaseException | None) -> None:
+        def on_done(reply: Any, error: BaseException | None) -> None:
             if error is not None:
                 raise error
             answered = interruptible and self.interruptible.pop(key, None) is None
             if reply is not None and not answered:
                 store.reply(request, reply)
 
-        store.start_task(service(request), served)
+        store.start_task(service(request), on_done)
 
     def interrupt_if_partitioned(self) -> None:
-        """Answer the services in progress with their `reply_if_cut_off` if this node is on a partition's minority side.
+        """Answer the running services with their `reply_if_cut_off` if this node is on a partition's minority side.
 
-        A client that still reaches this node would otherwise wait for the partition to end. The work itself goes on.
+        A client that still reaches this node would otherwise wait for the partition to end. The services keep running.
         """
         if self.is_partitioned():
             requests, self.interruptible = self.interruptible, {}
             for request in requests.values():
                 reply = cast(ServiceRequest, request.message).reply_if_cut_off
-                assert reply is not None, "only a service with such a reply is interruptible"
+                assert reply is not None, "an interruptible service must have a reply_if_cut_off"
                 self._store.reply(request, reply)
 
     def is_partitioned(self) -> bool:
@@ -247,28 +252,31 @@ class Dispatcher(DispatchQueues):
         return outbox.is_degraded and outbox.is_half_unreachable([node for node, _ in routes.pd_addresses()])
 
     def assign_timestamps(self) -> None:
-        """Fetch one tick for each that wants one; on silence their senders send again."""
+        """Fetch one timestamp for each waiting request, and then pass the requests to their replicas.
+
+        If the oracle does not respond, the requests are dropped and their senders retry.
+        """
         if not self.awaiting_timestamp:
             return
         store = self._store
-        rows, self.awaiting_timestamp = self.awaiting_timestamp, []
+        waiting, self.awaiting_timestamp = self.awaiting_timestamp, []
 
-        def got(first: int | None, error: BaseException | None) -> None:
+        def on_timestamps(first_ts: int | None, error: BaseException | None) -> None:
             if error is not None:
                 raise error
-            if first is None:
+            if first_ts is None:
                 return
-            last = None
-            for position, (replica, request) in enumerate(rows):
-                request.ts = first + (position << 16)
-                if replica is not last:
+            last_scheduled = None
+            for position, (replica, request) in enumerate(waiting):
+                request.ts = first_ts + (position << 16)
+                if replica is not last_scheduled:
                     if not store.replicas.contains(replica):
                         continue
                     store.schedule(replica)
-                    last = replica
+                    last_scheduled = replica
                 if request.message.kind == "nearby":
                     self.follower_reads.handle_read(replica, request)
                 else:
                     replica.handle_request(request)
 
-        store.start_task(self._fetch_timestamps(len(rows)), got)
+        store.start_task(self._fetch_timestamps(len(waiting)), on_timestamps)

@@ -1,12 +1,8 @@
-"""What came in a frame, checked before anything acts on it: bytes from outside never reach further than here.
+"""Validation and delivery of received frames: requests, replies, Raft and support messages, and snapshot chunks.
 
-Whatever fails in here is the sender's fault and closes its link; whatever fails after it is our own fault and stops the
-node. Does not own the forms of payloads (node/transport/frame.py) nor what the messages mean. Read next: node/raftstore/store.py.
-
-What came in a frame, on its way to whom it is for: requests, replies, Raft messages, support, snapshots.
-
-Owns the order: nothing acts before the whole frame is known to be well-formed. Does not own the forms (node/raftstore/inbox.py)
-nor what anything of it does. Read next: node/raftstore/dispatcher.py, node/replica/replica.py.
+A frame is decoded completely before any part of it takes effect. A failure during decoding is the sender's fault and
+closes its connection. A failure after that is a bug in this node and stops it. The payload formats are defined in
+node/transport/frame.py.
 """
 
 from collections.abc import Callable, Iterable
@@ -40,7 +36,7 @@ if TYPE_CHECKING:
 
 
 def decode_requests(conn_id: int, payload: Iterable[tuple[int, int, int, bytes]], now: float) -> list[Request]:
-    """REQUESTS: ((copy, group, span, body), …)."""
+    """Decode the (request id, group id, range version, body) rows of a REQUESTS frame."""
     requests = []
     for request_id, group_id, range_version, body in payload:
         requests.append(Request(conn_id, request_id, group_id, range_version, body, decode(body), now))
@@ -48,7 +44,7 @@ def decode_requests(conn_id: int, payload: Iterable[tuple[int, int, int, bytes]]
 
 
 def decode_replies(payload: Iterable[tuple[int, bytes]]) -> list[tuple[int, Any]]:
-    """REPLIES: ((copy, body), …)."""
+    """Decode the (request id, body) rows of a REPLIES frame."""
     replies = []
     for request_id, body in payload:
         replies.append((request_id, decode(body)))
@@ -56,26 +52,27 @@ def decode_replies(payload: Iterable[tuple[int, bytes]]) -> list[tuple[int, Any]
 
 
 def decode_raft_messages(payload: Iterable[RaftRow]) -> list[tuple[int, int, int, RaftMessage]]:
-    """RAFT: rows of node/protocol/raft_codec.py."""
+    """Decode the rows of a RAFT frame (node/protocol/raft_codec.py)."""
     return list(map(decode_raft_row, payload))
 
 
 def decode_support_messages(payload: Iterable[bytes]) -> list[SupportMessage]:
-    """SUPPORT: (body, …)."""
+    """Decode the messages of a SUPPORT frame."""
     messages = list(map(decode, payload))
     for each in messages:
         if not isinstance(each, SupportMessage):
-            raise Malformed("expected what nodes say of their support")
+            raise Malformed("a support frame contains a message of another kind")
     return messages
 
 
-_COMMIT_WITHIN_ACKED = (Heartbeat, Quiesce)  # their commit is never beyond what the follower has acknowledged
+# The commit index in these messages never exceeds what the follower has acknowledged.
+_COMMIT_WITHIN_ACKED = (Heartbeat, Quiesce)
 
 
 def handle_frame(store: "Store", frame: Frame) -> None:
-    """Hand out what a frame holds; its link goes if it is malformed or comes from somebody who may not send it."""
+    """Deliver a frame's contents. Close its connection if the frame is malformed or not allowed from that peer."""
     conn_id, kind, payload = frame.conn_id, frame.kind, frame.payload
-    node = store.outbox.node_by_connection.get(conn_id, 0)  # 0: a client
+    node = store.outbox.node_by_connection.get(conn_id, 0)  # 0 for a client.
     if node:
         store.outbox.detector.clear(conn_id)
     if kind == HEARTBEAT:
@@ -110,7 +107,7 @@ def handle_frame(store: "Store", frame: Frame) -> None:
 
 
 def _admit_requests(store: "Store", conn_id: int, payload: Any) -> Any:
-    """Reject the requests of a client's frame that the node has no room for. Returns the others. Raises `Malformed`."""
+    """Reject a client's requests that exceed the admission limit, and return the others. Raises `Malformed`."""
     if type(payload) is bytes:
         if store.admission.is_full(conn_id, store.now):
             store.outbox.reject_frame(conn_id, payload)
@@ -140,7 +137,11 @@ def _authorize_requests(store: "Store", requests: list[Request]) -> list[Request
 
 
 def _handle_raft_messages(store: "Store", node: int, rows: list[tuple[int, int, int, RaftMessage]]) -> None:
-    """A node with too much in memory that is not durable yet takes no Appends, but group 0's: they are sent again."""
+    """Deliver Raft messages to their replicas.
+
+    While the memtable is overfull, Appends are dropped, except those of the placement driver. Their leaders resend
+    them.
+    """
     memtable_full = store.state.load() >= FOLLOWER_LOAD_MAX
     for group_id, source, target, message in rows:
         replica = store.replicas.get_or_create(group_id, target)
@@ -157,22 +158,29 @@ def _handle_raft_messages(store: "Store", node: int, rows: list[tuple[int, int, 
             if kind in _COMMIT_WITHIN_ACKED and message.commit > raft.log.last_index:  # type: ignore[union-attr]
                 _stop_on_lost_entries(store, replica)
                 return
-            replica.pending().node_by_replica[source] = node  # for good: no replica ever moves to another one
+            replica.pending().node_by_replica[source] = node  # A replica never moves to another node.
             store.schedule(replica)
             raft.receive(source, message)
 
 
 def _stop_on_lost_entries(store: "Store", replica: "Replica") -> None:
-    """The leader names what this replica has said that it holds durably. Nobody sends that again, and who has lost it
-    may not vote any more: a majority may have counted it."""
+    """Stop the node, because a leader's message shows that this replica has lost entries that it acknowledged.
+
+    The leader does not resend acknowledged entries. The replica must not vote either, because a quorum may have counted
+    its acknowledgement.
+    """
     store.stop_reason = (
-        f"node {store.identity.node} stops: it lacks what it has acknowledged in group {replica.group_id}. Its directory is "
-        f"an older copy, or its disk lost something; {RECOVERY_ADVICE}"
+        f"node {store.identity.node} stops: it has lost log entries that it acknowledged in group "
+        f"{replica.group_id}. Its data directory is an older copy, or its disk has lost writes; "
+        f"{RECOVERY_ADVICE}"
     )
 
 
 def _reply_for_removed_replica(store: "Store", node: int, route: tuple[int, int, int], term: int) -> None:
-    """A replica that has left leads in no term of the past: else who is bound to it would wait for ever (Z4)."""
+    """Tell a follower that a removed replica does not lead in the given term.
+
+    A follower that still supports this leader would otherwise never start an election (rule Z4).
+    """
     store.outbox.send_raft(node, encode_raft_row(*route, SteppedDown(term)), store.now)
 
 
@@ -180,5 +188,5 @@ _DECODERS: dict[int, Callable[[Any], Any]] = {
     RAFT: decode_raft_messages,
     REPLIES: decode_replies,
     SUPPORT: decode_support_messages,
-    FrameKind.SNAPSHOT: tuple,  # as it came: its frame has checked all of it
+    FrameKind.SNAPSHOT: tuple,  # The frame decoder has already validated all fields.
 }

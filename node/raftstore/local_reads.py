@@ -1,7 +1,7 @@
-"""What a node answers its own flows at once, inside of the flow: without a copy, a frame, or a cycle of the group.
+"""The fast path for queries that a node's own coroutines send to a group that it leads.
 
-Owns the one door to such answers. They are those of `Group.take` for a leader with a lease; whatever would have to
-wait, and every command, goes the ordinary way (`Host`). Does not own what a query means. Read next: node/base/coroutine.py.
+The query is answered inside the coroutine, without a request id, a frame or a `Ready`. The answer is the one that
+`Replica.handle_request` gives under a lease. Commands, and queries that would have to wait, take the normal path.
 """
 
 from typing import TYPE_CHECKING, Any, cast
@@ -14,22 +14,23 @@ from argosy.node.protocol.state_machine import Answer, Request, StateMachine
 if TYPE_CHECKING:
     from argosy.node.raftstore.store import Store
 
-LOCAL_CONNECTION = -2  # the link of requests that this node's own flows send to itself
+LOCAL_CONNECTION = -2  # The connection id of the requests that a node sends to itself.
 
 
 class LocalReader:
-    """Answers from memory.
+    """A reader that answers local queries synchronously under a lease.
 
-    1. The look at the lease, the tick that the query wants (asked for now, so after the query: O3, C2a) and the
-       answer are one step (L3, L4): where any of them would have to wait there is no answer.
-    2. Flows never run inside of a group's cycle, so a machine is never read in the middle of an apply.
+    1. The lease check, the timestamp and the read all happen in one step (rules L3 and L4). The timestamp is taken
+       after the query was made (rules O3 and C2a). If any of the three would have to wait, there is no answer.
+    2. Coroutines never run while a replica handles a `Ready`, so a state machine is never read in the middle of an
+       apply.
     """
 
     def __init__(self, store: "Store") -> None:
         self._store = store
 
     def leased_machine(self, group_id: int) -> StateMachine | None:
-        """The machine of a group that this node leads under a lease, for what is done with it in this very step."""
+        """Return a group's state machine if this node holds its lease. The result is valid only in this step."""
         store = self._store
         replica = store.replicas.by_group.get(group_id)
         if replica is None or replica.raft.term != replica.leader_term or not replica.raft.lease_until > store.now:
@@ -37,7 +38,7 @@ class LocalReader:
         return replica.machine
 
     def try_read(self, instruction: Send) -> Any:
-        """The reply to a query for a group that this node leads under a lease; None if it must be asked otherwise."""
+        """Return the reply to a query for a group whose lease this node holds, or None if it needs the normal path."""
         store, message = self._store, instruction.message
         if instruction.node not in (LOCAL_NODE, store.identity.node) or message.kind != "query":
             return None
@@ -53,6 +54,7 @@ class LocalReader:
         )
         outcome = machine.read(request, now)
         store.keys_scanned += request.keys_scanned
-        for coroutine in machine.background_tasks(now):  # a group that is only asked does not cycle
+        # A replica that serves only local reads never handles a `Ready`, which would start these tasks.
+        for coroutine in machine.background_tasks(now):
             store.start_task(coroutine)
         return outcome.reply if type(outcome) is Answer else None

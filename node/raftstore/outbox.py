@@ -1,8 +1,7 @@
-"""What one step of a host sends: gathered per link, so that a step sends one frame of each kind to each link.
+"""The outgoing messages of one step, collected so that each connection gets one frame of each kind.
 
-Owns the links by node, requests that wait for a dial, and which nodes are being dialled. Does not own sockets,
-nor what is said. A Raft message for a node without a link is dropped (Raft sends again); a request waits for the
-dial and is lost with it. Read next: node/raftstore/store.py.
+A Raft message for a node without a connection is dropped, because Raft resends it. A request waits for the dial, and is
+lost if the dial fails.
 """
 
 from collections.abc import Callable, Sequence
@@ -19,28 +18,29 @@ from argosy.node.replica.context import PeerConnections
 from argosy.node.transport.heartbeat import ALIVE, FailureDetector
 
 REDIAL_SECONDS = 0.2
-REPLY_BYTES_MAX = FRAME_BYTES_MAX - 64  # beside it, a frame holds its copy's number
-# A reply of this size gets a frame of its own, behind the step's small replies. The receiver can use nothing of a frame
-# until all of it has arrived.
+REPLY_BYTES_MAX = FRAME_BYTES_MAX - 64  # The frame also has to hold the request id.
+# A reply of this size gets a frame of its own, after the step's small replies, because the receiver can use nothing in
+# a frame until all of it has arrived.
 SEPARATE_FRAME_BYTES = 128 << 10
-WAITING_REQUESTS_MAX = 10_000  # per node that is being dialled
+WAITING_REQUESTS_MAX = 10_000  # Per node that is being dialled.
 OVERLOADED_BODY = encode(OVERLOADED)
 
 
 class Outbox(PeerConnections):
-    """Frames on their way out of one step, and the links that they go by.
+    """The messages that wait for the end of the step, and the connections to other nodes.
 
-    1. A request is sent once or not at all, on one link, and its copy is told lost with that link.
-    2. `_waiting` holds exactly the nodes to which a dial is under way.
-    3. While there is no link to a node any more, others pass on the requests for it: theirs to it may stand. The same
-       holds while its link is suspect (node/transport/heartbeat.py), and once a dial has taken DIAL_SLOW_SECONDS.
+    1. A request is sent at most once, on one connection. If that connection closes, the request is reported as lost.
+    2. `_awaiting_dial` holds exactly the nodes to which a dial is in progress.
+    3. Requests for a node go through a third node while the direct connection is lost or suspect
+       (node/transport/heartbeat.py), and once a dial has taken DIAL_SLOW_SECONDS. The third node may still be connected
+       to it.
     """
 
     def __init__(self, lookup_address: Callable[[int], str | None]) -> None:
         super().__init__()
         self._lookup_address = lookup_address
         self.node_by_connection: dict[int, int] = {}
-        self._replies: dict[int, list[tuple[int, bytes]]] = {}  # by link; what follows, by node
+        self._replies: dict[int, list[tuple[int, bytes]]] = {}  # By connection. The next three are by node.
         self._raft: dict[int, list[RaftRow]] = {}
         self._requests: dict[int, list[tuple[int, int, int, bytes]]] = {}
         self._support: dict[int, list[bytes]] = {}
@@ -50,32 +50,33 @@ class Outbox(PeerConnections):
         self._dials: list[tuple[int, str]] = []
         self._disconnects: list[int] = []
         self._last_dial_at: dict[int, float] = {}
-        # The nodes whose link has closed or whose dial has failed or is slow, and since when, until a link stands.
+        # The time at which a node's connection closed, or its dial failed or became slow. Cleared when it connects.
         self._lost_since: dict[int, float] = {}
-        self._heartbeats: dict[int, int] = {}  # the payload, by link
-        self._dial_slow_at: dict[int, float] = {}  # when the dial to a node that is not lost counts as slow
+        self._heartbeats: dict[int, int] = {}  # The heartbeat payload to send, by connection.
+        # The time at which the dial to a node that is not lost yet counts as slow.
+        self._dial_slow_at: dict[int, float] = {}
         self.detector = FailureDetector()
 
     def is_reachable(self, node: int, now: float) -> bool:
-        """Return whether a link to a node stands and is not suspect. Without a link the node is dialled."""
+        """Return whether a node has a connection that is not suspect. Dial the node if it has no connection."""
         conn_id = self.connection_by_node.get(node)
         if conn_id is None:
             self.dial(node, now)
         return conn_id is not None and conn_id not in self.detector.suspects
 
     def is_half_unreachable(self, nodes: Sequence[int]) -> bool:
-        """Return whether at least half of these nodes are lost, or their links suspect."""
+        """Return whether at least half of these nodes are lost or have a suspect connection."""
         suspects = self.detector.suspects
-        missed = sum([node in self._lost_since or self.connection_by_node.get(node, -1) in suspects for node in nodes])
-        return 2 * missed >= len(nodes) > 0
+        count = sum([node in self._lost_since or self.connection_by_node.get(node, -1) in suspects for node in nodes])
+        return 2 * count >= len(nodes) > 0
 
     @property
     def is_degraded(self) -> bool:
-        """Whether any node is lost or any link is suspect."""
+        """Whether any node is lost or any connection is suspect."""
         return bool(self._lost_since or self.detector.suspects)
 
     def unreachable_nodes(self, now: float, seconds: float) -> tuple[int, ...]:
-        """Return the known nodes to which there has been no link for so many seconds.
+        """Return the known nodes that have had no connection for at least `seconds`.
 
         Each lost node is dialled again. Otherwise a node that shares no group with this one would stay listed.
         """
@@ -86,7 +87,7 @@ class Outbox(PeerConnections):
         return tuple(sorted([node for node, since in self._lost_since.items() if now - since >= seconds]))
 
     def on_connected(self, node: int, conn_id: int) -> None:
-        """A link to a node stands; what waited for it goes."""
+        """Register a connection to a node, and send the requests that waited for it."""
         self.connection_by_node[node] = conn_id
         self.node_by_connection[conn_id] = node
         self._last_dial_at.pop(node, None)
@@ -97,7 +98,10 @@ class Outbox(PeerConnections):
             self._requests.setdefault(node, []).extend(waiting)
 
     def on_disconnected(self, conn_id: int, node: int, now: float) -> int:
-        """A link is gone, or a dial failed (link -1); the node for which something is lost with it, or else 0."""
+        """Handle a closed connection, or a failed dial (`conn_id` -1).
+
+        Returns the node whose outstanding requests may have been lost, or 0 if there is none.
+        """
         if conn_id >= 0:
             node = self.node_by_connection.pop(conn_id, 0)
             self._replies.pop(conn_id, None)
@@ -113,7 +117,7 @@ class Outbox(PeerConnections):
         return node if waiting or conn_id >= 0 else 0
 
     def send_raft(self, node: int, row: RaftRow, now: float) -> None:
-        """A Raft message."""
+        """Queue a Raft message. If the node is not connected, drop the message and dial the node."""
         rows = self._raft.get(node)
         if rows is not None:
             rows.append(row)
@@ -123,11 +127,9 @@ class Outbox(PeerConnections):
             self.dial(node, now)
 
     def send_reply(self, conn_id: int, request_id: int, body: bytes) -> None:
-        """A reply to a client or a node; a refusal in place of a query's that no frame holds."""
+        """Queue a reply to a client or a node. A reply that is too large for a frame is replaced by `Refused`."""
         if len(body) > REPLY_BYTES_MAX:
-            reason = (
-                f"the answer has {len(body)} bytes, and at most {REPLY_BYTES_MAX} can be sent: ask for less at once"
-            )
+            reason = f"the reply has {len(body)} bytes, and the limit is {REPLY_BYTES_MAX}; request less data at a time"
             body = encode(Refused(reason))
         elif len(body) >= SEPARATE_FRAME_BYTES:
             self._large_replies.append((conn_id, REPLIES, ((request_id, body),)))
@@ -147,9 +149,10 @@ class Outbox(PeerConnections):
         self._large_replies.append((conn_id, FrameKind.RETURNED, batch))
 
     def send_request(self, node: int, row: tuple[int, int, int, bytes], now: float, direct: bool = False) -> None:
-        """A request (copy, group, span, body) to another node; dropped if it cannot even wait for a dial.
+        """Queue a request to another node. It is dropped if it can neither be sent nor wait for a dial.
 
-        A `direct` request stays on the node's own link even while that is suspect.
+        `row` is (request id, group id, range version, body). A `direct` request uses the node's own connection even
+        while that is suspect.
         """
         conn_id = self.connection_by_node.get(node)
         if conn_id is not None:
@@ -157,14 +160,14 @@ class Outbox(PeerConnections):
                 self._requests.setdefault(node, []).append(row)
             return
         self.dial(node, now)
-        if node in self._lost_since and self._try_proxy(node, row):  # 3
+        if node in self._lost_since and self._try_proxy(node, row):  # See invariant 3.
             return
-        waiting = self._awaiting_dial.get(node)  # none just after a dial has failed: there is nothing to wait for
+        waiting = self._awaiting_dial.get(node)  # None just after a failed dial, when there is nothing to wait for.
         if waiting is not None and len(waiting) < WAITING_REQUESTS_MAX:
             waiting.append(row)
 
     def _try_proxy(self, node: int, row: tuple[int, int, int, bytes]) -> bool:
-        """Send a request through a third node. Returns False if no link is fit for that."""
+        """Send a request through a third node. Returns False if no healthy connection exists."""
         others = [other for other, conn_id in self.connection_by_node.items() if conn_id not in self.detector.suspects]
         if others:
             proxy, wrapped = wrap_for_proxy(node, row, others)
@@ -172,25 +175,25 @@ class Outbox(PeerConnections):
         return bool(others)
 
     def answer_probe(self, conn_id: int) -> None:
-        """Answer a heartbeat probe; once, however many have piled up during a pause."""
+        """Answer a heartbeat probe. Probes that piled up during a pause get a single answer."""
         self._heartbeats[conn_id] = ALIVE
 
     def send_support(self, node: int, body: bytes, now: float) -> None:
-        """A message between two nodes' supports."""
+        """Queue a support message. If the node is not connected, drop the message and dial the node."""
         if node in self.connection_by_node:
             self._support.setdefault(node, []).append(body)
         else:
             self.dial(node, now)
 
     def send_snapshot_chunk(self, node: int, payload: Any) -> bool:
-        """One chunk of a snapshot; False without a link."""
+        """Queue a snapshot chunk. Returns False if the node is not connected."""
         conn_id = self.connection_by_node.get(node)
         if conn_id is not None:
             self._snapshots.append((conn_id, payload))
         return conn_id is not None
 
     def dial(self, node: int, now: float) -> None:
-        """Have a node dialled, if its address is known, and not too often."""
+        """Ask the driver to dial a node, unless its address is unknown or it was dialled very recently."""
         address = self._lookup_address(node)
         pause = DIAL_SLOW_SECONDS if node in self._awaiting_dial else REDIAL_SECONDS
         if address is not None and now - self._last_dial_at.get(node, -inf) >= pause:
@@ -203,10 +206,10 @@ class Outbox(PeerConnections):
     def tick(self, now: float) -> None:
         """Count missed heartbeats, and send the requests that wait for a slow dial through a third node.
 
-        It is due at `detector.wake_at`.
+        Call this at `detector.wake_at`.
         """
         self._heartbeats.update(self.detector.tick(now))
-        for node in [node for node, at in self._dial_slow_at.items() if at <= now]:
+        for node in [node for node, slow_at in self._dial_slow_at.items() if slow_at <= now]:
             del self._dial_slow_at[node]
             self._lost_since[node] = now
             self._awaiting_dial[node] = [row for row in self._awaiting_dial[node] if not self._try_proxy(node, row)]
@@ -214,11 +217,11 @@ class Outbox(PeerConnections):
             self.detector.wake_by(min(self._dial_slow_at.values()))
 
     def disconnect(self, conn_id: int) -> None:
-        """Have a link closed."""
+        """Ask the driver to close a connection."""
         self._disconnects.append(conn_id)
 
     def drain_into(self, effects: Effects, now: float) -> None:
-        """Everything gathered becomes frames. Snapshot chunks go before the Raft message that offers them."""
+        """Move all queued messages into `effects`. Snapshot chunks precede the Raft message that offers them."""
         sends = effects.sends
         if self._heartbeats:
             sends += [(conn_id, HEARTBEAT, missed) for conn_id, missed in self._heartbeats.items()]

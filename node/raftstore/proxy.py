@@ -1,9 +1,8 @@
-"""Another way to a node: whoever has no link to it any more asks others, who may have one, to pass requests on.
+"""Proxying of requests through a third node when the direct connection is lost.
 
-Owns `PassOn`, how a request is wrapped into it, and the service behind it. What routing stands on holds: a copy reaches
-its node once or not at all, the reply is that node's own, and what surely never left is told by `NotLeader`. It goes no
-further than to that node, so there are no circles. Does not own when a link counts as lost (node/raftstore/outbox.py,
-txn/client/client.py). Read next: ranges/routing/router.py.
+Proxying keeps the guarantees that routing relies on. A request reaches its target at most once, the reply is the
+target's own, and a request that was certainly not forwarded is answered with `NotLeader`. A proxy forwards only to the
+target itself, so requests cannot loop. node/raftstore/outbox.py and txn/client/client.py decide when to use a proxy.
 """
 
 from collections.abc import Callable, Iterable
@@ -18,34 +17,32 @@ from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.tags import Tag
 
-RequestRow = tuple[int, int, int, bytes]  # copy, group, span, body
+RequestRow = tuple[int, int, int, bytes]  # The request id, group id, range version and body.
 
 
 class ProxyRequest(ServiceRequest, Message, frozen=True, tag=Tag.PROXY_REQUEST):
-    """Service: send this request to another node.
+    """A service request to forward an encoded request to another node.
 
-    -> what that node answers; NotLeader, if there is no link to it from here either. Its silence is silence.
+    The reply is that node's reply, or `NotLeader` if the proxy is not connected to it either. If the node does not
+    respond, neither does the proxy.
     """
 
     node: int
-    group_id: UInt  # as of any request
+    group_id: UInt  # This and the following fields are those of the forwarded request.
     range_version: UInt
     body: bytes
 
 
 def wrap_for_proxy(node: int, row: RequestRow, proxies: Iterable[int]) -> tuple[int, RequestRow]:
-    """One of the others, each in its turn, and what to send there in place of a request for the node."""
-    candidates, (request_id, group_id, range_version, body) = tuple(proxies), row
-    return candidates[request_id % len(candidates)], (
-        request_id,
-        0,
-        0,
-        encode(ProxyRequest(node, group_id, range_version, body)),
-    )
+    """Pick one of `proxies` in rotation, and return it with the wrapped request to send to it."""
+    request_id, group_id, range_version, body = row
+    candidates = tuple(proxies)
+    wrapped = encode(ProxyRequest(node, group_id, range_version, body))
+    return candidates[request_id % len(candidates)], (request_id, 0, 0, wrapped)
 
 
 def serve_proxy_request(request: Request, is_reachable: Callable[[int], bool]) -> Coro[Any]:
-    """The service. `reaches` tells whether this node has a working connection to another."""
+    """Forward a request. `is_reachable` tells whether this node has a working connection to another node."""
     message = cast(ProxyRequest, request.message)
     if not is_reachable(message.node):
         return NotLeader(message.group_id, 0)
@@ -54,5 +51,5 @@ def serve_proxy_request(request: Request, is_reachable: Callable[[int], bool]) -
     except Malformed:
         inner = message
     if type(inner) is ProxyRequest:
-        return Refused("this is nothing to pass on")
+        return Refused("the proxied request is malformed or is itself a proxy request")
     return (yield Send(message.node, message.group_id, message.range_version, inner, REQUEST_TIMEOUT_SECONDS))

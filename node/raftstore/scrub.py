@@ -34,12 +34,12 @@ from argosy.node.storage.disk.lmdb_btree import KEYS_END
 if TYPE_CHECKING:
     from argosy.node.raftstore.store import Store
 
-FIRST_PASS_SECONDS: Final = 5.0  # from the start of a node to its first pass over its rows
-SEGMENTS_PER_STEP: Final = 4  # of the background pass, which takes about 1 % of a core with the pause below
+FIRST_PASS_SECONDS: Final = 5.0  # The delay between a node's start and its first pass over its rows.
+SEGMENTS_PER_STEP: Final = 4  # With the pause below, the background pass takes about 1% of a core.
 STEP_PAUSE_SECONDS: Final = 0.5
-COMPARISONS_PER_PERIOD: Final = 720  # at most, per node, because each one makes every replica commit its state
+COMPARISONS_PER_PERIOD: Final = 720  # The limit per node. Each comparison makes every replica commit its state.
 SEGMENTS_PER_REQUEST: Final = 16
-DIGEST_TIMEOUT_SECONDS: Final = 3.0  # for a replica to apply the checkpoint and commit it
+DIGEST_TIMEOUT_SECONDS: Final = 3.0  # The time for a replica to apply the checkpoint entry and commit it.
 DIGEST_POLL_SECONDS: Final = 0.02
 DIGESTS_KEPT_MAX: Final = 64
 PROBLEM_CHARACTERS_MAX: Final = 512
@@ -52,7 +52,7 @@ class Scrubber:
 
     def __init__(self, store: "Store") -> None:
         self._store = store
-        self._digests: dict[tuple[int, int], tuple[int, ...]] = {}  # the latest ones, by group and index
+        self._digests: dict[tuple[int, int], tuple[int, ...]] = {}  # The latest digests, by group and log index.
         self._inconsistent: set[int] = set()
 
     def services(self) -> dict[type, Callable[[Request], Coro[Any]]]:
@@ -110,9 +110,9 @@ class Scrubber:
             return Busy(store.write_stall_reason())
         replica.raft.step(Checkpoint())
         configuration, index = replica.raft.configuration, replica.raft.log.last_index
-        everyone = all_members(configuration)
-        answers = yield from Gather(tuple([self._fetch_digest(group_id, each, index) for each in everyone]))
-        digests = {each: digest for each, digest in zip(everyone, answers, strict=True) if digest}
+        members = all_members(configuration)
+        results = yield from Gather(tuple([self._fetch_digest(group_id, each, index) for each in members]))
+        digests = {each: digest for each, digest in zip(members, results, strict=True) if digest}
         comparison = compare_digests(configuration, digests)
         if comparison.agreeing or comparison.differing:
             yield from Gather(tuple([_send_result(group_id, each, comparison) for each in digests]))

@@ -1,8 +1,7 @@
-"""The host of a node: every group, one step at a time. Sans-IO.
+"""The store, which runs all replicas of a node one step at a time, without I/O.
 
-Owns the order of a step: take events, let the touched groups cycle, gather one record for the journal and one frame
-of each kind per link. Does not own sockets, disks, clocks or what machines mean.
-Read next: node/replica/replica.py, node/replica/lifecycle.py, node/drivers/event_loop.py.
+A step takes events, lets each affected replica handle its `Ready`, and returns the effects: at most one record for the
+log store, and the frames for each connection. The driver performs the effects (node/drivers/event_loop.py).
 """
 
 from collections.abc import Callable, Sequence
@@ -52,17 +51,18 @@ from argosy.node.replica.snapshots import SnapshotManager
 from argosy.node.replica.timers import ReplicaTimers
 
 STEP_ROUNDS_MAX = 10_000
-COROUTINE_ROUNDS_MAX = 100  # in which flows go on in one step; each may ask some 64 questions whose answers are known
+# The number of rounds in which one step resumes coroutines. In each round, a coroutine may make about 64 local reads.
+COROUTINE_ROUNDS_MAX = 100
 Resumption = tuple[Callable[..., None], Any, Any]
 
 
-@mypyc_attr(allow_interpreted_subclasses=True)  # the simulated world listens to hosts
+@mypyc_attr(allow_interpreted_subclasses=True)  # The simulator subclasses the store to observe it.
 class Store(StoreContext):
-    """All groups of one node.
+    """All replicas of one node.
 
     1. A step never blocks and never loses an event.
-    2. What is to be made durable leaves a step before anything is applied: entries that are committed wait for the
-       next step (`_behind`), which comes at once, if this one has a record for the journal.
+    2. A step hands its log record to the disk before it applies large batches of committed entries. If the step has a
+       record, those entries wait in `_apply_queue` for the next step, which follows immediately.
     """
 
     def __init__(
@@ -78,8 +78,9 @@ class Store(StoreContext):
         super().__init__(identity, settings, state, now)
         self.hooks = hooks
         self.stop_reason: str | None = None
-        self.superseded_by = ""  # the address of another process that runs as this node, if it stopped for that
-        self.removed_from_cluster = False  # stopped because the node is of the cluster no more: nothing has failed
+        # The address of another process that runs with this node id, if that is why the node stopped.
+        self.superseded_by = ""
+        self.removed_from_cluster = False  # The node stopped because it was removed, not because of a failure.
         self.outbox = Outbox(hooks.routes.address)
         self.admission = RequestAdmission()
         self.local_reader = LocalReader(self)
@@ -89,15 +90,17 @@ class Store(StoreContext):
         self.replicas = ReplicaManager(self, log_store, state, hooks, self.liveness, rng)
         self.snapshots = SnapshotManager(self, self.outbox, self.replicas, state, hooks)
         self._inbox: list[Request] = []
-        self._resumptions: list[Resumption] = []  # of flows: they never run inside of a group's cycle
-        self._has_pending_sends = False  # a flow has sent something since the last step ended
+        # Coroutines are resumed from this queue, so that they never run while a replica handles a `Ready`.
+        self._resumptions: list[Resumption] = []
+        self._has_pending_sends = False  # A coroutine has sent a request since the last step ended.
         self.scrubber = Scrubber(self)
         self.dispatcher = Dispatcher(self, {**self.scrubber.services(), **hooks.services}, hooks.fetch_timestamps)
         self._ready_queue: dict[Replica, None] = {}
-        self.processed: list[Replica] = []  # in the last step, or told something
+        # The replicas that handled a `Ready` or an acknowledgement in the last step.
+        self.processed: list[Replica] = []
         self._changed_groups: dict[int, None] = {}
         self.log_batcher = LogWriteBatcher(self)
-        self._apply_queue: dict[Replica, None] = {}  # groups with entries to apply
+        self._apply_queue: dict[Replica, None] = {}  # The replicas that have committed entries to apply.
         self.timers = ReplicaTimers(self.replicas.by_group.get)
         self.replicas.recover()
         monitors = self.replicas.disk_monitors
@@ -107,27 +110,27 @@ class Store(StoreContext):
 
     @property
     def wake_at(self) -> float:
-        """When `step` must be called next even if nothing happens, in seconds of the node's clock."""
+        """The time at which `step` must be called even if no event arrives, in seconds of the node's clock."""
         if self._has_pending_sends or self._resumptions or self._apply_queue or self.dispatcher.deferred:
             return self.now
-        first = self.coroutines.wake_at
-        if self.outbox.detector.wake_at < first:
-            first = self.outbox.detector.wake_at
-        if self.liveness.wake_at < first:
-            first = self.liveness.wake_at
-        if self.timers.earliest < first and (timed := self.timers.wake_at()) < first:
-            first = timed
-        return min(first, self.dispatcher.wake_at) if self.dispatcher.batched else first
+        earliest = self.coroutines.wake_at
+        if self.outbox.detector.wake_at < earliest:
+            earliest = self.outbox.detector.wake_at
+        if self.liveness.wake_at < earliest:
+            earliest = self.liveness.wake_at
+        if self.timers.earliest < earliest and (timer_at := self.timers.wake_at()) < earliest:
+            earliest = timer_at
+        return min(earliest, self.dispatcher.wake_at) if self.dispatcher.batched else earliest
 
     def write_stall_reason(self) -> str:
-        """Why this node takes no writes, for want of room or of an answer of its disk; empty if it does."""
+        """Return why this node rejects writes (a full or stalled disk), or an empty string if it accepts them."""
         seconds = int(self.log_batcher.stall_seconds)
         if seconds < DISK_STALL_WARNING_SECONDS:
             return self.replicas.write_stall_reason()
-        return f"node {self.identity.node} takes no writes: its disk has not answered for {seconds} s"
+        return f"node {self.identity.node} takes no writes: its disk has not responded for {seconds} s"
 
     def hello(self) -> Hello:
-        """What this node says first on a link."""
+        """Return this node's handshake message."""
         identity = self.identity
         return Hello(
             PeerRole.NODE,
@@ -139,15 +142,15 @@ class Store(StoreContext):
         )
 
     def spawn(self, now: float, coroutine: Coro[Any], done: DoneCallback) -> bool:
-        """Run a flow of a caller in this process as far as it goes without a wait; the next step takes what it sent."""
+        """Run a local caller's coroutine until it first waits. Returns whether it left work for the next step."""
         coroutines = self.coroutines
         self.now = coroutines.now = now
-        waits = coroutines.last_wait_id
+        previous_wait_id = coroutines.last_wait_id
         coroutines.start(coroutine, done)
-        return coroutines.last_wait_id != waits or len(self._resumptions) > 0
+        return coroutines.last_wait_id != previous_wait_id or len(self._resumptions) > 0
 
     def try_read(self, now: float, instruction: Send) -> Any:
-        """The reply to a caller's query, if it is known here and its answer leaves nothing to do; else None."""
+        """Return the reply to a local caller's query, or None if the query needs a step or has left work for one."""
         self.now = self.coroutines.now = now
         reply = self.local_reader.try_read(instruction)
         return None if self._resumptions else reply
@@ -155,12 +158,13 @@ class Store(StoreContext):
     # -- the step --------------------------------------------------------------------------------------------------
 
     def step(self, now: float, events: Sequence[Any]) -> Effects:
-        """Take what happened; return what to do."""
-        stop_reason = self.stop_reason  # not asked directly: compiled, it would have to stay None to the step's end
+        """Process a batch of events, and return the effects that the driver must perform."""
+        # With a direct test, mypyc would assume that the attribute stays None for the rest of the step.
+        stop_reason = self.stop_reason
         if stop_reason is not None:
             return Effects(stop_reason=stop_reason)
         if now - self.now > DISK_STALL_WARNING_SECONDS:
-            self.log_batcher.reset_stall_timer(now)  # it was this node that stood still
+            self.log_batcher.reset_stall_timer(now)  # This process was paused, so the disk is not to blame.
         self.now = self.coroutines.now = now
         self.steps += 1
         self.keys_scanned = 0
@@ -202,15 +206,16 @@ class Store(StoreContext):
         return effects
 
     def _close_stalled_clients(self) -> None:
-        """End the step for the reply budget, and free it of the clients that have stopped reading."""
+        """End the step for the reply budget, and disconnect the clients that have stopped reading."""
         for conn_id in self.reply_budget.end_step(self.now):
             if conn_id not in self.outbox.node_by_connection:
                 self.outbox.disconnect(conn_id)
 
     def _run_until_idle(self) -> None:
-        """Cycle until nothing is left to do in this step: local requests and woken groups come round again.
+        """Process coroutines, local requests and scheduled replicas until none has work left.
 
-        Where only flows go on and on, the next step goes on with them: it comes at once, but takes what else has come.
+        Coroutines that keep resuming each other continue in the next step. That step follows immediately, and first
+        takes the events that have arrived meanwhile.
         """
         rounds, dispatcher = 0, self.dispatcher
         while (
@@ -220,7 +225,7 @@ class Store(StoreContext):
             or (self._resumptions and rounds < COROUTINE_ROUNDS_MAX)
         ):
             rounds += 1
-            assert rounds <= STEP_ROUNDS_MAX, "a step does not come to rest: a flow or a group wakes itself at once"
+            assert rounds <= STEP_ROUNDS_MAX, "a step does not finish: a coroutine or a replica keeps waking itself"
             if self._resumptions:
                 resumptions, self._resumptions = self._resumptions, []
                 for resume, target, outcome in resumptions:
@@ -238,7 +243,7 @@ class Store(StoreContext):
                     self._handle_ready(replica)
 
     def _apply_committed(self) -> None:
-        """Apply what is committed."""
+        """Apply the committed entries of the replicas in the apply queue."""
         apply_queue, self._apply_queue = self._apply_queue, {}
         for replica in apply_queue:
             if self.replicas.contains(replica):
@@ -246,7 +251,7 @@ class Store(StoreContext):
                 replica.apply_committed()
 
     def _fire_timers(self) -> None:
-        """Timers of groups and of parked requests that are due."""
+        """Tick the replicas whose Raft deadline has passed, and fire the timeouts of parked requests."""
         for replica in self.timers.pop_due(self.now, len(self.processed) + len(self._ready_queue)):
             self.schedule(replica)
             if replica.raft.deadline <= self.now:
@@ -254,13 +259,13 @@ class Store(StoreContext):
         self.timers.fire_timeouts(self.now)
 
     def _handle_ready(self, replica: Replica) -> None:
-        """Let a group cycle; then what it waits for, and who waits for it, may be another."""
+        """Let a replica handle its `Ready`, and then update its liveness state, follower reads and timer."""
         replicas, group_id, raft = self.replicas.by_group, replica.group_id, replica.raft
         if replicas.get(group_id) is not replica:
             return
         replica.handle_ready()
         if replicas.get(group_id) is not replica:
-            return  # its own cycle has removed it
+            return  # The replica has applied its own removal.
         if raft.quiesced:
             self.replicas.on_quiesced(replica)
         if raft.quiesced or replica.liveness_configuration is not raft.configuration:
@@ -271,8 +276,11 @@ class Store(StoreContext):
             self.timers.reschedule(replica)
 
     def schedule(self, replica: Replica) -> None:
-        """Let the group know the time, and cycle before the step ends. A leader does at once what is due; an election
-        waits for its turn (node/replica/timers.py), and for what else has come."""
+        """Update a replica's clock, and have it handle its `Ready` before this step ends.
+
+        A leader whose deadline has passed is ticked immediately. An election timeout is left to the timers, which limit
+        the elections per step (node/replica/timers.py) and run after the step's events.
+        """
         if replica not in self._ready_queue:
             self._ready_queue[replica] = None
             self._changed_groups[replica.group_id] = None
@@ -282,26 +290,29 @@ class Store(StoreContext):
                 raft.step(Tick(self.now))
 
     def schedule_if_ready(self, replica: Replica) -> None:
-        """A core has taken the answer of its disk or of another replica: the group cycles only if that gives it more to
-        do, and most answers of a quorum do not."""
+        """Schedule a replica that has received an acknowledgement from its disk or a peer, if its Raft core has work.
+
+        Most acknowledgements change nothing. Handling a `Ready` for each would cost a fifth of the CPU time of puts
+        over many ranges.
+        """
         if replica.raft.has_ready():
             self.schedule(replica)
         else:
             self.processed.append(replica)
 
     def mark_changed(self, group_id: int) -> None:
-        """A group has gone."""
+        """Record that a group's replica was removed, so that the next node heartbeat reports the change."""
         self._changed_groups[group_id] = None
 
     def pop_changed_groups(self) -> dict[int, None]:
-        """Groups that were stepped, have come or have gone since the last call."""
+        """Return the groups whose replicas were scheduled, created or removed since the last call."""
         changed, self._changed_groups = self._changed_groups, {}
         return changed
 
     # -- events ----------------------------------------------------------------------------------------------------
 
     def handle_requests(self, requests: list[Request]) -> None:
-        """Requests of one frame."""
+        """Dispatch the requests of one frame, or reject them all if they would overfill the inbox."""
         if len(requests) + len(self._inbox) > INBOX_REQUESTS_MAX:
             for request in requests:
                 self.reply(request, OVERLOADED)
@@ -351,7 +362,7 @@ class Store(StoreContext):
     def _on_failed(self, event: DiskFailed) -> None:
         self.stop_reason = f"node {self.identity.node} stops: {event.reason}"
 
-    # -- what groups and flows need --------------------------------------------------------------------------------
+    # -- services for replicas and coroutines ------------------------------------------------------------------------
 
     def reply(self, request: Request, reply: Dispatchable) -> None:
         """Answer one request."""
@@ -369,7 +380,7 @@ class Store(StoreContext):
         self.outbox.send_reply(request.conn_id, request.request_id, body)
 
     def reject_read_if_over_budget(self, request: Request) -> bool:
-        """Answer a read with `OVERLOADED` if its connection has no room for rows. Returns whether it did."""
+        """Answer a read with `OVERLOADED` if its connection has no reply budget left. Returns whether it did."""
         query: QueryRequest = request.message  # type: ignore[assignment]
         if not query.returns_rows or self.reply_budget.has_capacity(request.conn_id):
             return False
@@ -389,19 +400,19 @@ class Store(StoreContext):
         return self.dispatcher.is_partitioned()
 
     def redirect(self, group_id: int, node: int) -> NotLeader:
-        """The reply that names who may lead a group, with the address where that is known."""
+        """Return the reply that names `node` as the likely leader, with its address if that is known."""
         address = self.hooks.routes.address(node) if node else None
         return NotLeader(group_id, node, address or "")
 
     def start_task(self, coroutine: Coro[Any], done: DoneCallback | None = None) -> None:
-        """Run a flow behind: from this step on, or from the next one if none is under way."""
+        """Run a coroutine in the background, starting in this step, or in the next one if no step is running."""
         self._resumptions.append((self.coroutines.start, coroutine, done))
 
     def _send_request(self, request_id: int, instruction: Send) -> None:
         self._has_pending_sends, node = True, instruction.node
         if node in (LOCAL_NODE, self.identity.node):
-            command = instruction.message.kind == "command"
-            body = encode(instruction.message) if command else b""
+            is_command = instruction.message.kind == "command"
+            body = encode(instruction.message) if is_command else b""
             self.coroutines.record_transfer(node, len(body))
             self._inbox.append(
                 Request(
@@ -431,7 +442,7 @@ class Store(StoreContext):
             )
 
     def schedule_apply(self, replica: Replica) -> None:
-        """The group has entries to apply: it is called back when what this step persists is on its way."""
+        """Have a replica apply its committed entries after this step's log write has been handed to the disk."""
         self._apply_queue[replica] = None
 
 

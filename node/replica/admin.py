@@ -1,7 +1,6 @@
-"""The host's own messages to a group: change its members, hand its leadership over, say how far it is.
+"""Handlers for the admin requests to a replica: membership changes, leadership transfers and progress queries.
 
-Owns which of them are taken, and the reply to each. Does not own what the core does then (node/raft/leader.py), nor who
-gives orders (ranges/placement/). Read next: node/raft/leader.py.
+The placement driver sends these requests (ranges/placement/). They do not go through the state machine.
 """
 
 from typing import TYPE_CHECKING, Any, cast
@@ -24,8 +23,11 @@ if TYPE_CHECKING:
 
 
 def handle_admin_request(replica: "Replica", request: "Request") -> Any:
-    """The reply; None to a change of members that is under way. That is done when it is applied (`Group.ordered`): it
-    is proposed, so if leadership is lost before, there is no answer (F3)."""
+    """Handle an admin request and return its reply, or None for a membership change that has been proposed.
+
+    A proposed change is answered when it is applied (`PendingRequests.config_changes`). If leadership is lost first,
+    the outcome is unknown, so the request gets no reply (rule F3).
+    """
     match request.message:
         case ChangeMembers():
             return _change_members(replica, request)
@@ -51,24 +53,30 @@ def _change_members(replica: "Replica", request: "Request") -> Any:
 
 
 def _validate_change(replica: "Replica", change: ChangeMembers) -> str:
-    """An order that was decided by what had been changes nothing, and members stay while a merge counts on them.
+    """Return why a membership change must be refused, or an empty string.
 
-    Who is to vote has learned here before (thesis 4.2.1). The driver sees to that, but another driver may have taken
-    its learner away since it looked. A voter that is not there yet may never come: its node takes it for a stranger
-    while a former replica of the group lives there, and that one goes only if the group has a leader.
+    A change is refused while a merge depends on the current members, and if it was planned against other voters than
+    the current ones.
+
+    A new voter must also have caught up as a learner (Raft thesis, section 4.2.1). The controller ensures that, but
+    another controller may have removed the learner since. A voter whose replica does not exist yet may never start: its
+    node ignores it while an earlier replica of the group is still there, and that replica is removed only if the group
+    has a leader.
     """
     if replica.machine is not None and replica.machine.membership_locked:
-        return "it is being merged: its members stay as they are"
+        return "its members cannot change while it is being merged"
     known_nodes = {each.node for each in replica.raft.configuration.voters}
     if known_nodes != set(change.expected_voters):
-        return f"its voters are on nodes {sorted(known_nodes)} by now, not on {sorted(change.expected_voters)}"
+        return (
+            f"its voters are on nodes {sorted(known_nodes)}, but the change expected {sorted(change.expected_voters)}"
+        )
     known_nodes |= {replica.node_of(each.replica_id) for each in replica.raft.status().progress if each.match}
     unknown_nodes = [node for node in change.voters if node not in known_nodes]
-    return f"node {unknown_nodes[0]} has not learned yet: it comes as a learner first" if unknown_nodes else ""
+    return f"node {unknown_nodes[0]} has not caught up; add it as a learner first" if unknown_nodes else ""
 
 
 def _transfer_leader(replica: "Replica", node: int) -> Any:
-    """To the voter on a node."""
+    """Transfer leadership to the voter on `node`."""
     target = next((each.replica_id for each in replica.raft.configuration.voters if each.node == node), 0)
     if replica.raft.role != Role.LEADER:
         return replica.not_leader_reply()
@@ -86,11 +94,11 @@ def _get_progress(replica: "Replica") -> Any:
 
 
 def _get_durable_index(replica: "Replica") -> DurableStateResponse:
-    """What is not durable yet is sent to the disk now, so that whoever asks again need not wait for long."""
+    """Report the replica's flushed index. Start a flush if it lags, so that the caller's next poll succeeds soon."""
     is_flushed = replica.flushed_index >= replica.raft.applied
     if not is_flushed:
         replica.store.state.flush()
-    frozen = (
+    merge_id = (
         replica.machine.frozen_merge_id if is_flushed and replica.machine is not None and not replica.restoring else 0
     )
-    return DurableStateResponse(replica.replica_id, replica.flushed_index, frozen)
+    return DurableStateResponse(replica.replica_id, replica.flushed_index, merge_id)

@@ -47,7 +47,8 @@ class StoreContext:
         self.now = now  # The time of the current step, in seconds of the node's clock.
         self.steps = 0  # The number of the current step.
         self.keys_scanned = 0  # The number of keys that queries have scanned in this step. Each read adds its own.
-        self.reply_budget = ReplyBudget()  # The unsent reply bytes. While its total is 0, reads skip `rejects_read`.
+        # The unsent reply bytes. While its total is 0, reads skip `reject_read_if_over_budget`.
+        self.reply_budget = ReplyBudget()
 
     # -- scheduling ------------------------------------------------------------------------------------------------
 
@@ -92,7 +93,7 @@ class StoreContext:
     # -- flow control ----------------------------------------------------------------------------------------------
 
     def reject_read_if_over_budget(self, request: Request) -> bool:
-        """Answer a query with `OVERLOADED` if its connection has no room for rows. Returns whether it did."""
+        """Answer a query with `OVERLOADED` if its connection has no reply budget left. Returns whether it did."""
         raise NotImplementedError
 
     def try_defer(self, request: Request) -> bool:

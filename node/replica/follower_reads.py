@@ -1,25 +1,30 @@
-"""Queries at a replica that does not lead: one question to the leader for all that wait, then the own rows.
+"""Follower reads: a replica gets one read index from the leader for a batch of queries, and reads its own rows.
 
-Owns what waits here for the leader's leave, or for the index that it named. Does not own what a query means, nor
-what the leader checks before it permits (txn/requests/follower_read.py: R1, R2). Read next: txn/requests/follower_read.py.
+    client               this replica                            the leader
+      | FollowerQuery ---> | gets a timestamp if needed            |
+      |                    | one request for a step's queries ---> | under its lease, or after a ReadIndex round,
+      |                    | <------------- ReadIndexGrant(index)  | applies rules R1 and R2
+      |                    | waits until it has applied the index  |
+      | <--------- reply   | checks the range version, and reads   |
 
-    client            this replica                          the leader
-      | Nearby ---------> | tick, if it wants one              |
-      |                   | one question for all of a step --> | under its lease, or after a round: R1 and R2
-      |                   | <------------- Permitted(index) -- |
-      |                   | has that index been applied here?
-      | <------ answer -- | the gates (M1) again, and the rows
+txn/requests/follower_read.py defines the queries and the leader's checks.
 
-Why it is right. The leader permits in one step with its check of the lease (L3, L4): no later leader had begun, all
-writes at or below T that it had admitted are applied, and it lets in no more of them (R1, R2); a later leader lets in
-none either (L2). Older leaders' writes are applied before it serves (L1). So every write at or below T stands in the
-log at or below the index that it names, and that is committed: a replica that has applied it holds all of them, and
-from then on for ever. The index is that of all that the leader has handed out for application, which is no less than
-what it has applied. The span version of the question is the query's; the leader looks at it (M1), and the replica
-again when it answers, in one step with the reading of the rows: it is the replica of that very span, whole, and no
-split, merge or move has come between. Where the rows are being replaced by a snapshot's nothing is read.
+Correctness, for a read at the timestamp `read_ts`:
 
-Real time holds, for T is a tick asked for after the query came (O3), or one that its client was told before.
+1. The leader grants the read in the same step in which it checks its lease (rules L3 and L4), so no later leader exists
+   yet.
+2. The leader has applied all writes at or below `read_ts` that it admitted (rule R1), and its timestamp cache admits no
+   more (rule R2). A later leader admits none either (rule L2). The writes of earlier leaders are applied before it
+   serves (rule L1).
+3. The granted index is the last one that the leader has handed out for applying, which is committed and at least its
+   applied index. Every write at or below `read_ts` is therefore in the log at or below that index, and a replica that
+   has applied the index holds all of them permanently.
+4. The request for the grant carries the range version of its queries. The leader checks it (rule M1), and the replica
+   checks it again in the step in which it reads. The replica thus holds exactly that span, with no split, merge or move
+   in between. Nothing is read while a snapshot replaces the rows.
+
+Real-time order holds because `read_ts` was either requested after the query arrived (rule O3), or given to the client
+earlier.
 """
 
 from collections.abc import Sequence
@@ -35,14 +40,14 @@ from argosy.node.raft.messages import ProbeLeader
 from argosy.node.replica.context import StoreContext
 from argosy.node.replica.replica import Replica
 
-READS_PER_BATCH_MAX = 256  # queries that one question stands for
-# for the leader's answer, and again for its index: then the client asks the leader itself
+READS_PER_BATCH_MAX = 256  # The number of queries that share one request for a grant.
+# The timeout for the leader's grant, and again for applying its index. After it, the client is sent to the leader.
 READ_INDEX_TIMEOUT_SECONDS = 0.35
 
 
 @dataclass(eq=False, slots=True)
 class _ReadGrant:
-    """What the leader permitted, and who waits until its index is applied."""
+    """A read index from the leader, and the requests that wait until it is applied."""
 
     index: int
     query: Any
@@ -50,11 +55,13 @@ class _ReadGrant:
 
 
 class FollowerReads:
-    """The queries of one node that wait for a leader elsewhere.
+    """The follower reads of one node that wait for a leader on another node.
 
-    1. A question leaves after every query that it stands for has come, and all of them name its span version.
-    2. A query is in `_asking`, or in a question under way, or in one `_Leave`, or answered, or postponed.
-    3. `awaited` holds a group exactly while an index is waited for there.
+    1. A request for a grant is sent after all the queries that it covers have arrived, and they all have its range
+       version.
+    2. A query is in `_queued`, or covered by an outstanding request for a grant, or in one `_ReadGrant`, or deferred,
+       or answered.
+    3. `awaiting_apply` holds a replica exactly while some grant waits for it to apply an index.
     """
 
     def __init__(self, store: StoreContext) -> None:
@@ -63,7 +70,7 @@ class FollowerReads:
         self.awaiting_apply: dict[Replica, list[_ReadGrant]] = {}
 
     def handle_read(self, replica: Replica, request: Request) -> None:
-        """Answer it from the rows, or ask the leader; where this replica leads it is a query like any other."""
+        """Answer a query locally, or queue it for a grant from the leader. A leader handles it like any other query."""
         readable = replica.is_follower and self._is_readable(replica)
         if readable and self._try_serve(replica, request, None):
             return
@@ -78,7 +85,7 @@ class FollowerReads:
             self._store.start_task(self._request_grants(replica))
 
     def _request_grants(self, replica: Replica) -> Coro[None]:
-        """Runs when all that came in the same frames has been taken."""
+        """Request grants for a replica's queued queries. This runs after the step's frames have been dispatched."""
         requests = self._queued.pop(replica)
         for first in range(0, len(requests), READS_PER_BATCH_MAX):
             yield Spawn(self._request_grant(replica, requests[first : first + READS_PER_BATCH_MAX]))
@@ -99,7 +106,8 @@ class FollowerReads:
         if self._try_serve_grant(replica, grant):
             return
         self.awaiting_apply.setdefault(replica, []).append(grant)
-        if replica.raft.leader:  # it answers with its commit index: else that comes with the next heartbeat
+        # The leader responds with its commit index, which would otherwise wait for its next heartbeat.
+        if replica.raft.leader:
             self._store.send_raft(replica, replica.raft.leader, ProbeLeader(replica.raft.term))
         yield Sleep(READ_INDEX_TIMEOUT_SECONDS)
         if grant.requests:
@@ -107,13 +115,13 @@ class FollowerReads:
             self._redirect_to_leader(replica, grant.requests)
 
     def on_ready_handled(self, replica: Replica) -> None:
-        """The group may have applied what somebody waits for."""
+        """Serve the reads whose granted index the replica has just applied."""
         for grant in self.awaiting_apply.get(replica, [])[:]:
             if self._try_serve_grant(replica, grant):
                 self._remove_grant(replica, grant)
 
     def _try_serve_grant(self, replica: Replica, grant: _ReadGrant) -> bool:
-        """Answer what the leader has permitted, if its index has been applied here."""
+        """Answer a grant's requests if its index has been applied. Returns whether it did."""
         if replica.raft.applied < grant.index or not self._is_readable(replica):
             return False
         for request in grant.requests:
@@ -122,7 +130,7 @@ class FollowerReads:
         return True
 
     def _try_serve(self, replica: Replica, request: Request, granted: Any) -> bool:
-        """Whether it is answered, or postponed as the leader's long queries are (node/raftstore/dispatcher.py); else ask first."""
+        """Answer, reject or defer a query. Returns False if it needs a grant from the leader first."""
         store = self._store
         if store.reply_budget.total and store.reject_read_if_over_budget(request):
             return True
@@ -146,6 +154,6 @@ class FollowerReads:
         return self._store.replicas.contains(replica) and not replica.restoring and replica.machine is not None
 
     def _redirect_to_leader(self, replica: Replica, requests: Sequence[Request]) -> None:
-        """The leader is to be asked."""
+        """Answer the requests with `NotLeader`, so that their clients ask the leader."""
         for request in requests:
             self._store.reply(request, replica.not_leader_reply())

@@ -1,8 +1,7 @@
-"""Handing groups on while the own disk has no room, or before the node stops: their writes then go on elsewhere.
+"""Transfer of leaderships away from a node whose disk is full or that is about to stop, so that writes continue.
 
-Owns when a leader is told to hand on, and to whom. A group stays where it is if every disk is reported full. Reports
-can be late, so a group is handed on at most once in RELIEF_SECONDS. Does not own the room (node/storage/disk/space.py)
-nor the transfer (node/raft/leader.py). Read next: node/storage/disk/space.py.
+A group keeps its leader if the disks of all other voters are reported full too. Reports can be late, so a full node
+tries to transfer each group at most once in LEADER_DRAIN_RETRY_SECONDS.
 """
 
 from collections.abc import Callable, Collection, Iterator, Sequence
@@ -30,9 +29,9 @@ def drain_leaders_on_full_disk(
     store: StoreContext,
     peers: PeerConnections,
     monitors: Sequence[DiskSpaceMonitor],
-    refuse_held: Callable[[str], None],
+    reject_batched: Callable[[str], None],
 ) -> Coro[None]:
-    """Look after the room that a node has, for as long as it lives."""
+    """Transfer leaderships away whenever this node is out of disk space, for as long as the node runs."""
     last_attempt_at: dict[int, float] = {}
     while True:
         yield Sleep(DISK_SPACE_POLL_SECONDS)
@@ -40,8 +39,9 @@ def drain_leaders_on_full_disk(
         if not reason:
             last_attempt_at.clear()
             continue
-        if any(monitor.write_error for monitor in monitors):  # the journal may wait: so does who waits for it
-            refuse_held(reason)
+        # The log store may be blocked, and batched commands would wait just as long.
+        if any(monitor.write_error for monitor in monitors):
+            reject_batched(reason)
         due = (
             each
             for each in _transfer_candidates(store, peers, monitors[0].full_nodes)
@@ -53,7 +53,10 @@ def drain_leaders_on_full_disk(
 
 
 def drain_leaders_for_shutdown(store: StoreContext, peers: PeerConnections) -> Coro[int]:
-    """Before a node stops: hand on all that others can lead, so that nobody waits for an election. How many groups."""
+    """Transfer all leaderships that another node can take, so that stopping this node causes no election timeout.
+
+    Returns the number of groups for which a transfer was started.
+    """
     deadline, transferred = store.now + DRAIN_TIMEOUT_SECONDS, set()
     while store.now < deadline and (
         candidates := list(islice(_transfer_candidates(store, peers), TRANSFERS_PER_CHECK_MAX))
@@ -68,7 +71,7 @@ def drain_leaders_for_shutdown(store: StoreContext, peers: PeerConnections) -> C
 def _transfer_candidates(
     store: StoreContext, peers: PeerConnections, full_nodes: Collection[int] = ()
 ) -> "Iterator[tuple[Replica, int]]":
-    """The groups that are led here and could be led elsewhere, each with the replica that would take it."""
+    """Yield each leader on this node that has a transfer target, with the target's replica id."""
     for replica in list(store.replicas.by_group.values()):
         target = _pick_transfer_target(store, peers, replica, full_nodes)
         if target:
@@ -78,9 +81,10 @@ def _transfer_candidates(
 def _pick_transfer_target(
     store: StoreContext, peers: PeerConnections, replica: "Replica", full_nodes: Collection[int]
 ) -> int:
-    """The voter that is furthest, on a linked node that is not `full`; 0 if there is none, or nothing to hand on.
+    """Return the most up-to-date voter on a connected node outside `full_nodes`, or 0 if there is none.
 
-    A node that has just started may not lead yet, and gives no support either (P6).
+    Also returns 0 if the replica is not the leader. A node that has just restarted may not campaign yet. It gives no
+    support during that time (rule P6), so requiring its support excludes it.
     """
     if replica.raft.role != Role.LEADER or not replica.leader_term:
         return 0

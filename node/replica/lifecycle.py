@@ -1,8 +1,7 @@
-"""The replicas of a node: how they come and go.
+"""The life cycle of a node's replicas: recovery at start, creation, splits, merges, removal and log compaction.
 
-Owns recovery at start, right sides of splits and their end in a merge, uninitialised replicas, tombstones and
-compaction. Does not own the cycle of a group, nor snapshots (snapshots.py).
-A replica id is never used twice: what a tombstone covers creates nothing (traps 9). Read next: node/replica/replica.py.
+A replica id is never reused. A removed replica leaves a tombstone, so that a late message cannot recreate it with an
+empty log and no memory of its votes.
 """
 
 from collections.abc import Callable
@@ -38,26 +37,27 @@ from argosy.node.replica.liveness import ReplicaLiveness
 from argosy.node.replica.replica import Replica
 from argosy.node.storage.disk.space import DiskSpaceMonitor, disk_monitor_of
 
-QUIESCE_AFTER_SECONDS = 0.2  # until a group with nothing to do sleeps: to wake it costs nothing
-FOLLOWER_APPLY_BATCH_MAX = 10  # that a follower applies together
-INITIAL_ENTRY_ID = EntryId(1, 1)  # where the log of a new group begins: what it holds at first is not in its log
+QUIESCE_AFTER_SECONDS = 0.2  # The idle time after which a group quiesces. It is short because waking is cheap.
+FOLLOWER_APPLY_BATCH_MAX = 10  # The number of small entries that a follower applies together.
+INITIAL_ENTRY_ID = EntryId(1, 1)  # The start of a new group's log. Its initial data is not in the log.
 SPLIT_CAMPAIGN_HEARTBEATS = 1.5
-PD_ELECTION_SPREAD_SECONDS = 0.1  # of group 0's elections: all others wait for it
+PD_ELECTION_SPREAD_SECONDS = 0.1  # The placement driver is elected sooner, because all other groups need it.
 
 
 class ReplicaManager:
-    """The replicas of one node by group.
+    """The replicas of one node, by group.
 
-    1. `gone` maps a group to the replica id below which nothing is created any more.
-    2. `_unmarked` are logs whose group's mark was not durable when the node died: what they promised, and hold, is
-       taken up by the replica that is made again (traps 1). A right side is made again by its split, which the first
-       steps apply, before the left could be given a snapshot from after it.
-    3. A log is forgotten only after the tombstone is durable, and until that is durable too its group is not made again
-       (`_going`: group -> the record of the journal that forgets it, 0 before there is one): a new replica's mark
-       beside the log of the old one would not belong together.
-    4. `quarantined` maps a group to the id of its damaged replica here (node/storage/integrity/repair.py). That replica takes no part in
-       its group, as if its node were down, and the group gets no other replica here until `drop` confirms that the
-       remaining members have removed it. Its log stays in the journal until then.
+    1. `tombstones` maps a group to the lowest replica id that may still be created on this node.
+    2. `_logs_without_state` holds the logs whose replica state was not durable when the node stopped. The recreated
+       replica takes over their term, vote and entries, because it may have sent messages that depend on them. The right
+       side of a split is recreated by replaying the split. That happens in the first steps, before the left side could
+       receive a snapshot from after the split.
+    3. A log is deleted only after its tombstone is durable, and the group gets no new replica until that deletion is
+       durable too. Otherwise a crash could leave the new replica's state beside the old replica's log. `_destroying`
+       maps such a group to the sequence of the log record that deletes its log, or to 0 until there is one.
+    4. `quarantined` maps a group to the id of its damaged replica here (node/storage/integrity/repair.py). That replica
+       takes no part in its group, as if its node were down. The group gets no other replica here until `remove`
+       confirms that the remaining members have removed it. Its log stays in the log store until then.
     """
 
     def __init__(
@@ -82,23 +82,23 @@ class ReplicaManager:
         self.by_group: dict[int, Replica] = {}
         self.tombstones: dict[int, int] = {}
         self.quarantined: dict[int, int] = {}
-        # the commit index of each log at the start, if a split is to be replayed
+        # The commit index of each log at the start. It is filled only if a split has to be replayed.
         self._replay_targets: dict[int, int] = {}
         self._disk_monitors: tuple[DiskSpaceMonitor, ...] = ()
         self._destroying: dict[int, int] = {}
         self._logs_without_state: dict[int, RecoveredLog] = {}
-        # The groups of which much more is kept than the state needs: for nodes that do not run, and for such that do.
-        # First those that were cut longest ago.
+        # The groups that retain a sizeable log for lagging followers, keyed by whether any such follower is live. The
+        # group that was compacted longest ago comes first.
         self._lagging: dict[bool, dict[int, None]] = {False: {}, True: {}}
 
     def contains(self, replica: Replica) -> bool:
-        """Whether this replica is still here; it may have been removed, and even made anew, since somebody took it."""
+        """Return whether this replica still exists. It may have been removed or replaced since the caller got it."""
         return self.by_group.get(replica.group_id) is replica
 
-    # -- coming ----------------------------------------------------------------------------------------------------
+    # -- creation ----------------------------------------------------------------------------------------------------
 
     def recover(self) -> None:
-        """Every replica as the disk holds it."""
+        """Load all replicas, tombstones and quarantine records from disk."""
         logs = self._log_store.recover()
         logs_without_state: dict[int, RecoveredLog] = {}
         for group_id, (applied, replica_state) in sorted(self._state.replica_states().items()):
@@ -113,7 +113,8 @@ class ReplicaManager:
                 continue
             log = logs.pop(group_id, RecoveredLog())
             if applied == 0 and log.base == INITIAL_ENTRY_ID:
-                logs_without_state[group_id] = log  # its split made it whole, and only the mark of that was lost
+                # A split initialized this replica, but the resulting replica state was not flushed.
+                logs_without_state[group_id] = log
             else:
                 self._load_replica(group_id, applied, replica_state, log)
         self._logs_without_state = logs | logs_without_state
@@ -135,11 +136,11 @@ class ReplicaManager:
         return self._disk_monitors
 
     def write_stall_reason(self) -> str:
-        """Why this node takes no writes, for want of room; empty if it does."""
+        """Return why this node rejects writes for lack of disk space, or an empty string if it accepts them."""
         return next(filter(None, (monitor.write_stall_reason() for monitor in self._disk_monitors)), "")
 
     def _destroy_merged_replicas(self) -> None:
-        """A merge that was durable when the node died ends the right side here, if its tombstone was not."""
+        """Destroy the right side of each merge that became durable before the right side's tombstone did."""
         widest: StateMachine | None = None
         for replica, machine in sorted(initialized_replicas(self.by_group), key=lambda pair: pair[1].span()):
             if widest is not None and widest.has_absorbed(machine):
@@ -148,12 +149,12 @@ class ReplicaManager:
                 widest = machine
 
     def _load_replica(self, group_id: int, applied: int, replica_state: bytes, log: RecoveredLog) -> None:
-        """A replica whose mark is durable begins again."""
+        """Recreate a replica from its durable replica state and its log."""
         replica_id, configuration, machine_state, start = decode_replica_state(replica_state)
         base, entries, reset_log = reconcile_log(group_id, applied, start, log)
         hard_state = HardState(*log.hard_state)
-        behind = hard_state.term < base.term  # as of a right side that has had no leader
-        if behind:
+        term_is_behind = hard_state.term < base.term  # This happens to a split's right side before it has had a leader.
+        if term_is_behind:
             hard_state = HardState(base.term, 0, hard_state.commit)
         log = RecoveredLog(hard_state, base, entries)
         replica = self._create_replica(
@@ -163,7 +164,7 @@ class ReplicaManager:
             self._store.log_batcher.persist(
                 replica, GroupRecord(group_id, hard_state=hard_state, base=(base.index, base.term)), ()
             )
-        elif behind:
+        elif term_is_behind:
             self._store.log_batcher.persist(replica, GroupRecord(group_id, hard_state=hard_state), ())
 
     def _create_replica(
@@ -175,7 +176,7 @@ class ReplicaManager:
         applied: int,
         machine_state: bytes | None,
     ) -> Replica:
-        """A replica begins with this log, applied so far; without the mark of a machine it waits for a snapshot."""
+        """Create a replica from a log and an applied index. Without `machine_state`, it waits for a snapshot."""
         store = self._store
         raft = Raft(
             replica_id, configuration, HardState(*log.hard_state), EntryId(*log.base), log.entries, applied,
@@ -186,15 +187,19 @@ class ReplicaManager:
         )
         replica = Replica(store, group_id, replica_id, raft, state_machine)
         previous = self.by_group.get(group_id)
-        if previous is not None:  # uninitialised: its place in the books of support is this one's
+        # The new replica replaces an uninitialized one, and inherits its entry in the liveness index.
+        if previous is not None:
             replica.indexed_configuration = previous.indexed_configuration
         self.by_group[group_id] = replica
         store.schedule(replica)
-        store.timers.reschedule(replica)  # the only voter elects itself in the first step
+        store.timers.reschedule(replica)  # A sole voter elects itself in the first step.
         return replica
 
     def apply_split(self, parent: Replica, effect: StartGroup) -> None:
-        """The right side of a split, at its first index; its mark is durable no later than the left's (in order)."""
+        """Create the replica for the right side of a split.
+
+        The state store commits batches in order, so its replica state is durable no later than the left side's.
+        """
         group_id = effect.group_id
         configuration = decode_configuration(effect.configuration)
         node = self._store.identity.node
@@ -208,9 +213,10 @@ class ReplicaManager:
             or (existing is not None and existing.machine is not None)
         ):
             return
-        log = self._logs_without_state.pop(group_id, RecoveredLog())  # a first start has none
+        # A log exists only if the split is being replayed.
+        log = self._logs_without_state.pop(group_id, RecoveredLog())
         term, vote, commit = log.hard_state
-        if existing is not None:  # uninitialised: what it has promised stands
+        if existing is not None:  # An uninitialized replica may already have voted, and that vote must be kept.
             term, vote = existing.raft.term, existing.raft.vote
         hard_state = HardState(term, vote, max(commit, INITIAL_ENTRY_ID.index))
         entries = log.entries if log.base == INITIAL_ENTRY_ID else []
@@ -226,7 +232,8 @@ class ReplicaManager:
         if log.base != INITIAL_ENTRY_ID:
             base = (INITIAL_ENTRY_ID.index, INITIAL_ENTRY_ID.term)
             self._store.log_batcher.persist(replica, GroupRecord(group_id, hard_state=hard_state, base=base), ())
-            # In the same record: whoever has the right side's log also knows that its split is committed.
+            # Write the parent's commit index in the same record. A node that has the right side's log then always knows
+            # that the split is committed.
             left = parent.raft
             self._store.log_batcher.persist(
                 parent, GroupRecord(parent.group_id, hard_state=(left.term, left.vote, left.commit)), ()
@@ -235,14 +242,17 @@ class ReplicaManager:
             self._store.start_task(self._campaign(replica))
 
     def _campaign(self, replica: Replica) -> Coro[None]:
-        """The left's leader stands for the right too, once the others have heard that the split is committed."""
+        """Campaign for a split's right side, once the followers have had time to learn that the split is committed."""
         yield Sleep(SPLIT_CAMPAIGN_HEARTBEATS * self._store.settings.heartbeat_seconds)
         if self.contains(replica):
             self._store.schedule(replica)
             replica.raft.step(Campaign())
 
     def get_or_create(self, group_id: int, replica_id: int) -> Replica | None:
-        """The group that a Raft message is for; a replica that is named for the first time is created, empty."""
+        """Return the recipient of a Raft message, or None if the message must be dropped.
+
+        A replica that is addressed for the first time is created uninitialized.
+        """
         replica = self.by_group.get(group_id)
         if replica is not None:
             return replica if replica.replica_id == replica_id and not replica.restoring else None
@@ -255,17 +265,18 @@ class ReplicaManager:
         log = self._logs_without_state.get(group_id, RecoveredLog())
         if log.base != (0, 0):
             self._quarantine_orphan(group_id, replica_id)
-            return None  # a right side: its split is about to be applied again, and makes it what it was
+            return None  # This is the right side of a split, and replaying the split will restore it.
         self._logs_without_state.pop(group_id, None)
         term, vote, _ = log.hard_state
         self._state.commit_batch(group_id, 0, encode_replica_state(replica_id, EMPTY_CONFIGURATION, b""))
         return self._create_replica(group_id, replica_id, EMPTY_CONFIGURATION, RecoveredLog((term, vote, 0)), 0, None)
 
     def _quarantine_orphan(self, group_id: int, replica_id: int) -> None:
-        """Quarantine the right side of a split if all logs have been replayed and none has made it again.
+        """Quarantine the right side of a split if all logs have been replayed and none has recreated it.
 
-        Its left side was quarantined before the split was durable. It has acknowledged entries, so it must not start
-        again empty under the same id, which is known only from the messages for it.
+        That happens when the left side was quarantined before the split was durable. The right side has acknowledged
+        entries, so it must not restart empty under the same replica id. That id is known only from the messages
+        addressed to it.
         """
         for each in self.by_group.values():
             if each.machine is not None and each.raft.applied < self._replay_targets.get(each.group_id, 0):
@@ -275,14 +286,14 @@ class ReplicaManager:
         self._state.destroy_group(group_id, encode_quarantine(replica_id), None)
 
     def is_removed(self, group_id: int, replica_id: int) -> bool:
-        """Whether that replica was here, and is no more or is about to go."""
+        """Return whether this replica id has been removed from this node, or replaced by a later one."""
         replica = self.by_group.get(group_id)
         return (self.tombstones.get(group_id, 0) if replica is None else replica.replica_id) > replica_id
 
-    # -- going -----------------------------------------------------------------------------------------------------
+    # -- removal and compaction --------------------------------------------------------------------------------------
 
     def remove(self, group_id: int, replica_id: int) -> None:
-        """This replica is removed: its rows go, a tombstone stays."""
+        """Remove the group's replica if its id is at most `replica_id`: delete its rows and leave a tombstone."""
         replica = self.by_group.get(group_id)
         if 0 < self.quarantined.get(group_id, 0) <= replica_id:
             self._end_quarantine(group_id, replica_id)
@@ -290,7 +301,7 @@ class ReplicaManager:
             self._destroy(replica, replica_id, None if replica.machine is None else replica.machine.span())
 
     def _end_quarantine(self, group_id: int, replica_id: int) -> None:
-        """End a quarantine: a sound quorum has removed the replica, so its log and its old rows are not needed."""
+        """End a quarantine: a healthy quorum has removed the replica, so its log and its old rows are not needed."""
         del self.quarantined[group_id]
         self.tombstones[group_id], self._destroying[group_id] = replica_id + 1, 0
         self._state.destroy_group(group_id, encode_tombstone(replica_id + 1), None)
@@ -298,23 +309,22 @@ class ReplicaManager:
             self._state.discard_corrupt_files()
 
     def apply_merge(self, parent: Replica, effect: StopGroup) -> None:
-        """A merge: the parent has the rows now, so they stay; its mark is sealed before the tombstone (in order).
+        """Destroy the right side of a merge. Its rows stay, because they belong to `parent` from here on.
 
-        Why the replica is here, and whole, is said in ranges/state/merge.py.
+        The caller has already committed the parent's replica state, so that is durable no later than the tombstone.
+        ranges/state/merge.py explains why the right side must be on this node and fully applied.
         """
         replica = self.by_group.get(effect.group_id)
         assert (
             replica is not None and replica.machine is not None and replica.machine.frozen_merge_id == effect.merge_id
-        ), (
-            f"group {parent.group_id} takes over {effect.group_id}, which has not stopped here for merge {effect.merge_id}"
-        )
+        ), f"group {parent.group_id} merges group {effect.group_id}, which is not frozen for merge {effect.merge_id}"
         self._destroy(replica, replica.replica_id, None)
 
     def _destroy(self, replica: Replica, replica_id: int, span: tuple[bytes, bytes] | None) -> None:
         self._state.destroy_group(replica.group_id, self.detach(replica, replica_id), span)
 
     def detach(self, replica: Replica, replica_id: int) -> bytes:
-        """It is here no more, as far as memory goes; the tombstone that is to become durable."""
+        """Remove a replica from memory, and return the tombstone that the caller must make durable."""
         group_id = replica.group_id
         replica.stop()
         del self.by_group[group_id]
@@ -326,26 +336,28 @@ class ReplicaManager:
         return encode_tombstone(replica_id + 1)
 
     def on_log_synced(self, sequence: int) -> None:
-        """The journal holds all records up to this one: what they forget is forgotten."""
+        """Finish destroying the groups whose log deletion is in a record up to `sequence`."""
         if self._destroying:
             for group_id in [group_id for group_id, record in self._destroying.items() if 0 < record <= sequence]:
                 del self._destroying[group_id]
 
     def on_state_flushed(self, group_id: int, index: int) -> None:
-        """The state holds a group durably up to here: its log may be cut, but for what followers still need."""
+        """Compact a group's log after its state has become durable up to `index`. Index 0 reports a tombstone."""
         replica = self.by_group.get(group_id)
-        if index == 0 and group_id in self._destroying:  # the tombstone is durable, so the log may go after it
+        if index == 0 and group_id in self._destroying:  # The tombstone is durable, so the log can be deleted.
             self._destroying[group_id] = self._store.log_batcher.delete_log(group_id)
         if replica is None or index <= replica.flushed_index:
             return
         replica.flushed_index = index
         self._compact_log(replica)
         for lagging in self._lagging.values():
-            if len(lagging) > 1:  # there may be more of them by now, and nobody writes to this one any more
+            # Compact the oldest lagging group again. Its share of the retention budget may have shrunk, and an idle
+            # group gets no flush of its own.
+            if len(lagging) > 1:
                 self._compact_log(self.by_group[next(iter(lagging))])
 
     def on_quiesced(self, replica: Replica) -> None:
-        """A group sleeps: who lagged may have caught up long after the last write."""
+        """Compact the log of a group that has quiesced. A follower may have caught up long after the last flush."""
         leader_state = replica.raft.leader_state
         if replica.raft.log.entries and (
             leader_state is None or all(each.match >= replica.flushed_index for each in leader_state.followers)
@@ -353,8 +365,10 @@ class ReplicaManager:
             self._compact_log(replica)
 
     def _compact_log(self, replica: Replica) -> None:
-        """Forget what the state holds durably, but for what followers still need: the more groups in which some lag,
-        the less of each."""
+        """Discard the entries that the state store holds durably, except those that lagging followers still need.
+
+        The retention budget is shared, so each group keeps less when more groups have lagging followers.
+        """
         group_id, raft, index = replica.group_id, replica.raft, replica.flushed_index
         compact_index = index
         leader_state = raft.leader_state
@@ -372,9 +386,9 @@ class ReplicaManager:
                 factor = min(
                     LIVE_FOLLOWER_RETENTION_FACTOR if is_live else 1, NODE_RETENTION_FACTOR / (len(lagging) + 1)
                 )
-                within = raft.log.count_within_bytes(index, int(factor * LOG_RETAINED_BYTES))
+                entries_in_budget = raft.log.count_within_bytes(index, int(factor * LOG_RETAINED_BYTES))
                 compact_index = max(
-                    compact_index, index - min(int(factor * store.settings.log_retained_entries), within)
+                    compact_index, index - min(int(factor * store.settings.log_retained_entries), entries_in_budget)
                 )
                 if index - compact_index > raft.log.count_within_bytes(index, SMALL_LOG_BYTES):
                     lagging[group_id] = None
@@ -388,24 +402,27 @@ class ReplicaManager:
 
 
 def reconcile_log(group_id: int, applied: int, start: EntryId, log: RecoveredLog) -> tuple[EntryId, list[Entry], bool]:
-    """(base, entries, whether the log begins anew) of a group whose state ends at `applied`, with the base `start`.
+    """Match a recovered log with the group's durable state. Returns (base, entries, whether the log was reset).
 
-    The state is ahead of the journal only where its rows came without a log: then the log begins anew there. The
-    journal may even hold another entry at that place, if the node died before it could note the new base.
-    Raises `DiskError` where they do not belong together.
+    `applied` is the state's applied index, and `start` is the base in its replica state. The state can be ahead of the
+    log only if its rows arrived without a log, as those of a snapshot do. The log then restarts at `start`. It may even
+    hold a different entry at that index, if the node stopped before it had recorded the new base.
+
+    Raises `DiskError` if the log and the state cannot belong together.
     """
     base, entries = EntryId(*log.base), log.entries
     reset_log = applied == start.index and _term_at(log, applied) != start.term
     if base.index > applied or (applied > base.index + len(entries) and not reset_log):
         raise DiskError(
-            f"the journal and the state of this directory do not belong together: of group {group_id} the state "
-            f"ends at {applied}, and the journal holds {base.index} to {base.index + len(entries)}; {RECOVERY_ADVICE}"
+            f"the Raft log and the state store of this data directory do not match: group {group_id} is "
+            f"applied up to index {applied}, but its log covers {base.index} to {base.index + len(entries)}; "
+            f"{RECOVERY_ADVICE}"
         )
     return (start, [], True) if reset_log else (base, entries, False)
 
 
 def _term_at(log: RecoveredLog, index: int) -> int | None:
-    """The term of the entry at an index of a recovered log; None if it does not hold it."""
+    """Return the term at an index of a recovered log, or None if the log does not cover that index."""
     base, term = log.base
     if index == base:
         return term
@@ -413,12 +430,12 @@ def _term_at(log: RecoveredLog, index: int) -> int | None:
 
 
 def initialized_replicas(replicas: dict[int, Replica]) -> list[tuple[Replica, StateMachine]]:
-    """Every replica that is not waiting for its first snapshot."""
+    """Return each replica that has a state machine, with that machine. The others wait for their first snapshot."""
     return [(each, each.machine) for each in replicas.values() if each.machine is not None]
 
 
 def raft_settings(settings: NodeSettings) -> RaftSettings:
-    """The core's part of a node's settings."""
+    """Derive the settings of the Raft core from those of the node."""
     return RaftSettings(
         heartbeat_seconds=settings.heartbeat_seconds,
         election_seconds_min=settings.election_seconds_min,
@@ -431,5 +448,5 @@ def raft_settings(settings: NodeSettings) -> RaftSettings:
 
 
 def initial_replica_state(configuration: Configuration, machine_state: bytes) -> bytes:
-    """The mark of a group at the start of a cluster: replica 1 at `FIRST`."""
+    """Return the replica state of a group in a new cluster: replica 1, at INITIAL_ENTRY_ID."""
     return encode_replica_state(1, configuration, machine_state, INITIAL_ENTRY_ID)

@@ -1,7 +1,8 @@
-"""Support between nodes, as a host applies it: which groups share which node, who sleeps, what a lapse wakes.
+"""The bridge between the support protocol, which works on pairs of nodes, and the Raft cores of a node's replicas.
 
-Owns the books between `Support` (pairs of nodes) and the cores (groups). Does not own the rules: P1 to P7 and Z3
-stand in node/liveness/support.py, the rest in node/raft/. Nothing here runs for a group that sleeps. Read next: node/raftstore/store.py.
+This module tracks which groups have members on which nodes and which groups are quiesced, and notifies the affected
+replicas when support is granted or ends. A quiesced group costs nothing here until that happens. The rules themselves
+are in node/liveness/support.py (P1 to P7 and Z3) and in node/raft/.
 """
 
 from collections import deque
@@ -23,25 +24,28 @@ from argosy.node.raft.quorum import has_quorum
 from argosy.node.replica.context import PeerConnections, StoreContext
 from argosy.node.replica.replica import Replica
 
-NOTIFICATIONS_PER_STEP_MAX = 256  # in one step; some 5 ms
+NOTIFICATIONS_PER_STEP_MAX = 256  # This many take about 5 ms.
 
 
 class UnavailableGroups(NamedTuple):
-    """Groups of whose voters no majority is in reach, and the nodes that they miss."""
+    """The groups without a reachable quorum, and the unreachable nodes that hold their members."""
 
     groups: tuple[int, ...]
     nodes: tuple[int, ...]
 
 
 class ReplicaLiveness:
-    """The support of one node.
+    """The support state of one node, and its effect on the node's replicas.
 
-    1. `_placed` holds the configuration of each group here by the nodes that it names: as many rows as groups, not as
-       members. The group's own `placed` is the same. One that does not sleep has it as its `booked` too: while that is
-       its configuration, it need not be told here that it has cycled.
-    2. Each group hears of lapses and grants in their order, group 0 at once, the others so many in a step: what
-       concerns ten thousand groups never keeps the loop from its promises. A new stretch begins only when all have
-       heard of the lapse before it (P2); until then the table holds no promise, so nothing is bound or counted.
+    1. `_groups_by_nodes` indexes each local group's configuration by the set of its member nodes, so it has one entry
+       per group, not one per member. `Replica.indexed_configuration` is the indexed value. An active replica also keeps
+       it in `liveness_configuration`, and the store skips `on_ready_handled` while that is still the current
+       configuration.
+    2. Each replica receives grants and withdrawals in order. The placement driver's replica is notified immediately,
+       and the others at most NOTIFICATIONS_PER_STEP_MAX per step, so that an event for 10,000 groups cannot delay the
+       renewal of support.
+    3. A new support epoch begins only after all replicas have been notified that the previous one ended (rule P2).
+       Until then the table shows no support, so no replica fortifies a leader or counts on that support.
     """
 
     def __init__(self, store: StoreContext, peers: PeerConnections, now: float) -> None:
@@ -55,17 +59,17 @@ class ReplicaLiveness:
         self.table.grace_until = self._support.grace_until
         self._groups_by_nodes: dict[tuple[int, ...], dict[int, Configuration]] = {}
         self._notifications: deque[tuple[SupportInput, list[int]]] = deque()
-        self.wake_at = self._support.wake_at  # when `tick` is due, in seconds of the node's clock
+        self.wake_at = self._support.wake_at  # The time at which `tick` is due, in seconds of the node's clock.
 
     def handle_messages(self, source: int, messages: list[SupportMessage]) -> None:
-        """What another node's support says."""
+        """Process support messages from the node `source`."""
         if self._store.settings.leases:
             self.wake_at = now = self._store.now
             for message in messages:
                 self._support.receive(source, message, now)
 
     def tick(self) -> None:
-        """After a step's messages: ask, notice lapses, and tell the groups that they concern."""
+        """Renew support, detect its expiry, and notify the affected replicas. This runs after a step's messages."""
         store = self._store
         if store.now >= self._support.wake_at:
             self._support.tick(store.now)
@@ -79,9 +83,9 @@ class ReplicaLiveness:
         self.wake_at = store.now if self._notifications else self._support.wake_at
 
     def _queue_notification(self, event: SupportInput) -> None:
-        """Have the groups that an event concerns told of it; group 0 is told now."""
-        known = event.groups if type(event) is QuiescenceMismatch else self._groups_on_node(event.node)
-        group_ids = sorted(known, reverse=True)
+        """Queue an event for the replicas that it affects. The placement driver's replica is notified immediately."""
+        affected = event.groups if type(event) is QuiescenceMismatch else self._groups_on_node(event.node)
+        group_ids = sorted(affected, reverse=True)
         if type(event) is SupportWithdrawn:
             event = SupportWithdrawn(event.node, self._count_followers_of(group_ids, event.node))
         if group_ids and group_ids[-1] == PD_GROUP_ID:
@@ -92,13 +96,13 @@ class ReplicaLiveness:
             self._support.finish_withdrawal(event.node)
 
     def _count_followers_of(self, group_ids: list[int], node: int) -> int:
-        """How many of these groups follow a leader on that node, and will campaign when they hear of the lapse (Z5)."""
-        groups = self._store.replicas.by_group
-        follows = (groups[group_id].raft.fortified_leader for group_id in group_ids if group_id in groups)
-        return sum(follow is not None and follow.node == node for follow in follows)
+        """Count the groups that follow a leader on `node`. They campaign when its support is withdrawn (rule Z5)."""
+        replicas = self._store.replicas.by_group
+        leaders = (replicas[group_id].raft.fortified_leader for group_id in group_ids if group_id in replicas)
+        return sum(leader is not None and leader.node == node for leader in leaders)
 
     def _deliver_notifications(self) -> None:
-        """Tell the next groups."""
+        """Deliver queued notifications, up to the limit for one step."""
         remaining = NOTIFICATIONS_PER_STEP_MAX
         while self._notifications and remaining:
             event, group_ids = self._notifications[0]
@@ -111,8 +115,11 @@ class ReplicaLiveness:
                     self._support.finish_withdrawal(event.node)
 
     def _notify_replica(self, group_id: int, event: SupportInput) -> None:
-        """Tell one group. Most have nothing to do for it, and do not cycle: on a node so busy that its grants come
-        late, the cycles of all groups for each of them would be what keeps it so."""
+        """Deliver an event to one replica, and schedule the replica only if the event changed something.
+
+        Most replicas are unaffected. On a node so busy that its grants arrive late, handling a `Ready` of every replica
+        for every grant would keep it overloaded.
+        """
         store = self._store
         replica = store.replicas.by_group.get(group_id)
         if replica is None:
@@ -120,22 +127,22 @@ class ReplicaLiveness:
         raft = replica.raft
         if type(event) is SupportExpired and not (raft.quiesced and raft.role == Role.LEADER):
             return
-        known = raft.quiesced, raft.role, raft.fortified_leader
+        previous_state = raft.quiesced, raft.role, raft.fortified_leader
         raft.now = store.now
         if type(event) is SupportExpired:
-            raft.step(Tick(store.now))  # Z6: it counts its support
+            raft.step(Tick(store.now))  # The leader recounts its support, and steps down without a quorum (rule Z6).
         elif type(event) is QuiescenceMismatch:
             raft.step(Unquiesce())
         else:
-            assert isinstance(event, SupportGranted | SupportWithdrawn), "the list of inputs is closed"
+            assert isinstance(event, SupportGranted | SupportWithdrawn), "unknown kind of support event"
             raft.step(event)
-        if raft.has_ready() or (raft.quiesced, raft.role, raft.fortified_leader) != known:
+        if raft.has_ready() or (raft.quiesced, raft.role, raft.fortified_leader) != previous_state:
             store.schedule(replica)
         elif raft.deadline < replica.scheduled_at:
             store.timers.reschedule(replica)
 
     def unavailable_groups(self) -> UnavailableGroups:
-        """The groups here that have lost their majority; costs next to nothing while all nodes are in reach."""
+        """Return the local groups that have no reachable quorum. This is cheap while all nodes are reachable."""
         own_node, now, table = self._store.identity.node, self._store.now, self.table
         unreachable = {
             node
@@ -144,24 +151,24 @@ class ReplicaLiveness:
             if node != own_node and not table.is_supported_by(node, now)
         }
         groups: set[int] = set()
-        missed: set[int] = set()
-        for nodes, known in self._groups_by_nodes.items():
+        missing_nodes: set[int] = set()
+        for nodes, configurations in self._groups_by_nodes.items():
             if unreachable.isdisjoint(nodes):
                 continue
-            lost = {
+            without_quorum = {
                 group_id
-                for group_id, configuration in known.items()
+                for group_id, configuration in configurations.items()
                 if not has_quorum(configuration, lambda member: member.node not in unreachable)
             }
-            if lost:
-                groups |= lost
-                missed |= unreachable.intersection(nodes)
-        return UnavailableGroups(tuple(sorted(groups)), tuple(sorted(missed)))
+            if without_quorum:
+                groups |= without_quorum
+                missing_nodes |= unreachable.intersection(nodes)
+        return UnavailableGroups(tuple(sorted(groups)), tuple(sorted(missing_nodes)))
 
-    # -- books -----------------------------------------------------------------------------------------------------
+    # -- indexes -----------------------------------------------------------------------------------------------------
 
     def on_ready_handled(self, replica: Replica) -> None:
-        """A group has cycled: its members may have changed, it may have gone to sleep or woken."""
+        """Update the indexes after a `Ready`, which may have changed a replica's members or its quiescence."""
         raft, group_id = replica.raft, replica.group_id
         quiesced = self._support.quiesced
         replica.liveness_configuration = None if raft.quiesced else raft.configuration
@@ -170,24 +177,24 @@ class ReplicaLiveness:
         if replica.indexed_configuration is not raft.configuration:
             self._index_configuration(replica, raft.configuration)
         elif raft.quiesced and raft.role is Role.LEADER and quiesced.has_leader(group_id, raft.term):
-            return  # it was only asked, as group 0 is for each tick
+            return  # The leader only served a query, as the placement driver does for each timestamp.
         if not raft.quiesced:
             quiesced.discard(group_id)
         elif raft.role == Role.LEADER:
             others = [each.node for each in all_members(raft.configuration) if each.replica_id != replica.replica_id]
             quiesced.add_leader(group_id, raft.term, others)
         else:
-            assert raft.fortified_leader is not None, "who sleeps is bound to whom it follows"
+            assert raft.fortified_leader is not None, "a quiesced follower must have a fortified leader"
             quiesced.add_follower(group_id, raft.term, raft.fortified_leader.node)
         self.table.active_groups = len(self._store.replicas.by_group) - len(quiesced)
 
     def on_replica_removed(self, replica: Replica) -> None:
-        """A group left this node."""
+        """Remove a replica from the indexes."""
         self._support.quiesced.discard(replica.group_id)
         self._index_configuration(replica, None)
 
     def _groups_on_node(self, node: int) -> list[int]:
-        """The groups that have a member on this node."""
+        """Return the local groups that have a member on `node`."""
         return [group_id for nodes, groups in self._groups_by_nodes.items() if node in nodes for group_id in groups]
 
     def _index_configuration(self, replica: Replica, configuration: Configuration | None) -> None:

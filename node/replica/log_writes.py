@@ -1,8 +1,4 @@
-"""What a step gives the journal, and what waits for the journal's answer: one record a step for all groups.
-
-Owns the record that is being gathered, the sequence numbers, and promises, which leave when the disk has answered.
-Does not own the disk (node/storage/log/store.py) nor what a group persists (node/replica/replica.py). Read next: node/raftstore/store.py.
-"""
+"""Batching of log writes into one record per step for all groups, and the messages that wait for its sync."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -12,40 +8,42 @@ from argosy.node.raft.messages import RaftMessage
 from argosy.node.replica.context import StoreContext
 from argosy.node.replica.replica import Replica
 
-# with fewer all wait for one disk at a time; without a limit a dead disk is fed for ever
+# With a lower limit, the replicas of a group would wait for one disk after another. Without a limit, a stalled disk
+# would be given records forever.
 RECORDS_IN_FLIGHT_MAX: Final = 4
-# group, its last term and index then, promises
+# Each waiter is a replica, its last term and index at the time of the write, and the messages to send after the sync.
 SyncWaiters = list[tuple[Replica, int, int, Sequence[tuple[int, RaftMessage]]]]
 
 
 class LogWriteBatcher:
-    """The records of one node.
+    """The log records of one node that are being collected or written.
 
-    1. A promise of a group leaves only when every record that holds something of that group is synced (traps 1).
-    2. Records are synced in their order; `_pending` holds what waits for those that are not yet.
+    1. A replica's after-append messages are sent only when every record with changes of that replica is synced. A vote
+       or an acknowledgement therefore never depends on state that a crash could lose.
+    2. Records are synced in order. `_in_flight` holds the waiters of the records that are not synced yet.
     """
 
     def __init__(self, store: StoreContext) -> None:
         self._store = store
-        self.batch: list[GroupRecord] = []  # what this step has to persist
-        # the journal has so many records to answer for that commands had better gather for the next
+        self.batch: list[GroupRecord] = []  # The changes that this step must persist.
+        # Whether so many records are in flight that new commands should be batched for a later one.
         self.is_busy = False
-        self._next_sequence = 1  # the number of the record that is gathered: one object for all groups in it
+        self._next_sequence = 1  # The sequence of the record being collected. Its replicas share this int object.
         self._in_flight: dict[int, SyncWaiters] = {}
-        self._last_progress_at = 0.0  # when the journal last answered, or got something after it had answered for all
+        self._last_progress_at = 0.0  # The time of the last sync, or of the first write after the log store was idle.
         self._batch_waiters: SyncWaiters = []
 
     @property
     def stall_seconds(self) -> float:
-        """For how many seconds the journal has not answered, though there is something to answer for."""
+        """The time for which the log store has had records in flight without completing a sync."""
         return self._store.now - self._last_progress_at if self._in_flight else 0.0
 
     def reset_stall_timer(self, now: float) -> None:
-        """The journal is silent from now on only."""
+        """Measure a stall of the log store from `now` on."""
         self._last_progress_at = now
 
     def pop_record(self) -> LogRecord:
-        """What this step has gathered for the journal."""
+        """Return the record that this step has collected, and start a new one."""
         record = LogRecord(self._next_sequence, self.batch)
         if not self._in_flight:
             self._last_progress_at = self._store.now
@@ -56,7 +54,7 @@ class LogWriteBatcher:
         return record
 
     def on_synced(self, synced_sequence: int) -> None:
-        """All records up to this one are durable."""
+        """Notify the replicas that all records up to `synced_sequence` are durable, and send their held messages."""
         store, replicas = self._store, self._store.replicas.by_group
         self._last_progress_at = now = store.now
         for sequence in range(self._next_sequence - len(self._in_flight), synced_sequence + 1):
@@ -71,14 +69,14 @@ class LogWriteBatcher:
         self.is_busy = len(self._in_flight) >= RECORDS_IN_FLIGHT_MAX
 
     def persist(self, replica: Replica, change: GroupRecord, messages: Sequence[tuple[int, RaftMessage]]) -> None:
-        """Put a change into this step's record; the promises leave when it is durable."""
+        """Add a change to this step's record, and send `messages` when that record is durable."""
         self.batch.append(change)
         log = replica.raft.log
         self._batch_waiters.append((replica, log.last_term, log.last_index, messages))
         replica.last_log_sequence = self._next_sequence
 
     def send_after_sync(self, replica: Replica, messages: Sequence[tuple[int, RaftMessage]]) -> None:
-        """Send these when all that this group has asked to persist is durable."""
+        """Send `messages` once all of the replica's earlier changes are durable."""
         if replica.last_log_sequence == self._next_sequence:
             waiters = self._batch_waiters
         elif replica.last_log_sequence in self._in_flight:
@@ -91,6 +89,6 @@ class LogWriteBatcher:
         waiters.append((replica, log.last_term, log.last_index, messages))
 
     def delete_log(self, group_id: int) -> int:
-        """The group's log counts for nothing; the number of the record that says so."""
+        """Add the deletion of a group's log to this step's record, and return the record's sequence."""
         self.batch.append(GroupRecord(group_id, destroyed=True))
         return self._next_sequence

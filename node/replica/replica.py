@@ -1,12 +1,7 @@
-"""One replica of one group on this node: a Raft core, a machine, and the requests that wait for them.
+"""One replica of a Raft group: a Raft core, a state machine, and the requests that wait for them.
 
-Owns the way of a request from admission to its reply, and the order persist, send, apply. Does not own frames,
-links or the disk: they are reached through the host. Read next: node/protocol/state_machine.py, node/replica/proposal_batch.py.
-
-What lies before a replica: its requests by what they wait for, and what is to be applied.
-
-Owns the containers, which are there only while one of them holds something: ten thousand sleeping groups have ten
-each, and an empty set takes 216 bytes. Does not own what moves requests between them (node/replica/replica.py).
+This module takes a request from admission to its reply, and handles each `Ready` in the order persist, send, apply. It
+reaches the network and the disk only through `StoreContext`.
 """
 
 from collections.abc import Hashable, Sequence
@@ -57,7 +52,11 @@ from argosy.node.storage.disk.space import command_rejection_reason
 
 
 class PendingRequests:
-    """Made when a group first needs one of these (`Group.desk`), gone when it sleeps and all are empty."""
+    """A replica's queues of pending requests and of committed entries waiting to be applied.
+
+    The queues are allocated on first use (`Replica.pending`), and freed when the replica quiesces and all are empty. An
+    empty set takes 216 bytes, and a node may hold 10,000 idle replicas with ten containers each.
+    """
 
     __slots__ = (
         "apply_queue",
@@ -73,20 +72,21 @@ class PendingRequests:
     )  # fmt: skip
 
     def __init__(self) -> None:
-        # replica -> node, of those that were heard or looked for since it last slept
+        # The node of each peer replica that was heard from or looked up since the group last quiesced.
         self.node_by_replica: dict[int, int] = {}
         self.proposed: dict[int, Request] = {}
-        self.apply_queue: list[tuple[int, Sequence[Entry]]] = []  # committed entries that are not applied yet
+        self.apply_queue: list[tuple[int, Sequence[Entry]]] = []  # Committed entries that are not applied yet.
         self.unproposed: list[AdmittedRequest] = []
         self.queued_reads: list[Request] = []
         self.reads_by_round: dict[int, list[Request]] = {}
         self.parked: dict[Hashable, list[tuple[Request, Any]]] = {}
-        self.park_deadlines: dict[Hashable, float] = {}  # when the next one of each token that is parked on rings
+        self.park_deadlines: dict[Hashable, float] = {}  # The earliest timeout of the requests parked on each token.
         self.running_tokens: set[Hashable] = set()
-        self.config_changes: dict[int, list[Request]] = {}  # changes under way, by the version of their configuration
+        # The requests for membership changes in progress, by the version of their configuration.
+        self.config_changes: dict[int, list[Request]] = {}
 
     def is_empty(self) -> bool:
-        """Would nothing be lost without it?"""
+        """Return whether all queues are empty, so that this object can be freed."""
         in_use = self.node_by_replica or self.proposed or self.apply_queue or self.unproposed or self.queued_reads
         return not (
             in_use
@@ -98,17 +98,19 @@ class PendingRequests:
         )
 
 
-LEADER_READY_TOKEN: Final = ("serves",)  # the token of requests that came before L1 was fulfilled
-LEADER_KNOWN_TOKEN: Final = ("led",)  # of queries that came while nobody was known to lead
+# The wait token of requests that arrive before a new leader has applied an entry of its own term (rule L1).
+LEADER_READY_TOKEN: Final = ("serves",)
+LEADER_KNOWN_TOKEN: Final = ("led",)  # The wait token of queries that arrive while no leader is known.
 
 
 class Replica:
-    """A replica and its requests.
+    """A replica and its pending requests.
 
-    1. `waiting` holds the leader's proposed requests by index; it is empty while this replica does not lead, so an
-       entry that a later leader put at the same index never answers an older request (F3).
-    2. A request is in exactly one of: `proposals`, `waiting`, `reading`, `rounds`, `parked`, or answered.
-    3. `machine` is None while the replica is uninitialised: it waits for its first snapshot.
+    1. `proposed` holds the leader's proposed requests by log index. It is empty while this replica is not the leader,
+       so an entry that a later leader puts at the same index never answers an older request (rule F3).
+    2. A request that has not been answered is in exactly one of `unproposed`, `proposed`, `queued_reads`,
+       `reads_by_round`, `parked` and `config_changes`.
+    3. `machine` is None while the replica is uninitialized, that is, until its first snapshot.
     """
 
     __slots__ = (
@@ -142,16 +144,20 @@ class Replica:
         self.group_id, self.replica_id = group_id, replica_id
         self.raft = raft
         self.machine = machine
-        self.saved_configuration: Configuration | None = None  # of the durable mark, or what is to become it
-        self.saved_state_version = 0  # how often the machine's had moved then
-        self.liveness_configuration: Configuration | None = None  # both are of node/replica/liveness.py
+        # The configuration and state version last written to the replica state, which is rewritten only when either
+        # changes.
+        self.saved_configuration: Configuration | None = None
+        self.saved_state_version = 0
+        # These two fields belong to `ReplicaLiveness` (node/replica/liveness.py).
+        self.liveness_configuration: Configuration | None = None
         self.indexed_configuration: Configuration | None = None
-        self.configuration = raft.configuration_at(raft.applied)  # as of what is applied, whatever the log goes on to
-        self.leader_term = 0  # the term in which `machine.lead` was called, 0 if it does not lead
+        # The applied configuration. The log may already hold a later one.
+        self.configuration = raft.configuration_at(raft.applied)
+        self.leader_term = 0  # The term in which `on_become_leader` was called, or 0 if this replica does not lead.
         self.flushed_index = raft.applied
-        self.last_log_sequence = 0  # the last record that holds something of this group
+        self.last_log_sequence = 0  # The sequence of the last log record with changes of this replica.
         self.scheduled_at, self.read_round, self.restoring = inf, 0, False
-        # how many are parked; whether a request has come since the last cycle
+        # The number of parked requests, and whether a request has arrived since the last `handle_ready`.
         self.parked_count, self.had_request = 0, False
         self.batch_window: BatchWindow | None = None
         if machine is not None:
@@ -160,44 +166,46 @@ class Replica:
     # -- requests --------------------------------------------------------------------------------------------------
 
     def pending(self) -> PendingRequests:
-        """Its requests and what is to be applied."""
+        """Return the replica's queues, allocating them if necessary."""
         if self._pending is None:
             self._pending = PendingRequests()
         return self._pending
 
     def node_of(self, replica_id: int) -> int:
-        """The node on which a replica lives; 0 if nobody knows."""
+        """Return the node of a replica of this group, or 0 if it is unknown."""
         nodes = self.pending().node_by_replica
         node = nodes.get(replica_id)
         if not node:
-            follow = self.raft.fortified_leader  # a leader that is leaving may be named there only
-            leader_node = follow.node if follow is not None and follow.replica_id == replica_id else 0
+            # A leader that is being removed may be missing from the configuration.
+            leader = self.raft.fortified_leader
+            leader_node = leader.node if leader is not None and leader.replica_id == replica_id else 0
             node = nodes[replica_id] = leader_node or node_of(self.raft.configuration, replica_id)
         return node
 
     @property
     def is_follower(self) -> bool:
-        """Whether requests are sent elsewhere."""
+        """Whether this replica redirects requests, because it is not the leader or is uninitialized."""
         return self.raft.leader_state is None or self.machine is None
 
     def not_leader_reply(self) -> NotLeader:
-        """The reply of a replica that does not lead, with whom it follows."""
+        """Return a `NotLeader` reply that names the current leader if it is known."""
         leader = self.raft.leader
         node = self.node_of(leader) if leader and leader != self.replica_id else 0
         return self.store.redirect(self.group_id, node)
 
     def handle_request(self, request: Request) -> None:
-        """Begin, or begin again (L4), at the first rule."""
+        """Handle a new or retried request. A retried request goes through all checks again (rule L4)."""
         store, raft, self.had_request = self.store, self.raft, True
         if self.is_follower:
             if raft.quiesced or not raft.leader:
-                raft.step(Unquiesce())  # Z4: it may be that nobody leads any more
+                raft.step(Unquiesce())  # Check whether the group still has a leader (rule Z4).
             if raft.leader or request.arrived_at < store.now or request.message.kind == "command":
-                # a command's sender must know at once that nothing comes of it
+                # Commands are never parked here: the sender must learn immediately that its command had no effect.
                 store.reply(request, self.not_leader_reply())
-            elif store.is_partitioned():  # It would not hear of the next leader.
+            elif store.is_partitioned():  # This node would not learn of the next leader.
                 store.reply(request, self.not_leader_reply())
-            else:  # who asks again and again finds the next leader no sooner
+            # Hold the query until a leader is elected. Otherwise the client would poll throughout the election.
+            else:
                 self.park(request, Wait(LEADER_KNOWN_TOKEN, timeout=LEADER_WAIT_SECONDS))
         elif not self.leader_term:
             self.park(request, Wait(LEADER_READY_TOKEN))
@@ -210,7 +218,7 @@ class Replica:
 
     def _handle_command(self, request: Request) -> None:
         store, machine = self.store, self.machine
-        assert machine is not None, "a leader has a machine"
+        assert machine is not None, "a leader must have a state machine"
         command: CommandRequest = request.message  # type: ignore[assignment]
         stall_reason = command_rejection_reason(store.state, self.group_id, command)
         if stall_reason or len(request.body) > ENTRY_BYTES_MAX or not self.raft.accepts_proposals:
@@ -225,12 +233,12 @@ class Replica:
         elif type(outcome) is Answer:
             store.reply(request, outcome.reply)
         else:
-            assert type(outcome) is Wait, "admit answers, proposes or waits"
+            assert type(outcome) is Wait, "admit must return Proposal, Answer or Wait"
             self.park(request, outcome)
 
     def _read(self, request: Request) -> None:
         store, machine = self.store, self.machine
-        assert machine is not None, "a leader has a machine"
+        assert machine is not None, "a leader must have a state machine"
         if store.reply_budget.total and store.reject_read_if_over_budget(request):
             return
         if store.keys_scanned >= KEYS_SCANNED_PER_STEP and store.try_defer(request):
@@ -239,14 +247,18 @@ class Replica:
         store.keys_scanned += request.keys_scanned
         if type(outcome) is Answer:
             store.reply(request, outcome.reply)
-        elif type(outcome) is GrantReadIndex:  # no less than what is applied, also in the middle of an apply
+        # `applying` covers everything that is applied, even in the middle of an apply.
+        elif type(outcome) is GrantReadIndex:
             store.reply(request, ReadIndexGrant(self.raft.applying))
         else:
-            assert type(outcome) is Wait, "read answers, waits or permits"
+            assert type(outcome) is Wait, "read must return Answer, GrantReadIndex or Wait"
             self.park(request, outcome)
 
     def park(self, request: Request, wait: Wait, reply: Any = None) -> None:
-        """Let a request wait for a token; with a `reply`, only the reply waits. Busy where too many wait already."""
+        """Park a request until its wait token is woken, or reject it with `OVERLOADED` if too many are parked.
+
+        With a `reply`, the request has already been applied, and only the reply is delayed.
+        """
         token = wait.token
         if reply is None and self.parked_count >= PARKED_REQUESTS_MAX:
             self.store.reply(request, OVERLOADED)
@@ -255,7 +267,8 @@ class Replica:
         pending = self.pending()
         pending.parked.setdefault(token, []).append((request, reply))
         deadline = self.store.now + wait.timeout
-        if deadline < pending.park_deadlines.get(token, inf):  # one for all: each wakes all of them
+        # One timeout per token suffices, because it wakes all requests parked on the token.
+        if deadline < pending.park_deadlines.get(token, inf):
             pending.park_deadlines[token] = deadline
             self.store.timers.add_timeout(deadline, self, token)
         if wait.coroutine is not None and token not in pending.running_tokens:
@@ -267,19 +280,19 @@ class Replica:
         self.unpark(token)
 
     def on_timeout(self, token: Hashable) -> None:
-        """An alarm: who waits for this token has waited for long enough, if none has rung since it was set."""
+        """Retry the requests parked on `token`, unless this timeout is left over from an earlier wait."""
         if self.pending().park_deadlines.get(token, inf) <= self.store.now:
             self.unpark(token)
 
     def unpark(self, token: Hashable) -> None:
-        """Who waits for this token begins again; who is older than its deadline is dropped."""
-        rows = self.pending().parked.pop(token, None)
-        if rows is None:
+        """Retry the requests that are parked on `token`, and drop those past their deadline."""
+        waiters = self.pending().parked.pop(token, None)
+        if waiters is None:
             return
         del self.pending().park_deadlines[token]
-        self.parked_count -= len(rows)
+        self.parked_count -= len(waiters)
         oldest = self.store.now - REQUEST_TIMEOUT_SECONDS
-        for request, reply in rows:
+        for request, reply in waiters:
             if reply is not None:
                 self.store.reply(request, reply)
             elif request.arrived_at >= oldest:
@@ -287,20 +300,21 @@ class Replica:
         self.store.schedule(self)
 
     def stop(self) -> None:
-        """This replica goes: what waits here is sent elsewhere."""
+        """Redirect all waiting requests, because this replica is being removed."""
         self._on_leadership_lost()
 
     def transfer_leadership(self, target: int) -> str | None:
-        """Have another voter lead; why not, if the core does not take the order."""
+        """Start a leadership transfer to the replica `target`. Returns the reason if the Raft core refuses."""
         self.store.schedule(self)
-        if self.pending().unproposed:  # what was admitted is proposed first: else readers would wait for it for ever
+        # Propose the admitted commands first. Otherwise readers would wait for their in-flight writes forever.
+        if self.pending().unproposed:
             self._propose()
         return self.raft.step(TransferLeadership(target))
 
-    # -- the cycle -------------------------------------------------------------------------------------------------
+    # -- handling a Ready --------------------------------------------------------------------------------------------
 
     def handle_ready(self) -> None:
-        """All that the core wants done, until it wants nothing more."""
+        """Propose commands, start read rounds and process each `Ready`, until the Raft core has no more work."""
         pending = self.pending()
         self._sync_role(pending)
         while True:
@@ -311,15 +325,15 @@ class Replica:
             ready = self.raft.ready()
             if ready is None:
                 break
-            more = self._process_ready(ready, pending)
-            if more or ready.committed:
+            has_more = self._process_ready(ready, pending)
+            if has_more or ready.committed:
                 self._sync_role(pending)
-            if not more:
+            if not has_more:
                 break
         if self.leader_term and self.machine is not None:
             for coroutine in self.machine.background_tasks(self.store.now):
                 self.store.start_task(coroutine)
-        # who is asked in its sleep, for ticks or to read, is so again soon
+        # A quiesced replica that has just served a query will probably get another soon, so it keeps its queues.
         if self.raft.quiesced and not self.had_request:
             self.batch_window = None
             pending.node_by_replica.clear()
@@ -329,15 +343,15 @@ class Replica:
 
     def _propose(self) -> None:
         pending = self.pending()
-        rows, pending.unproposed = pending.unproposed, []
+        admitted, pending.unproposed = pending.unproposed, []
         self.batch_window = BatchWindow(self.store.now)
         bodies, index = [], self.raft.log.last_index
-        for body, request in build_entries(rows):
+        for body, request in build_entries(admitted):
             index += 1
             pending.proposed[index] = request
             bodies.append(body)
         self.raft.step(Propose(bodies))
-        assert index == self.raft.log.last_index, "the core appended all or nothing"
+        assert index == self.raft.log.last_index, "the Raft core must append all proposed entries"
 
     def _start_read_round(self) -> None:
         self.read_round += 1
@@ -346,7 +360,10 @@ class Replica:
         self.raft.step(ReadIndex(self.read_round))
 
     def _sync_role(self, pending: PendingRequests) -> None:
-        """Tell the machine when its leadership begins and ends (L1: not before an own entry is applied)."""
+        """Tell the state machine when its leadership begins and ends, and retry the requests that waited for that.
+
+        Leadership begins only after the leader has applied an entry of its own term (rule L1).
+        """
         raft = self.raft
         leader_term = raft.term if raft.leader_state is not None else 0
         if leader_term == self.leader_term and (leader_term or not pending.parked):
@@ -363,21 +380,20 @@ class Replica:
             self.unpark(LEADER_READY_TOKEN)
 
     def _on_leadership_lost(self) -> None:
-        """Leadership is over. What was proposed is not answered (F3); the rest never was proposed."""
+        """Clear the leader's queues, and redirect the requests that were never proposed.
+
+        Proposed requests get no reply, because a later leader may still commit them (rule F3).
+        """
         if self.leader_term:
-            assert self.machine is not None, "who led has a machine"
+            assert self.machine is not None, "a former leader must have a state machine"
             self.leader_term = 0
             self.machine.on_step_down()
         self.batch_window, pending = None, self.pending()
         pending.proposed.clear()
         pending.config_changes.clear()
-        rounds, parked, pending.reads_by_round, pending.parked, self.parked_count = (
-            pending.reads_by_round,
-            pending.parked,
-            {},
-            {},
-            0,
-        )
+        rounds, pending.reads_by_round = pending.reads_by_round, {}
+        parked, pending.parked = pending.parked, {}
+        self.parked_count = 0
         pending.park_deadlines.clear()
         unproposed = (
             [request for _, request in pending.unproposed] + pending.queued_reads + list(chain(*rounds.values()))
@@ -392,10 +408,13 @@ class Replica:
             self.store.reply(request, self.not_leader_reply())
 
     def _process_ready(self, ready: Ready, pending: PendingRequests) -> bool:
-        """Do it; whether it can have given the core more to do. To write and to send cannot: it hears of that later.
-        And to a follower's core it does not matter what is applied."""
+        """Persist, send and apply the contents of a `Ready`.
+
+        Returns True if the Raft core may have more work. Persisting and sending never cause that, because they complete
+        in a later step. Neither does applying entries on a follower.
+        """
         store = self.store
-        if ready.hard_state is not None:  # with every change of the log there is one
+        if ready.hard_state is not None:  # Every change of the log comes with a hard state.
             change = GroupRecord(self.group_id, ready.hard_state, ready.first_index, ready.entries, ready.base)
             store.log_batcher.persist(self, change, ready.messages_after_append)
         elif ready.messages_after_append:
@@ -420,9 +439,9 @@ class Replica:
 
     def _process_rare_ready(self, ready: Ready) -> None:
         store = self.store
-        self.apply_committed()  # each of these looks at the rows
+        self.apply_committed()  # All of the following cases need the rows to be up to date.
         for token, index in ready.read_states:
-            assert index <= self.raft.applied, "a round is handed out when its index is applied"
+            assert index <= self.raft.applied, "a read round must not be released before its index is applied"
             for request in self.pending().reads_by_round.pop(token, ()):
                 self._read(request)
         for request in chain(*(self.pending().reads_by_round.pop(token, ()) for token in ready.dropped_reads)):
@@ -435,7 +454,7 @@ class Replica:
     # -- applying ----------------------------------------------------------------------------------------------------
 
     def apply_committed(self) -> None:
-        """Apply what is committed and was handed out."""
+        """Apply the committed entries in the apply queue."""
         pending = self.pending()
         apply_queue, pending.apply_queue = pending.apply_queue, []
         for first, committed in apply_queue:
@@ -443,14 +462,14 @@ class Replica:
 
     def _apply_entries(self, first_index: int, entries: Sequence[Entry]) -> None:
         machine, proposed = self.machine, self.pending().proposed
-        assert machine is not None, "a replica applies only after its first snapshot"
+        assert machine is not None, "an uninitialized replica cannot apply entries"
         index, config_changed = first_index, False
         state_version = machine.state_version if len(entries) > 1 else 0
         for entry in entries:
             kind, body = entry.kind, entry.body
             if kind == COMMAND:
                 if index > first_index and (config_changed or machine.state_version != state_version):
-                    # if this one has effects, the mark of before it cannot be had any more
+                    # Save the replica state first. If this entry splits or merges the range, that state is lost.
                     self._commit_batch(index - 1)
                     state_version = self.saved_state_version
                 request = proposed.pop(index, None) if proposed else None
@@ -461,7 +480,8 @@ class Replica:
                         if isinstance(effect, StartGroup):
                             self.store.replicas.apply_split(self, effect)
                         else:
-                            self._commit_batch(index)  # the longer span is durable no later than the other's tombstone
+                            # The merged span must be durable no later than the other replica's tombstone.
+                            self._commit_batch(index)
                             self.store.replicas.apply_merge(self, effect)
                 if request is not None:
                     for each, outcome in split_outcomes(request, applied):
@@ -483,8 +503,11 @@ class Replica:
             self._on_configuration_applied()
 
     def _on_configuration_applied(self) -> None:
-        """A configuration is applied: done is what ordered it or an earlier one, but not by its joint half. A replica
-        that it leaves out goes, unless it came later: a newcomer's snapshot may be older than other changes."""
+        """Answer the membership changes that the applied configuration completes, and remove this replica if needed.
+
+        A joint configuration completes no change. A replica that the configuration omits is removed only if it had been
+        added before. A new replica can start from an older snapshot, and then applies configurations that predate it.
+        """
         if not self.configuration.outgoing:
             config_changes = self.pending().config_changes
             for version in [each for each in config_changes if each <= self.configuration.version]:
@@ -501,8 +524,11 @@ class Replica:
             self.store.reply(request, applied.reply)
 
     def _commit_batch(self, index: int) -> None:
-        """One atomic batch: rows, applied index, and the mark if it has changed (traps 4)."""
-        assert self.machine is not None, "a replica applies only after its first snapshot"
+        """End an atomic batch of rows, with the applied index and, if it has changed, the replica state.
+
+        The rows and their index must be one write. Otherwise a restart would skip entries or apply them twice.
+        """
+        assert self.machine is not None, "an uninitialized replica cannot apply entries"
         configuration, state_version, replica_state = self.configuration, self.machine.state_version, None
         if state_version != self.saved_state_version or configuration is not self.saved_configuration:
             replica_state = encode_replica_state(self.replica_id, configuration, self.machine.encode_state())

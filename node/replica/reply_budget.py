@@ -19,9 +19,9 @@ LARGE_REPLY_BYTES: Final = 4 << 10
 
 
 class ReplyBudget:
-    """The bytes that wait in the transport, plus the large replies of the present step.
+    """The bytes that wait in the transport, plus the large replies of the current step.
 
-    1. A connection that holds REPLY_BYTES_PER_LINK_MAX gets no more rows.
+    1. A connection that holds REPLY_BYTES_PER_CONNECTION_MAX gets no more rows.
     2. Above REPLY_BYTES_SOFT_MAX in total, only connections that hold nothing get rows. Clients that read their replies
        are thus served, however many others do not.
     3. Above REPLY_BYTES_HARD_MAX in total, no read gets a large reply.
@@ -31,7 +31,8 @@ class ReplyBudget:
         self.total = 0
         self._unsent: dict[int, SendBacklog] = {}
         self._step_bytes: dict[int, int] = {}
-        self._rejected: set[int] = set()  # in this step; their further reads are not even evaluated
+        # The connections that had a reply rejected in this step. Their further reads are not evaluated.
+        self._rejected: set[int] = set()
 
     def has_capacity(self, conn_id: int) -> bool:
         """Return whether a read that came by this connection should be evaluated."""
@@ -42,7 +43,7 @@ class ReplyBudget:
         return not buffered or self.total < REPLY_BYTES_SOFT_MAX
 
     def try_reserve(self, conn_id: int, size: int, rejectable: bool) -> bool:
-        """Count a large reply. Returns False, and counts nothing, if it is `refusable` and does not fit."""
+        """Count a large reply. Returns False, and counts nothing, if it is `rejectable` and does not fit."""
         if rejectable and (self.total >= REPLY_BYTES_HARD_MAX or not self.has_capacity(conn_id)):
             self._rejected.add(conn_id)
             return False

@@ -1,7 +1,7 @@
-"""The way of a snapshot: dump, chunks, offer, restore (Raft paper section 7).
+"""Sending and installing Raft snapshots (Raft paper, section 7).
 
-Owns what is under way of snapshots, out of this node and into it. Does not own replicas (replicas.py) nor when a
-follower needs one: the core says so. Read next: node/storage/state/store.py.
+When the Raft core asks for a snapshot, the leader exports the span from its state store and sends the rows in chunks.
+The core then sends a `SnapshotOffer`, and the follower restores the chunks that it has collected.
 """
 
 from collections import defaultdict, deque
@@ -38,38 +38,39 @@ from argosy.node.replica.replica import Replica
 
 @dataclass(eq=False, slots=True)
 class _OutgoingSnapshot:
-    """A snapshot that a follower needs, as the core asked for it in this term."""
+    """A snapshot for a follower, requested by the Raft core in `term`."""
 
     replica: Replica
     term: int
     follower: int
-    node: int  # the follower's
-    span: tuple[bytes, bytes] = (b"", b"")  # whose rows are dumped
+    node: int  # The follower's node.
+    span: tuple[bytes, bytes] = (b"", b"")  # The span that is exported.
 
 
 @dataclass(slots=True)
 class _IncomingSnapshot:
-    """A snapshot on its way in: chunks in order, then the mark, which stays empty unless all of them have come."""
+    """A snapshot that is being received. `replica_state` arrives last, and is set only if no chunk is missing."""
 
     source: int
     index: int
-    last_chunk_at: float  # when something of it came last
+    last_chunk_at: float  # The arrival time of the latest chunk.
     chunks: list[bytes] = field(default_factory=list)
     replica_state: bytes = b""
 
 
 class SnapshotManager:
-    """The snapshots of one node that are under way.
+    """The snapshots that one node is sending and receiving.
 
-    1. Two replicas on one node never overlap: a snapshot whose span another machine here holds is not taken, unless
-       it holds all that this one was merged into: then the one goes in the same commit (traps 15).
-    2. A snapshot is restored whole or not at all. Some of its chunks may be missed: an earlier one was being
-       restored as they came, or its offer came twice. So each says of which index it is, and the mark's place is
-       -1 - the number of chunks before it.
-    3. A large one never fills a link, nor holds up for long what else goes by it: the next chunks leave when the
-       follower's node has answered a question that left after those before them.
-    4. Few are under way to one node at once: if it comes back it may need those of all its ranges, and holds what has
-       come. No other node waits for that: on a full disk nothing becomes durable for as long as it is full.
+    1. Two replicas on one node never overlap. A snapshot whose span overlaps another local replica is rejected, unless
+       that replica was merged into the snapshot's range. The other replica is then removed in the same commit.
+    2. A snapshot is restored completely or not at all. Chunks can be missed, for example if they arrive while an
+       earlier snapshot is being restored, or if an offer arrives twice. Each chunk therefore carries the snapshot's
+       index and its position. The replica state comes last, at position -1 minus the number of chunks.
+    3. A large snapshot neither fills a connection nor delays its other traffic for long. The next chunks are sent only
+       after the follower's node has answered a request that was sent after the previous ones.
+    4. At most CONCURRENT_SNAPSHOTS_MAX snapshots go to one node at a time, because a returning node may need one for
+       every range and holds them in memory. The limit is per node, so a node that cannot restore anything, such as one
+       with a full disk, delays no other node.
     """
 
     def __init__(
@@ -85,15 +86,15 @@ class SnapshotManager:
         self._assembly = assembly
         self._replicas = replicas
         self._state = state
-        self._exports: dict[int, _OutgoingSnapshot] = {}  # by ticket
-        self._queued: defaultdict[int, deque[_OutgoingSnapshot]] = defaultdict(deque)  # by node
-        self._active_nodes: list[int] = []  # the node of each that is under way
+        self._exports: dict[int, _OutgoingSnapshot] = {}  # By export id.
+        self._queued: defaultdict[int, deque[_OutgoingSnapshot]] = defaultdict(deque)  # By target node.
+        self._active_nodes: list[int] = []  # The target node of each snapshot in progress.
         self._last_export_id = 0
         self._incoming: dict[int, _IncomingSnapshot] = {}
         self._restoring: dict[int, tuple[EntryId, Configuration, list[int]]] = {}
 
     def queue_snapshot(self, replica: Replica, follower: int) -> None:
-        """A follower needs a snapshot: dump the span, aside, when its turn has come."""
+        """Queue a snapshot for a follower, and start its export if the limit for the follower's node allows."""
         outgoing = _OutgoingSnapshot(replica, replica.raft.term, follower, replica.node_of(follower))
         if replica.group_id == PD_GROUP_ID:
             self._queued[outgoing.node].appendleft(outgoing)
@@ -102,7 +103,7 @@ class SnapshotManager:
         self._start_queued(outgoing.node)
 
     def _start_queued(self, node: int) -> None:
-        """Begin those for a node whose turn it is; group 0 waits for nobody."""
+        """Start the queued snapshots for a node, up to the limit. The placement driver's snapshot is exempt from it."""
         queue, store = self._queued[node], self._store
         while queue and (
             self._active_nodes.count(node) < CONCURRENT_SNAPSHOTS_MAX or queue[0].replica.group_id == PD_GROUP_ID
@@ -110,9 +111,10 @@ class SnapshotManager:
             outgoing = queue.popleft()
             replica = outgoing.replica
             if store.settings.leases and not replica.raft.support.is_supported_by(node, store.now):
-                self._report_sent(outgoing, None)  # others would wait for its silence
+                # The node may be down, and other snapshots would queue behind its timeout.
+                self._report_sent(outgoing, None)
             elif self._is_still_leader(outgoing):
-                assert replica.machine is not None, "a leader has a machine"
+                assert replica.machine is not None, "a leader must have a state machine"
                 self._active_nodes.append(node)
                 self._last_export_id += 1
                 self._exports[self._last_export_id] = outgoing
@@ -122,11 +124,11 @@ class SnapshotManager:
             del self._queued[node]
 
     def on_exported(self, event: SnapshotExported) -> None:
-        """The rows are there: send them, then let the core offer them."""
+        """Start sending a snapshot whose export has finished."""
         self._store.start_task(self._send_exported(self._exports.pop(event.export_id), event))
 
     def _send_exported(self, outgoing: _OutgoingSnapshot, export: SnapshotExported) -> Coro[None]:
-        """Without a mark there was no room for the rows."""
+        """Send an export, and start the next snapshot. An empty replica state means that the export had no space."""
         if not export.replica_state:
             yield Sleep(EXPORT_RETRY_SECONDS)
         base = (
@@ -140,27 +142,33 @@ class SnapshotManager:
         self._start_queued(outgoing.node)
 
     def _snapshot_base(self, outgoing: _OutgoingSnapshot, export: SnapshotExported) -> EntryId | None:
-        """Where the rows stand; None if they cannot be used, as where the log does not go on from there any more."""
+        """Return the log position of an export, or None if it is unusable, for example after a log compaction."""
         term, machine = outgoing.replica.raft.log.term(export.index), outgoing.replica.machine
         if term is None:
-            return None  # first of all: at 0 the mark is still that of the empty replica which a split has made whole
-        assert machine is not None, "a leader has a machine"
+            # Check this first. An export at index 0 has the state of an uninitialized replica, which a split has filled
+            # since, and that state has no span.
+            return None
+        assert machine is not None, "a leader must have a state machine"
         if machine.span_of_state(decode_replica_state(export.replica_state)[2]) != outgoing.span:
-            return None  # a split stands between the mark and the span that was asked for: begin anew
+            return None  # The range has split between the exported state and the requested span, so start over.
         return EntryId(export.index, term)
 
     def _send_chunks(self, outgoing: _OutgoingSnapshot, base: EntryId, export: SnapshotExported) -> Coro[None]:
-        """Each chunk is read when its turn has come: together they may be larger than memory. The follower holds all of
-        them until they are durable there, which is waited for."""
-        replica, node, outbox = outgoing.replica, outgoing.node, self._peers
+        """Send the chunks and the replica state, and wait until the follower has restored a large snapshot.
+
+        Each chunk is read just before it is sent, because together they may exceed the available memory. The follower
+        holds all chunks in memory until they are durable, so the snapshot counts against the limit until then.
+        """
+        replica, node, peers = outgoing.replica, outgoing.node, self._peers
         ok, last = True, len(export.chunks)
         for count in range(last + 1):
             if count and count % SNAPSHOT_CHUNKS_IN_FLIGHT == 0:
                 reply = yield Send(node, replica.group_id, 0, GetProgress(), SNAPSHOT_CHUNK_TIMEOUT_SECONDS)
-                ok = reply is not None and self._is_still_leader(outgoing)  # a later leadership sends one of its own
+                # A leader of a later term sends its own snapshot.
+                ok = reply is not None and self._is_still_leader(outgoing)
             position, chunk = (count, export.chunks[count]) if count < last else (-1 - last, export.replica_state)
             row = (replica.group_id, replica.replica_id, outgoing.follower, position, chunk, base.index)
-            if not (ok and outbox.send_snapshot_chunk(node, row)):
+            if not (ok and peers.send_snapshot_chunk(node, row)):
                 self._report_sent(outgoing, None)
                 return
         self._report_sent(outgoing, base)
@@ -169,9 +177,10 @@ class SnapshotManager:
             reply = yield Send(node, replica.group_id, 0, GetProgress(), SNAPSHOT_CHUNK_TIMEOUT_SECONDS)
 
     def _is_unacknowledged(self, outgoing: _OutgoingSnapshot) -> bool:
-        """Whether a follower has yet to say that it holds what it was offered, or that it needs another snapshot.
+        """Return whether the follower has neither acknowledged the offered snapshot nor asked for another.
 
-        Without a link to it others may answer in its place (node/raftstore/proxy.py), and what it held on the way is gone.
+        Returns False if the follower's node is not connected. The chunks in transit are then lost, although polls may
+        still be answered through a proxy (node/raftstore/proxy.py).
         """
         leader_state = (
             outgoing.replica.raft.leader_state
@@ -182,7 +191,7 @@ class SnapshotManager:
         return progress is not None and progress.state is ProgressState.PROBE
 
     def _report_sent(self, outgoing: _OutgoingSnapshot, base: EntryId | None) -> None:
-        """Tell the core, if it still leads as it did when it asked: the snapshot is on its way, or (None) is not."""
+        """Tell the Raft core that the snapshot was sent, or failed (`base` None), if it still leads in that term."""
         if self._is_still_leader(outgoing):
             self._store.schedule(outgoing.replica)
             outgoing.replica.raft.step(SnapshotSent(outgoing.follower, base))
@@ -192,13 +201,13 @@ class SnapshotManager:
         return self._replicas.contains(outgoing.replica) and raft.role == Role.LEADER and raft.term == outgoing.term
 
     def handle_chunk(self, row: tuple[int, int, int, int, bytes, int]) -> None:
-        """A chunk of rows, or (place < 0) the mark that ends them."""
+        """Store a received chunk of rows or, at a negative position, the replica state that ends the snapshot."""
         group_id, source, target, position, chunk, index = row
         replica = self._replicas.by_group.get(group_id)
         if replica is None or replica.replica_id != target or replica.restoring:
             return
         incoming = self._incoming.get(group_id)
-        if position == 0 or position == -1:  # the first of all, or all there is
+        if position == 0 or position == -1:  # This is the first chunk, or a snapshot without rows.
             incoming = self._incoming[group_id] = _IncomingSnapshot(source, index, self._store.now)
             self._store.start_task(self._expire_incoming(group_id, incoming))
         if incoming is None or (incoming.source, incoming.index) != (source, index):
@@ -210,7 +219,7 @@ class SnapshotManager:
             incoming.chunks.append(chunk)
 
     def _expire_incoming(self, group_id: int, incoming: _IncomingSnapshot) -> Coro[None]:
-        """What is never offered is not kept for ever."""
+        """Discard an incoming snapshot if neither a further chunk nor its offer arrives in time."""
         while self._incoming.get(group_id) is incoming:
             remaining = incoming.last_chunk_at + SNAPSHOT_CHUNK_TIMEOUT_SECONDS - self._store.now
             if remaining <= 0:
@@ -219,11 +228,11 @@ class SnapshotManager:
                 yield Sleep(remaining)
 
     def handle_offer(self, replica: Replica, offer: SnapshotOffer) -> None:
-        """Restore what has come, unless another replica's span would overlap (traps 15)."""
+        """Restore the received snapshot, unless it is incomplete or overlaps a replica that it has not absorbed."""
         base, group_id = offer.base, replica.group_id
         incoming = self._incoming.pop(group_id, None)
         if incoming is None or not incoming.replica_state or incoming.index != base.index:
-            # the chunks went by another link than the offer, and were lost with it
+            # The chunks were sent on an earlier connection than the offer, and were lost with it.
             replica.raft.step(SnapshotRejected())
             return
         _, configuration, machine_state, _ = decode_replica_state(incoming.replica_state)
@@ -240,13 +249,13 @@ class SnapshotManager:
         removed = [(each.group_id, self._replicas.detach(each, each.replica_id)) for each, _ in others]
         replica.restoring = True
         self._restoring[group_id] = (base, configuration, [other for other, _ in removed])
-        # it counts its moves anew: whatever it says next is to be stored
+        # The new state machine restarts its state version, so force the next batch to write the replica state.
         replica.machine, replica.saved_configuration = state_machine, None
         replica_state = encode_replica_state(replica.replica_id, configuration, machine_state, base)
         self._state.restore(group_id, base.index, replica_state, first, last, incoming.chunks, removed)
 
     def on_restored(self, group_id: int) -> None:
-        """The snapshot is durable: the machine begins from it, and the log after it."""
+        """Restart the state machine and the Raft log from a snapshot that has become durable."""
         replica = self._replicas.by_group.get(group_id)
         if group_id not in self._restoring:
             return
@@ -258,7 +267,7 @@ class SnapshotManager:
         replica.restoring = False
         replica.flushed_index = base.index
         replica.configuration = configuration
-        assert replica.machine is not None, "set when the offer was taken"
+        assert replica.machine is not None, "handle_offer must have set the state machine"
         replica.machine.configuration = configuration
         replica.machine.restore(replica.machine.encode_state())
         self._store.schedule(replica)

@@ -1,8 +1,7 @@
-"""When the groups of a node are due: the deadlines of their cores, and the alarms of what is parked in them.
+"""The timers of a node's replicas: Raft deadlines and the timeouts of parked requests.
 
-Owns the order of both, and no clock. A core's deadline mostly moves away before it comes, with each heartbeat: its
-row stays where it is until it is the first, and only then moves to where the deadline is now. So a node wakes for
-what is due, and for nothing else. Does not own what a group does then (node/raftstore/store.py). Read next: node/replica/replica.py.
+Every heartbeat postpones a Raft deadline, so the heap is updated lazily. An entry keeps its old time until it reaches
+the top, and only then moves to the current deadline. The node therefore wakes only when something is really due.
 """
 
 import heapq
@@ -12,18 +11,18 @@ from math import inf
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.replica.replica import Replica
 
-DUE_PER_STEP_INITIAL = 64  # groups in one step, before it is known how long such a step takes
+DUE_PER_STEP_INITIAL = 64  # The number of replicas ticked in one step, until it is known how long such a step takes.
 DUE_PER_STEP_MAX = 256
-STEP_SECONDS_MAX = 0.05  # a step that took longer held too many; promises between nodes run for 0.7 s
+STEP_SECONDS_MAX = 0.05  # A longer step halves the limit. Support between nodes lasts only 0.7 s.
 
 
 class ReplicaTimers:
-    """Deadlines and alarms, each a heap without removals.
+    """Two heaps with lazy deletion, one of Raft deadlines and one of request timeouts.
 
-    1. A group whose deadline is not infinite has a row at `scheduled`, which is never after the deadline.
-    2. A step begins no more than it has time for. If a thousand groups of a node that gets little of its processor
-       campaigned in one step, its promises would lapse before the next one, and wake as many again: for ever.
-    3. No row is before `soonest`: until then nobody need call `due` and `ring`.
+    1. A replica with a finite deadline has a heap entry at its `scheduled_at`, which is never later than the deadline.
+    2. A step ticks only as many replicas as it has time for. If a thousand groups on a CPU-starved node campaigned in
+       one step, its support would expire before the next step and trigger as many elections again, without end.
+    3. No entry is earlier than `earliest`, so `pop_due` and `fire_timeouts` need not be called before then.
     """
 
     def __init__(self, get_replica: Callable[[int], Replica | None]) -> None:
@@ -33,11 +32,11 @@ class ReplicaTimers:
         self._timeout_sequence = 0
         self.earliest = inf
         self._step_limit = DUE_PER_STEP_INITIAL
-        # when groups that were due had to wait for the next step, if they had to
+        # The time of the last step if it had to leave due replicas for the next one, and None otherwise.
         self._deferred_at: float | None = None
 
     def wake_at(self) -> float:
-        """When the first deadline or alarm is due."""
+        """Return the time of the earliest deadline or timeout."""
         timeouts, first = self._timeouts, self._next_deadline()
         return timeouts[0][0] if timeouts and timeouts[0][0] < first else first
 
@@ -57,7 +56,7 @@ class ReplicaTimers:
         return inf
 
     def reschedule(self, replica: Replica) -> None:
-        """A group's deadline may have come nearer."""
+        """Update the heap if a replica's deadline has moved earlier."""
         deadline = replica.raft.deadline
         if deadline < replica.scheduled_at:
             replica.scheduled_at = deadline
@@ -66,19 +65,23 @@ class ReplicaTimers:
                 self.earliest = deadline
 
     def pop_due(self, now: float, busy_count: int) -> list[Replica]:
-        """The groups whose deadline has come, each handed out once. If they are many, some wait for the next step, but
-        never group 0; it comes at once, so it shows how long this one took. `busy` groups are at work already: what has
-        begun goes first, but leaves an eighth of the room."""
+        """Remove and return the replicas whose deadline has passed, up to the limit for this step.
+
+        The rest wait for the next step, which starts with the placement driver's replica if that is due. That step
+        follows immediately, so its time shows how long this one took, and the limit adapts. The `busy_count` replicas
+        that already have work count against the limit, but an eighth of it always stays available.
+        """
         due: list[Replica] = []
         if self._deferred_at is None:
             if not self._deadlines or self._deadlines[0][0] > now:
-                return due  # no row stands after its deadline
+                return due  # No entry is later than its deadline, so nothing is due.
             self._step_limit = DUE_PER_STEP_INITIAL
         else:
             slow = now - self._deferred_at > STEP_SECONDS_MAX
             self._step_limit = max(1, self._step_limit // 2) if slow else min(DUE_PER_STEP_MAX, 2 * self._step_limit)
             pd_replica = self._get_replica(PD_GROUP_ID)
-            if pd_replica is not None and pd_replica.raft.deadline <= now:  # all others need it
+            # All other groups depend on the placement driver.
+            if pd_replica is not None and pd_replica.raft.deadline <= now:
                 pd_replica.scheduled_at = inf
                 due.append(pd_replica)
         limit = max(self._step_limit - busy_count, self._step_limit // 8)
@@ -87,20 +90,20 @@ class ReplicaTimers:
                 self._deferred_at = now
                 return due
             replica = self._get_replica(heapq.heappop(self._deadlines)[1])
-            assert replica is not None, "the first row is of a group that is here"
+            assert replica is not None, "the first heap entry must belong to an existing replica"
             replica.scheduled_at = inf
             due.append(replica)
         self._deferred_at = None
         return due
 
     def add_timeout(self, deadline: float, replica: Replica, token: Hashable) -> None:
-        """Wake the token then."""
+        """Call `replica.on_timeout(token)` at `deadline`."""
         self._timeout_sequence += 1
         heapq.heappush(self._timeouts, (deadline, self._timeout_sequence, replica, token))
         self.earliest = min(self.earliest, deadline)
 
     def fire_timeouts(self, now: float) -> None:
-        """Wake what is due. What is set meanwhile, for this very moment too, waits for the next step."""
+        """Fire the timeouts that are due. One that is added meanwhile waits for the next step, even if it is due."""
         timeouts = self._timeouts
         due = []
         while timeouts and timeouts[0][0] <= now:

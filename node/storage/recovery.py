@@ -1,16 +1,15 @@
-"""The directory of a stopped node, as a recovery reads it, and the one change that a recovery makes in it.
+"""Reads and rewrites the data directory of a stopped node for loss-of-quorum recovery.
 
-Owns the order of the steps by which a directory is changed, and that they may be cut short anywhere. Does not own what
-is changed: that is decided from the directories of all surviving nodes (ranges/placement/recovery/plan.py).
+ranges/placement/recovery/plan.py decides the changes from the directories of all surviving nodes. This module applies
+them to one directory in four steps:
 
-1. A copy of what stood there is kept in `recovered-….json`, then `recovering` says that the rest is under way: from
-   now on no node starts here, until all is done.
-2. Logs are amended by one record of the journal, so by all of them or none. Rows and marks are not touched: all that a
-   recovery changes is in entries at the ends of logs, which are applied as any entry is.
-3. The identity names the new cluster.
-4. `recovering` goes. After a kill at any moment the same plan goes on where it was, and done twice it changes nothing.
+1. Save a backup in `recovered-*.json`, and then create the file `recovering`, which prevents the node from starting.
+2. Rewrite the logs in a single log record, so that either all or none of them change. Rows and replica states are not
+   touched. Every change is an entry at the end of a log, and is applied like any other entry.
+3. Write the new cluster id to the identity file.
+4. Remove `recovering`.
 
-Read next: ranges/placement/recovery/plan.py.
+After a crash at any point, applying the same plan again resumes the work. Applying a finished plan changes nothing.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -30,10 +29,10 @@ from argosy.node.storage.state.store import StateStore
 
 
 class LogRewrite(Message, frozen=True, tag=Tag.LOG_REWRITE):
-    """What becomes of one group's log: `hard`, and `entries` (term, kind, body) from index `first` on.
+    """A change to one group's log: a new hard state, and `entries` (term, kind, body) from `first_index` on.
 
-    `last` (index, term) and `term` are those of the log as it was looked at. With a `base` (index, term) the log
-    begins anew after it; (0, 0) for none.
+    `last` (index, term) and `term` describe the log as the plan saw it. Unless `base` (index, term) is (0, 0), the log
+    restarts after that position.
     """
 
     group_id: int
@@ -46,14 +45,14 @@ class LogRewrite(Message, frozen=True, tag=Tag.LOG_REWRITE):
 
     @property
     def end(self) -> tuple[int, int]:
-        """(index, term) of the last entry, once it is done."""
+        """The (index, term) of the last entry after the rewrite."""
         return self.first_index + len(self.entries) - 1, self.entries[-1][0]
 
 
 class DataDirChange(Message, frozen=True, tag=Tag.DATA_DIR_CHANGE):
-    """All that a recovery changes in the directory of `node`, as it was looked at in its `life`.
+    """All changes that a recovery makes to the data directory of `node`, which the plan saw at `incarnation`.
 
-    `cluster` becomes `successor`, and `routes` are where group 0 is then.
+    The cluster id changes from `cluster` to `new_cluster`, and `routes` lists the new members of the placement driver.
     """
 
     node: int
@@ -66,9 +65,10 @@ class DataDirChange(Message, frozen=True, tag=Tag.DATA_DIR_CHANGE):
 
 @dataclass(frozen=True, slots=True)
 class StoppedNode:
-    """What lies in the directory of a stopped node: logs, (applied index, mark) by group, and the applied rows.
+    """The contents of a stopped node's data directory.
 
-    What is put into `view` is forgotten when the directory is closed.
+    `replica_states` maps each group to its applied index and replica state. `view` reads the applied rows, and anything
+    written to it is discarded when the directory is closed.
     """
 
     identity: StoredIdentity
@@ -79,12 +79,15 @@ class StoppedNode:
 
 @contextmanager
 def open_stopped_node(path: str | Path, find_affected: FindAffected) -> Iterator[StoppedNode]:
-    """Look at the directory of a stopped node. Raises `DirectoryError` (it runs, or is none) and `DiskError`."""
+    """Open a stopped node's data directory for reading.
+
+    Raises `DirectoryError` if the node is running or the path is not a data directory, and `DiskError` for damage.
+    """
     directory = open_stopped_data_dir(path)
     try:
         if directory.pending_recovery() is not None:
             raise DirectoryError(
-                f"recover was cut short in {path}: run `argosy recover apply` again, with the same plan"
+                f"the recovery of {path} was interrupted: run `argosy recover apply` again with the same plan"
             )
         identity = _identity(directory)
         logs = read_logs(directory)
@@ -100,19 +103,19 @@ def open_stopped_node(path: str | Path, find_affected: FindAffected) -> Iterator
 def apply_data_dir_change(
     path: str | Path, change: DataDirChange, make_backup: Callable[[dict[int, RecoveredLog]], bytes]
 ) -> bool:
-    """Carry the change out, or go on with it where it was cut short; False if it was done before.
+    """Apply a change, or resume it after an interruption. Returns False if it had already been applied.
 
-    `before` makes, of the logs as they were, what is kept for people. Raises `DirectoryError` where the directory is
-    not as it was looked at; then nothing is changed.
+    `make_backup` turns the original logs into the contents of the backup file. Raises `DirectoryError`, and changes
+    nothing, if the directory differs from what the plan saw.
     """
     directory = open_stopped_data_dir(path)
     try:
         identity = _identity(directory)
         if identity.node != change.node:
-            raise DirectoryError(f"{path} is that of node {identity.node}, not of node {change.node}")
+            raise DirectoryError(f"{path} belongs to node {identity.node}, not to node {change.node}")
         pending_plan = directory.pending_recovery()
         if pending_plan not in (None, change.new_cluster):
-            raise DirectoryError(f"in {path} another plan was begun and cut short: apply that one to its end")
+            raise DirectoryError(f"another recovery plan was interrupted in {path}: finish applying that plan first")
         if identity.cluster == change.cluster:
             _rewrite_logs(directory, change, make_backup, fresh=pending_plan is None)
             directory.switch_cluster(change.new_cluster, change.routes)
@@ -158,7 +161,7 @@ def _to_group_record(rewrite: LogRewrite) -> GroupRecord:
 
 
 def _is_done(logs: dict[int, RecoveredLog], rewrites: Sequence[LogRewrite]) -> bool:
-    """One record holds them all."""
+    """Return whether the rewrites have been written. They share one record, so a partial result is impossible."""
     return all(last_entry_id(logs.get(each.group_id, RecoveredLog())) == each.end for each in rewrites)
 
 
@@ -176,13 +179,13 @@ def _check_unchanged(directory: DataDir, logs: dict[int, RecoveredLog], change: 
 
 
 def last_entry_id(log: RecoveredLog) -> EntryId:
-    """The position of a log's last entry, or its base."""
+    """Return the id of a log's last entry, or its base if it has no entries."""
     index, term = log.base
     return EntryId(index + len(log.entries), log.entries[-1].term if log.entries else term)
 
 
 def _identity(directory: DataDir) -> StoredIdentity:
-    assert directory.identity is not None, "an opened directory of a stopped node has an identity"
+    assert directory.identity is not None, "the data directory of a stopped node must have an identity"
     return directory.identity
 
 

@@ -12,11 +12,11 @@ from typing import Final
 from argosy.node.base.files import preallocate, sync_file
 
 BALLAST_FILE: Final = "ballast"
-GROWTH_BYTES_MAX: Final = 4 << 20  # per call, because some systems allocate by writing zeros
+GROWTH_BYTES_MAX: Final = 4 << 20  # The limit per call, because some systems allocate by writing zeros.
 
 
 class Ballast:
-    """The ballast file in one folder. It holds no data, so errors are ignored and it need not survive a crash."""
+    """The ballast file in one directory. It holds no data, so errors are ignored and it need not survive a crash."""
 
     def __init__(self, directory: Path) -> None:
         self._path = directory / BALLAST_FILE

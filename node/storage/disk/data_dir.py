@@ -1,8 +1,8 @@
-"""A node's folder on disk: who it belongs to, that nobody else has it open, and its identity.
+"""A node's data directory: its lock, its permissions and its identity file.
 
-Owns the folder's lock, modes and the identity file. Does not own what lies in `journal` and `state`
-(node/storage/log/store.py, node/storage/state/store.py). The identity is written aside, synced, renamed, and the folder synced (traps 38),
-so a kill at any moment leaves the old one or the new one. Read next: argosy/runtime/wiring.py.
+The identity is written to a temporary file, synced and renamed, and then the directory is synced. A crash at any moment
+therefore leaves either the old or the new identity. The subdirectories `journal` and `state` belong to
+node/storage/log/store.py and node/storage/state/store.py.
 """
 
 import fcntl
@@ -21,25 +21,27 @@ from argosy.node.storage.disk.ballast import Ballast
 from argosy.node.storage.disk.space import DISK_FULL_ERRNOS, low_space_reason
 
 FORMAT_VERSION = 6
-FORMAT_VERSION_MIN = 5  # It has no digests in its state store, and node/storage/integrity/repair.py adds them.
+FORMAT_VERSION_MIN = 5  # Format 5 has no digests in its state store. node/storage/integrity/repair.py adds them.
 IDENTITY_BYTES_MAX = 1 << 20
 CLUSTER_ID_BYTES = 16
 _MAGIC = b"argosy identity\n"
 _RECOVERING_FILE = "recovering"
-_RECOVERED_PREFIX = "recovered-"  # what stood here before a recovery, for people
-# with one of these the folder is a node's, whatever else lies there
+_RECOVERED_PREFIX = "recovered-"  # The prefix of the JSON files that keep the logs from before a recovery.
+# Either of these files marks a data directory. Unrelated files beside them must not prevent a start.
 _NODE_MARKER_FILES = frozenset({"identity", "journal.id"})
-# What may lie in a fresh one.
+# The files that a new data directory may contain. It has `lost+found` if it is the root of a file system.
 _FRESH_DIR_FILES = frozenset({"lock", "identity.new", "state", "state.id", "state.id.new", "lost+found"})
 
 
 @dataclass(frozen=True, slots=True)
 class StoredIdentity:
-    """Whose folder this is.
+    """The contents of the identity file.
 
-    `cluster` is 16 bytes (empty: not yet joined), `node` the node's id (0: not yet given), `life` counts the
-    openings and is durable before it is used, `token` makes a join repeatable, `routes` are the last known
-    (node, address) of group 0's members.
+    - `cluster` is the 16-byte cluster id, and is empty until the node has joined.
+    - `node` is the node id, and is 0 until one has been assigned.
+    - `incarnation` counts the node's starts, and is durable before it is used.
+    - `join_token` makes a repeated join request idempotent.
+    - `routes` holds the last known (node, address) pairs of the placement driver's members.
     """
 
     cluster: bytes
@@ -52,47 +54,52 @@ class StoredIdentity:
 
 @mypyc_attr(weakrefs=True)
 class DataDir:
-    """An open folder of one node; `close` it to let another process have it.
+    """An open, locked data directory. `close` releases it for other processes.
 
-    `identity` is None as long as none was written: the folder is fresh.
+    `identity` is None in a new directory, until the first identity is written.
     """
 
     def __init__(self, path: Path, lock_fd: int) -> None:
         self.path = path
         self.identity: StoredIdentity | None = None
-        self.format_version = FORMAT_VERSION  # An older one stays in the identity file until the upgrade has succeeded.
+        # An older version stays in the identity file until the upgrade has succeeded.
+        self.format_version = FORMAT_VERSION
         self._lock_fd = lock_fd
         fork_registry.add(self)
 
     @property
     def log_path(self) -> Path:
-        """Where the journal lies."""
+        """The directory of the Raft log store."""
         return self.path / "journal"
 
     @property
     def state_path(self) -> Path:
-        """Where the state lies."""
+        """The directory of the state store."""
         return self.path / "state"
 
     def write_identity(self, identity: StoredIdentity) -> None:
-        """Make it durable, then `self.identity`. Raises `DirectoryError` rather than give the folder to another."""
-        assert self._lock_fd >= 0, "the directory is open"
+        """Write the identity durably, and then set `self.identity`.
+
+        Raises `DirectoryError` if the write fails, or if it would assign the directory to another cluster or node.
+        """
+        assert self._lock_fd >= 0, "the data directory must be open"
         old = self.identity
-        assert len(identity.cluster) in (0, CLUSTER_ID_BYTES), "a cluster id has 16 bytes"
+        assert len(identity.cluster) in (0, CLUSTER_ID_BYTES), "a cluster id must have 16 bytes"
         if old is not None:
             if old.cluster:
                 self.check_cluster(identity.cluster)
             if old.node and old.node != identity.node:
                 raise DirectoryError(f"{self.path} belongs to node {old.node}, not to node {identity.node}")
-            assert identity.incarnation >= old.incarnation, "lives never go backwards"
+            assert identity.incarnation >= old.incarnation, "the incarnation must not decrease"
         required = old is None or replace(old, routes=identity.routes) != identity
         try:
             self._store_identity(identity, required)
         except OSError as error:
             if required:
-                advice = "; make room there and start again" if error.errno in DISK_FULL_ERRNOS else ""
+                advice = "; free space on that disk and start again" if error.errno in DISK_FULL_ERRNOS else ""
                 raise DirectoryError(f"the identity in {self.path} cannot be written: {error}{advice}") from error
-            # Routes help the next start to find the others; the old ones do too, so a full disk is no reason to stop.
+            # Only the routes have changed. The old ones also let the next start find the cluster, so a full disk is no
+            # reason to stop.
         self.identity = identity
 
     def finish_upgrade(self) -> None:
@@ -102,7 +109,7 @@ class DataDir:
             self.write_identity(self.identity)
 
     def _store_identity(self, identity: StoredIdentity, required: bool) -> None:
-        """Write the identity file. If it is `needed` and the disk is full, free space for it first. Raises `OSError`.
+        """Write the identity file. If it is `required` and the disk is full, free space for it. Raises `OSError`.
 
         The lock file's block is tried first, because the replaced identity file gives one block back.
         """
@@ -124,82 +131,88 @@ class DataDir:
         return True
 
     def check_cluster(self, cluster: bytes) -> None:
-        """Raises `DirectoryError` if the folder belongs to another cluster than this."""
+        """Raise `DirectoryError` if the directory belongs to a cluster other than `cluster`."""
         if self.identity is not None and self.identity.cluster not in (b"", cluster):
             raise DirectoryError(
-                f"{self.path} belongs to cluster {self.identity.cluster.hex()}, not to {cluster.hex() or 'a new one'}: "
-                "give this node another directory, or start it with the cluster that it belongs to"
+                f"{self.path} belongs to cluster {self.identity.cluster.hex()}, not to "
+                f"{cluster.hex() or 'a new one'}: use another data directory, or start this node with the "
+                "cluster that it belongs to"
             )
 
-    # -- recovery of a lost majority (node/storage/recovery.py) ------------------------------------------------------------
+    # -- loss-of-quorum recovery (node/storage/recovery.py) ----------------------------------------------------------
 
     def pending_recovery(self) -> bytes | None:
-        """The plan whose steps were begun here and not finished, None if there is none."""
+        """Return the id of the recovery plan that was started here and not finished, or None."""
         try:
             return (self.path / _RECOVERING_FILE).read_bytes()
         except FileNotFoundError:
             return None
 
     def begin_recovery(self, plan: bytes, name: str, backup: bytes) -> None:
-        """Keep what stood here `before` for people; from then on the folder does not start until `end_recovery`."""
+        """Save `backup` for the operator, and prevent the node from starting until `end_recovery` is called."""
         write_atomic(self.path, f"{_RECOVERED_PREFIX}{name}.json", backup)
         write_atomic(self.path, _RECOVERING_FILE, plan)
 
     def switch_cluster(self, cluster: bytes, routes: tuple[tuple[int, str], ...]) -> None:
-        """The node belongs to another cluster from now on, as the same node: nobody of the old one talks to it."""
-        assert self.identity is not None and self.pending_recovery() is not None, "only within a recovery"
+        """Move the node to another cluster, keeping its node id. This cuts it off from the old cluster."""
+        assert self.identity is not None and self.pending_recovery() is not None, (
+            "the cluster can change only during a recovery"
+        )
         identity = replace(self.identity, cluster=cluster, routes=routes)
         write_atomic(self.path, "identity", _encode_identity(identity, self.format_version))
         self.identity = identity
 
     def end_recovery(self) -> None:
-        """All steps are done: the folder may start."""
+        """Mark the recovery as finished, so that the node can start."""
         (self.path / _RECOVERING_FILE).unlink()
         sync_directory(self.path)
 
     def close(self) -> None:
-        """Let another process open it."""
+        """Release the lock, so that another process can open the directory."""
         if self._lock_fd >= 0:
             os.close(self._lock_fd)
             self._lock_fd = -1
         fork_registry.discard(self)
 
     def release_after_fork(self) -> None:
-        """The lock belongs to the parent; held by a forked child, it would outlive it (traps 26)."""
+        """Close the lock file in a forked child, which would otherwise hold the lock after its parent has exited."""
         self.close()
 
 
 def open_data_dir(path: str | Path) -> DataDir:
-    """Open a node's folder, made if missing, for this process alone; an identity found there begins its next life.
+    """Create or open a data directory, lock it, and increment the incarnation if it has an identity.
 
-    Raises `DirectoryError`: in use, not a node's folder, of a newer version, its identity is torn, or fresh on a full
-    disk.
+    Raises `DirectoryError` if the directory is in use, holds other files and no node, has an unsupported format or a
+    corrupt identity, or is new and on a full disk.
     """
     root = Path(path)
     try:
-        str(root).encode()  # LMDB takes no other names
+        str(root).encode()  # LMDB accepts only paths that can be encoded as UTF-8.
         make_directory(root)
         names = set(os.listdir(root))
-        foreign = names - _FRESH_DIR_FILES
-        if foreign and names.isdisjoint(_NODE_MARKER_FILES):
-            raise DirectoryError(f"{root} is not a node's directory: it holds {min(foreign)!r}; use an empty one")
+        unrelated = names - _FRESH_DIR_FILES
+        if unrelated and names.isdisjoint(_NODE_MARKER_FILES):
+            raise DirectoryError(
+                f"{root} is not an Argosy data directory: it contains {min(unrelated)!r}; use an empty directory"
+            )
         os.chmod(root, 0o700)
         lock_fd = os.open(root / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     except (OSError, ValueError) as error:
-        raise DirectoryError(f"{root} cannot be opened as a node's directory: {error}") from error
+        raise DirectoryError(f"{root} cannot be opened as a data directory: {error}") from error
     directory = DataDir(root, lock_fd)
     try:
         _acquire_lock(root, lock_fd)
         if directory.pending_recovery() is not None:
             raise DirectoryError(
-                f"recover was cut short in {root}: run `argosy recover apply --data {root}` again, with the same plan"
+                f"the recovery of {root} was interrupted: run `argosy recover apply --data {root}` again "
+                "with the same plan"
             )
         directory.format_version, identity = _read_identity(root)
         if identity is not None:
             directory.write_identity(replace(identity, incarnation=identity.incarnation + 1))
-        # it would take no writes, and without any room its first mapped file is a SIGBUS
+        # A new node would reject all writes, and on a completely full disk its first memory-mapped file causes SIGBUS.
         elif reason := low_space_reason(root):
-            raise DirectoryError(f"{reason}; make room there and start again")
+            raise DirectoryError(f"{reason}; free space on that disk and start again")
     except BaseException:
         directory.close()
         raise
@@ -207,21 +220,22 @@ def open_data_dir(path: str | Path) -> DataDir:
 
 
 def open_stopped_data_dir(path: str | Path) -> DataDir:
-    """Open the folder of a node that does not run, as it lies: nothing is made in it, and no life begins.
+    """Lock and open the data directory of a stopped node, without creating files or changing its incarnation.
 
-    Raises `DirectoryError`: in use, not the folder of a node that has joined a cluster, or its identity is torn.
+    Raises `DirectoryError` if the directory is in use, has a corrupt identity, or does not belong to a node that has
+    joined a cluster.
     """
     root = Path(path)
     try:
         lock_fd = os.open(root / "lock", os.O_RDWR | os.O_CLOEXEC)
     except OSError as error:
-        raise DirectoryError(f"{root} is not a node's directory: {error}") from error
+        raise DirectoryError(f"{root} is not an Argosy data directory: {error}") from error
     directory = DataDir(root, lock_fd)
     try:
         _acquire_lock(root, lock_fd)
         directory.format_version, directory.identity = _read_identity(root)
         if directory.identity is None or not directory.identity.cluster:
-            raise DirectoryError(f"{root} holds no node that has joined a cluster")
+            raise DirectoryError(f"{root} does not belong to a node that has joined a cluster")
     except BaseException:
         directory.close()
         raise
@@ -233,8 +247,12 @@ def _acquire_lock(path: Path, lock_fd: int) -> None:
         fcntl.flock(lock_fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError as error:
         owner = os.pread(lock_fd, 20, 0).decode("ascii", "replace").strip()
-        ours = owner == str(os.getpid())
-        hint = "this one; any of its threads may use what it has opened" if ours else "one process at a time"
+        is_this_process = owner == str(os.getpid())
+        hint = (
+            "that is this process; share the open database between threads instead of opening it again"
+            if is_this_process
+            else "only one process can open a data directory at a time"
+        )
         raise DirectoryInUse(f"{path} is in use by process {owner or 'unknown'}: {hint}") from error
     _write_pid(lock_fd)
 
@@ -244,7 +262,7 @@ def _write_pid(lock_fd: int) -> None:
     try:
         os.ftruncate(lock_fd, os.pwrite(lock_fd, b"%d\n" % os.getpid(), 0))
     except OSError:
-        pass  # the disk is full; the lock holds without the name of its owner
+        pass  # The disk is full. The lock works without the process id.
 
 
 def _encode_identity(identity: StoredIdentity, version: int = FORMAT_VERSION) -> bytes:
@@ -257,17 +275,19 @@ def _read_identity(path: Path) -> tuple[int, StoredIdentity | None]:
         with open(path / "identity", "rb") as file:
             packed = file.read(IDENTITY_BYTES_MAX)
     except FileNotFoundError:
-        if (path / "journal.id").exists():  # the journal is made after the identity
-            raise DirectoryError(f"{path / 'identity'} is missing, and was not before; {RECOVERY_ADVICE}") from None
+        if (path / "journal.id").exists():  # The log store is created after the identity.
+            raise DirectoryError(
+                f"{path / 'identity'} is missing, although a node has run in this directory; {RECOVERY_ADVICE}"
+            ) from None
         return FORMAT_VERSION, None
     except OSError as error:
         raise DirectoryError(f"the identity in {path} cannot be read: {error}") from error
     start = len(_MAGIC) + 4
     body = packed[start:]
     if packed[: len(_MAGIC)] != _MAGIC:
-        raise DirectoryError(f"{path / 'identity'} is foreign: no node wrote it")
+        raise DirectoryError(f"{path / 'identity'} is not an Argosy identity file")
     if crc32(body) != int.from_bytes(packed[len(_MAGIC) : start], "big"):
-        raise DirectoryError(f"{path / 'identity'} is torn: its checksum is wrong; {RECOVERY_ADVICE}")
+        raise DirectoryError(f"{path / 'identity'} is corrupt: its checksum is wrong; {RECOVERY_ADVICE}")
     return _decode_identity(path, body)
 
 
@@ -275,10 +295,11 @@ def _decode_identity(path: Path, body: bytes) -> tuple[int, StoredIdentity]:
     try:
         version, *fields = decode_plain(body)
         if not FORMAT_VERSION_MIN <= version <= FORMAT_VERSION:
-            other = "a newer one" if version > FORMAT_VERSION else "the one that made it"
+            alternative = "a newer version" if version > FORMAT_VERSION else "the version that created it"
             raise DirectoryError(
-                f"{path} has format version {version}; this version of Argosy knows {FORMAT_VERSION}: use {other}"
+                f"{path} has format version {version}, but this version of Argosy supports "
+                f"{FORMAT_VERSION_MIN} to {FORMAT_VERSION}: use {alternative}"
             )
         return version, StoredIdentity(*fields)
     except (Malformed, ValueError, TypeError) as error:
-        raise DirectoryError(f"{path / 'identity'} is foreign: {error}") from error
+        raise DirectoryError(f"{path / 'identity'} is not a valid identity file: {error}") from error

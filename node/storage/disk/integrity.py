@@ -1,7 +1,8 @@
 """Checks that an LMDB environment is intact, and is the one that this directory held at the last start.
 
-LMDB trusts its pages, so a truncated or overwritten file can crash the process that maps it (traps 22, 27). The page
-structure is therefore checked before the file is opened (node/storage/disk/lmdb_pages.py). Records and rows have their own checksums.
+LMDB trusts its pages, so a truncated or overwritten file can crash the process that maps it. The page structure is
+therefore checked before the file is opened (node/storage/disk/lmdb_pages.py). Records and rows have their own
+checksums.
 
 Each environment has a random id, stored both inside it and in a file next to it. With the id, an environment that was
 deleted, emptied or replaced is not mistaken for a new one. The id is the only thing that this module writes.
@@ -16,7 +17,7 @@ from argosy.node.base.files import sync_directory, write_atomic
 from argosy.node.storage.disk.lmdb_pages import CorruptPageError, check_pages
 
 ID_BYTES = 16
-ID_KEY = b"\x00"  # sorts before every other key
+ID_KEY = b"\x00"  # This sorts before every other key.
 
 
 def id_path(path: Path) -> Path:
@@ -27,7 +28,8 @@ def id_path(path: Path) -> Path:
 def check_environment(path: Path, check_leaves: bool) -> bytes:
     """Check the environment in `path` before it is opened. Raises `DiskError` if it is damaged or missing.
 
-    Returns the id recorded at the last start, or empty bytes if there is none. `leaves` is passed to `check_pages`.
+    Returns the id recorded at the last start, or empty bytes if there is none. `check_leaves` is passed to
+    `check_pages`.
     """
     file = path / "data.mdb"
     expected_id = read_environment_id(path)
@@ -48,7 +50,7 @@ def check_environment(path: Path, check_leaves: bool) -> bytes:
 def ensure_environment_id(path: Path, expected_id: bytes, environment: Any, database: Any = None) -> bytes:
     """Return the id stored in the open environment, and create one if it has none.
 
-    Raises `DiskError` if `known` is not empty and differs from the stored id.
+    Raises `DiskError` if `expected_id` is not empty and differs from the stored id.
     """
     with environment.begin(db=database) as transaction:
         stored_id = transaction.get(ID_KEY)
@@ -62,7 +64,7 @@ def ensure_environment_id(path: Path, expected_id: bytes, environment: Any, data
 
 
 def write_environment_id(path: Path, environment_id: bytes) -> None:
-    """Record the environment's id. Every later start requires this environment and the other files in its folder."""
+    """Record the environment's id. Every later start requires this environment and the other files beside it."""
     # The directory entries must be durable before the id file claims that the files exist.
     sync_directory(path)
     try:

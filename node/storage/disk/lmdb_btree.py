@@ -30,13 +30,13 @@ from argosy.node.storage.disk.lmdb_pages import (
 )
 
 KEYS_END: Final = b"\xff" * 512  # This sorts after every key, because LMDB's keys have at most 511 bytes.
-CACHED_PAGES_MAX: Final = 128  # of each kind; a parsed page takes about 20 KiB
+CACHED_PAGES_MAX: Final = 128  # The limit for branches and for leaves. A parsed page takes about 20 KiB.
 
-_overflow_header: Final = Struct("=QHHI")  # page number, padding, flags, number of pages
+_overflow_header: Final = Struct("=QHHI")  # Page number, padding, flags, number of pages.
 
 
 class TreeReader:
-    """The named trees of one commit. Methods raise `Torn` for damage and `OSError` for a failed read."""
+    """The named trees of one commit. Methods raise `CorruptPageError` for damage and `OSError` for a failed read."""
 
     def __init__(self, fd: int) -> None:
         self._fd = fd
@@ -95,7 +95,7 @@ class TreeReader:
         return self._checked_page(page_number, LEAF, low, high), low, high
 
     def _checked_page(self, page_number: int, kind: int, low: bytes, high: bytes) -> Page:
-        """Return a page whose layout is sound, and whose keys ascend within the given bounds."""
+        """Return a page whose layout is valid, and whose keys ascend within the given bounds."""
         cache, lowest = (self._leaves, 0) if kind == LEAF else (self._branches, 1)  # A branch's first key is unused.
         page = cache.get(page_number)
         if page is None:
@@ -124,7 +124,7 @@ class TreeReader:
             raise CorruptPageError(f"overflow page {page_number} has a wrong header")
         return stored[HEADER_BYTES:]
 
-    # -- reading what is left ------------------------------------------------------------------------------------
+    # -- salvaging ---------------------------------------------------------------------------------------------------
 
     def salvage_rows(self, tree: Tree) -> Iterator[tuple[bytes, bytes] | None]:
         """Yield every row that can be reached, unchecked, and None wherever rows may be missing."""

@@ -1,8 +1,8 @@
 """Opens LMDB environments with a fixed file format and a memory map that fits the process.
 
 py-lmdb 3 bundles two engines: LMDB 0.9 (data format 1) and LMDB 1.0 (data format 3). Unless the caller names one, the
-variable LMDB_DEFAULT_LIB_VERSION picks the engine for a new file. The page check in node/storage/disk/lmdb_pages.py reads format 1, so
-every environment is opened with the 0.9 engine, and a file in format 3 is converted first.
+variable LMDB_DEFAULT_LIB_VERSION picks the engine for a new file. The page check in node/storage/disk/lmdb_pages.py
+reads format 1, so every environment is opened with the 0.9 engine, and a file in format 3 is converted first.
 """
 
 import errno
@@ -24,8 +24,8 @@ from argosy.node.storage.disk.space import LmdbUsage
 
 LIB_VERSION: Final = 0
 FORMAT_3_LIB_VERSION: Final = 1
-FORMAT_3_SIGNATURE: Final = pack("=II", 0xBEEFC0DE, 3)  # the magic number and the format version
-FORMAT_3_SIGNATURE_AT: Final = 24  # directly after the page header
+FORMAT_3_SIGNATURE: Final = pack("=II", 0xBEEFC0DE, 3)  # The magic number and the format version.
+FORMAT_3_SIGNATURE_AT: Final = 24  # Directly after the page header.
 DATA_FILE: Final = "data.mdb"
 MAP_BYTES: Final = 1 << 40  # The map is sparse: it costs address space, but neither memory nor disk space.
 GROWTH_BYTES_MIN: Final = 16 << 20  # Every map exceeds its file by at least this much.
@@ -38,10 +38,10 @@ _log = logging.getLogger("argosy")
 
 
 def map_size(directory: str | Path, divisor: int) -> int:
-    """Return the map size for the environment in `folder`.
+    """Return the map size for the environment in `directory`.
 
-    Under `ulimit -v`, the map takes one `divisor`th of the address space that is still free. The state takes a third
-    and the journal a quarter of the rest, which leaves half for the heap.
+    Under `ulimit -v`, the map takes one `divisor`th of the address space that is still free. The state store takes a
+    third and the log store a quarter of the rest, which leaves half for the heap.
     """
     limit = resource.getrlimit(resource.RLIMIT_AS)[0]
     if limit == resource.RLIM_INFINITY:
@@ -62,7 +62,7 @@ def _mapped_bytes() -> int:
 
 
 def open_environment(directory: str | Path, map_bytes: int, **options: Any) -> Any:
-    """Open the environment in an existing folder. Raises `lmdb.Error`.
+    """Open the environment in an existing directory. Raises `lmdb.Error`.
 
     No finished read transaction is cached, because a forked child that drops the environment would free the parent's
     slot in the reader table.
@@ -102,7 +102,7 @@ def describe_error(error: Exception) -> str:
 
 
 def convert_format(directory: Path, databases: Sequence[bytes | None]) -> None:
-    """Rewrite the environment in `folder` in data format 1 if it has format 3. Raises `DiskError`.
+    """Rewrite the environment in `directory` in data format 1 if it has format 3. Raises `DiskError`.
 
     `databases` names all its databases; None is the main one. The caller must hold the directory's lock. The copy
     replaces the original by an atomic rename, so a crash leaves one complete file.
@@ -128,8 +128,9 @@ def convert_format(directory: Path, databases: Sequence[bytes | None]) -> None:
         ) from error
     except (lmdb.Error, OSError) as error:
         raise DiskError(
-            f"{directory / DATA_FILE} has LMDB data format 3 and could not be converted: {describe_error(error)}; the data is "
-            "intact, and the conversion needs free disk space for one copy of the file"
+            f"{directory / DATA_FILE} has LMDB data format 3 and could not be converted: "
+            f"{describe_error(error)}; the data is intact, and the conversion needs free disk space for one "
+            "copy of the file"
         ) from error
     finally:
         shutil.rmtree(copy_dir, ignore_errors=True)
@@ -137,18 +138,18 @@ def convert_format(directory: Path, databases: Sequence[bytes | None]) -> None:
 
 def _has_format_3(file: Path) -> bool:
     try:
-        with file.open("rb") as opened:
-            return opened.read(FORMAT_3_SIGNATURE_AT + 8)[FORMAT_3_SIGNATURE_AT:] == FORMAT_3_SIGNATURE
+        with file.open("rb") as stream:
+            return stream.read(FORMAT_3_SIGNATURE_AT + 8)[FORMAT_3_SIGNATURE_AT:] == FORMAT_3_SIGNATURE
     except OSError:
         return False  # The integrity check reports a file that is missing or unreadable.
 
 
 def _copy_environment(directory: Path, copy_dir: Path, databases: Sequence[bytes | None]) -> None:
     size = map_size(directory, STATE_MAP_DIVISOR)
-    shared = {"max_dbs": len(databases), "lock": False}
+    options = {"max_dbs": len(databases), "lock": False}
     with (
-        open_environment(directory, size, readonly=True, lib_version=FORMAT_3_LIB_VERSION, **shared) as source,
-        open_environment(copy_dir, size, **shared) as target,
+        open_environment(directory, size, readonly=True, lib_version=FORMAT_3_LIB_VERSION, **options) as source,
+        open_environment(copy_dir, size, **options) as target,
     ):
         for name in databases:
             with suppress(lmdb.NotFoundError):  # An older data directory lacks some of them.

@@ -20,7 +20,7 @@ PAGE_BYTES_MIN: Final = 512
 PAGE_BYTES_MAX: Final = 32768  # MAX_PAGESIZE
 HEADER_BYTES: Final = 16
 NODE_BYTES: Final = 8
-NUMBER_BYTES: Final = 8  # the size of a page number and of a transaction id
+NUMBER_BYTES: Final = 8  # The size of a page number and of a transaction id.
 KEY_BYTES_MAX: Final = 511  # MDB_MAXKEYSIZE
 DEPTH_MAX: Final = 32  # CURSOR_STACK
 NO_PAGE: Final = (1 << 64) - 1  # P_INVALID, the root of an empty tree
@@ -32,8 +32,8 @@ LEAF: Final = 2
 OVERFLOW: Final = 4
 META: Final = 8
 # Flags of a leaf node.
-BIG_DATA: Final = 1  # the node holds the number of an overflow page instead of the value
-SUB_DATA: Final = 2  # the value describes a named database
+BIG_DATA: Final = 1  # The node holds the number of an overflow page instead of the value.
+SUB_DATA: Final = 2  # The value describes a named database.
 # The only database flag in use. It belongs to the free list.
 INTEGER_KEY: Final = 8
 
@@ -77,7 +77,7 @@ class Meta(NamedTuple):
 
 
 class Page(NamedTuple):
-    """A branch or leaf page. `flaw` describes what is wrong with its layout, and is empty if nothing is.
+    """A branch or leaf page. `defect` describes what is wrong with its layout, and is empty if nothing is.
 
     `nodes` has the offset of the value, the size field and the flags for each key. On a branch page, the last two hold
     the number of the child page. Nodes that do not lie within the page are left out.
@@ -130,10 +130,10 @@ def parse_tree(record: bytes) -> Tree:
 
 
 def check_pages(file: Path, check_leaves: bool) -> None:
-    """Check the newest committed snapshot in `file`. Raises `Torn` or `OSError`, and nothing else.
+    """Check the newest committed snapshot in `file`. Raises `CorruptPageError` or `OSError`, and nothing else.
 
-    With `leaves`, every page in use is checked. LMDB can then iterate and search every tree, and a write cannot
-    overwrite a page that is in use. Without `leaves`, only the child pointers of named databases are checked.
+    With `check_leaves`, every page in use is checked. LMDB can then iterate and search every tree, and a write cannot
+    overwrite a page that is in use. Without it, only the child pointers of named databases are checked.
 
     If another thread or process may commit meanwhile, begin an LMDB read transaction before the call and keep it open
     until the call returns. Otherwise the writer can reuse pages while they are being checked.
@@ -174,7 +174,7 @@ def _parse_meta(page: bytes, number: int) -> Meta:
         raise CorruptPageError(f"the file is truncated inside meta page {number}")
     magic, version, _, _ = _META_START.unpack_from(page, HEADER_BYTES)
     if magic != MAGIC or not _PAGE_HEADER.unpack_from(page)[2] & META:
-        raise CorruptPageError(f"page {number} is not a meta page, so it is no LMDB file")
+        raise CorruptPageError(f"page {number} is not a meta page, so this is not an LMDB file")
     if version != VERSION:
         raise CorruptPageError(f"the file has LMDB data version {version}, and only version {VERSION} is supported")
     offset = HEADER_BYTES + _META_START.size
@@ -215,7 +215,7 @@ class _PageChecker:
         self._claimed = bytearray(self._stored_pages)
         self._free_beyond_end: set[int] = set()
         self._has_free_records = False
-        self._last_freed: tuple[int, ...] = ()  # the pages that the newest transaction freed
+        self._last_freed: tuple[int, ...] = ()  # The pages that the newest transaction freed.
         # Describes a node that is valid by itself, but is damaged if some pages turn out to be unreachable.
         self._suspect = ""
 
@@ -266,9 +266,9 @@ class _PageChecker:
         if thorough:
             counts.append(("overflow pages", stats.overflow_pages, tree.overflow_pages))
             counts.append(("entries", stats.entries, tree.entries))
-        for what, found, recorded in counts:
-            if found != recorded:
-                raise CorruptPageError(f"{kind} at page {tree.root} has {found} {what} instead of {recorded}")
+        for label, actual, recorded in counts:
+            if actual != recorded:
+                raise CorruptPageError(f"{kind} at page {tree.root} has {actual} {label} instead of {recorded}")
         for named in stats.named:
             self._check_tree(named, NAMED)
 
@@ -289,7 +289,7 @@ class _PageChecker:
         claimed = self._claimed
         for number in level:
             if not META_PAGES <= number < len(claimed) or claimed[number]:
-                self._claim(number, 1)  # raises; calling it for every leaf would slow down each start
+                self._claim(number, 1)  # This raises. Calling it for every leaf would slow down each start.
             claimed[number] = 1
 
     def _check_subtree(self, stats: _TreeStats, number: int, depth: int, low: bytes, high: bytes | None) -> None:
@@ -308,7 +308,7 @@ class _PageChecker:
         # mdb_node_search ignores the key of a branch's first node.
         separators = self._check_keys(stats, number, keys[1:], low, high)
         for index, (_, low_bits, high_bits) in enumerate(nodes):
-            child = low_bits | high_bits << 32  # a branch node stores its child in the fields for size and flags
+            child = low_bits | high_bits << 32  # A branch node stores its child in the size and flags fields.
             child_low = separators[index - 1] if index else low
             child_high = separators[index] if index < len(separators) else high
             self._check_subtree(stats, child, depth - 1, child_low, child_high)
@@ -419,9 +419,9 @@ class _PageChecker:
             raise CorruptPageError(f"a reference to page {first} is out of range")
         if end > self._stored_pages:
             raise CorruptPageError(f"the file is truncated: page {end - 1} is in use but missing")
-        taken = self._claimed.find(1, first, end)
-        if taken >= 0:
-            raise CorruptPageError(f"page {taken} is referenced twice, by the trees or the free list")
+        duplicate = self._claimed.find(1, first, end)
+        if duplicate >= 0:
+            raise CorruptPageError(f"page {duplicate} is referenced twice, by the trees or the free list")
         self._claimed[first:end] = b"\x01" * count
 
     def _read(self, number: int, kind: int, size: int) -> bytes:

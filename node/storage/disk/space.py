@@ -1,14 +1,14 @@
-"""Room on a node's disk: how much is left, and whether a write that was refused for want of it may be tried again.
+"""Monitoring of free disk space, and the decision whether a write that hit a full disk can be retried.
 
-Owns the watch (`Space`), the only look at free bytes, and the judgement of a refused commit (`Guard`). Does not own
-what a node does without room: it refuses writes (node/admission/disk.py), gives leadership away (node/replica/leader_drain.py),
-and its journal and writer wait (node/storage/log/store.py, node/storage/state/writer_process.py).
+A node that is out of space refuses writes (node/admission/disk.py) and transfers its leaderships
+(node/replica/leader_drain.py). Its log store and writer process wait until they can write again.
 
-Why a refused commit may be tried again. LMDB first writes a transaction's pages, into places that the last durable
-tree does not use; then it syncs; then it writes the page that makes them count. What fails before the sync has
-changed nothing that counts, and was taken back as a whole. That it failed before: a write-back error is told once to
-every open descriptor of the file (fsync(2), Linux 4.13), so if ours, opened beforehand, hears of none, all that was
-ever synced stands. If it hears of one, or cannot be asked, the first error is final (traps 23).
+Retrying a failed LMDB commit is safe under one condition. LMDB first writes a transaction's pages to places that the
+last durable tree does not use, then syncs, and then writes the meta page that commits them. A failure before the sync
+changes nothing durable, and the transaction is rolled back. The condition is that no sync has failed. Linux 4.13 and
+later report a write-back error once to every open descriptor of the file (see fsync(2)). If a descriptor that was
+opened beforehand syncs without an error, everything that was ever synced is therefore intact. If that sync fails, or
+the system gives no such guarantee, the error is fatal, because the kernel may have dropped dirty pages.
 """
 
 import errno
@@ -25,8 +25,8 @@ from argosy.node.base.files import preallocate, sync_data
 from argosy.node.protocol.requests import CommandRequest
 from argosy.node.storage.disk.ballast import Ballast
 
-SMALL_DISK_RESERVE_DIVISOR = 8  # of a small disk, one part in so many is kept free
-LOG_RESERVE_DIVISOR = 4  # The journal needs less: it keeps only entries that the state has not committed.
+SMALL_DISK_RESERVE_DIVISOR = 8  # On a small disk, the reserve is this fraction of its size.
+LOG_RESERVE_DIVISOR = 4  # The log store needs less, because it keeps only entries that are not flushed yet.
 RESUME_DIVISOR = 8  # Writes resume only when this fraction of the reserve is available on top of it.
 BALLAST_BYTES_MIN = 1 << 20
 BALLAST_FILE_DIVISOR = 4  # The ballast grows with the LMDB file, up to half of the reserve.
@@ -36,24 +36,24 @@ REUSE_LAG_COMMITS = 5  # A freed page is reusable after this many commits, allow
 PROBE_BYTES = 1 << 20
 DISK_FULL_ERRNOS = frozenset((errno.ENOSPC, errno.EDQUOT, errno.EFBIG))
 DISK_FULL_ADVICE = (
-    "make room there, or delete data and wait for the retention period (--retention-seconds, one hour by default); "
-    "writes then resume automatically"
+    "free space on that disk, or delete data and wait for the retention period (--retention-seconds, one "
+    "hour by default); writes then resume automatically"
 )
 
-MeasureDisk = Callable[[], tuple[int, int]]  # (bytes free, bytes in all)
+MeasureDisk = Callable[[], tuple[int, int]]  # Returns the free and the total bytes.
 
 
 class LmdbUsage(NamedTuple):
     """The use of one LMDB file as of its last commit. Sizes are in bytes."""
 
-    transaction_id: int = 0  # LMDB's transaction number
+    transaction_id: int = 0  # LMDB's transaction number.
     high_water: int = 0  # The end of the last page that was ever allocated.
     reusable: int = 0  # The part of the file that holds no data.
     uncommitted: int = 0  # An upper estimate of the space that the next commits need.
 
 
 class LmdbOwner(Protocol):
-    """The owner of an LMDB file, as `Space` sees it."""
+    """The store that owns an LMDB file, as `DiskSpaceMonitor` uses it."""
 
     def usage(self) -> LmdbUsage:
         """Return the current use of the file."""
@@ -65,21 +65,27 @@ class LmdbOwner(Protocol):
 
 
 class DiskSpaceMonitor:
-    """The disk space that is available to the journal or to the state.
+    """The disk space that is available to the log store or to the state store.
 
     An LMDB file never shrinks, so its reusable pages count as available. A *reserve* of that space is closed to new
     data, so that deletes and garbage collection can still commit.
 
-    1. `short` asks the disk at most once every SPACE_LOOK_SECONDS.
-    2. `refused` is what a write was told last; while it is not empty, there is no room, whatever the disk says.
-    3. `free`, `write_room`, `delete_room` and `uncommitted` are the results of the last `look`, as in `DiskReport`.
+    1. `write_stall_reason` measures the disk at most once every DISK_SPACE_POLL_SECONDS.
+    2. `write_error` describes the last write if it hit a full disk. While it is set, the disk counts as full regardless
+       of the measurements.
+    3. `free`, `write_headroom`, `delete_headroom` and `uncommitted` are the results of the last `refresh`, as in
+       `DiskReport`.
     """
 
     def __init__(
-        self, path: Path, clock: ClockPort | None = None, measure: MeasureDisk | None = None, owner: LmdbOwner | None = None,
+        self,
+        path: Path,
+        clock: ClockPort | None = None,
+        measure: MeasureDisk | None = None,
+        owner: LmdbOwner | None = None,
         reserve_divisor: int = 1,
-    ) -> None:  # fmt: skip
-        """Watch the disk of the folder `path`. Without a `store`, there are neither reusable pages nor a ballast."""
+    ) -> None:
+        """Monitor the disk that holds `path`. Without an `owner`, there are neither reusable pages nor a ballast."""
         self._path = path
         self._clock = clock or Clock()
         self._measure = measure
@@ -93,15 +99,15 @@ class DiskSpaceMonitor:
         self._reserve = self._available = 0
         self.free = self.write_headroom = self.delete_headroom = self.uncommitted = 0
         self.node = 0
-        self.full_nodes: set[int] = set()  # The nodes that are known to take no writes.
+        self.full_nodes: set[int] = set()  # The nodes that are known to reject writes.
         self.write_error = ""
 
     def now(self) -> float:
-        """Seconds of the clock that retries are counted by."""
+        """Return the time in seconds on the clock that schedules retries."""
         return self._clock.now()
 
     def write_stall_reason(self) -> str:
-        """Why no commands can be taken, and what to do; empty while there is room."""
+        """Return why the node rejects commands and what to do about it, or an empty string if there is enough space."""
         if self._clock.now() >= self._next_check_at:
             self.refresh()
         reason = self.write_error or self._low_space_reason
@@ -122,9 +128,11 @@ class DiskSpaceMonitor:
             f"{_almost_full_message(self._path, usable, needed)}; {DISK_FULL_ADVICE}" if usable < needed else ""
         )
         ballast = 0 if self._ballast is None else self._ballast.size()
-        wanted = min(reserve // 2, max(BALLAST_BYTES_MIN, usage.high_water // BALLAST_FILE_DIVISOR))
-        self._ballast_missing = wanted - ballast
-        self.delete_headroom = self._available + ballast - wanted // 2  # The rest is kept for garbage collection.
+        ballast_target = min(reserve // 2, max(BALLAST_BYTES_MIN, usage.high_water // BALLAST_FILE_DIVISOR))
+        self._ballast_missing = ballast_target - ballast
+        self.delete_headroom = (
+            self._available + ballast - ballast_target // 2
+        )  # The rest is kept for garbage collection.
 
     def commit_soon(self) -> None:
         """Have the store commit its pending rows."""
@@ -188,7 +196,8 @@ def _reserve_bytes(total: int) -> int:
 
 
 def _almost_full_message(path: Path, available: int, needed: int) -> str:
-    return f"the disk of {path} is almost full ({_format_mib(available)} MiB left, at least {_format_mib(needed)} MiB are needed)"
+    available_mib, needed_mib = _format_mib(available), _format_mib(needed)
+    return f"the disk of {path} is almost full ({available_mib} MiB left, at least {needed_mib} MiB are needed)"
 
 
 def _free_and_total(path: Path, measure: MeasureDisk | None) -> tuple[int, int]:
@@ -210,15 +219,16 @@ def _measure_disk(path: Path) -> tuple[int, int]:
 
 
 def disk_monitor_of(component: object) -> DiskSpaceMonitor | None:
-    """The room under a journal or a state; None where there is no disk."""
+    """Return the monitor of a log store or state store, or None if the store has no real disk."""
     return getattr(component, "space", None)
 
 
 def command_rejection_reason(state: object, group_id: int, message: CommandRequest) -> str:
-    """Why a leader does not take a command; empty where there is no disk, or room enough.
+    """Return why a leader rejects a command for lack of disk space, or an empty string.
 
-    Group 0 is small, and everybody waits for what it does. A message that `ends` something lets others go on, readers
-    too, and brings next to nothing. A message that `only_deletes` leads to free space.
+    Three kinds of command are exempt. Those of the placement driver are small, and everything else depends on them. A
+    command that is `allowed_when_disk_full` adds almost no data and unblocks other requests, including reads. A command
+    that `only_deletes` eventually frees space.
     """
     monitor = disk_monitor_of(state)
     reason = monitor.write_stall_reason() if monitor is not None and group_id else ""
@@ -226,18 +236,18 @@ def command_rejection_reason(state: object, group_id: int, message: CommandReque
 
 
 class DiskFullGuard:
-    """Watches one environment's file from before the first write to it."""
+    """A descriptor of an LMDB file, opened before the first write so that it sees every write-back error."""
 
     def __init__(self, file: Path) -> None:
-        """Raises `OSError`."""
+        """Open the file. Raises `OSError`."""
         self._fd = os.open(file, os.O_RDWR | os.O_CLOEXEC)
 
     def is_retryable(self, error: Exception) -> bool:
-        """Whether a failed transaction met a full disk and changed nothing: then it may be tried again."""
+        """Return whether a transaction failed on a full disk without damaging anything, so that it can be retried."""
         code = getattr(error, "code", None) or getattr(error, "errno", None)
-        # LMDB takes a write that came to an end half way, as the first one on a full disk does, for EIO.
-        full = code in DISK_FULL_ERRNOS or (code == errno.EIO and self._cannot_grow())
-        return full and self._synced_data_is_intact()
+        # LMDB reports a partial write as EIO, and the first write to a full disk is usually partial.
+        is_disk_full = code in DISK_FULL_ERRNOS or (code == errno.EIO and self._cannot_grow())
+        return is_disk_full and self._synced_data_is_intact()
 
     def _cannot_grow(self) -> bool:
         try:
@@ -256,10 +266,13 @@ class DiskFullGuard:
         return True
 
     def close(self) -> None:
-        """Let go of the file."""
+        """Close the descriptor."""
         os.close(self._fd)
 
 
 def disk_full_message(component: str, path: str | Path, error: Any) -> str:
-    """What people are told of a write that waits for room."""
-    return f"the disk of the {component} {path} is full ({error}); make room there and it goes on by itself"
+    """Return the error text for a write that waits for free space."""
+    return (
+        f"the disk of the {component} {path} is full ({error}); free space on that disk, and writes resume "
+        "automatically"
+    )

@@ -33,8 +33,8 @@ ProgressCallback = Callable[[int, int], None]  # It is called with the number of
 class Inspection:
     """The findings in one state store.
 
-    `records` is the content of the `marks` tree. `problem` is the first damage that was found, and is empty for a sound
-    store. `lost` may be empty in spite of a problem, if that is only in the structure around the rows.
+    `records` is the content of the metadata tree. `problem` is the first damage that was found, and is empty for an
+    intact store. `lost` may be empty in spite of a problem, if that is only in the structure around the rows.
     """
 
     records: dict[bytes, bytes]
@@ -111,7 +111,7 @@ def _check_rows(path: Path, fd: int, inspection: Inspection, progress: ProgressC
             if count % PROGRESS_ROWS == 0:
                 progress(count, inspection.rows)
     if count != inspection.rows:
-        raise CorruptPageError(f"{count} of {inspection.rows} rows are there")
+        raise CorruptPageError(f"only {count} of {inspection.rows} rows were found")
 
 
 class SurvivingRows:
@@ -157,17 +157,17 @@ def _locate_loss(path: Path, reader: TreeReader) -> SpanSet:
     for row in survivors.rows():
         position = bisect_right(starts, row[0]) - 1
         computed[position] = computed[position].plus(compute_digest((row,), path))
-    counted = ROWS_TREE in reader.trees and sum(each.rows for each in computed) == reader.trees[ROWS_TREE].entries
-    unexplained = not counted and not survivors.gaps.spans()
+    count_matches = ROWS_TREE in reader.trees and sum(each.rows for each in computed) == reader.trees[ROWS_TREE].entries
+    unexplained = not count_matches and not survivors.gaps.spans()
     lost, rejected = SpanSet(), sorted(survivors.rejected)
-    for start, end, wanted, actual in zip(starts, [*starts[1:], KEYS_END], expected, computed, strict=True):
-        if wanted == actual:
+    for start, end, recorded, actual in zip(starts, [*starts[1:], KEYS_END], expected, computed, strict=True):
+        if recorded == actual:
             continue
         keys = rejected[bisect_left(rejected, start) : bisect_left(rejected, end)]
         spans = survivors.gaps.intersection(start, end)
-        if wanted is None:
+        if recorded is None:
             spans = [(start, end)] if unexplained else spans
-        elif keys and (actual.rows + len(keys), actual.keys + sum(map(crc32, keys))) == (wanted.rows, wanted.keys):
+        elif keys and (actual.rows + len(keys), actual.keys + sum(map(crc32, keys))) == (recorded.rows, recorded.keys):
             spans = [(key, key + b"\x00") for key in keys]
         elif not spans:
             spans = [(start, end)]

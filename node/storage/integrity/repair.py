@@ -1,7 +1,7 @@
 """Prepares a state store for a start: upgrades an older format, and rebuilds a corrupt file.
 
-A corrupt B+tree is never written to. Its sound rows are copied into a new file, which replaces it atomically. In the
-new file, every replica that lost a row has no rows at all and a quarantine mark. The old file is kept as
+A corrupt B+tree is never written to. Its intact rows are copied into a new file, which replaces it atomically. In the
+new file, every replica that lost a row has no rows at all and is marked as quarantined. The old file is kept as
 `corrupt-N.mdb` until the cluster has replaced those replicas. If a damaged replica is the only voter of its group, no
 other copy exists, so the node refuses to start and nothing is changed.
 """
@@ -46,7 +46,7 @@ from argosy.node.storage.state.store import CORRUPT_FILE_PATTERN, StateStore
 BYTES_PER_COMMIT = 32 << 20
 PROGRESS_LOG_ROWS_MIN = 200_000  # An inspection of more rows takes over a second, so it is logged.
 
-ReplicaStates = Mapping[int, tuple[int, bytes]]  # the applied index and replica state of each group
+ReplicaStates = Mapping[int, tuple[int, bytes]]  # The applied index and replica state of each group.
 FindAffected = Callable[[ReplicaStates, SpanSet, Collection[int]], dict[int, Span]]
 """Given the lost keys and the diverged groups, returns the span of every replica that must be quarantined."""
 
@@ -74,15 +74,16 @@ def open_state_store(
 
 
 def repair_or_upgrade(path: Path, find_affected: FindAffected) -> None:
-    """Inspect a state store, and leave it sound and in the current format. Raises `DiskError`."""
+    """Inspect a state store, and leave it intact and in the current format. Raises `DiskError`."""
     with writer_lock(path):
         inspection = inspect_state(path, _progress_logger(path))
         damage = assess_damage(path, inspection, find_affected)
         if damage.irreplaceable:
             raise DiskError(
-                f"{path.parent} is corrupt: {format_groups(damage.irreplaceable)} lost data ({inspection.problem}), and this "
-                "node holds the only copy. Nothing was changed. Restore a backup, or copy what is still readable with "
-                f"`argosy check --data {path.parent} --salvage-to NEW_DIRECTORY`"
+                f"{path.parent} is corrupt: {format_groups(damage.irreplaceable)} lost data "
+                f"({inspection.problem}), and this node holds the only copy. Nothing was changed. Restore a "
+                f"backup, or copy what is still readable with `argosy check --data {path.parent} "
+                "--salvage-to NEW_DIRECTORY`"
             )
         try:
             if inspection.problem or damage.replaceable:
@@ -91,12 +92,12 @@ def repair_or_upgrade(path: Path, find_affected: FindAffected) -> None:
                 _add_digests(path)
             clear_suspect_marker(path)
         except (lmdb.Error, OSError) as error:
-            work = (
-                "rebuilt, which needs room for a second copy"
+            action = (
+                "rebuilt, which needs free disk space for a second copy"
                 if inspection.has_digests or inspection.problem
                 else "upgraded"
             )
-            raise DiskError(f"{path} could not be {work}: {describe_error(error)}; nothing was changed") from error
+            raise DiskError(f"{path} could not be {action}: {describe_error(error)}; nothing was changed") from error
 
 
 def assess_damage(path: Path, inspection: Inspection, find_affected: FindAffected) -> DamagedReplicas:
@@ -107,15 +108,20 @@ def assess_damage(path: Path, inspection: Inspection, find_affected: FindAffecte
 
 
 def classify_damage(
-    replica_states: ReplicaStates, lost: SpanSet, condemned: Iterable[tuple[int, int]], find_affected: FindAffected
+    replica_states: ReplicaStates, lost: SpanSet, diverged_pairs: Iterable[tuple[int, int]], find_affected: FindAffected
 ) -> DamagedReplicas:
-    """Sort the replicas that lost keys, and the `condemned` (group, replica id) pairs, by whether others can vote."""
+    """Classify the damaged replicas by whether their group has another voter.
+
+    A replica is damaged if it lost keys, or if its (group, replica id) pair is in `diverged_pairs`.
+    """
     live = {
         group_id: decode_replica_state(replica_state)
         for group_id, (_, replica_state) in replica_states.items()
         if not decode_tombstone(replica_state)
     }
-    diverged = [group_id for group_id, replica_id in condemned if group_id in live and live[group_id][0] == replica_id]
+    diverged = [
+        group_id for group_id, replica_id in diverged_pairs if group_id in live and live[group_id][0] == replica_id
+    ]
     damage = DamagedReplicas({}, {})
     for group_id, span in find_affected(replica_states, lost, diverged).items():
         replica_id, configuration, _, _ = live[group_id]
@@ -131,7 +137,7 @@ def salvage(path: Path, inspection: Inspection, damage: DamagedReplicas, target:
     Replicas that are the only copy keep what is left of their rows. Raises `DiskError`.
     """
 
-    def left_out(directory: str, names: list[str]) -> list[str]:
+    def excluded_files(directory: str, names: list[str]) -> list[str]:
         return (
             [name for name in names if name.endswith(".mdb") or name == MARKER_FILE] if Path(directory) == path else []
         )
@@ -142,7 +148,7 @@ def salvage(path: Path, inspection: Inspection, damage: DamagedReplicas, target:
     except OSError as error:
         raise DiskError(f"{partial} cannot be created: {error.strerror}") from error
     try:
-        shutil.copytree(path.parent, partial, ignore=left_out, dirs_exist_ok=True)
+        shutil.copytree(path.parent, partial, ignore=excluded_files, dirs_exist_ok=True)
         _copy_sound_rows(path, inspection, damage.replaceable, partial / path.name)
         os.sync()
         partial.rename(target)
@@ -155,11 +161,11 @@ def salvage(path: Path, inspection: Inspection, damage: DamagedReplicas, target:
 
 @contextmanager
 def writer_lock(path: Path) -> Iterator[None]:
-    """Wait until the writer process of a killed node has ended."""
+    """Hold the writer's lock. This waits until the writer process of a killed node has exited."""
     try:
         lock = os.open(path / "writer.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     except OSError as error:
-        raise DiskError(f"the state environment {path} cannot be opened: {error}") from error
+        raise DiskError(f"the state store {path} cannot be opened: {error}") from error
     try:
         fcntl.flock(lock, fcntl.LOCK_EX)
         yield
@@ -185,7 +191,7 @@ def _open_environment(path: Path) -> Any:
 
 
 def _add_digests(path: Path) -> None:
-    """Upgrade a sound store in place, in one transaction."""
+    """Upgrade an intact store in place, in one transaction."""
     with open_data_file(path) as fd:
         reader = TreeReader(fd)
         records = [
@@ -200,7 +206,7 @@ def _add_digests(path: Path) -> None:
 def _rebuild(path: Path, inspection: Inspection, quarantined: dict[int, Span]) -> None:
     directory, file = path / "rebuild", path / "data.mdb"
     problem = inspection.problem or "its rows differ from those of the other replicas"
-    _log.error("%s is corrupt: %s; copying the sound rows to a new file", file, problem)
+    _log.error("%s is corrupt: %s; copying the intact rows to a new file", file, problem)
     try:
         shutil.rmtree(directory, ignore_errors=True)
         directory.mkdir(mode=0o700)
@@ -228,11 +234,9 @@ def _rebuild(path: Path, inspection: Inspection, quarantined: dict[int, Span]) -
 
 def _copy_sound_rows(path: Path, inspection: Inspection, quarantined: dict[int, Span], target: Path) -> None:
     """Write a new environment with the surviving rows of all replicas that are not quarantined."""
-    records, replica_states, dropped = (
-        {**inspection.records, FORMAT_KEY: STATE_FORMAT},
-        decode_replica_states(inspection.records.items(), path),
-        SpanSet(),
-    )
+    records = {**inspection.records, FORMAT_KEY: STATE_FORMAT}
+    replica_states = decode_replica_states(inspection.records.items(), path)
+    dropped = SpanSet()
     for group_id, span in quarantined.items():
         dropped.add(*span)
         replica_state = encode_quarantine(decode_replica_state(replica_states[group_id][1])[0])

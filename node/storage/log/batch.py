@@ -1,9 +1,4 @@
-"""What records say of groups: as bytes, and what many of them come to.
-
-Owns the form in which the journal's front holds a record, and `Changes`, into which such records are gathered before
-they go on into the journal's environment. Does not own files (node/storage/log/wal.py) nor what becomes of the sum
-(node/storage/log/index.py). Read next: node/storage/log/store.py.
-"""
+"""The encoding of WAL records, and the merging of many of them for a checkpoint or for recovery."""
 
 from collections.abc import Mapping, Sequence
 from typing import Final
@@ -14,23 +9,23 @@ from argosy.node.protocol.events import GroupRecord, RecoveredLog
 from argosy.node.raft.messages import Entry
 
 _EMPTY_HARD_STATE: Final = (0, 0, 0)
-# The fields of a GroupRecord, in their order.
+# The type lists the fields of `GroupRecord` in order.
 _decode_group_records: Final = typed_decoder(
     list[tuple[int, tuple[int, int, int] | None, int, list[Entry], tuple[int, int] | None, bool]]
 )
 
 
 def encode_group_records(groups: Sequence[GroupRecord]) -> bytes:
-    """The bytes of a record."""
+    """Return the bytes of a WAL record."""
     return encode(groups)
 
 
 class LogBatch:
-    """What records said of each group, one after the other, as one record would say it.
+    """The net effect of a sequence of WAL records.
 
-    1. Of each group there is one row, whose entries are its own list.
-    2. A row that has a base or an end leaves nothing of what was said of the group before.
-    3. A group in `cuts` needs no entry at or below that index, and of what it needs not nothing stays.
+    1. Each group has one item, which owns its list of entries.
+    2. An item that has a base or is `destroyed` replaces all earlier entries of its group.
+    3. A group in `compactions` needs no entry at or below the given index, and `items` omits those entries.
     """
 
     def __init__(self, compactions: Mapping[int, int]) -> None:
@@ -38,18 +33,18 @@ class LogBatch:
         self._items: dict[int, GroupRecord] = {}
 
     def add_record(self, number: int, value: bytes) -> None:
-        """The next record. Raises `DiskError` if it is none."""
+        """Merge the next record into the batch. Raises `DiskError` if it cannot be decoded."""
         try:
             for fields in _decode_group_records(value):
                 self._merge(GroupRecord(*fields))
         except Malformed as error:
-            raise DiskError(f"journal record {number} is foreign: {error!r}; {RECOVERY_ADVICE}") from error
+            raise DiskError(f"Raft log record {number} is invalid: {error!r}; {RECOVERY_ADVICE}") from error
 
     def _merge(self, item: GroupRecord) -> None:
         previous = self._items.get(item.group_id)
         if previous is None or item.destroyed:
             self._items[item.group_id] = item
-        elif previous.destroyed:  # the group has come back, and begins anew
+        elif previous.destroyed:  # The group has a new replica on this node, which starts with an empty log.
             item.hard_state, item.base = item.hard_state or _EMPTY_HARD_STATE, item.base or (0, 0)
             self._items[item.group_id] = item
         elif item.base is not None:
@@ -61,14 +56,14 @@ class LogBatch:
                 _append_entries(previous, item)
 
     def items(self) -> list[GroupRecord]:
-        """All of it."""
+        """Return the merged item of each group, without the compacted entries."""
         for group_id, index in self.compactions.items():
             if group_id in self._items:
                 _compact(self._items[group_id], index)
         return list(self._items.values())
 
     def apply_to(self, logs: Mapping[int, RecoveredLog]) -> dict[int, RecoveredLog]:
-        """Logs as they were before, and then as they are with it. Raises `DiskError` if entries are missing."""
+        """Return `logs` with this batch applied, reusing their objects. Raises `DiskError` if entries are missing."""
         result = dict(logs)
         for item in self.items():
             log = result.pop(item.group_id, None) or RecoveredLog()
@@ -81,26 +76,28 @@ class LogBatch:
             if item.entries:
                 keep_count = item.first_index - log.base[0] - 1
                 if not 0 <= keep_count <= len(log.entries):
-                    raise DiskError(f"the journal misses entries before {item.first_index} of group {item.group_id}")
+                    raise DiskError(
+                        f"the Raft log of group {item.group_id} is missing entries before index {item.first_index}"
+                    )
                 log.entries[keep_count:] = item.entries
             result[item.group_id] = log
         return dict(sorted(result.items()))
 
 
 def _append_entries(item: GroupRecord, later: GroupRecord) -> None:
-    """Entries replace everything from their first index on (paper 5.3)."""
-    assert isinstance(item.entries, list), "each row has a list of its own"
+    """Append the entries of `later`, replacing everything from their first index on (Raft paper, section 5.3)."""
+    assert isinstance(item.entries, list), "each item must own its list of entries"
     keep_count = later.first_index - item.first_index
     if not item.entries or keep_count <= 0:
         item.first_index, item.entries = later.first_index, later.entries
         return
     if keep_count > len(item.entries):
-        raise Malformed(f"entries of group {item.group_id} do not follow its log at {later.first_index}")
+        raise Malformed(f"the entries of group {item.group_id} at index {later.first_index} leave a gap in its log")
     item.entries[keep_count:] = later.entries
 
 
 def _compact(item: GroupRecord, index: int) -> None:
-    """Of what is cut off, the last position stays, as the base of the rest."""
+    """Drop an item's entries up to `index`. The last dropped entry becomes the item's base."""
     count = min(index - item.first_index + 1, len(item.entries))
     if count > 0:
         item.base = item.first_index + count - 1, item.entries[count - 1].term

@@ -1,15 +1,14 @@
-"""Where in the journal each group's log lies, in memory: what may be deleted and what must be copied.
+"""The in-memory index of the log store, which tracks the LMDB records that hold each group's log.
 
-Owns the bookkeeping of records and pieces; pure, no disk. Does not own bytes, threads, or LMDB (node/storage/log/store.py).
+The index performs no I/O. It plans which records a checkpoint writes, copies and deletes, and rebuilds the logs from
+the records at a start. It changes only at checkpoints; persisting each group's position with every write would cost 4%
+of the CPU time of writes to many ranges.
 
-A piece that is copied to the tail keeps its origin: pieces are replayed by origin, so that their place in the file
-does not matter. A header's `since` is the oldest origin that still counts for the group; so garbage that is left
-behind in records which others need is never taken for its log again. Read next: node/storage/log/index.py.
+An entry run that is copied to a newer record keeps its sequence number. Runs are replayed in sequence order, so their
+position in the file does not matter. A header's `min_sequence` is the oldest sequence that is still live for its group.
+Dead runs that remain in records which other groups need are therefore never mistaken for part of the log.
 
-What is known of one group's log in the journal, and of one record of it.
-
-Owns `Segment`, `Place` and `Log`, and how little of them a sleeping group takes: ten thousand have one each. Does not
-own when any of it changes (node/storage/log/index.py). Read next: node/storage/log/store.py.
+The classes use slots and plain integers, because a node may hold 10,000 idle groups with a log and a record each.
 """
 
 from collections import deque
@@ -24,7 +23,7 @@ from argosy.node.storage.log.record import EntryRun, GroupHeader, Terms, encode_
 
 
 class LogSegment:
-    """The part of a piece that counts: entries first..last of a group, in the record `place` (0: nowhere, dead)."""
+    """The live part of an entry run: a group's entries `first` to `last`. `record_number` is 0 once it is dead."""
 
     __slots__ = ("first", "group_id", "last", "record_number", "run_first", "sequence", "terms")
 
@@ -38,16 +37,16 @@ class LogSegment:
         self.terms = terms
 
     def term(self, index: int) -> int:
-        """The term of the entry at `index`."""
+        """Return the term of the entry at `index`."""
         return self.terms if isinstance(self.terms, int) else self.terms[index - self.run_first]
 
 
 class RecordInfo:
-    """What is known of one record: the groups with a row in it, its pieces' segments, and how much of it counts.
+    """The index data of one record: its groups, its segments, and how much of it is live.
 
-    `entries` were written, `live` of them count, each of about `weight` bytes; `headers` is how many groups have
-    their latest header here. Segments are kept while any of them counts. A sleeping group holds its last record for
-    ever, so what it holds is small.
+    The record holds `entry_count` entries of about `bytes_per_entry` bytes each, of which `live_entries` are still
+    needed. `live_headers` is the number of groups whose latest header is in this record. `segments` is cleared when no
+    entry is live, because an idle group keeps its last record indefinitely.
     """
 
     __slots__ = ("bytes_per_entry", "entry_count", "groups", "live_entries", "live_headers", "segments", "size")
@@ -58,18 +57,19 @@ class RecordInfo:
         self.entry_count = 0
         self.live_entries = 0
         self.live_headers = 0
-        self.groups: dict[int, None] | tuple[int, ...] = {}  # in order, each once; a tuple when all are known
+        self.groups: dict[int, None] | tuple[int, ...] = {}  # An ordered set, and a tuple after `freeze`.
         self.segments: list[LogSegment] = []
 
     def freeze(self) -> None:
-        """No more groups come."""
+        """Convert `groups` to a tuple, which is smaller, once the record is complete."""
         self.groups = tuple(self.groups)
 
 
 class GroupLog:
-    """One group's log. Its latest header is in the record `header_place` (0: none is needed), and says `told_index`.
+    """The index data of one group's log.
 
-    `rows` is how many records hold something of this group. Numbers, and no tuples of them: there are ten thousand.
+    `header_record` is the number of the record with the group's latest header, or 0 if no header is needed.
+    `record_count` is the number of records that hold a header or entries of the group.
     """
 
     __slots__ = (
@@ -91,8 +91,9 @@ class GroupLog:
         self.term = self.vote = self.commit = 0
         self.base_index = self.base_term = 0
         self.destroyed = False
-        self.segments: list[LogSegment] | None = None  # None for none; few, so that shifting them costs nothing
-        self.header_base_index = 0  # the `base_index` of the latest header
+        # None instead of an empty list. There are few segments, so removing the first one is cheap.
+        self.segments: list[LogSegment] | None = None
+        self.header_base_index = 0  # The `base_index` in the latest header.
         self.header_record = 0
         self.record_count = 0
 
@@ -102,7 +103,7 @@ class GroupLog:
         return self.segments[-1].last if self.segments else self.base_index
 
     def header(self, sequence: int) -> GroupHeader:
-        """The header as it should be now; without segments, only pieces that are newer than it count."""
+        """Return the group's current header. If the log has no segments, only runs newer than the header are live."""
         min_sequence = self.segments[0].sequence if self.segments else sequence
         return GroupHeader(
             self.group_id,
@@ -117,26 +118,30 @@ class GroupLog:
         )
 
     def has_stale_header(self) -> bool:
-        """Whether entries were cut since the latest header was written (only a cut moves base and `since` alone)."""
+        """Return whether the log was compacted since its latest header was written.
+
+        Compaction is the only operation that changes the base and `min_sequence` without writing a header.
+        """
         return self.header_base_index != self.base_index
 
     def add_to_record(self, info: RecordInfo) -> None:
-        """A record has a row of this group."""
-        assert isinstance(info.groups, dict), "groups come only until the record is whole"
+        """Note that a record holds a header or entries of this group."""
+        assert isinstance(info.groups, dict), "a group cannot be added to a frozen record"
         if self.group_id not in info.groups:
             info.groups[self.group_id] = None
             self.record_count += 1
 
 
-GARBAGE_BYTES_MIN = 16 << 20  # below this, copying is not worth it
-COPY_BYTES_MIN = 64 << 10  # copied per record at most, or twice what the record itself brings
+GARBAGE_BYTES_MIN = 16 << 20  # With less garbage than this, copying is not worthwhile.
+# Each new record may copy this many bytes, or twice the size of the previous record if that is more.
+COPY_BYTES_MIN = 64 << 10
 DELETIONS_PER_RECORD = 64
-RECORD_TARGET_BYTES = 1 << 20  # of a record, about
-ITEM_OVERHEAD_BYTES = 100  # of a group's row, without entries
+RECORD_TARGET_BYTES = 1 << 20  # The approximate size of a record.
+ITEM_OVERHEAD_BYTES = 100  # The size of a group's item without its entries.
 
 
 class RunCopy(NamedTuple):
-    """Of the piece with this group and origin in record `source`, entries first..last are still needed."""
+    """A copy of the live entries `first` to `last` of one run in the record `source`."""
 
     source: int
     group_id: int
@@ -146,7 +151,7 @@ class RunCopy(NamedTuple):
 
 
 class RecordWrite(NamedTuple):
-    """A record to write, copies into a record beside it, and records to delete."""
+    """An encoded record to write, the runs to copy into record `number + 1`, and the records to delete."""
 
     number: int
     value: bytes
@@ -155,7 +160,7 @@ class RecordWrite(NamedTuple):
 
 
 class RecordPlan(NamedTuple):
-    """What is done for a record: its headers and pieces, copies into a record beside it, deletions."""
+    """The contents of a `RecordWrite` before they are encoded."""
 
     headers: list[GroupHeader]
     runs: list[EntryRun]
@@ -164,31 +169,36 @@ class RecordPlan(NamedTuple):
 
 
 class LogIndex:
-    """All logs, and all records by their number (even; the copies that go with record n are record n + 1).
+    """The logs of all groups, and all LMDB records by number.
 
-    1. A record is deleted only in a transaction after which, for every group with a row in it, the latest header is
-       elsewhere and not stale, and all segments here are dead or copied.
-    2. What is beyond twice the live bytes, and `garbage_bytes_min`, is got rid of by copying, the oldest record first.
+    Regular records have even numbers. The runs that are copied along with record n go into record n + 1.
+
+    1. A record is deleted only in a transaction after which all its segments are dead or copied, and each of its groups
+       has an up-to-date header in another record.
+    2. When the total size exceeds twice the live size plus `garbage_bytes_min`, live data is copied out of the oldest
+       records so that they can be deleted.
     """
 
     def __init__(self, garbage_bytes_min: int = GARBAGE_BYTES_MIN) -> None:
         self.logs: dict[int, GroupLog] = {}
-        self.records: dict[int, RecordInfo] = {}  # in order of the file
+        self.records: dict[int, RecordInfo] = {}  # In the order of the file.
         self.total_bytes = 0
         self.live_bytes = 0
         self._garbage_bytes_min = garbage_bytes_min
         self._dead_records: deque[int] = deque()
         self._sequence = 0
         self._last_record_bytes = 0
-        self._headers: dict[int, GroupHeader] = {}  # the latest of each group, only between `load` and `finish`
-        self._runs: dict[int, list[tuple[int, int, EntryRun]]] = {}  # likewise
+        # The latest header and all runs of each group. These are used only between `load_record` and `finish_load`.
+        self._headers: dict[int, GroupHeader] = {}
+        self._runs: dict[int, list[tuple[int, int, EntryRun]]] = {}
 
-    # -- what happens to logs -----------------------------------------------------------------------------------
+    # -- changes to logs ---------------------------------------------------------------------------------------------
 
     def plan_checkpoint(self, batch: LogBatch, checkpointed: int, last: int) -> list[RecordWrite]:
-        """Take into account what came after record `moved`, up to record `last`: the records that it becomes.
+        """Apply a batch to the index, and return the LMDB records that store it.
 
-        They are numbered from `moved` on, and the last of them has the number `last`.
+        The batch covers the WAL records after `checkpointed` up to `last`. The new records are numbered within that
+        interval, and the final one has the number `last`.
         """
         for group_id, index in batch.compactions.items():
             self.compact(group_id, index)
@@ -244,10 +254,10 @@ class LogIndex:
         log.base_index, log.base_term = record.base or (0, 0)
 
     def _append_run(self, log: GroupLog, run: EntryRun, number: int) -> None:
-        """Entries replace everything from their first index on (paper 5.3)."""
+        """Append a run, replacing everything from its first index on (Raft paper, section 5.3)."""
         first, count = run.first, len(run.bodies)
         assert log.base_index < first <= log.last_index + 1, (
-            f"entries of group {log.group_id} do not follow its log at {first}"
+            f"the entries of group {log.group_id} at index {first} do not follow its log"
         )
         segments = log.segments = log.segments or []
         while segments and segments[-1].first >= first:
@@ -263,13 +273,13 @@ class LogIndex:
         current.live_entries += count
 
     def compact(self, group_id: int, index: int) -> None:
-        """The group needs no entry at or below `index` any more."""
+        """Discard a group's entries at or below `index`."""
         log = self.logs.get(group_id)
         index = min(index, log.last_index) if log is not None else 0
         if log is None or index <= log.base_index:
             return
         segments = log.segments
-        assert segments, "what is beyond the base is in a segment"
+        assert segments, "entries after the base must be in a segment"
         while segments[0].last < index:
             self._drop_segment(segments.pop(0))
         segment = segments[0]
@@ -324,13 +334,13 @@ class LogIndex:
             log.header_record = 0
 
     def _collect_destroyed_log(self, log: GroupLog) -> None:
-        """The last record that knows of a group that is gone may go too: nothing is left to be mistaken for its log."""
+        """Release a destroyed group's header once no other record holds data that could be mistaken for its log."""
         if log.destroyed and log.record_count == 1:
             self._release_header(log)
         elif log.destroyed and log.record_count == 0:
             del self.logs[log.group_id]
 
-    # -- what happens to records --------------------------------------------------------------------------------
+    # -- deleting and copying records --------------------------------------------------------------------------------
 
     def _set_size(self, info: RecordInfo, size: int) -> None:
         info.size = size
@@ -342,12 +352,12 @@ class LogIndex:
         while self._dead_records and len(plan.deletions) < DELETIONS_PER_RECORD:
             dead = self._dead_records.popleft()
             info = self.records.get(dead)
-            # A record may be named twice, and one that gets its first rows just now is not dead.
+            # A record may be queued twice, and the record that is being built is not dead.
             if info is not None and dead != number and not info.live_entries and not info.live_headers:
                 self._delete_record(dead, info, number, plan)
 
     def _delete_record(self, dead: int, info: RecordInfo, number: int, plan: RecordPlan) -> None:
-        """Delete a record, having refreshed the headers on which its being dead depends."""
+        """Delete a record, and rewrite any stale header that would otherwise still refer to its entries."""
         for group_id in info.groups:
             log = self.logs[group_id]
             log.record_count -= 1
@@ -359,7 +369,7 @@ class LogIndex:
         plan.deletions.append(dead)
 
     def _copy_oldest(self, number: int, plan: RecordPlan) -> None:
-        """Copy what is live in the oldest records to the tail, and delete them."""
+        """Copy the live data of the oldest records into a new record, and delete them."""
         copies = RecordInfo()
         self.records[number + 1] = copies
         remaining = max(COPY_BYTES_MIN, 2 * self._last_record_bytes)
@@ -398,15 +408,15 @@ class LogIndex:
         self._delete_record(source, info, number, plan)
         return copied_bytes
 
-    # -- at start -----------------------------------------------------------------------------------------------
+    # -- recovery ----------------------------------------------------------------------------------------------------
 
     def load_record(self, number: int, size: int, headers: Sequence[GroupHeader], runs: Sequence[EntryRun]) -> None:
-        """A record as the file holds it, in order of the file; then `finish`."""
+        """Add a stored record to the index. Call this for all records in order, and then call `finish_load`."""
         info = self.records[number] = RecordInfo()
         info.size = size
         for header in headers:
             log = self._register_group(header.group_id, info)
-            # a piece's is smaller than that of the header after it
+            # A run's sequence is lower than that of the header written after it, so headers suffice.
             self._sequence = max(self._sequence, header.sequence)
             latest = self._headers.get(log.group_id)
             if latest is None or header.sequence > latest.sequence:
@@ -426,7 +436,7 @@ class LogIndex:
         return log
 
     def finish_load(self) -> dict[int, RecoveredLog]:
-        """All records are loaded: each group's log. Raises `DiskError` if a part is missing."""
+        """Return each group's log after all records have been loaded. Raises `DiskError` if a part is missing."""
         recovered = {group_id: self._replay(log) for group_id, log in sorted(self.logs.items()) if not log.destroyed}
         for log in self.logs.values():
             self.records[log.header_record].live_headers += 1
@@ -442,11 +452,12 @@ class LogIndex:
     def _replay(self, log: GroupLog) -> RecoveredLog:
         header = self._headers.get(log.group_id)
         if header is None:
-            raise DiskError(f"the journal has entries of group {log.group_id} and no header: records are missing")
+            raise DiskError(f"the Raft log of group {log.group_id} has entries but no header, so records are missing")
         log.term, log.vote, log.commit = header.term, header.vote, header.commit
         log.base_index, log.base_term = header.base_index, header.base_term
-        # From the newest back: a piece counts up to where a newer one begins. (In order of origin there may be gaps
-        # on the way: a dead piece may outlive the tail of an older one that was copied without it.)
+        # Go from the newest run to the oldest. A run is live up to the index at which a newer one begins. Replaying
+        # forward could meet gaps, because a dead run may outlive the end of an older run that was copied without that
+        # end.
         live: list[tuple[int, EntryRun]] = []
         bound: int | None = None
         for sequence, number, run in sorted(self._runs.get(log.group_id, ()), key=_by_sequence, reverse=True):
@@ -462,7 +473,7 @@ class LogIndex:
         for number, run in reversed(live):
             if run.first != log.last_index + 1:
                 raise DiskError(
-                    f"the journal misses entries {log.last_index + 1} to {run.first - 1} of group {log.group_id}"
+                    f"the Raft log of group {log.group_id} is missing entries {log.last_index + 1} to {run.first - 1}"
                 )
             self._append_run(log, run, number)
             entries += run.entries()
@@ -470,7 +481,7 @@ class LogIndex:
 
 
 def _items_per_record(items: Sequence[GroupRecord]) -> int:
-    """How many of these are about `PART_BYTES` together."""
+    """Return how many of the leading items make up a record of about RECORD_TARGET_BYTES."""
     size = 0
     for count, item in enumerate(items, 1):
         size += ITEM_OVERHEAD_BYTES + sum([len(entry.body) for entry in item.entries])

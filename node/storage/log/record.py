@@ -1,8 +1,8 @@
-"""The bytes of the journal: records, and the rows in them.
+"""The encoding of the log store's records in LMDB.
 
-Owns the form of a record. A *row* is what a record holds of one group: a header (hard state, base), or a *piece* of
-its log, or both. Each has an origin, a number that rises over all rows that were ever submitted. Does not own which
-records are needed (node/storage/log/index.py) or LMDB (node/storage/log/store.py). Read next: node/storage/log/index.py.
+For each of its groups, a record holds a header (hard state and log base), an entry run (consecutive log entries), or
+both. Every header and run has a sequence number, which increases across all groups and records and gives the order of
+replay.
 """
 
 import struct
@@ -17,14 +17,14 @@ from argosy.node.raft.messages import Entry
 RECORD_FORMAT = 1
 CHECKSUM_BYTES = 4
 _HEADER = struct.Struct(">8Q?")
-_RUN = struct.Struct(">5Q")  # group, origin, first, count, term
-_MIXED_TERMS = (1 << 64) - 1  # in place of the term: they differ, and stand beside
+_RUN = struct.Struct(">5Q")  # Group id, sequence, first index, number of entries, term.
+_MIXED_TERMS = (1 << 64) - 1  # In place of a term, this means that the run's terms differ and are stored separately.
 
 Terms = int | tuple[int, ...]
 
 
 class GroupHeader(NamedTuple):
-    """What a row says of a group besides its entries. `gone`: the group left the node."""
+    """A group's hard state and log base. `destroyed` means that its replica was removed from this node."""
 
     group_id: int
     sequence: int
@@ -38,7 +38,7 @@ class GroupHeader(NamedTuple):
 
 
 class EntryRun(NamedTuple):
-    """A part of a group's log: where it begins, and its entries as columns (`terms` one number if all are equal)."""
+    """Consecutive log entries of a group, stored as columns. `terms` is a single number if all terms are equal."""
 
     group_id: int
     sequence: int
@@ -48,62 +48,64 @@ class EntryRun(NamedTuple):
     bodies: Sequence[bytes]
 
     def subrange(self, first: int, last: int) -> "EntryRun":
-        """The part from index `first` to `last`, both included."""
+        """Return the part of the run from index `first` to `last`, inclusive."""
         begin, end = first - self.first, last - self.first + 1
         terms = self.terms if isinstance(self.terms, int) else self.terms[begin:end]
         return EntryRun(self.group_id, self.sequence, first, terms, self.kinds[begin:end], self.bodies[begin:end])
 
     def entries(self) -> list[Entry]:
-        """The entries."""
+        """Return the run as a list of entries."""
         terms = [self.terms] * len(self.bodies) if isinstance(self.terms, int) else self.terms
         return list(map(Entry, terms, self.kinds, self.bodies))
 
 
 def make_entry_run(group_id: int, sequence: int, first: int, entries: Sequence[Entry]) -> EntryRun:
-    """The columns of entries. Terms never fall within a log (paper 5.3), so two looks tell whether all are equal."""
+    """Convert entries to a run. Terms never decrease within a log, so comparing the first and last is enough."""
     terms, kinds, bodies = zip(*entries, strict=True)
     return EntryRun(group_id, sequence, first, terms[0] if terms[0] == terms[-1] else terms, bytes(kinds), bodies)
 
 
 def record_key(number: int) -> bytes:
-    """Where a record lies."""
+    """Return the LMDB key of a record."""
     return number.to_bytes(8, "big")
 
 
 def encode_record(number: int, headers: Sequence[GroupHeader], runs: Sequence[EntryRun]) -> bytes:
-    """The bytes of a record: fixed columns, then the terms of pieces that have several, kinds, and bodies."""
+    """Encode a record: a checksum, the headers, the runs' fixed fields, their mixed terms, kinds and bodies."""
     columns: list[bytes] = []
     mixed_terms: list[Terms] = []
     kinds = bytearray()
     bodies: list[bytes] = []
-    for group_id, sequence, first, terms, kind, column in runs:
-        count = len(column)
+    for group_id, sequence, first, terms, run_kinds, run_bodies in runs:
+        count = len(run_bodies)
         if isinstance(terms, int):
             columns.append(_RUN.pack(group_id, sequence, first, count, terms))
         else:
             columns.append(_RUN.pack(group_id, sequence, first, count, _MIXED_TERMS))
             mixed_terms.append(terms)
-        kinds += kind
-        bodies += column
-    packed = b"".join([_HEADER.pack(*header) for header in headers])
-    body = encode_plain((RECORD_FORMAT, number, packed, b"".join(columns), mixed_terms, bytes(kinds), bodies))
+        kinds += run_kinds
+        bodies += run_bodies
+    packed_headers = b"".join([_HEADER.pack(*header) for header in headers])
+    body = encode_plain((RECORD_FORMAT, number, packed_headers, b"".join(columns), mixed_terms, bytes(kinds), bodies))
     return crc32(body).to_bytes(CHECKSUM_BYTES, "big") + body
 
 
 def decode_record(key: bytes, value: bytes) -> tuple[list[GroupHeader], list[EntryRun]]:
-    """What `encode_record` was given. Raises `DiskError` naming a record that is torn or foreign."""
+    """Return the headers and runs of a record. Raises `DiskError` if it is corrupt or has an unknown format."""
     number = int.from_bytes(key, "big")
     body = value[CHECKSUM_BYTES:]
     if not body or crc32(body) != int.from_bytes(value[:CHECKSUM_BYTES], "big"):
-        raise DiskError(f"journal record {number} is torn: its checksum is wrong; {RECOVERY_ADVICE}")
+        raise DiskError(f"Raft log record {number} is corrupt: its checksum is wrong; {RECOVERY_ADVICE}")
     try:
-        record_format, stored_number, packed, columns, mixed_terms, kinds, bodies = decode_plain(body)
+        record_format, stored_number, packed_headers, columns, mixed_terms, kinds, bodies = decode_plain(body)
         if record_format != RECORD_FORMAT or stored_number != number:
-            raise DiskError(f"journal record {number} is foreign: form {record_format!r}, number {stored_number!r}")
-        headers = list(map(GroupHeader._make, _HEADER.iter_unpack(packed)))
+            raise DiskError(
+                f"Raft log record {number} is invalid: it has format {record_format!r} and number {stored_number!r}"
+            )
+        headers = list(map(GroupHeader._make, _HEADER.iter_unpack(packed_headers)))
         return headers, _decode_runs(columns, mixed_terms, kinds, bodies)
     except (Malformed, ValueError, TypeError, struct.error, StopIteration) as error:
-        raise DiskError(f"journal record {number} is foreign: {error}") from error
+        raise DiskError(f"Raft log record {number} is invalid: {error}") from error
 
 
 def _decode_runs(columns: bytes, mixed_terms: Sequence[Terms], kinds: bytes, bodies: Sequence[bytes]) -> list[EntryRun]:

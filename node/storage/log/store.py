@@ -1,10 +1,11 @@
-"""The journal: one log on disk for all groups of a node, one record per disk commit.
+"""The Raft log store: one on-disk log for all groups of a node, with one record per step.
 
-Owns the journal's environment and its thread; who has nothing else to do may write in his own. Records have even
-numbers, rising. They are durable in the front (node/storage/log/wal.py); when that is full, what they come to (node/storage/log/batch.py)
-moves into the environment as few large records, which lie in order of their numbers, and of which number n + 1 holds
-what was copied beside record n. Does not own their bytes (node/storage/log/record.py) nor which of them are needed
-(node/storage/log/index.py). Read next: node/storage/log/batch.py.
+Records have increasing even numbers, and become durable in the WAL (node/storage/log/wal.py). When the WAL is full, a
+checkpoint merges its records (node/storage/log/batch.py) and writes the result to LMDB as a few large records, in order
+of their numbers. An odd number n + 1 holds the live data that was copied out of old records along with record n.
+
+A background thread does the writing. A caller that would only wait for it can write in its own thread instead, with
+`stage` and `write_staged`.
 """
 
 import threading
@@ -43,11 +44,11 @@ from argosy.node.storage.log.index import GARBAGE_BYTES_MIN, LogIndex, RecordWri
 from argosy.node.storage.log.record import EntryRun, decode_record, encode_record, record_key
 from argosy.node.storage.log.wal import WAL_BYTES, WriteAheadLog
 
-MOVED_SHARE = 8  # of the front's bytes, one part in so many may have to move when it is full
+MOVED_SHARE = 8  # The WAL grows if a checkpoint has to write more than this fraction of the WAL's size.
 
 
 class PendingWrite(NamedTuple):
-    """A record that was submitted."""
+    """An encoded record that is not durable yet, with the store's sequence and its own record number."""
 
     sequence: int
     number: int
@@ -56,20 +57,23 @@ class PendingWrite(NamedTuple):
 
 @mypyc_attr(weakrefs=True)
 class LogStore:
-    """The journal of one node (`JournalPort`).
+    """The Raft log store of one node. It implements `LogStorePort`.
 
-    1. Each write transaction begins and ends in one call, in one thread (traps 21); every commit is synced (traps 22).
-    2. The first error is told once, by `Failed`, and nothing is written afterwards (traps 23), but for a full disk
-       that is known to have changed nothing (node/storage/disk/space.py): the same is tried again until it is done.
-    3. Records are written in their order: what is `_kept` for the caller's own thread is written before anything is
-       given to the other one, which is idle then. Only that one moves what the front holds, and looks at the index.
-    4. What is durable is in the environment up to record `_moved`, and in the front after it. What a start finds in the
-       environment is on the disk: LMDB writes and syncs the page that makes a commit count in one call, after all else,
-       and takes it back if that fails. In the front it may not be, so that is written again (node/storage/log/wal.py).
-    5. `_cuts` are of entries that are durable, and of no log that ended since: a move finds all that they mean.
+    1. Each write transaction begins and ends in one call, because LMDB binds it to a thread. Every commit is synced,
+       because an unsynced one can leave a file that crashes the next process to open it.
+    2. The first error is reported once, by `DiskFailed`, and nothing is written afterwards: after a failed sync, later
+       writes cannot be trusted. The exception is a full disk that is known to have damaged nothing
+       (node/storage/disk/space.py). That write is retried until it succeeds.
+    3. Records are written in order. The caller writes `_staged` records only while the background thread is idle, and
+       before it queues later ones. After recovery, only the background thread checkpoints and uses the index.
+    4. Records up to `_checkpointed` are in LMDB, and later ones are in the WAL. Whatever a start finds in LMDB is
+       durable, because LMDB writes and syncs a commit's meta page last, in one call, and reverts it on failure. The end
+       of the WAL may be only in the page cache, so `recover` writes it again.
+    5. `_compactions` refers only to durable entries, and never to a log that was reset or destroyed since. A checkpoint
+       therefore finds all the entries that it refers to.
     """
 
-    __deletable__ = ("_environment",)  # in a forked child
+    __deletable__ = ("_environment",)  # A forked child deletes this attribute.
 
     def __init__(
         self,
@@ -79,24 +83,26 @@ class LogStore:
         garbage_bytes_min: int = GARBAGE_BYTES_MIN,
         wal_bytes: int = WAL_BYTES,
     ) -> None:
-        """Open the folder `path`, made if missing. `notify` is called from the journal's thread. Raises `DiskError`.
+        """Create or open the log store in the directory `path`. Raises `DiskError`.
 
-        `garbage_bytes_min`: with more of it, what is needed is copied to the tail. `front_bytes`: of a new journal.
+        `notify` is called from the background thread. `garbage_bytes_min` is the amount of garbage that is always
+        tolerated before live data is copied out of old records. `wal_bytes` is the size of a new WAL.
         """
         self._path = Path(path)
         self._notify = notify
         self._index = LogIndex(garbage_bytes_min)
-        self._last_number = 0  # number of the last record
-        self._sequence_offset: int | None = None  # from a host's sequences to ours: a host begins anew at each start
+        self._last_number = 0  # The number of the last submitted record.
+        # Maps the store's sequences, which restart with every start, to record numbers.
+        self._sequence_offset: int | None = None
         self._recovered = False
         self._forked = False
         self._queue: SimpleQueue[PendingWrite | None] = SimpleQueue()
         self._staged: list[PendingWrite] = []
-        self._compactions: dict[int, int] = {}  # since the last move: what each group needs no more
+        self._compactions: dict[int, int] = {}  # Each group's compaction index since the last checkpoint.
         self._checkpointed = 0
-        self._checkpoint_writes: list[RecordWrite] = []  # of a move that is not done yet
-        self._last_written = 0  # number of the last record that the thread has written
-        self._last_queued = 0  # likewise, that it was given
+        self._checkpoint_writes: list[RecordWrite] = []  # The planned writes of an unfinished checkpoint.
+        self._last_written = 0  # The number of the last record that the background thread has written.
+        self._last_queued = 0  # The number of the last record that was queued for that thread.
         self._closing = threading.Event()
         self.space = DiskSpaceMonitor(self._path, owner=self, reserve_divisor=LOG_RESERVE_DIVISOR)
         try:
@@ -105,9 +111,10 @@ class LogStore:
             expected_id = check_environment(self._path, check_leaves=True)
             self._environment = open_environment(self._path, map_bytes or map_size(self._path, JOURNAL_MAP_DIVISOR))
         except (lmdb.Error, OSError) as error:
-            raise DiskError(f"the journal {self._path} does not open: {describe_error(error)}") from error
+            raise DiskError(f"the Raft log {self._path} cannot be opened: {describe_error(error)}") from error
         flags = self._environment.flags()
-        assert flags["sync"] and flags["metasync"] and not flags["writemap"], "each commit is synced (traps 22, 24)"
+        # A writable memory map would turn a full disk into SIGBUS.
+        assert flags["sync"] and flags["metasync"] and not flags["writemap"], "LMDB must sync every commit"
         self._environment.reader_check()
         self._guard, self._wal = self._open_wal(expected_id, wal_bytes)
         self._usage = measure_usage(self._environment, ())
@@ -124,16 +131,16 @@ class LogStore:
             return DiskFullGuard(self._path / "data.mdb"), wal
         except (lmdb.Error, OSError) as error:
             self._environment.close()
-            raise DiskError(f"the journal {self._path} cannot be made: {error}") from error
+            raise DiskError(f"the Raft log {self._path} cannot be created: {error}") from error
         except DiskError:
             self._environment.close()
             raise
 
-    # -- on the loop --------------------------------------------------------------------------------------------
+    # -- called by the event loop ------------------------------------------------------------------------------------
 
     def recover(self) -> dict[int, RecoveredLog]:
-        """Read everything once, before the first submit. Raises `DiskError` naming a torn or foreign record."""
-        assert not self._recovered, "a journal is recovered once, before anything is submitted"
+        """Read all logs. Call this once, before the first `submit`. Raises `DiskError` if a record is damaged."""
+        assert not self._recovered, "a log store can be recovered only once"
         self._recovered = True
         try:
             with self._environment.begin() as transaction:
@@ -146,28 +153,32 @@ class LogStore:
             batch, self._last_number = self._build_batch({}, ())
             logs = batch.apply_to(self._index.finish_load())
         except lmdb.Error as error:
-            raise DiskError(f"the journal {self._path} cannot be read: {error}; {RECOVERY_ADVICE}") from error
+            raise DiskError(f"the Raft log {self._path} cannot be read: {error}; {RECOVERY_ADVICE}") from error
         except DiskError as error:
-            raise DiskError(f"the journal {self._path} cannot be read: {error}") from error
+            raise DiskError(f"the Raft log {self._path} cannot be read: {error}") from error
         self._wal.resync()
         return logs
 
     def submit(self, record: LogRecord) -> None:
-        """Write it durably, in the journal's thread; `Synced` follows. Never blocks."""
+        """Queue a record for the background thread, which reports `LogSynced` when it is durable. Never blocks."""
         self._staged.append(self._prepare_write(record))
         self._queue_staged()
 
     def stage(self, record: LogRecord) -> bool:
-        """Like `submit`, but the caller is to call `write_kept` soon, in place of a wait; False: it need not."""
+        """Stage a record for `write_staged`, which the caller must then call soon.
+
+        Returns False if the background thread is busy. The record is then queued for that thread, as by `submit`.
+        """
         self._staged.append(self._prepare_write(record))
         if self._last_written != self._last_queued:
             self._queue_staged()
         return bool(self._staged)
 
     def write_staged(self) -> LogSynced | DiskFailed | None:
-        """Write what is kept in the calling thread; None if the journal's thread goes on with it. Blocks.
+        """Write the staged records in the calling thread, and return the resulting event. Blocks.
 
-        An interrupt loses nothing: what is not written by then is the thread's.
+        Returns None if nothing is staged, or if the background thread takes over because the WAL or the disk is full.
+        An interrupt loses nothing, because that thread also gets the records that are not written by then.
         """
         writes = self._staged
         if not writes or self._forked:
@@ -179,7 +190,7 @@ class LogStore:
         except Exception as error:
             if not self._guard.is_retryable(error):
                 self._staged = []
-                self._queue.put(None)  # nothing is written any more
+                self._queue.put(None)  # Stop the background thread, so that nothing more is written.
                 return self._failure(error)
             self._queue_staged()
             return None
@@ -200,13 +211,13 @@ class LogStore:
             self._queue.put(write)
 
     def _prepare_write(self, record: LogRecord) -> PendingWrite:
-        assert self._recovered, "a journal is recovered before anything is submitted"
+        assert self._recovered, "a log store must be recovered before the first submit"
         if self._forked:
-            raise DiskError(f"this process is a fork of the node that owns {self._path}: it must not write there")
+            raise DiskError(f"this process is a fork of the node that owns {self._path}, and must not write to it")
         number = self._last_number + 2
         if self._sequence_offset is None:
             self._sequence_offset = number - 2 * record.sequence
-        assert number == 2 * record.sequence + self._sequence_offset, "sequences of records rise by one"
+        assert number == 2 * record.sequence + self._sequence_offset, "record sequences must be consecutive"
         self._last_number = number
         for each in record.groups:
             if each.destroyed or each.base is not None:
@@ -214,24 +225,27 @@ class LogStore:
         return PendingWrite(record.sequence, number, encode_group_records(record.groups))
 
     def compact(self, group_id: int, index: int) -> None:
-        """The group needs no entry at or below `index` any more."""
+        """Let the next checkpoint discard a group's entries at or below `index`."""
         self._compactions[group_id] = index
 
     def usage(self) -> LmdbUsage:
-        """Return the use of the LMDB file as of the last move."""
+        """Return the use of the LMDB file as of the last checkpoint."""
         return self._usage
 
     def commit_soon(self) -> None:
-        """Do nothing: the journal commits every record at once."""
+        """Do nothing, because the log store writes every record immediately."""
 
     def release_after_fork(self) -> None:
-        """A forked child must not write through its parent's environment (traps 26), nor close it, which waits for a
-        thread that it lacks."""
+        """Drop the environment in a forked child, which shares its locks and handles with the parent.
+
+        The child must not write through the environment. It must not close it either, because closing waits for a
+        thread that does not exist in the child.
+        """
         self._forked = True
         del self._environment
 
     def close(self) -> None:
-        """Write what was submitted, if there is room, end the thread and wait for it."""
+        """Write the submitted records unless the disk is full, stop the background thread, and close the files."""
         if self._thread.is_alive() and not self._forked:
             if self._staged:
                 self._queue_staged()
@@ -244,21 +258,22 @@ class LogStore:
         self._guard.close()
         self._wal.close()
 
-    # -- in the thread ------------------------------------------------------------------------------------------
+    # -- the background thread ---------------------------------------------------------------------------------------
 
     def _run(self) -> None:
         while True:
-            writes, more = self._drain_queue()
+            writes, keep_running = self._drain_queue()
             if writes and not self._write(writes):
                 return
-            if not more:
+            if not keep_running:
                 break
-        if self._last_number:  # it was recovered
-            with suppress(lmdb.Error, OSError, DiskError):  # then it stays in the front, where it is just as durable
+        if self._last_number:  # A checkpoint is possible only after `recover`.
+            # After a failure, the records stay in the WAL, where they are just as durable.
+            with suppress(lmdb.Error, OSError, DiskError):
                 self._checkpoint([])
 
     def _write(self, writes: Sequence[PendingWrite]) -> bool:
-        """Whether it is durable, and told so; waits while the disk is full."""
+        """Write records durably and report them, retrying while the disk is full. Returns False if it gave up."""
         while True:
             try:
                 if not self._append_to_wal(writes):
@@ -269,9 +284,9 @@ class LogStore:
                     return False
                 if self.space.release_ballast():
                     continue
-                self.space.write_error = disk_full_message("journal", self._path, error)
+                self.space.write_error = disk_full_message("Raft log", self._path, error)
                 if self._closing.wait(DISK_FULL_RETRY_SECONDS):
-                    return False  # nobody was told that it is durable
+                    return False  # The records were never reported as durable, so they can be dropped.
                 continue
             self.space.write_error = ""
             self._last_written = writes[-1].number
@@ -279,10 +294,10 @@ class LogStore:
             return True
 
     def _failure(self, error: Exception) -> DiskFailed:
-        return DiskFailed(f"the journal {self._path} cannot be written: {describe_error(error)}; the node stops")
+        return DiskFailed(f"the Raft log {self._path} cannot be written: {describe_error(error)}; the node stops")
 
     def _drain_queue(self) -> tuple[list[PendingWrite], bool]:
-        """All that is submitted, at least one; and whether to go on."""
+        """Wait for the queue, and return all queued records and whether the thread should keep running."""
         writes: list[PendingWrite] = []
         queue = self._queue
         while not writes or not queue.empty():
@@ -296,13 +311,13 @@ class LogStore:
         return self._wal.append(writes[0].number, [write.value for write in writes])
 
     def _checkpoint(self, writes: Sequence[PendingWrite]) -> None:
-        """Write what the front holds, and these, into the environment; what was begun and not done is done first."""
+        """Move the WAL's records and `writes` into LMDB. After a failed attempt, retry the writes that it planned."""
         if not self._checkpoint_writes:
             batch, last = self._build_batch(self._pop_compactions(), writes)
             self._checkpoint_writes = self._index.plan_checkpoint(batch, self._checkpointed, last)
         if not self._checkpoint_writes:
             return
-        # Begin to commit within one call, on this thread (traps 21).
+        # An LMDB write transaction must begin and commit on the same thread.
         with self._environment.begin(write=True) as transaction:
             for record_write in self._checkpoint_writes:
                 _append_record(transaction, record_write.number, record_write.value)
@@ -313,20 +328,18 @@ class LogStore:
                     )
                 for number in record_write.deletions:
                     deleted = transaction.delete(record_key(number))
-                    assert deleted, f"record {number} is deleted once"
-        self._checkpointed, size = (
-            self._checkpoint_writes[-1].number,
-            sum([len(record_write.value) for record_write in self._checkpoint_writes]),
-        )
+                    assert deleted, f"record {number} was already deleted"
+        self._checkpointed = self._checkpoint_writes[-1].number
+        size = sum([len(record_write.value) for record_write in self._checkpoint_writes])
         self._checkpoint_writes = []
         self._wal.checkpoint(self._checkpointed)
         self._wal.reset()
         self._usage = measure_usage(self._environment, ())
         if size > self._wal.size // MOVED_SHARE and self.space.can_spare(self._wal.size):
-            self._wal.grow()  # what stays there for longer is mostly not needed any more when it moves
+            self._wal.grow()  # In a larger WAL, most entries are compacted before a checkpoint has to move them.
 
     def _build_batch(self, compactions: Mapping[int, int], writes: Sequence[PendingWrite]) -> tuple[LogBatch, int]:
-        """What the front holds and these come to, and the number of the last record."""
+        """Merge the WAL's records and `writes`. Returns the batch and the number of its last record."""
         batch, last = LogBatch(compactions), self._checkpointed
         for number, value in self._wal.read(self._checkpointed):
             batch.add_record(number, value)
@@ -337,7 +350,7 @@ class LogStore:
         return batch, last
 
     def _pop_compactions(self) -> dict[int, int]:
-        """All cuts, one at a time, as the loop may add and remove some meanwhile."""
+        """Take all pending compactions. They are popped one by one, because the event loop may change them."""
         compactions: dict[int, int] = {}
         with suppress(KeyError):
             while True:
@@ -348,17 +361,17 @@ class LogStore:
 
 def _append_record(transaction: Any, number: int, value: bytes) -> None:
     written = transaction.put(record_key(number), value, append=True)
-    assert written, f"record {number} comes after all others"
+    assert written, f"record {number} must have a higher number than all stored records"
 
 
 def _read_runs(transaction: Any, copies: Sequence[RunCopy]) -> Iterator[EntryRun]:
-    """The pieces to copy, cut to what is needed; copies come in order of their source."""
+    """Yield the live part of each run to copy. `copies` must be ordered by source record."""
     source = -1
     runs: dict[tuple[int, int], EntryRun] = {}
     for copy in copies:
         if copy.source != source:
             source = copy.source
             value = transaction.get(record_key(source))
-            assert value is not None, f"record {source} is there as long as a piece of it is needed"
+            assert value is not None, f"record {source} is missing although it has live entries"
             runs = {(run.group_id, run.sequence): run for run in decode_record(record_key(source), value)[1]}
         yield runs[copy.group_id, copy.sequence].subrange(copy.first, copy.last)

@@ -1,12 +1,12 @@
-"""The journal's front: a small file that has all its blocks, in which records are durable after one sync.
+"""The write-ahead log (WAL): a small, preallocated file in which records are durable after one sync.
 
-LMDB syncs twice for a commit, and the second sync waits for the first. So a commit goes into this file, and many of
-them together into LMDB when it is full (node/storage/log/store.py): most callers wait half as long. Owns the file's form and what
-a kill or a power cut may leave of it. Does not own a record's bytes (node/storage/log/record.py). Read next: node/storage/log/store.py.
+An LMDB commit needs two syncs, one after the other. Records are therefore written to this file first, which halves the
+wait for most callers, and move into LMDB together when it is full (node/storage/log/store.py).
 
-The first page says whose file it is, and how large. Behind it come *batches*, each what one call wrote: a head and
-records with consecutive even numbers. A batch begins on a page of its own, so that a torn write harms no other. Old
-ones are written over from the first on; their numbers are lower.
+The first page holds the log store's id and the file's size. It is followed by *batches*, each written by one call: a
+header, and records with consecutive even numbers. Every batch starts on a new page, so that a torn write cannot damage
+another batch. After a checkpoint, the file is overwritten from the start, and old batches are recognized by their lower
+numbers.
 
 The first page also holds the *checkpoint*: the number of the last record that was moved into LMDB. LMDB's meta pages
 have no checksum, so one flipped bit can make it open the commit before its newest one. The checkpoint exposes that.
@@ -25,49 +25,56 @@ from argosy.node.base.files import sync_data, sync_file
 from argosy.node.storage.disk.space import DISK_FULL_ERRNOS
 from argosy.node.storage.log.record import CHECKSUM_BYTES
 
-WAL_BYTES: Final = 1 << 20  # of a new one
-WAL_BYTES_MAX: Final = 16 << 20  # enough for some seconds of writes: most records are needed no longer
-PAGE_BYTES: Final = 4096  # what a disk writes at once, at most
-_FILE_HEADER: Final = Struct(">16sQI")  # id of the journal, bytes of the file, checksum
-# journal's id, number of the first record, records, bytes, checksum, own one
+WAL_BYTES: Final = 1 << 20  # The initial size.
+WAL_BYTES_MAX: Final = 16 << 20  # This holds several seconds of writes, after which most entries have been compacted.
+PAGE_BYTES: Final = 4096  # The largest unit that a disk is assumed to write at once.
+_FILE_HEADER: Final = Struct(">16sQI")  # Store id, file size, checksum.
+# Store id, first record number, record count, body size, body checksum, header checksum.
 _BATCH_HEADER: Final = Struct(">16sQIIII")
 _RECORD_LENGTH: Final = Struct(">I")
-CHECKPOINT_OFFSET: Final = 512  # in a sector of its own
-_CHECKPOINT: Final = Struct(">QI")  # record number, checksum
+CHECKPOINT_OFFSET: Final = 512  # The checkpoint has a sector of its own.
+_CHECKPOINT: Final = Struct(">QI")  # Record number, checksum.
 _log: Final = logging.getLogger("argosy")
 
 
 class WriteAheadLog:
-    """The file `front` in a journal's folder.
+    """The WAL of a log store, kept in the file `front`.
 
-    1. A batch is whole or it was never told to be durable: the next one is written when it has been synced.
-    2. So whatever is not whole before a later batch was damaged, and is named.
-    3. `size` is the file's, in bytes, and `last` the number of the last record that was put since it was opened.
-    4. What a start reads may be in the system's memory alone: the node died before its sync, or that failed, and then
-       no later one writes it (traps 23). That can be the last batch (1) and the first page (`grow`), so `renew` writes
-       both again.
+    1. A batch is written only after the previous one has been synced. An incomplete batch at the end was therefore
+       never reported as durable.
+    2. An incomplete batch that is followed by a later one has been damaged, and is reported as an error.
+    3. `size` is the file's size in bytes. `last_number` is the last record appended since the file was opened.
+    4. Data that a start reads may be only in the page cache. The node may have died before its sync, or the sync may
+       have failed, in which case no later sync writes those pages. This can affect the last batch and the first page
+       (see `grow`), so `resync` writes both again. Otherwise a later power cut could lose an acknowledged write.
     """
 
     def __init__(self, directory: Path, store_id: bytes, size: int, must_exist: bool) -> None:
-        """Open the front of the journal with the id `name`, or make it with `size` bytes where that was never `known`.
+        """Open the WAL of the log store `store_id`. Unless it `must_exist`, create it with `size` bytes for batches.
 
-        Raises `DiskError` if it is not the one that lay there, or `OSError`.
+        Raises `DiskError` if the file is missing, corrupt or from another log store. May also raise `OSError`.
         """
         self._path = directory / "front"
-        self._store_id = store_id  # in each head: nobody else knows it, so no value that a user stores looks like one
+        # Every batch header starts with this random id. Clients do not know it, so a stored value cannot imitate a
+        # header.
+        self._store_id = store_id
         self.last_number = 0
         if not must_exist:
             self._create(PAGE_BYTES + size)
         elif not self._path.exists():
-            raise DiskError(f"{self._path} is missing, and was not before; {RECOVERY_ADVICE}")
+            raise DiskError(
+                f"the write-ahead log {self._path} is missing, but it existed when the node last ran; {RECOVERY_ADVICE}"
+            )
         self._fd = os.open(self._path, os.O_RDWR | os.O_CLOEXEC)
         header = os.pread(self._fd, _FILE_HEADER.size, 0).ljust(_FILE_HEADER.size)
         self.size: int = _FILE_HEADER.unpack(header)[1]
         if header != self._file_header(self.size) or self.size > os.fstat(self._fd).st_size:
             os.close(self._fd)
-            raise DiskError(f"{self._path} is torn, or belongs to another journal; {RECOVERY_ADVICE}")
-        self._write_offset: int = self.size  # until it is read, any of it may hold something
-        self._last_batch_offset = PAGE_BYTES  # where the last batch begins that was read
+            raise DiskError(
+                f"the write-ahead log {self._path} is corrupt or belongs to another data directory; {RECOVERY_ADVICE}"
+            )
+        self._write_offset: int = self.size  # Until `read` has run, any part of the file may hold records.
+        self._last_batch_offset = PAGE_BYTES  # The offset of the last batch that `read` returned records from.
         self.damaged_tail: list[int] = []  # The offsets of the damaged batches that `read` found after the last record.
 
     def _file_header(self, size: int) -> bytes:
@@ -75,7 +82,7 @@ class WriteAheadLog:
         return header + crc32(header).to_bytes(CHECKSUM_BYTES, "big")
 
     def _create(self, size: int) -> None:
-        """All of it is written now: a sync then finds nothing to tell the file system, and room is there for ever."""
+        """Write the whole file, so that later syncs need no metadata update and its space stays allocated."""
         fd = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
         try:
             _write_all(fd, self._file_header(size).ljust(size, b"\x00"), 0)
@@ -84,9 +91,10 @@ class WriteAheadLog:
             os.close(fd)
 
     def read(self, after: int) -> Iterator[tuple[int, bytes]]:
-        """(number, bytes) of the records after number `last`. The next batch goes behind them, when all are read.
+        """Yield the (number, bytes) of each record after the number `after`.
 
-        Raises `DiskError` if a record is missing that was durable.
+        Once the iterator is exhausted, the next batch is appended after these records. Raises `DiskError` if a record
+        that was durable is missing.
         """
         offset, end, expected = PAGE_BYTES, PAGE_BYTES, after + 2
         unreadable: list[int] = []
@@ -97,12 +105,13 @@ class WriteAheadLog:
                 offset += PAGE_BYTES
                 continue
             first, records, size = batch
-            for number, record in enumerate(records):
-                if first + 2 * number < expected:
-                    continue  # older than the last time that it was emptied, or written again after an interrupt
-                if first + 2 * number > expected:
+            for position, record in enumerate(records):
+                if first + 2 * position < expected:
+                    continue  # The record predates the last checkpoint, or was written twice after an interrupt.
+                if first + 2 * position > expected:
                     raise DiskError(
-                        f"journal record {expected} is torn: {self._path} is damaged before its end; {RECOVERY_ADVICE}"
+                        f"Raft log record {expected} is corrupt: {self._path} is damaged before its end; "
+                        f"{RECOVERY_ADVICE}"
                     )
                 yield expected, record
                 expected += 2
@@ -111,14 +120,15 @@ class WriteAheadLog:
         checkpoint = self._read_checkpoint()
         if checkpoint >= expected:
             raise DiskError(
-                f"journal records {expected} to {checkpoint} were durable and are missing: {self._path.parent / 'data.mdb'} "
-                f"is corrupt or has been replaced by an older copy; {RECOVERY_ADVICE}"
+                f"Raft log records {expected} to {checkpoint} were durable and are missing: "
+                f"{self._path.parent / 'data.mdb'} is corrupt or has been replaced by an older copy; "
+                f"{RECOVERY_ADVICE}"
             )
         self._write_offset = end
         self.damaged_tail = [each for each in unreadable if self._held_later_records(each, expected)]
 
     def _held_later_records(self, offset: int, expected: int) -> bool:
-        """Return whether an unreadable page began a batch with record `due` or a later one.
+        """Return whether an unreadable page began a batch with the record `expected` or a later one.
 
         Other unreadable pages are harmless: they were never written, or they remain from an earlier pass over the file.
         """
@@ -151,7 +161,7 @@ class WriteAheadLog:
             raise DiskError(f"{self._path}: {error}") from error
 
     def resync(self) -> None:
-        """Have the disk hold what was read, before anything is done on its strength. Raises `DiskError`."""
+        """Make the data that `read` returned durable before the node relies on it. Raises `DiskError`."""
         if self.damaged_tail:
             _log.warning(
                 "discarded a damaged write at the end of the write-ahead log %s (offset %d). After a crash or power "
@@ -169,7 +179,7 @@ class WriteAheadLog:
             raise DiskError(f"{self._path}: {error}") from error
 
     def _read_batch(self, offset: int) -> tuple[int, list[bytes], int] | None:
-        """(number of the first, all records, bytes of its pages); None where there is no batch, or not all of it."""
+        """Return a batch's first record number, records and padded size, or None if no intact batch starts here."""
         header = os.pread(self._fd, _BATCH_HEADER.size, offset)
         if not header.startswith(self._store_id) or len(header) < _BATCH_HEADER.size:
             return None
@@ -179,26 +189,26 @@ class WriteAheadLog:
         body = os.pread(self._fd, size, offset + _BATCH_HEADER.size)
         if len(body) != size or crc32(body) != checksum:
             return None
-        records, at = [], 0
+        records, position = [], 0
         for _ in range(count):
-            (length,) = _RECORD_LENGTH.unpack_from(body, at)
-            at += _RECORD_LENGTH.size
-            records.append(body[at : at + length])
-            at += length
+            (length,) = _RECORD_LENGTH.unpack_from(body, position)
+            position += _RECORD_LENGTH.size
+            records.append(body[position : position + length])
+            position += length
         return first, records, _round_up_to_page(_BATCH_HEADER.size + size)
 
     def append(self, first_number: int, records: Sequence[bytes]) -> bool:
-        """Write a batch durably; False if there is no room for it. Blocks.
+        """Write and sync a batch. Returns False if it does not fit into the file. Blocks.
 
-        Raises `OSError` for a full disk, after which it may be tried again, and `DiskError` for all else (traps 23).
+        Raises `OSError` for a full disk, after which the call can be retried. Any other failure, including every failed
+        sync, is fatal and raises `DiskError`.
         """
         body = b"".join([part for record in records for part in (_RECORD_LENGTH.pack(len(record)), record)])
         size = _round_up_to_page(_BATCH_HEADER.size + len(body))
         if self._write_offset + size > self.size:
             return False
-        header = _BATCH_HEADER.pack(self._store_id, first_number, len(records), len(body), crc32(body), 0)[
-            :-CHECKSUM_BYTES
-        ]
+        header = _BATCH_HEADER.pack(self._store_id, first_number, len(records), len(body), crc32(body), 0)
+        header = header[:-CHECKSUM_BYTES]
         try:
             _write_all(
                 self._fd, b"".join((header, crc32(header).to_bytes(CHECKSUM_BYTES, "big"), body)), self._write_offset
@@ -211,16 +221,16 @@ class WriteAheadLog:
             _sync(self._fd)
         except OSError as error:
             raise DiskError(f"{self._path}: {error}") from error
-        # One after the other without a call between them, so that no interrupt comes there.
+        # Assign both without a call in between, so that no interrupt can separate them.
         self._write_offset, self.last_number = self._write_offset + size, first_number + 2 * len(records) - 2
         return True
 
     def reset(self) -> None:
-        """All that it holds is durable elsewhere: begin at its front again."""
+        """Start writing at the first batch position again. All records must be durable in LMDB."""
         self._write_offset = PAGE_BYTES
 
     def grow(self) -> None:
-        """Twice the size, up to FRONT_BYTES_MAX, if there is room. Blocks. Raises `DiskError` as `put` does."""
+        """Double the size, up to WAL_BYTES_MAX, unless the disk is full. Blocks, and raises `DiskError` on failure."""
         size = min(2 * self.size - PAGE_BYTES, PAGE_BYTES + WAL_BYTES_MAX)
         if size <= self.size:
             return
@@ -236,7 +246,7 @@ class WriteAheadLog:
         self.size = size
 
     def close(self) -> None:
-        """Let go of the file."""
+        """Close the file."""
         os.close(self._fd)
 
 

@@ -1,1 +1,16 @@
-"""The state package."""
+"""The state store, which holds the applied rows and replica states of all groups of a node in `state/`.
+
+Applied rows first go into a memtable. A separate writer process commits them to LMDB in large transactions, so that
+this work does not take time from the event loop. A row's key consists of a prefix (the encoded key) and a suffix (its
+kind and version).
+
+- `store`: the `StateStore` class, which batches writes and tracks their flushes.
+- `memtable`: the applied rows that are not durable yet.
+- `reader`: reads that merge the memtables with LMDB, and check the rows that they use.
+- `writer_client`: the pipe to the writer process, which resends frames after a crash.
+- `writer_process`: the child process that commits to LMDB.
+- `snapshot_export`: copies a span into chunks for a Raft snapshot.
+- `format`: the LMDB trees and the encoding of a row.
+- `digests`: the per-segment digests that reveal missing rows.
+- `verify`: checks stored rows against their checksums and digests.
+"""

@@ -210,10 +210,8 @@ class DigestingRowWriter:
         if min(digest) < 0:
             raise corruption_error(self._path, f"there are rows from key {segment.start!r} on that were never written")
         if digest.rows > SEGMENT_ROWS_MAX or (digest.size > SEGMENT_BYTES_MAX and digest.rows > 1):
-            parts, actual = (
-                list(split_into_segments(segment.start, self._segment_rows(segment), self._path)),
-                EMPTY_DIGEST,
-            )
+            parts = list(split_into_segments(segment.start, self._segment_rows(segment), self._path))
+            actual = EMPTY_DIGEST
             for start, part in parts:
                 actual = actual.plus(part)
                 self._digests.put(*encode_digest(start, part))
@@ -226,10 +224,10 @@ class DigestingRowWriter:
         cursor = self._digests
         if not (cursor.set_key(KEY_PREFIX + start) and cursor.prev()):
             raise corruption_error(self._path, f"no digest covers the keys before {start!r}")
-        left, before = decode_digest(cursor.key(), cursor.value(), self._path)
-        both = before.plus(digest)
-        if digest.rows and (2 * both.rows > SEGMENT_ROWS_MAX or 2 * both.size > SEGMENT_BYTES_MAX):
+        left_start, left_digest = decode_digest(cursor.key(), cursor.value(), self._path)
+        merged = left_digest.plus(digest)
+        if digest.rows and (2 * merged.rows > SEGMENT_ROWS_MAX or 2 * merged.size > SEGMENT_BYTES_MAX):
             return False
-        cursor.put(*encode_digest(left, both))
+        cursor.put(*encode_digest(left_start, merged))
         cursor.pop(KEY_PREFIX + start)
         return True

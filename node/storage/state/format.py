@@ -11,19 +11,19 @@ from argosy.node.base.errors import CorruptionError, DiskError, UpgradeNeeded
 from argosy.node.storage.disk.lmdb_environment import STATE_MAP_DIVISOR, describe_error, map_size, open_environment
 
 STATE_FORMAT = b"argosy state 4"
-FORMAT_WITHOUT_DIGESTS = b"argosy state 3"  # in data directory format 5
+FORMAT_WITHOUT_DIGESTS = b"argosy state 3"  # Used by data directory format 5.
 ROWS_TREE, METADATA_TREE, DIGESTS_TREE = b"rows", b"marks", b"digests"
 TREES = (ROWS_TREE, METADATA_TREE, DIGESTS_TREE)
 FORMAT_KEY = b"f"
-CHECKSUM_BYTES = 4  # at the end of a stored row; the length of its tail is the first byte
-CRC_RESIDUE = 0x2144DF1C  # what CRC-32 makes of any bytes with their own checksum after them
-LMDB_READ_ERRORS = (lmdb.Error, IndexError)  # what reading a torn page raises
+CHECKSUM_BYTES = 4  # A stored row is the length of its key suffix (one byte), the value, and this checksum.
+CRC_RESIDUE = 0x2144DF1C  # The CRC-32 of any bytes followed by their own little-endian checksum.
+LMDB_READ_ERRORS = (lmdb.Error, IndexError)  # The errors that reading a corrupt page can raise.
 
 _LENGTHS = [bytes((length,)) for length in range(256)]
 
 
 def encode_row(key: bytes, suffix_length: int, value: bytes) -> bytes:
-    """A row as it is stored under its key; `length` is that of its tail."""
+    """Return the stored form of a value. The checksum also covers the key."""
     row = _LENGTHS[suffix_length] + value
     return row + crc32(row, crc32(key)).to_bytes(CHECKSUM_BYTES, "little")
 
@@ -47,17 +47,17 @@ def decode_row(key: bytes, stored: bytes, path: str | Path) -> bytes:
 
 
 def applied_index_key(group_id: int) -> bytes:
-    """Return the key of a group's applied index in the `marks` tree."""
+    """Return the key of a group's applied index in the metadata tree."""
     return b"i" + group_id.to_bytes(8, "big")
 
 
 def replica_state_key(group_id: int) -> bytes:
-    """Return the key of a group's replica state in the `marks` tree."""
+    """Return the key of a group's replica state in the metadata tree."""
     return b"m" + group_id.to_bytes(8, "big")
 
 
 def decode_replica_states(records: Iterable[tuple[bytes, bytes]], path: str | Path) -> dict[int, tuple[int, bytes]]:
-    """Map each group in the records of the `marks` tree to its applied index and replica state."""
+    """Map each group in the records of the metadata tree to its applied index and replica state."""
     values = {key: decode_row(key, stored, path) for key, stored in records if key[:1] in (b"i", b"m")}
     return {
         int.from_bytes(key[1:], "big"): (int.from_bytes(index, "big"), values.get(b"m" + key[1:], b""))
@@ -67,13 +67,13 @@ def decode_replica_states(records: Iterable[tuple[bytes, bytes]], path: str | Pa
 
 
 class StateTrees:
-    """The open trees of a state store: `rows` (head + tail -> what `pack` makes), `digests` and `marks`.
+    """The open LMDB trees of a state store.
 
-    node/storage/state/digests.py describes `digests`. In `marks`: b"f" -> format, b"s" -> the last sequence made durable,
-    b"i" + group -> applied index, b"m" + group -> mark; all but the format as `pack` makes them, with no tail.
-
-    No read that has ended is kept for the next one: a forked child, which lets the environment go, would free its slot
-    in the table of readers, and that is the parent's (traps 26).
+    - `rows` maps a key prefix and suffix to the result of `encode_row`.
+    - `digests` is described in node/storage/state/digests.py.
+    - `metadata`, named `marks` on disk, maps b"f" to the format, b"s" to the last committed frame sequence, b"i" +
+      group to the applied index, and b"m" + group to the replica state. The last three are stored by `encode_row`, with
+      an empty suffix.
     """
 
     def __init__(self, path: str | Path, readonly: bool, map_bytes: int = 0) -> None:
@@ -82,14 +82,14 @@ class StateTrees:
         try:
             self.environment = open_environment(path, map_bytes, max_dbs=len(TREES), readonly=readonly)
         except lmdb.Error as error:
-            raise DiskError(f"the state environment {path} does not open: {describe_error(error)}") from error
+            raise DiskError(f"the state store {path} cannot be opened: {describe_error(error)}") from error
         self.environment.reader_check()
         try:
             self._open_trees(readonly)
         except BaseException as error:
             self.environment.close()
             if isinstance(error, lmdb.Error):
-                raise DiskError(f"the state environment {path} cannot be read: {error}") from error
+                raise DiskError(f"the state store {path} cannot be read: {error}") from error
             raise
 
     def _open_trees(self, readonly: bool) -> None:
@@ -98,22 +98,22 @@ class StateTrees:
         with self.environment.begin() as transaction:
             stored_format = transaction.get(FORMAT_KEY, db=self.metadata)
             if stored_format is None and transaction.stat(db=self.rows)["entries"]:
-                stored_format = b"without a name"
+                stored_format = b"(no format marker)"
             self.is_new = stored_format is None
             if stored_format == FORMAT_WITHOUT_DIGESTS:
-                raise UpgradeNeeded(f"the state environment {self.path} has an older format")
+                raise UpgradeNeeded(f"the state store {self.path} has an older format")
             if stored_format not in (None, STATE_FORMAT):
                 raise unknown_format_error(self.path, stored_format)
             self.sequence = int.from_bytes(self.metadata_value(transaction, b"s"), "big")
         self.digests = self.environment.open_db(DIGESTS_TREE, create=self.is_new and not readonly)
 
     def metadata_value(self, transaction: Any, key: bytes) -> bytes:
-        """What `marks` holds under a key; empty if nothing. Raises `DiskError` if it is torn."""
+        """Return a value of the metadata tree, or empty bytes if there is none. Raises `CorruptionError`."""
         stored = transaction.get(key, db=self.metadata)
         return b"" if stored is None else decode_row(key, stored, self.path)
 
     def read_replica_states(self) -> dict[int, tuple[int, bytes]]:
-        """Group -> (applied index, mark)."""
+        """Map each group to its applied index and replica state."""
         with self.environment.begin(db=self.metadata) as transaction:
             return decode_replica_states(transaction.cursor(), self.path)
 
@@ -121,5 +121,5 @@ class StateTrees:
 def unknown_format_error(path: str | Path, stored_format: bytes | None) -> DiskError:
     """Return the error for a state store that another version wrote."""
     return DiskError(
-        f"the state environment {path} has the form {stored_format!r}; this version knows {STATE_FORMAT!r}"
+        f"the state store {path} has the format {stored_format!r}, but this version of Argosy supports {STATE_FORMAT!r}"
     )

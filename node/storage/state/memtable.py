@@ -1,9 +1,8 @@
-"""Applied rows in memory, above what the disk holds: `Overlay`, made of generations.
+"""Memtables, which hold the applied rows that are not durable yet.
 
-Owns rows that are applied and not yet durable, their order, and the rules by which upper rows shadow lower ones.
-Does not own the disk, the writer, or when a generation becomes durable (node/storage/state/store.py).
-A generation is what one commit of the writer makes durable; then it leaves the reading path as a whole, and its
-memory is given back in slices. Read next: node/storage/state/store.py.
+Writes go to the active memtable. A flush makes it immutable and starts a new one. Newer memtables shadow older ones,
+and all of them shadow the disk. Once the writer has committed a memtable, it leaves the read path as a whole, and its
+memory is freed in small slices.
 """
 
 from bisect import bisect_left
@@ -14,26 +13,28 @@ from typing import Any, Final
 
 from mypy_extensions import mypyc_attr
 
-UNSORTED_PREFIXES_MAX: Final = 1024  # heads not yet in order; sorting this many takes 0.3 ms
-SCAN_WINDOW_INITIAL: Final = 32  # the first window of an ordered walk; it grows
+UNSORTED_PREFIXES_MAX: Final = 1024  # Sorting this many key prefixes takes 0.3 ms.
+# The number of prefixes that a scan first takes from each run. The window then grows.
+SCAN_WINDOW_INITIAL: Final = 32
 SCAN_WINDOW_MAX: Final = 1024
-ROW_MEMORY_BYTES: Final = 250  # what Python needs for a row besides its bytes, measured
-SUFFIX_END: Final = b"\xff" * 256  # above every tail
+ROW_MEMORY_BYTES: Final = 250  # The measured Python overhead of a row, in addition to its bytes.
+SUFFIX_END: Final = b"\xff" * 256  # This sorts after every key suffix.
 
 NO_LOOKUP: Final = (b"", b"")
-MemtableRow = tuple[bytes, bytes | None]  # tail, value; None: deleted
+MemtableRow = tuple[bytes, bytes | None]  # The key suffix and the value, which is None for a deletion.
 
 
 class Memtable:
-    """The rows of one future commit.
+    """The rows of one flush.
 
-    1. `rows` maps head + tail to the value, None for a deletion: it says what is so, whatever lies below.
-    2. `tails` maps each head to its only tail, or to a list of its tails, descending: a newer version has a smaller
-       tail, so that it is appended.
-    3. Each head stands once in `fresh` (in order of arrival) or in one of `runs` (each sorted; their lengths at
-       least halve from one to the next, so that there are few).
-    4. `below` maps some heads to the first tail that lies under this generation (`TAIL_END`: none does). What lies
-       there never changes while the generation is written to, so rows before that tail need no other look.
+    1. `rows` maps prefix + suffix to the value, or to None for a deletion. It shadows older memtables and the disk.
+    2. `suffixes` maps each prefix to its only suffix, or to a descending list of its suffixes. A newer version has a
+       smaller suffix, so it is appended.
+    3. Each prefix occurs once, either in `unsorted` (in order of arrival) or in one of `runs`. Each run is sorted and
+       at most half as long as the one before it, so there are few runs.
+    4. `first_suffix_below` maps some prefixes to their first suffix in older memtables and on disk, or to SUFFIX_END if
+       there is none. Those layers do not change while this memtable is active, so a read before that suffix can skip
+       them.
     """
 
     __slots__ = ("applied_indexes", "first_suffix_below", "rows", "runs", "suffixes", "unsorted")
@@ -44,22 +45,22 @@ class Memtable:
         self.first_suffix_below: dict[bytes, bytes] = {}
         self.unsorted: list[bytes] = []
         self.runs: list[list[bytes]] = []
-        self.applied_indexes: dict[int, int] = {}  # group -> applied index that this generation makes durable
+        self.applied_indexes: dict[int, int] = {}  # The applied index that this flush makes durable, by group.
 
     def sort_prefixes(self) -> None:
-        """Bring fresh heads into order: sort them, then join runs of similar length."""
+        """Sort the unsorted prefixes into a new run, and merge runs of similar length."""
         run, self.unsorted = self.unsorted, []
         run.sort()
         runs = self.runs
         while runs and len(runs[-1]) < 2 * len(run):
-            # Two sorted lists one after the other: the sort only joins them, 0.02 µs a head.
+            # Sorting two concatenated sorted lists only merges them, at 0.02 µs per prefix.
             run = runs.pop() + run
             run.sort()
         if run:
             runs.append(run)
 
     def prefix_rows(self, prefix: bytes, start: bytes) -> Iterator[MemtableRow]:
-        """The rows of a head from tail `start` on, tails ascending, deletions included."""
+        """Yield a prefix's rows from the suffix `start` on, in ascending order, including deletions."""
         suffixes = self.suffixes.get(prefix)
         if suffixes is None:
             return
@@ -75,7 +76,7 @@ class Memtable:
 
 
 def _bisect_descending(suffixes: Any, suffix: bytes) -> int:
-    """Where the tails below `tail` begin in a descending list: near the end as a rule, so look there first."""
+    """Return the position of the first smaller suffix in a descending list. It is usually near the end."""
     high = len(suffixes)
     step = 4
     while high and suffixes[max(high - step, 0)] < suffix:
@@ -93,22 +94,19 @@ def _bisect_descending(suffixes: Any, suffix: bytes) -> int:
 
 @mypyc_attr(allow_interpreted_subclasses=True, weakrefs=True)
 class MemtableStack:
-    """Rows above a disk, in generations, the newest last; only the newest is written to.
-
-    `check` asserts the invariants of each generation under test.
-    """
+    """The active memtable and the immutable ones that wait for their commit. Only the active one is written to."""
 
     def __init__(self) -> None:
         self._active = Memtable()
-        self._memtables: tuple[Memtable, ...] = (self._active,)  # newest first
-        # the last head that a walk found in no generation being written to, and its first tail
+        self._memtables: tuple[Memtable, ...] = (self._active,)  # Newest first.
+        # The last prefix that was looked up and its first suffix. `write` uses it to fill `first_suffix_below`.
         self._last_lookup = NO_LOOKUP
-        self._retired: deque[Any] = deque()  # containers of generations that are durable
+        self._retired: deque[Any] = deque()  # The containers of committed memtables, which are freed gradually.
 
     # -- writing ------------------------------------------------------------------------------------------------
 
     def write(self, prefix: bytes, suffix: bytes, value: bytes | None) -> bytes:
-        """Set a row, or delete it with None. Returns head + tail, which the writer wants too."""
+        """Set a row, or delete it if `value` is None. Returns the full key, which the caller sends to the writer."""
         active = self._active
         key = prefix + suffix
         if key in active.rows:
@@ -116,8 +114,8 @@ class MemtableStack:
             return key
         active.rows[key] = value
         suffixes = active.suffixes
-        known = suffixes.get(prefix)
-        if known is None:
+        existing = suffixes.get(prefix)
+        if existing is None:
             suffixes[prefix] = suffix
             if self._last_lookup[0] == prefix:
                 active.first_suffix_below[prefix] = self._last_lookup[1]
@@ -125,29 +123,29 @@ class MemtableStack:
             unsorted.append(prefix)
             if len(unsorted) >= UNSORTED_PREFIXES_MAX:
                 active.sort_prefixes()
-        elif isinstance(known, bytes):
-            suffixes[prefix] = [known, suffix] if suffix < known else [suffix, known]
-        elif suffix < known[-1]:
-            known.append(suffix)
+        elif isinstance(existing, bytes):
+            suffixes[prefix] = [existing, suffix] if suffix < existing else [suffix, existing]
+        elif suffix < existing[-1]:
+            existing.append(suffix)
         else:
-            known.insert(_bisect_descending(known, suffix), suffix)
+            existing.insert(_bisect_descending(existing, suffix), suffix)
         return key
 
     def rotate(self) -> None:
-        """Begin a new generation; nothing more is written to the old one."""
+        """Make the active memtable immutable, and start a new one."""
         self._active = Memtable()
         self._memtables = (self._active, *self._memtables)
 
     def retire_oldest(self) -> Memtable:
-        """The oldest closed generation is durable: the disk answers in its place."""
+        """Remove the oldest memtable from the read path after it has become durable, and return it."""
         oldest = self._memtables[-1]
-        assert oldest is not self._active, "only a closed generation can be durable"
+        assert oldest is not self._active, "the active memtable cannot be retired"
         self._memtables = self._memtables[:-1]
         self._retired += (oldest.rows, oldest.suffixes, oldest.first_suffix_below, oldest.unsorted, *oldest.runs)
         return oldest
 
     def free_retired(self, rows_max: int) -> None:
-        """Give back the memory of up to so many rows of retired generations: all at once would stop the loop."""
+        """Free up to `rows_max` rows of retired memtables. Freeing them all at once would stall the event loop."""
         retired = self._retired
         while retired and rows_max > 0:
             container = retired[0]
@@ -164,21 +162,21 @@ class MemtableStack:
     # -- reading ------------------------------------------------------------------------------------------------
 
     def memtable_count(self) -> int:
-        """How many generations a read looks at; one of them is still written to."""
+        """Return the number of memtables, including the active one."""
         return len(self._memtables)
 
     def row_count(self) -> int:
-        """Rows not yet durable."""
+        """Return the number of rows that are not durable yet."""
         return sum(len(memtable.rows) for memtable in self._memtables)
 
     def active_row_count(self) -> int:
-        """Rows of the generation that is still written to."""
+        """Return the number of rows in the active memtable."""
         return len(self._active.rows)
 
     def merge_rows(
         self, prefix: bytes, start: bytes, below: Iterator[tuple[bytes, bytes]]
     ) -> Iterator[tuple[bytes, bytes]]:
-        """The rows of a head from `start` on: what the generations say, and else what `below` (tails ascending) has."""
+        """Yield a prefix's rows from `start` on, merging the memtables over the ascending disk rows in `below`."""
         merged: Iterator[MemtableRow] = below
         for memtable in reversed(self._memtables):
             if prefix in memtable.suffixes:
@@ -188,7 +186,7 @@ class MemtableStack:
                 yield suffix, value
 
     def prefixes(self, first: bytes, last: bytes) -> Iterator[bytes]:
-        """Heads known to any generation in [first, last), ascending, each once."""
+        """Yield the distinct prefixes in [first, last) of all memtables, in ascending order."""
         size = SCAN_WINDOW_INITIAL
         while first < last:
             runs = self._sorted_runs()
@@ -202,7 +200,7 @@ class MemtableStack:
             size = min(size * 4, SCAN_WINDOW_MAX)
 
     def prefixes_descending(self, first: bytes, last: bytes) -> Iterator[bytes]:
-        """The same, descending."""
+        """Yield the distinct prefixes in [first, last) of all memtables, in descending order."""
         size = SCAN_WINDOW_INITIAL
         while first < last:
             runs = self._sorted_runs()
@@ -224,32 +222,32 @@ class MemtableStack:
         return runs
 
     def check_invariants(self) -> None:
-        """Assert the invariants of `Generation`."""
+        """Assert the invariants of every memtable. Tests call this."""
         for memtable in self._memtables:
             prefixes = sorted([*memtable.unsorted, *(prefix for run in memtable.runs for prefix in run)])
-            assert prefixes == sorted(memtable.suffixes), "each head stands once in fresh or in a run"
-            known = []
+            assert prefixes == sorted(memtable.suffixes), "each prefix must be in `unsorted` or in one run"
+            keys = []
             for prefix, suffixes in memtable.suffixes.items():
                 suffix_list = [suffixes] if isinstance(suffixes, bytes) else suffixes
-                assert suffix_list == sorted(suffix_list, reverse=True), "tails descend"
-                known += [prefix + suffix for suffix in suffix_list]
-            assert sorted(known) == sorted(memtable.rows), "each row has its tail in its head's chain"
-            assert all(run == sorted(run) for run in memtable.runs), "runs are sorted"
+                assert suffix_list == sorted(suffix_list, reverse=True), "suffixes must be in descending order"
+                keys += [prefix + suffix for suffix in suffix_list]
+            assert sorted(keys) == sorted(memtable.rows), "`suffixes` must list exactly the keys of `rows`"
+            assert all(run == sorted(run) for run in memtable.runs), "runs must be sorted"
             sizes = [len(run) for run in memtable.runs]
-            assert all(large >= 2 * small for large, small in pairwise(sizes)), "there are few runs"
+            assert all(large >= 2 * small for large, small in pairwise(sizes)), "run lengths must at least halve"
 
 
 def _prefixes_between(runs: list[list[bytes]], first: bytes, bound: bytes) -> list[bytes]:
-    """The heads in [first, bound) of all runs, ascending, each once."""
-    picked: list[bytes] = []
+    """Return the distinct prefixes in [first, bound) of all runs, in ascending order."""
+    prefixes: list[bytes] = []
     for run in runs:
-        picked += run[bisect_left(run, first) : bisect_left(run, bound)]
-    picked.sort()
-    return list(dict.fromkeys(picked))
+        prefixes += run[bisect_left(run, first) : bisect_left(run, bound)]
+    prefixes.sort()
+    return list(dict.fromkeys(prefixes))
 
 
 def _merge(upper: Iterator[MemtableRow], lower: Iterator[MemtableRow]) -> Iterator[MemtableRow]:
-    """Both ascending by tail; where both have a tail, the upper row counts."""
+    """Merge two iterators that ascend by suffix. If both have a suffix, the row from `upper` wins."""
     below = next(lower, None)
     for row in upper:
         while below is not None and below[0] < row[0]:

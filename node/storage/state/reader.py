@@ -1,7 +1,6 @@
-"""Reading the applied rows of a node: the overlay above, the disk's rows below.
+"""The read path of the state store, which merges the memtables with the rows in LMDB.
 
-Owns `Reading`, the reading half of `View`, and its one read transaction. Does not own writing, nor when rows move
-from above to below (node/storage/state/store.py). Iterators are used up within the step that made them. Read next: node/storage/state/store.py.
+An iterator must be consumed within the step that created it, because the read transaction can end after that.
 """
 
 from collections.abc import Iterator
@@ -28,22 +27,23 @@ from argosy.node.storage.state.memtable import SUFFIX_END, MemtableStack
 from argosy.node.storage.state.verify import StateVerifier
 
 _ABSENT: Any = object()
-REVERSE_STEP_ROWS_MAX = 8  # of one head that a descending scan steps over; where there are more, it goes on by a seek
+REVERSE_STEP_ROWS_MAX = 8  # A reverse scan steps over this many rows of one key prefix, and seeks past the rest.
 LARGE_ROW_BYTES: Final = 4 << 10  # A larger row is checked as a neighbour only once per read transaction.
 LARGE_ROWS_MAX: Final = 4096
-SEEK_CACHE_MAX: Final = 32_768  # about 5 MiB with short keys
+SEEK_CACHE_MAX: Final = 32_768  # About 5 MiB with short keys.
 CORRUPTION_ERRORS: Final = (CorruptionError, *LMDB_READ_ERRORS)
 FULL_SPAN: Final = (b"", KEYS_END)
 
 
 @mypyc_attr(allow_interpreted_subclasses=True, weakrefs=True)
 class StateReader(MemtableStack):
-    """An overlay over a disk.
+    """The read methods of `StateView`, over the memtables and LMDB.
 
-    1. A read looks at the generations from the newest to the oldest, then at the disk; a deletion shadows.
-    2. There is one read transaction, begun by the first read and given up at each commit of the writer (traps 25).
-    3. No answer comes from a segment (node/storage/state/digests.py) that has not been verified since the start. Damage that
-       happened while the node was stopped is therefore never served, not even as a missing row.
+    1. A read checks the memtables from the newest to the oldest, and then the disk. A deletion hides older rows.
+    2. There is one read transaction. The first read begins it, and each commit of the writer ends it, because a
+       long-lived reader would keep LMDB from reusing pages and make the file grow without bound.
+    3. No answer comes from a segment (node/storage/state/digests.py) that has not been verified since the start. Damage
+       that happened while the node was stopped is therefore never served, not even as a missing row.
     4. Every read checks the rows that it returns, and the two rows on either side of where it landed. If these are
        intact and in order, no altered key can have hidden a row between them.
     5. After the first damage, every read of the disk raises.
@@ -56,18 +56,19 @@ class StateReader(MemtableStack):
         self._failure = ""
         self._transaction: Any = None
         self._cursor: Any = None
-        self._data_fd = -1  # of the data file
+        self._data_fd = -1  # The descriptor of the LMDB data file.
         self._verified = SpanSet()
         self._all_verified = False
-        self._verifier: StateVerifier | None = None  # It keeps branch pages for as long as the read transaction lasts.
+        # It caches branch pages for as long as the read transaction lasts.
+        self._verifier: StateVerifier | None = None
         self._large_rows: set[bytes] = set()
-        self._seek_cache: dict[bytes, bytes] = {}  # where checked seeks of this read transaction landed, by target
+        self._seek_cache: dict[bytes, bytes] = {}  # The key at which each checked seek of this transaction landed.
         self.is_corrupt = False
 
     def _begin_read(self) -> Any:
         if self._failure:
             raise DiskError(self._failure)
-        assert self._trees is not None, "the state is open"
+        assert self._trees is not None, "the state store must be open"
         self._transaction = self._trees.environment.begin(db=self._trees.rows)
         self._cursor = self._transaction.cursor()
         return self._cursor
@@ -84,11 +85,11 @@ class StateReader(MemtableStack):
 
     def _on_corruption(self, error: BaseException) -> CorruptionError:
         """Refuse all further reads, have the next start inspect the store, and return the error to raise."""
-        found = error if isinstance(error, CorruptionError) else corruption_error(self._path, error)
-        self.is_corrupt, self._failure = True, str(found)
+        corruption = error if isinstance(error, CorruptionError) else corruption_error(self._path, error)
+        self.is_corrupt, self._failure = True, str(corruption)
         self._end_read()
         mark_suspect(self._path)
-        return found
+        return corruption
 
     def _verify_segments(self, first: bytes, last: bytes, count: int) -> tuple[bytes, int]:
         """Verify up to `count` segments of a span. Returns the end of the last one, and their rows within the span."""
@@ -150,12 +151,12 @@ class StateReader(MemtableStack):
     # -- reads ----------------------------------------------------------------------------------------------------
 
     def get(self, prefix: bytes, suffix: bytes) -> bytes | None:
-        """The value of one row, or None."""
+        """Return the value of one row, or None."""
         key = prefix + suffix
         for memtable in self._memtables:
-            found = memtable.rows.get(key, _ABSENT)
-            if found is not _ABSENT:
-                value: bytes | None = found
+            buffered = memtable.rows.get(key, _ABSENT)
+            if buffered is not _ABSENT:
+                value: bytes | None = buffered
                 return value
         try:
             cursor = self._cursor or self._begin_read()
@@ -169,7 +170,7 @@ class StateReader(MemtableStack):
             raise self._on_corruption(error) from None
 
     def rows(self, prefix: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
-        """(tail, value) of every row of this head whose tail is at or after `start`, tails ascending."""
+        """Return the (suffix, value) of a prefix's rows from the suffix `start` on, in ascending order."""
         active = self._active
         if prefix in active.suffixes:
             bound = active.first_suffix_below.get(prefix)
@@ -177,17 +178,17 @@ class StateReader(MemtableStack):
                 return self._active_rows_first(prefix, start, bound)
             return self.merge_rows(prefix, start, self._disk_rows(prefix, start))
         if len(self._memtables) > 1 and any(prefix in memtable.suffixes for memtable in self._memtables):
-            found = self.merge_rows(prefix, start, self._disk_rows(prefix, start))
-            first = next(found, None)
+            remaining = self.merge_rows(prefix, start, self._disk_rows(prefix, start))
+            first = next(remaining, None)
         else:
             first = self._first_disk_row(prefix, start)
-            found = self._disk_rows_after(prefix, first[0]) if first is not None else iter(())
+            remaining = self._disk_rows_after(prefix, first[0]) if first is not None else iter(())
         if not start:
             self._last_lookup = (prefix, SUFFIX_END if first is None else first[0])
-        return iter(()) if first is None else chain((first,), found)
+        return iter(()) if first is None else chain((first,), remaining)
 
     def first_row(self, prefix: bytes) -> tuple[bytes, bytes] | None:
-        """The first row of this head, or None."""
+        """Return the first (suffix, value) of a prefix, or None."""
         for memtable in self._memtables:
             suffixes = memtable.suffixes.get(prefix)
             if suffixes is None:
@@ -196,15 +197,15 @@ class StateReader(MemtableStack):
             value = memtable.rows[prefix + suffix]
             if value is None or suffix >= memtable.first_suffix_below.get(prefix, b""):
                 return next(self.rows(prefix), None)
-            found: tuple[bytes, bytes] | None = (suffix, value)
+            row: tuple[bytes, bytes] | None = (suffix, value)
             break
         else:
-            found = self._first_disk_row(prefix, b"")
-        self._last_lookup = (prefix, SUFFIX_END if found is None else found[0])
-        return found
+            row = self._first_disk_row(prefix, b"")
+        self._last_lookup = (prefix, SUFFIX_END if row is None else row[0])
+        return row
 
     def _active_rows_first(self, prefix: bytes, start: bytes, bound: bytes) -> Iterator[tuple[bytes, bytes]]:
-        """The rows of a head from `start` on, below whose newest generation nothing lies before the tail `bound`."""
+        """Yield a prefix's rows from `start` on, given that only the active memtable has suffixes before `bound`."""
         for suffix, value in self._active.prefix_rows(prefix, start):
             if suffix >= bound:
                 break
@@ -214,7 +215,7 @@ class StateReader(MemtableStack):
             yield from self.merge_rows(prefix, bound, self._disk_rows(prefix, bound))
 
     def _first_disk_row(self, prefix: bytes, start: bytes) -> tuple[bytes, bytes] | None:
-        """The first row of a head on disk whose tail is at or after `start`: most callers want no more."""
+        """Return a prefix's first row on disk at or after the suffix `start`. Most callers need only that row."""
         try:
             cursor = self._cursor or self._begin_read()
             key = self._seek(cursor, prefix + start)
@@ -230,7 +231,7 @@ class StateReader(MemtableStack):
             raise self._on_corruption(error) from None
 
     def _disk_rows_after(self, prefix: bytes, suffix: bytes) -> Iterator[tuple[bytes, bytes]]:
-        """The rows that follow the one with this tail."""
+        """Yield a prefix's rows on disk after `suffix`."""
         for _, following, value in self._scan_disk_forward(prefix + suffix + b"\x00", prefix + SUFFIX_END):
             yield following, value
 
@@ -241,7 +242,10 @@ class StateReader(MemtableStack):
             yield from self._disk_rows_after(prefix, first[0])
 
     def scan(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[tuple[bytes, bytes, bytes]]:
-        """(head, tail, value) with first <= head < last; heads descend if `reverse`, tails always ascend."""
+        """Return the (prefix, suffix, value) of the rows with `start <= prefix < end`.
+
+        Prefixes descend if `reverse` is set. The suffixes of one prefix always ascend.
+        """
         return self._scan_reverse(start, end) if reverse else self._scan_forward(start, end)
 
     def _scan_forward(self, first: bytes, last: bytes) -> Iterator[tuple[bytes, bytes, bytes]]:
@@ -283,23 +287,23 @@ class StateReader(MemtableStack):
 
     def _scan_reverse(self, first: bytes, last: bytes) -> Iterator[tuple[bytes, bytes, bytes]]:
         disk = self._scan_disk_reverse(first, last)
-        found = next(disk, None)
+        disk_item = next(disk, None)
         for prefix in self.prefixes_descending(first, last):
-            while found is not None and found[0] > prefix:
-                yield from ((found[0], suffix, value) for suffix, value in found[1])
-                found = next(disk, None)
+            while disk_item is not None and disk_item[0] > prefix:
+                yield from ((disk_item[0], suffix, value) for suffix, value in disk_item[1])
+                disk_item = next(disk, None)
             below: Iterator[tuple[bytes, bytes]] = iter(())
-            if found is not None and found[0] == prefix:
-                below = found[1]
-                found = next(disk, None)
+            if disk_item is not None and disk_item[0] == prefix:
+                below = disk_item[1]
+                disk_item = next(disk, None)
             for suffix, value in self.merge_rows(prefix, b"", below):
                 yield prefix, suffix, value
-        while found is not None:
-            yield from ((found[0], suffix, value) for suffix, value in found[1])
-            found = next(disk, None)
+        while disk_item is not None:
+            yield from ((disk_item[0], suffix, value) for suffix, value in disk_item[1])
+            disk_item = next(disk, None)
 
     def _scan_disk_reverse(self, first: bytes, last: bytes) -> Iterator[tuple[bytes, Iterator[tuple[bytes, bytes]]]]:
-        """(head, its rows with tails ascending), heads descending."""
+        """Yield each prefix on disk in descending order, with an iterator over its rows in ascending order."""
         try:
             if self._transaction is None:
                 self._begin_read()
@@ -324,7 +328,8 @@ class StateReader(MemtableStack):
                         return
                 if len(rows) == REVERSE_STEP_ROWS_MAX:
                     yield row_prefix, self._disk_rows(row_prefix, b"")
-                    self._seek(cursor, row_prefix)  # the next one is what stands before its first row
+                    # The iteration continues with the row before this prefix's first row.
+                    self._seek(cursor, row_prefix)
                     prefix = None
                     continue
                 rows.append((key[size:], value))

@@ -1,8 +1,8 @@
-"""A snapshot of a span: a small one is copied at once, a larger one by a child process (`python -m argosy.node.storage.state.snapshot_export`).
+"""Exports a span of the state store for a Raft snapshot.
 
-Owns `Dump`, the node's side of a child, and the file that the child writes (chunks, then a footer). Does not own
-chunks' form (node/storage/state/writer_process.py) or where they travel. The file has no name once it is open: nothing is left to clean up.
-Read next: node/storage/state/store.py.
+A small span is exported inline. For a larger one, a child process runs this module and writes the chunks, followed by a
+footer, to a temporary file. The file has no name, so a crash leaves nothing to clean up. The encoding of a chunk is
+defined in node/storage/state/writer_process.py.
 """
 
 import os
@@ -29,16 +29,16 @@ from argosy.node.storage.state.format import (
 from argosy.node.storage.state.verify import StateVerifier
 from argosy.node.storage.state.writer_process import encode_chunk
 
-EXPORT_ATTEMPTS_MAX = 3  # a child may be killed when memory is short
-DISK_FULL_STATUS = 3  # of a child that met a full disk
+EXPORT_ATTEMPTS_MAX = 3  # The child may be killed when memory is short.
+DISK_FULL_STATUS = 3  # The exit status of a child that hit a full disk.
 CORRUPT_STATUS = 4
-FOOTER_BYTES = 8  # length and checksum of the table of chunks, at the very end
+FOOTER_BYTES = 8  # The length and checksum of the footer, at the very end of the file.
 ROW_OVERHEAD_BYTES = 16
-INLINE_EXPORT_BYTES_MAX = 64 * 1024  # read and encoded in about a millisecond; to start a child costs a hundred
+INLINE_EXPORT_BYTES_MAX = 64 * 1024  # Exporting this much takes about 1 ms, and starting a child takes about 100 ms.
 
 
 class ChunkFile(Sequence[bytes]):
-    """The chunks of a finished dump, read from its file when they are asked for."""
+    """The chunks of a finished export, read from its file on demand."""
 
     def __init__(self, file: IO[bytes], sizes: Sequence[int]) -> None:
         self._file = file
@@ -61,11 +61,11 @@ class ChunkFile(Sequence[bytes]):
         offset, size = self._extents[index]
         chunk = os.pread(self._file.fileno(), size, offset)
         if len(chunk) != size:
-            raise DiskError(f"a dump's file ends at {offset + len(chunk)}, within a chunk")
+            raise DiskError(f"the file of a snapshot export is truncated at byte {offset + len(chunk)}, inside a chunk")
         return chunk
 
     def close(self) -> None:
-        """Give the file back to the system."""
+        """Close the file, which frees its disk space."""
         self._file.close()
 
     def __del__(self) -> None:
@@ -76,7 +76,7 @@ EMPTY_EXPORT: tuple[int, bytes, Sequence[bytes]] = (0, b"", ())
 
 
 class SnapshotExport:
-    """One copy of a span: `start`, then `look` when its descriptor is readable."""
+    """An export in a child process. Call `start`, and then `poll` whenever `fileno` is readable."""
 
     def __init__(self, path: Path, export_id: int, group_id: int, first: bytes, last: bytes) -> None:
         self.export_id = export_id
@@ -87,7 +87,7 @@ class SnapshotExport:
     def start(self) -> None:
         """Start the child. Raises `OSError`."""
         self._attempts += 1
-        self._file = tempfile.TemporaryFile(dir=self._path, prefix="dump-")  # noqa: SIM115 - lives on in `Chunks`
+        self._file = tempfile.TemporaryFile(dir=self._path, prefix="dump-")  # noqa: SIM115  # `ChunkFile` closes it.
         output = private_descriptor(os.dup(self._file.fileno()))
         self._exit_fd, exit_fd = private_pipe()
         try:
@@ -104,14 +104,14 @@ class SnapshotExport:
         os.set_blocking(self._exit_fd, False)
 
     def fileno(self) -> int:
-        """Readable when the child has ended."""
+        """Return a descriptor that becomes readable when the child exits."""
         return self._exit_fd
 
     def poll(self) -> tuple[int, bytes, Sequence[bytes]] | None:
-        """(durable applied index, mark, chunks) if the child is done; starts a killed one again.
+        """Return (durable applied index, replica state, chunks) if the child has finished, and None otherwise.
 
-        The mark is empty if there was no room for it, on the disk or in memory. Raises `DiskError` if it failed, and
-        `OSError` if it could not be started again.
+        A killed child is restarted. The replica state is empty if the export ran out of disk space or memory. Raises
+        `DiskError` if the child failed, and `OSError` if it could not be restarted.
         """
         try:
             os.read(self._exit_fd, 1)
@@ -129,7 +129,7 @@ class SnapshotExport:
             raise corruption_error(self._path, "the rows of a snapshot failed verification")
         if status > 0:
             raise DiskError(
-                f"the dump of a span of {self._path} ended with status {status}: see its message on standard error"
+                f"the snapshot export of {self._path} ended with status {status}: see its message on standard error"
             )
         self.start()
         return None
@@ -140,12 +140,12 @@ class SnapshotExport:
         length = int.from_bytes(end[:4], "big")
         footer = os.pread(self._file.fileno(), length, size - FOOTER_BYTES - length)
         if crc32(footer) != int.from_bytes(end[4:], "big"):
-            raise DiskError(f"the dump of a span of {self._path} has a torn footer")
+            raise DiskError(f"the snapshot export of {self._path} has a corrupt footer")
         index, replica_state, sizes = decode_plain(footer)
         return index, replica_state, ChunkFile(self._file, sizes)
 
     def cancel(self) -> None:
-        """Stop the child, if it runs, and drop its file."""
+        """Kill the child if it was started, and discard its file."""
         if self._attempts:
             self._child.kill()
             self._child.wait()
@@ -156,7 +156,7 @@ class SnapshotExport:
 def export_inline(
     verifier: StateVerifier, group_id: int, first: bytes, last: bytes
 ) -> tuple[int, bytes, Sequence[bytes]] | None:
-    """(durable applied index, mark, at most one chunk) of a small span, None for a larger one."""
+    """Return (durable applied index, replica state, at most one chunk) for a small span, or None for a larger one."""
     chunks = list(islice(_encode_chunks(verifier, first, last, INLINE_EXPORT_BYTES_MAX), 2))
     return (*_read_replica_state(verifier, group_id), chunks) if len(chunks) < 2 else None
 
@@ -179,9 +179,8 @@ def write_export(trees: StateTrees, group_id: int, first: bytes, last: bytes, fi
 
 
 def _read_replica_state(verifier: StateVerifier, group_id: int) -> tuple[int, bytes]:
-    return int.from_bytes(verifier.metadata_value(applied_index_key(group_id)), "big"), verifier.metadata_value(
-        replica_state_key(group_id)
-    )
+    index = int.from_bytes(verifier.metadata_value(applied_index_key(group_id)), "big")
+    return index, verifier.metadata_value(replica_state_key(group_id))
 
 
 def _encode_chunks(verifier: StateVerifier, first: bytes, last: bytes, chunk_bytes: int) -> Iterator[bytes]:
@@ -199,7 +198,11 @@ def _encode_chunks(verifier: StateVerifier, first: bytes, last: bytes, chunk_byt
 
 
 def main(arguments: Sequence[str]) -> int:
-    """`path parent group first last output` (keys in hexadecimal): write the dump to the descriptor `output`."""
+    """Write an export, and return the exit status.
+
+    The arguments are the state store's path, the node's process id, the group id, the span's start and end in
+    hexadecimal, and the descriptor of the output file.
+    """
     path, parent, group_id, first, last, output = arguments
     exit_with_parent(int(parent))
     try:
@@ -210,9 +213,9 @@ def main(arguments: Sequence[str]) -> int:
     except CorruptionError:
         os._exit(CORRUPT_STATUS)  # The node finds the details when it inspects the store.
     except (DiskError, OSError) as error:
-        full = isinstance(error, OSError) and error.errno in DISK_FULL_ERRNOS
-        print(f"argosy: no dump of a span of {path}: {error}", file=sys.stderr)
-        os._exit(DISK_FULL_STATUS if full else 1)  # without another try to write what is left in the buffer
+        is_disk_full = isinstance(error, OSError) and error.errno in DISK_FULL_ERRNOS
+        print(f"argosy: the snapshot export of {path} failed: {error}", file=sys.stderr)
+        os._exit(DISK_FULL_STATUS if is_disk_full else 1)  # Exit without another attempt to flush the buffer.
     return 0
 
 

@@ -1,8 +1,8 @@
-"""The applied rows of a node: an overlay in memory over an environment that only the writer process writes.
+"""The state store: memtables over an LMDB environment that only the writer process writes to.
 
-Owns reading (`View`: overlay shadows disk), batches, back-pressure and what becomes of acknowledgements: the whole
-of `StatePort`. Does not own the overlay's order (node/storage/state/memtable.py), the pipe (node/storage/state/writer_client.py), commits (node/storage/state/writer_process.py).
-Nothing here blocks but start, `bootstrap` and `close`. Read next: node/storage/state/writer_process.py.
+This module batches applied rows into frames for the writer, reports the memtables' load for back-pressure, and turns
+the writer's acknowledgements into events. Only the constructor, `wait_flushed`, `bootstrap` and `close` wait for the
+writer.
 """
 
 import os
@@ -30,28 +30,29 @@ from argosy.node.storage.state.verify import StateVerifier
 from argosy.node.storage.state.writer_client import WriterClient
 from argosy.node.storage.state.writer_process import ERROR_TYPES, WriterCommand, WriterResponse, encode_pipe_frame
 
-FLUSH_ROWS = 100_000  # a generation of this many rows is closed if the writer has nothing to commit
-FRAME_ROWS = 1024  # rows gathered before they go into the pipe, unless the writer has none of them yet
-RELEASE_ROWS = 2000  # given back per pump, 0.3 ms
-CORRUPT_FILE_PATTERN = "corrupt-*.mdb"  # the files that node/storage/integrity/repair.py has replaced
+FLUSH_ROWS = 100_000  # A memtable with this many rows is flushed, unless the previous flush is still running.
+FRAME_ROWS = 1024  # The number of rows collected for one frame. A memtable's first rows are sent immediately.
+RELEASE_ROWS = 2000  # The number of retired rows that one `pump` frees, in about 0.3 ms.
+CORRUPT_FILE_PATTERN = "corrupt-*.mdb"  # The files that node/storage/integrity/repair.py has replaced.
 
 
 @mypyc_attr(allow_interpreted_subclasses=True, weakrefs=True)
 class StateStore(StateReader):
-    """The rows of one node (`StatePort`).
+    """The applied rows and replica states of one node. It implements `StateStorePort`.
 
-    1. A generation leaves only when the writer has acknowledged its last frame; the read transaction is given up in
-       the same step, so no read falls between them.
-    2. All of a generation's rows are sealed when it is closed.
-    3. While the writer has no room, everything is kept; it is reminded until it has (`_remind_at`).
+    1. A memtable is retired only when the writer has acknowledged its last frame. The read transaction ends at the same
+       time, so the next read finds those rows on disk.
+    2. A memtable becomes immutable only when `commit_batch` has covered all of its rows.
+    3. While the writer's disk is full, all rows stay in memory, and the writer is asked to retry at `_retry_at`.
     """
 
     def __init__(
         self, path: str | Path, notify: Callable[[object], None], writer_class: type[WriterClient] = WriterClient
     ) -> None:
-        """Open the folder `path`, made if missing, and start its writer; waits for an older writer to end.
+        """Create or open the state store in `path`, and start its writer. Raises `DiskError`.
 
-        `notify` is told what happens outside of `pump`. `feed` is `Feed`, or a kind of it. Raises `DiskError`.
+        This waits for an earlier writer process to exit. `notify` receives the events that occur outside `pump`.
+        `writer_class` is `WriterClient` or a subclass of it.
         """
         super().__init__()
         self._notify = notify
@@ -65,19 +66,20 @@ class StateStore(StateReader):
         self._group_ids: list[int] = []
         self._indexes: list[int] = []
         self._replica_states: list[bytes | None] = []
-        self._batched_rows = 0  # how many of the rows in `_keys` are sealed
+        self._batched_rows = 0  # The number of rows in `_keys` that belong to finished batches.
         self._load = 0.0
         self._poll_count = 0
-        self._writer_has_rows = False  # the writer holds rows of the newest generation, so it will ask for their commit
-        # None: a generation's end
+        # Whether the writer has rows of the active memtable. If so, its timer will request their commit.
+        self._writer_has_rows = False
+        # The sequence of each outstanding commit and the event to report for it. None stands for a memtable flush.
         self._pending_commits: deque[tuple[int, StateFlushed | SnapshotRestored | None]] = deque()
-        self._exports: deque[SnapshotExport] = deque()  # the first one runs
+        self._exports: deque[SnapshotExport] = deque()  # Only the first export is running.
         try:
             make_directory(self._path)
             self._writer = writer_class(self._path)
         except OSError as error:
-            raise DiskError(f"the state environment {self._path} cannot be opened: {error}") from error
-        fork_registry.add(self)  # from now on a forked child would keep the writer's pipe open
+            raise DiskError(f"the state store {self._path} cannot be opened: {error}") from error
+        fork_registry.add(self)  # From here on, a forked child would keep the writer's pipe open.
         try:
             self._sequence = self._await_writer_hello()
             self._trees = StateTrees(self._path, readonly=True, map_bytes=self._writer.map_bytes)
@@ -88,29 +90,32 @@ class StateStore(StateReader):
             raise
 
     def _await_writer_hello(self) -> int:
-        """Wait for the writer's first word: it makes a fresh environment."""
+        """Wait until the writer has created or opened the environment, and return its last committed sequence."""
         while True:
             for response in self._writer.poll(wait=True):
                 if response[0] == WriterResponse.FAILED:
                     raise ERROR_TYPES[response[2]](response[1])
                 return int(response[1])
 
-    # -- View: writing, and batches -----------------------------------------------------------------------------
+    # -- writes and batches ------------------------------------------------------------------------------------------
 
     def put(self, prefix: bytes, suffix: bytes, value: bytes) -> None:
-        """Write one row. Only from inside `Machine.apply`. Raises ValueError for a tail longer than 255 bytes."""
+        """Write one row, from inside `StateMachine.apply`. Raises `ValueError` for a suffix longer than 255 bytes."""
         self._suffix_lengths.append(len(suffix))
         self._keys.append(self.write(prefix, suffix, value))
         self._values.append(value)
 
     def delete(self, prefix: bytes, suffix: bytes) -> None:
-        """Remove one row, if it is there. Only from inside `Machine.apply`."""
+        """Delete one row if it exists, from inside `StateMachine.apply`."""
         self._suffix_lengths.append(len(suffix))
         self._keys.append(self.write(prefix, suffix, None))
         self._values.append(None)
 
     def commit_batch(self, group_id: int, index: int, replica_state: bytes | None) -> None:
-        """The rows put since the last seal belong to `group` and bring it to `index`; `mark` None: unchanged."""
+        """End an atomic batch: the rows written since the last call bring `group_id` to the applied `index`.
+
+        A `replica_state` of None leaves the stored one unchanged. The batch becomes durable with the next flush.
+        """
         self._group_ids.append(group_id)
         self._indexes.append(index)
         self._replica_states.append(replica_state)
@@ -118,12 +123,12 @@ class StateStore(StateReader):
         self._active.applied_indexes[group_id] = index
 
     def load(self) -> float:
-        """How full the overlay is, 0 to 1 (or more, if rows went on coming), but for the rows of the last frame."""
+        """Return how full the memtables are, where 1 is the limit. Rows not yet put into a frame may be missing."""
         return self._load
 
     def _update_load(self) -> None:
         rows = self.row_count()
-        # The frames that are kept hold keys and values once more.
+        # The unacknowledged frames hold a second copy of the keys and values.
         size = 2 * self._writer.unacked_bytes + ROW_MEMORY_BYTES * rows
         self._load = max(rows / MEMTABLE_ROWS_MAX, size / MEMTABLE_BYTES_MAX)
 
@@ -137,38 +142,41 @@ class StateStore(StateReader):
         return LmdbUsage(*committed[:3], 2 * values + PAGE_BYTES * self.row_count())
 
     def commit_soon(self) -> None:
-        """Commit the sealed rows as soon as the writer has finished its previous commit."""
+        """Flush the finished batches as soon as the writer has completed its previous commit."""
         self._commit_requested = True
 
     def replica_states(self) -> dict[int, tuple[int, bytes]]:
-        """As they were when this was opened: group -> (durable applied index, mark)."""
+        """Return each group's durable applied index and replica state, as of when the store was opened."""
         return dict(self._initial_replica_states)
 
     # -- the writer ---------------------------------------------------------------------------------------------
 
     def filenos(self) -> tuple[int, ...]:
-        """Descriptors to watch for reading (ask again after each `pump`)."""
+        """Return the descriptors to poll for reading. They can change with each `pump`."""
         if self._failure:
             return ()
         running = (self._exports[0].fileno(),) if self._exports else ()
         return (self._writer.filenos()[0], *running)
 
     def wants_write(self) -> bool:
-        """Whether something waits for room in the pipe: then watch `write_fileno` for writing, and `pump`."""
+        """Return whether data waits for space in the pipe. If so, call `pump` when `write_fileno` is writable."""
         return not self._failure and self._writer.wants_write()
 
     def write_fileno(self) -> int:
-        """The descriptor of the writer's pipe (ask again after each `pump`)."""
+        """Return the descriptor of the pipe to the writer. It can change with each `pump`."""
         return self._writer.filenos()[1]
 
     def pump(self) -> list[Any]:
-        """Move what moves without blocking; returns events. Call it after each step and when a descriptor is ready."""
+        """Exchange data with the child processes without blocking, and return the resulting events.
+
+        Call this after each step, and whenever a descriptor is ready.
+        """
         if self._failure or self._can_skip_poll():
             return []
         return self._poll_children(wait=False)
 
     def _can_skip_poll(self) -> bool:
-        """Nothing to send or to give back; then only every eighth pump looks for answers, which are rare."""
+        """Return whether this `pump` can be skipped. With nothing to send or free, only every eighth one polls."""
         self._poll_count += 1
         return bool(
             self._poll_count & 7
@@ -187,7 +195,7 @@ class StateStore(StateReader):
         try:
             self._send_rows()
             if self.space.write_error and self.space.now() >= self._retry_at:
-                self._retry_at = float("inf")  # its answer sets it anew
+                self._retry_at = float("inf")  # Another DISK_FULL response schedules the next retry.
                 self._writer.request_retry()
             for response in self._writer.poll(wait):
                 self._on_response(response, events)
@@ -215,8 +223,8 @@ class StateStore(StateReader):
             self._flush_active()
 
     def _push_rows_frame(self) -> None:
-        """Put the sealed rows into a frame."""
-        assert self._batched_rows == len(self._keys), "rows are sealed in the step that puts them"
+        """Queue the finished batches for the writer as one frame."""
+        assert self._batched_rows == len(self._keys), "a batch must end in the step that wrote its rows"
         sequence = self._next_sequence()
         self._writer.push(
             sequence,
@@ -241,9 +249,9 @@ class StateStore(StateReader):
         self._update_load()
 
     def _flush_active(self) -> None:
-        """End the newest generation, if there is anything in it, and have it committed."""
+        """Make the active memtable immutable and ask the writer to commit it, unless it is empty."""
         self._commit_requested = False
-        self._last_lookup = NO_LOOKUP  # what comes next may change rows below
+        self._last_lookup = NO_LOOKUP  # The rows below the next memtable may differ from those that were looked up.
         if self._group_ids:
             self._push_rows_frame()
         if not self._active.applied_indexes:
@@ -265,7 +273,7 @@ class StateStore(StateReader):
         elif response[0] == WriterResponse.COMMIT_DUE:
             self._commit_requested = True
             self._send_rows()
-        else:  # HELLO of a new writer, or COMMITTED: the environment holds everything up to this sequence
+        else:  # HELLO from a new writer, or COMMITTED: everything up to this sequence is durable.
             self._on_durable(response[1], events)
 
     def _on_durable(self, sequence: int, events: list[Any]) -> None:
@@ -278,11 +286,11 @@ class StateStore(StateReader):
         self._send_rows()
 
     def flush(self) -> None:
-        """Have everything that is sealed committed now, not only when it is worth a commit."""
+        """Start committing all finished batches, without waiting for the writer's timer or for more rows."""
         self._flush_active()
 
     def wait_flushed(self) -> list[Any]:
-        """Flush and block until all of it is durable. Returns the events; raises `DiskError`, also for a full disk."""
+        """Flush, wait until everything is durable, and return the events. Raises `DiskError`, also for a full disk."""
         events: list[Any] = []
         self.flush()
         while self._pending_commits and not (self._failure or self.space.write_error):
@@ -294,8 +302,8 @@ class StateStore(StateReader):
     def bootstrap(
         self, rows: Iterable[tuple[bytes, bytes, bytes]], replica_states: Mapping[int, tuple[int, bytes]]
     ) -> None:
-        """The first write of a fresh directory: (head, tail, value) rows and marks in one commit; blocks."""
-        assert replica_states, "rows belong to groups"
+        """Write a new store's first (prefix, suffix, value) rows and replica states in one commit. Blocks."""
+        assert replica_states, "the initial rows must belong to at least one group"
         for prefix, suffix, value in rows:
             self.put(prefix, suffix, value)
         for group_id, (index, replica_state) in replica_states.items():
@@ -309,7 +317,7 @@ class StateStore(StateReader):
         self, group_id: int, index: int, replica_state: bytes, start: bytes, end: bytes, chunks: Sequence[bytes],
         tombstones: Sequence[tuple[int, bytes]] = (),
     ) -> None:  # fmt: skip
-        """Replace the rows of a span and the mark of a group, and put the tombstones of `gone`, in one commit."""
+        """Replace a span's rows and a group's replica state, and write the `tombstones`, all in one commit."""
         self._flush_active()
         sequence = self._next_sequence()
         command = (
@@ -329,33 +337,36 @@ class StateStore(StateReader):
         self._pending_commits.append((sequence, SnapshotRestored(group_id)))
 
     def destroy_group(self, group_id: int, tombstone: bytes, span: tuple[bytes, bytes] | None) -> None:
-        """Remove a group's rows and set its mark to a tombstone, its index to 0; `Flushed` says when, with that 0."""
+        """Delete the rows in `span` and replace the group's replica state with a tombstone, in one commit.
+
+        `StateFlushed` reports the commit with the applied index 0.
+        """
         self._flush_active()
         sequence = self._next_sequence()
         self._writer.push(sequence, encode_pipe_frame((WriterCommand.DESTROY, sequence, group_id, tombstone, span)))
         self._pending_commits.append((sequence, StateFlushed(((group_id, 0),))))
 
     def export_snapshot(self, export_id: int, group_id: int, start: bytes, end: bytes) -> None:
-        """Copy the rows of a span, as durable, and the group's mark aside; `Dumped` follows.
+        """Export the durable rows of a span and the group's replica state. `SnapshotExported` reports the result.
 
-        A small one is copied here and now; of the others one at a time runs.
+        A small span is exported immediately. Larger ones run in a child process, one at a time.
         """
         if self._transaction is None:
             self._begin_read()
         try:
             with StateVerifier(self._path, self._data_fd) as verifier:
-                small = export_inline(verifier, group_id, start, end)
+                result = export_inline(verifier, group_id, start, end)
         except CorruptionError as error:
             raise self._on_corruption(error) from None
-        if small is not None:
-            self._notify(SnapshotExported(export_id, *small))
+        if result is not None:
+            self._notify(SnapshotExported(export_id, *result))
             return
         self._exports.append(SnapshotExport(self._path, export_id, group_id, start, end))
         if len(self._exports) == 1:
             self._start_export()
 
     def _start_export(self) -> None:
-        """Start the next one; one for which there is no room, of whatever kind, is told as done with nothing."""
+        """Start the next queued export. One that cannot start for lack of resources is reported as empty."""
         while self._exports:
             try:
                 self._exports[0].start()
@@ -365,37 +376,37 @@ class StateStore(StateReader):
 
     def _poll_exports(self, events: list[Any]) -> None:
         try:
-            found = self._exports[0].poll()
-        except OSError:  # it was killed, and could not be started again
-            found = EMPTY_EXPORT
+            result = self._exports[0].poll()
+        except OSError:  # The child was killed and could not be restarted.
+            result = EMPTY_EXPORT
         except DiskError:
             self._exports.popleft()
             raise
-        if found is None:
+        if result is None:
             return
         export = self._exports.popleft()
-        index, replica_state, chunks = found
+        index, replica_state, chunks = result
         events.append(SnapshotExported(export.export_id, index, replica_state, chunks))
         self._start_export()
 
     # -- integrity ----------------------------------------------------------------------------------------------
 
     def digest(self, group_id: int, index: int, start: bytes, end: bytes) -> None:
-        """Have the writer compute the digest of a span, right after it has committed all that is sealed now."""
+        """Have the writer compute the digest of a span, right after it has committed all finished batches."""
         self._flush_active()
         self._writer.push(
             self._sequence, encode_pipe_frame((WriterCommand.DIGEST, self._sequence, group_id, index, start, end))
         )
 
     def verify(self, start: bytes, end: bytes, segments: int) -> tuple[bytes, int]:
-        """Verify up to `segments` segments of a span, even if they were verified before (see `StatePort`)."""
+        """Verify up to `segments` segments of a span, even if they were verified before (see `StateStorePort`)."""
         self._verifier = None  # Its cached pages would hide new damage.
         try:
             return self._verify_segments(start, end, segments)
         except CORRUPTION_ERRORS as error:
-            found = self._on_corruption(error)
-            self._notify(DiskFailed(str(found)))
-            raise found from None
+            corruption = self._on_corruption(error)
+            self._notify(DiskFailed(str(corruption)))
+            raise corruption from None
 
     def mark_diverged(self, group_id: int, replica_id: int) -> None:
         """Stop the node, so that its next start quarantines a replica that differs from its majority."""
@@ -409,12 +420,13 @@ class StateStore(StateReader):
             with suppress(OSError):
                 file.unlink()
 
-    # -- the end ------------------------------------------------------------------------------------------------
+    # -- shutdown ----------------------------------------------------------------------------------------------------
 
     def close(self, flush: bool = True) -> None:
-        """End the writer; with `flush`, after everything sealed is durable (else the journal still has it).
+        """Stop the writer. With `flush`, first make all finished batches durable.
 
-        A full disk is no reason to wait, nor an error: the journal has it.
+        Rows that are not flushed are replayed from the Raft log at the next start. A full disk is therefore neither an
+        error nor a reason to wait.
         """
         try:
             if flush and not self._failure and not self.space.write_error:
@@ -436,11 +448,12 @@ class StateStore(StateReader):
             self._writer.close()
 
     def release_after_fork(self) -> None:
-        """In a forked child: the state belongs to the parent (traps 26).
+        """Give up the store in a forked child, which shares its locks and handles with the parent.
 
-        The environment is let go, not closed: that would end a read of the parent's which a thread had under way.
+        The environment is dropped without being closed. Closing it would end a read transaction that a thread of the
+        parent may still be using.
         """
-        self._failure = f"this process is a fork of the node that owns {self._path}: it must not touch the state"
+        self._failure = f"this process is a fork of the node that owns {self._path}, and must not access it"
         self._transaction = self._cursor = self._trees = None
         self._memtables = ()
         self._writer.close_in_child()

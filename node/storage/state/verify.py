@@ -27,14 +27,14 @@ from argosy.node.storage.state.format import (
 
 
 class StateVerifier:
-    """A checked view of the newest commit of a state environment, used as a context manager.
+    """A checked view of the newest commit of a state store, used as a context manager.
 
-    The caller must hold a read transaction if a writer runs (see node/storage/disk/lmdb_btree.py). Damage raises `CorruptionError`, and
-    so does a read that the disk refuses.
+    The caller must hold a read transaction if a writer runs (see node/storage/disk/lmdb_btree.py). Damage raises
+    `CorruptionError`, and so does an I/O error during a read.
     """
 
     def __init__(self, path: str | Path, fd: int) -> None:
-        """`descriptor` is the open data file of the environment in `path`."""
+        """Read the environment in `path` through `fd`, an open descriptor of its data file."""
         self._path = path
         try:
             self._reader = TreeReader(fd)
@@ -49,18 +49,18 @@ class StateVerifier:
             raise corruption_error(self._path, error) from error
 
     def metadata_records(self) -> dict[bytes, bytes]:
-        """Return the stored value of every key in the `marks` tree, after checking all of them."""
+        """Return the stored value of every key in the metadata tree, after checking all of them."""
         root = self._reader.tree(METADATA_TREE)
         records = dict(self._reader.rows(root, b"", KEYS_END))
         if len(records) != root.entries:
-            raise CorruptPageError(f"{len(records)} of {root.entries} replica state records are there")
+            raise CorruptPageError(f"only {len(records)} of {root.entries} replica state records were found")
         for key, stored in records.items():
             if key not in (ID_KEY, FORMAT_KEY):
                 decode_row(key, stored, self._path)
         return records
 
     def metadata_value(self, key: bytes) -> bytes:
-        """Return the value of one record in the `marks` tree, or empty bytes if there is none."""
+        """Return the value of one record in the metadata tree, or empty bytes if there is none."""
         for _, stored in self._reader.rows(self._reader.tree(METADATA_TREE), key, key + b"\x00"):
             return decode_row(key, stored, self._path)
         return b""

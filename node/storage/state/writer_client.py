@@ -1,8 +1,4 @@
-"""What stands between the state and its writer process: frames kept until acknowledged, never blocking.
-
-Owns the child process, its pipes, and sending again after its death. Does not own what a frame means
-(node/storage/state/writer_process.py) or what an acknowledgement allows (node/storage/state/store.py). Read next: node/storage/state/store.py.
-"""
+"""The node's side of the writer process: its pipes, its restarts, and the frames that it has not acknowledged."""
 
 import fcntl
 import os
@@ -21,28 +17,31 @@ from argosy.node.storage.disk.lmdb_environment import STATE_MAP_DIVISOR, map_siz
 from argosy.node.storage.disk.suspect_marker import mark_suspect
 from argosy.node.storage.state.writer_process import PipeFrameDecoder, WriterCommand, WriterResponse, encode_pipe_frame
 
-PIPE_BYTES = 1 << 20  # asked of the system, which may give less
+PIPE_BYTES = 1 << 20  # The requested pipe size. The system may grant less.
 READ_BYTES = 1 << 16
 BUFFERS_PER_WRITE = 64
-START_TIMEOUT_SECONDS = 20.0  # until a new writer reports that it runs; opening the environment is not counted
-RESTARTS_MAX = 3  # of the writer, while frames are kept and none is acknowledged, nor refused for want of room
+# The time for a new writer to report that it is running. Opening the environment is not counted.
+START_TIMEOUT_SECONDS = 20.0
+# The limit on consecutive restarts. A commit, a full disk, or a restart with no frames to resend resets the count.
+RESTARTS_MAX = 3
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class WriterClient:
-    """The pipe to one writer at a time.
+    """The pipes to the writer process, which is restarted if it dies.
 
     1. A frame is kept until a commit with its sequence, or a later one, is acknowledged.
-    2. A new writer first says which sequence its environment holds; what is kept above that is sent again, so each
-       frame is committed exactly once, in order.
-    3. `lock` is held by us and by each writer that we start: who gets it knows that no writer is left.
+    2. A new writer first reports the last sequence in its environment, and all later frames are resent. Each frame is
+       therefore committed exactly once, in order.
+    3. The node and every writer that it starts share the lock on `writer.lock`. A process that acquires this lock knows
+       that no earlier writer is still running.
     """
 
     def __init__(self, path: Path) -> None:
         self._path = path
         lock = os.open(path / "writer.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         self._lock = os.fdopen(private_descriptor(lock), "rb", buffering=0)
-        # Waits only for a writer whose node was killed; it ends when its pipe does, after one commit at most.
+        # This waits only for the writer of a killed node, which exits at the end of its pipe after at most one commit.
         fcntl.flock(self._lock, fcntl.LOCK_EX)
         self._unacked: deque[tuple[int, bytes]] = deque()
         self._outgoing: deque[bytes | memoryview] = deque()
@@ -89,7 +88,7 @@ class WriterClient:
             try:
                 fcntl.fcntl(self._write_fd, fcntl.F_SETPIPE_SZ, PIPE_BYTES)
             except OSError:
-                pass  # the limit of this user's pipes is reached: the usual size does, only slower
+                pass  # This user's pipe quota is exhausted. The default size works too, only more slowly.
 
     @property
     def pid(self) -> int:
@@ -97,29 +96,29 @@ class WriterClient:
         return self._child.pid
 
     def filenos(self) -> tuple[int, int]:
-        """What to watch: readable, and writable while `wants_write`. They change when a writer is started again."""
+        """Return the descriptors to poll for reading and, while `wants_write`, for writing. A restart changes them."""
         return self._read_fd, self._write_fd
 
     def wants_write(self) -> bool:
-        """Whether bytes wait for room in the pipe."""
+        """Return whether data is waiting for space in the pipe."""
         return bool(self._outgoing)
 
     def push(self, sequence: int, data: bytes) -> None:
-        """Queue a frame; `pump` writes it."""
+        """Queue a frame, which `poll` then writes."""
         self._unacked.append((sequence, data))
         self.unacked_bytes += len(data)
         if self._hello_received:
             self._outgoing.append(data)
 
     def request_retry(self) -> None:
-        """Have the writer try again what it had no room for."""
+        """Ask the writer to retry the commit that failed on a full disk."""
         if self._hello_received:
             self._outgoing.append(encode_pipe_frame((WriterCommand.RETRY,)))
 
     def poll(self, wait: bool = False) -> list[tuple[Any, ...]]:
-        """Write and read what goes without blocking; with `wait`, write all and wait until the writer says something.
+        """Write queued frames and return the writer's responses. With `wait`, block until there is a response.
 
-        Returns its answers; starts a dead writer again. Raises `DiskError` when writers die again and again.
+        A dead writer is restarted. Raises `DiskError` if it does not start or keeps dying.
         """
         responses: list[tuple[Any, ...]] = []
         if not self._started:
@@ -170,14 +169,15 @@ class WriterClient:
         if response[0] == WriterResponse.HELLO:
             self._acknowledge(response[1])
             if not self._unacked:
-                self._crash_count = 0  # nothing that was sent killed the last one
+                self._crash_count = 0  # No frame is outstanding, so none of them killed the previous writer.
             self._outgoing = deque(data for _, data in self._unacked)
             self._hello_received = True
         elif response[0] == WriterResponse.COMMITTED:
             self._crash_count = 0
             self._acknowledge(response[1])
         elif response[0] == WriterResponse.DISK_FULL:
-            self._crash_count = 0  # what was sent did not kill it, and for long there may be no commit to say so
+            # The frames did not kill the writer, and on a full disk no commit may confirm that for a long time.
+            self._crash_count = 0
 
     def _acknowledge(self, sequence: int) -> None:
         unacked = self._unacked
@@ -185,7 +185,7 @@ class WriterClient:
             self.unacked_bytes -= len(unacked.popleft()[1])
 
     def _write(self) -> bool:
-        """False if the writer is gone."""
+        """Write as much queued data as the pipe takes. Returns False if the writer has exited."""
         outgoing = self._outgoing
         while outgoing:
             buffers = [outgoing[position] for position in range(min(len(outgoing), BUFFERS_PER_WRITE))]
@@ -211,7 +211,7 @@ class WriterClient:
         if self._crash_count > RESTARTS_MAX:
             mark_suspect(self._path)  # A damaged page can crash LMDB.
             raise DiskError(
-                f"the writer process of {self._path} died {self._crash_count} times in a row, the last time with status "
+                f"the writer process of {self._path} died {self._crash_count} times in a row, last with status "
                 f"{self._child.returncode}: see its messages on the node's standard error"
             )
         self._start()
@@ -219,16 +219,16 @@ class WriterClient:
     def _stop_writer(self) -> None:
         self._command_pipe.close()
         if not self._started:
-            stop_child(self._child)  # It has received no orders, and it may never notice the end of the pipe.
+            stop_child(self._child)  # It has received no commands, and it may never notice the end of the pipe.
         self._child.wait()
         self._response_pipe.close()
 
     def close(self) -> None:
-        """End the writer and wait for it; what it has not acknowledged is not sent again."""
+        """Stop the writer and wait for it to exit. Unacknowledged frames are dropped."""
         self._stop_writer()
         self._lock.close()
 
     def close_in_child(self) -> None:
-        """In a forked child: let go of the descriptors, so that the writer's pipe ends when the node does."""
+        """Close the descriptors in a forked child, so that the writer sees the end of its pipe when the node exits."""
         for each in (self._command_pipe, self._response_pipe, self._lock):
             each.close()

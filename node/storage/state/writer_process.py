@@ -1,9 +1,10 @@
-"""The writer process of a node (`python -m argosy.node.storage.state.writer_process`): the only writer of the state environment.
+"""The writer process, which is the only writer of a running node's state store, and the protocol of its pipes.
 
-Owns the frames of the pipe, and commits: rows, the applied indexes that they bring about and the last frame's
-sequence in one synced transaction (traps 4, 22). Does not own the form on disk (node/storage/state/format.py), the overlay or what
-is sent again after a death (node/storage/state/store.py, node/storage/state/writer_client.py). A first error is told and ends the process (traps 23); a
-full disk that has changed nothing is told, and tried again when the node says so. Read next: node/storage/state/writer_client.py.
+Each commit writes rows, their applied indexes and the sequence of the last frame in one synced LMDB transaction. After
+a crash, the rows therefore always match their applied index.
+
+The first error is reported and ends the process, because nothing written after a failed sync can be trusted. The
+exception is a full disk that has damaged nothing. That commit is retried when the node asks for it.
 """
 
 import gc
@@ -40,7 +41,7 @@ from argosy.node.storage.state.format import (
 from argosy.node.storage.state.verify import StateVerifier
 
 ROWS_PER_COMMIT = 100_000
-COMMIT_DUE_SECONDS = 3.0  # from the first row gathered until the writer asks for the commit
+COMMIT_DUE_SECONDS = 3.0  # The time from the first buffered row until the writer asks the node for a commit.
 READ_BYTES = 1 << 20
 FRAME_HEADER_BYTES = 4
 _decode_frame = typed_decoder(tuple[Any, ...])
@@ -48,27 +49,27 @@ _decode_columns = typed_decoder(tuple[bytes, tuple[bytes, ...], tuple[bytes, ...
 
 
 class WriterCommand(IntEnum):
-    """What the node asks; every order but CHUNK and AGAIN has a sequence in its second place."""
+    """The first field of a frame from the node. The comments list the remaining fields."""
 
-    ROWS = 1  # sequence, groups, indexes, marks, lengths of tails, keys, values
+    ROWS = 1  # sequence, group ids, applied indexes, replica states, suffix lengths, keys, values
     COMMIT = 2  # sequence
-    RESTORE = 3  # sequence, group, index, mark, first, last, gone groups, number of chunks that follow
-    CHUNK = 4  # bytes
-    DESTROY = 5  # sequence, group, tombstone, span or None
-    RETRY = 6  # try what was refused, if anything was
-    DIGEST = 7  # sequence of the commit before it, group, index, first, last
+    RESTORE = 3  # sequence, group id, index, replica state, start, end, tombstones, number of chunks that follow
+    CHUNK = 4  # one encoded chunk
+    DESTROY = 5  # sequence, group id, tombstone, span or None
+    RETRY = 6  # No fields. Retries the commit that hit a full disk, if there is one.
+    DIGEST = 7  # sequence of the preceding commit, group id, index, start, end
 
 
 class WriterResponse(IntEnum):
-    """What the writer says."""
+    """The first field of a frame from the writer. The comments list the remaining fields."""
 
-    HELLO = 1  # sequence that the environment holds
+    HELLO = 1  # last committed sequence
     COMMITTED = 2  # sequence
-    COMMIT_DUE = 3  # rows have waited long enough
-    FAILED = 4  # text, and the place of the error's class in FAILURES
-    DISK_FULL = 5  # text: a commit was refused and waits for AGAIN, and everything after it
-    STARTED = 6  # The process runs. This precedes HELLO, which may take long for a large environment.
-    DIGEST = 7  # group, index, digest
+    COMMIT_DUE = 3  # No fields. Buffered rows have waited for COMMIT_DUE_SECONDS.
+    FAILED = 4  # error text, position of the error's class in ERROR_TYPES
+    DISK_FULL = 5  # error text. The failed commit and all later commands wait for RETRY.
+    STARTED = 6  # No fields. This precedes HELLO, which may take long for a large environment.
+    DIGEST = 7  # group id, index, digest
 
 
 ERROR_TYPES = (CorruptionError, UpgradeNeeded, DiskError)
@@ -78,19 +79,19 @@ ERROR_TYPES = (CorruptionError, UpgradeNeeded, DiskError)
 
 
 def encode_pipe_frame(fields: tuple[Any, ...]) -> bytes:
-    """The bytes of a frame: its length, then the fields."""
+    """Encode a frame as its length followed by its fields."""
     body = encode(fields)
     return len(body).to_bytes(FRAME_HEADER_BYTES, "big") + body
 
 
 class PipeFrameDecoder:
-    """Cuts a stream of bytes into frames."""
+    """A decoder that splits a byte stream into frames."""
 
     def __init__(self) -> None:
         self._buffer = bytearray()
 
     def feed(self, received: bytes) -> list[tuple[Any, ...]]:
-        """The frames that are whole now."""
+        """Add received bytes, and return the frames that they complete."""
         buffer = self._buffer
         buffer += received
         frames = []
@@ -107,13 +108,13 @@ class PipeFrameDecoder:
 
 
 def encode_chunk(lengths: bytes, keys: Sequence[bytes], values: Sequence[bytes]) -> bytes:
-    """Rows of a snapshot as they travel: checksum, then the columns."""
+    """Encode rows of a snapshot as a checksum followed by three columns: suffix lengths, keys and values."""
     body = encode((lengths, keys, values))
     return crc32(body).to_bytes(4, "big") + body
 
 
 def decode_chunk(chunk: bytes, first: bytes, last: bytes) -> tuple[bytes, tuple[bytes, ...], tuple[bytes, ...]]:
-    """The columns of `encode_chunk`. Raises `Malformed` if the checksum or the span is wrong."""
+    """Return a chunk's columns. Raises `Malformed` if it is corrupt or has keys outside [first, last)."""
     body = chunk[4:]
     if crc32(body) != int.from_bytes(chunk[:4], "big"):
         raise Malformed(f"a snapshot chunk of {len(chunk)} bytes has a wrong checksum")
@@ -121,7 +122,7 @@ def decode_chunk(chunk: bytes, first: bytes, last: bytes) -> tuple[bytes, tuple[
     if not len(lengths) == len(keys) == len(values):
         raise Malformed("a snapshot chunk has columns of different lengths")
     if keys and not (first <= min(keys) and max(keys) < last):
-        raise Malformed("a snapshot chunk has rows outside of its span")
+        raise Malformed("a snapshot chunk has rows outside its span")
     return lengths, keys, values
 
 
@@ -133,11 +134,12 @@ def _encode_uint64(value: int) -> bytes:
 
 
 class StateCommitter:
-    """Gathers rows and commits them.
+    """The executor of the writer's commands, which buffers rows and commits them to LMDB.
 
-    1. The rows of one frame, and the marks in it, are in one transaction with the frame's sequence.
-    2. Every commit is synced; the first error is raised and nothing is committed afterwards.
-    3. A commit for which there was no room is kept in `_refused`, what comes after it in `_backlog`: order stays.
+    1. The rows and replica states of a frame are committed in one transaction, together with the frame's sequence.
+    2. Every commit is synced. The first error is raised, and nothing is committed afterwards.
+    3. A commit that hit a full disk waits in `_blocked_commit`, and later commands wait in `_backlog`, so the order is
+       preserved.
     """
 
     def __init__(self, path: str | Path, map_bytes: int = 0) -> None:
@@ -148,13 +150,11 @@ class StateCommitter:
         self._trees = StateTrees(path, readonly=False, map_bytes=map_bytes)
         self._environment = self._trees.environment
         flags = self._environment.flags()
-        assert flags["sync"] and flags["metasync"] and not flags["writemap"], (
-            "commits of the state are synced (traps 22)"
-        )
+        assert flags["sync"] and flags["metasync"] and not flags["writemap"], "LMDB must sync every commit"
         self._rows: dict[bytes, bytes | None] = {}
         self._indexes: dict[int, int] = {}
         self._replica_states: dict[int, bytes] = {}
-        self._buffered_sequence = 0  # sequence of the last frame gathered, 0: nothing waits
+        self._buffered_sequence = 0  # The sequence of the last buffered frame, or 0 if nothing is buffered.
         self._restoring: list[Any] = []
         self._blocked_commit: Callable[[], list[tuple[Any, ...]]] | None = None
         self._backlog: deque[tuple[Any, ...]] = deque()
@@ -169,22 +169,23 @@ class StateCommitter:
             if not expected_id:
                 write_environment_id(Path(path), environment_id)
         except (lmdb.Error, OSError) as error:
-            raise DiskError(f"the state environment {path} cannot be made: {error}") from error
+            raise DiskError(f"the state store {path} cannot be created: {error}") from error
 
     @property
     def has_uncommitted(self) -> bool:
-        """Whether something is gathered and not yet committed."""
+        """Whether any frame is buffered and not committed yet."""
         return self._buffered_sequence > 0
 
     def close(self) -> None:
-        """Close the environment; what is gathered is dropped."""
+        """Close the environment, and discard the buffered rows."""
         self._environment.close()
         self._guard.close()
 
     def handle(self, command: tuple[Any, ...]) -> list[tuple[Any, ...]]:
-        """Carry one order out, or keep it while there is no room; the answers. Raises `DiskError` or `Malformed`: end.
+        """Execute a command, or queue it while the disk is full. Returns the responses to send.
 
-        Its values are kept until they are committed.
+        The command's values are kept until they are committed. Raises `DiskError` or `Malformed`, after which the
+        process must exit.
         """
         is_retry = command[0] == WriterCommand.RETRY
         if self._blocked_commit is None:
@@ -202,7 +203,9 @@ class StateCommitter:
         return self._HANDLERS[command[0]](self, *command[1:])
 
     def _commit(self, action: Callable[[], list[tuple[Any, ...]]]) -> list[tuple[Any, ...]]:
-        """Commit by `act`, which changes nothing here unless it succeeds."""
+        """Run a commit, and keep it for a retry if the disk is full. A failed `action` must leave this object
+        unchanged.
+        """
         path = self._environment.path()
         try:
             return action()
@@ -210,9 +213,9 @@ class StateCommitter:
             raise corruption_error(path, error) from error
         except (lmdb.Error, OSError) as error:
             if not self._guard.is_retryable(error):
-                raise DiskError(f"the state environment {path} refused a commit: {describe_error(error)}") from error
+                raise DiskError(f"a commit to the state store {path} failed: {describe_error(error)}") from error
             self._blocked_commit = action
-            return [(WriterResponse.DISK_FULL, disk_full_message("state", path, error))]
+            return [(WriterResponse.DISK_FULL, disk_full_message("state store", path, error))]
 
     def _on_rows(
         self, sequence: int, group_ids: Sequence[int], indexes: Sequence[int], replica_states: Sequence[bytes | None],
@@ -262,13 +265,13 @@ class StateCommitter:
         transaction.put(b"s", encode_row(b"s", 0, _encode_uint64(sequence)), db=table)
 
     def _finish_commit(self, sequence: int) -> list[tuple[Any, ...]]:
-        assert sequence > self.sequence, "sequences rise from commit to commit"
+        assert sequence > self.sequence, "commit sequences must increase"
         self.sequence = sequence
         return [(WriterResponse.COMMITTED, sequence)]
 
     def _on_restore(self, *fields: Any) -> list[tuple[Any, ...]]:
-        assert not self._restoring, "one restore at a time"
-        assert not self.has_uncommitted, "the node closes the generation before a restore"
+        assert not self._restoring, "another restore is in progress"
+        assert not self.has_uncommitted, "the node must flush its memtable before a restore"
         self._restoring = [fields, []]
         return self._commit(self._restore) if fields[-1] == 0 else []
 
@@ -297,7 +300,7 @@ class StateCommitter:
         return self._finish_commit(sequence)
 
     def _on_destroy(self, *fields: Any) -> list[tuple[Any, ...]]:
-        assert not self.has_uncommitted, "the node closes the generation before it forgets a group"
+        assert not self.has_uncommitted, "the node must flush its memtable before it destroys a group"
         return self._commit(partial(self._destroy, *fields))
 
     def _destroy(
@@ -310,21 +313,15 @@ class StateCommitter:
         return self._finish_commit(sequence)
 
     def _on_digest(self, sequence: int, group_id: int, index: int, first: bytes, last: bytes) -> list[tuple[Any, ...]]:
-        assert not self.has_uncommitted, "the node closes the generation before it asks for a digest"
+        assert not self.has_uncommitted, "the node must flush its memtable before it requests a digest"
         try:
             with self._environment.begin() as transaction:
-                return [
-                    (
-                        WriterResponse.DIGEST,
-                        group_id,
-                        index,
-                        tuple(DigestingRowWriter(self._trees, transaction).span_digest(first, last)),
-                    )
-                ]
+                digest = DigestingRowWriter(self._trees, transaction).span_digest(first, last)
+                return [(WriterResponse.DIGEST, group_id, index, tuple(digest))]
         except lmdb.Error as error:
             raise corruption_error(self._trees.path, error) from error
 
-    _HANDLERS: dict[int, Callable[..., list[tuple[Any, ...]]]] = {  # noqa: RUF012 - never changed
+    _HANDLERS: dict[int, Callable[..., list[tuple[Any, ...]]]] = {  # noqa: RUF012  # The table is never modified.
         WriterCommand.ROWS: _on_rows,
         WriterCommand.COMMIT: _on_commit,
         WriterCommand.RESTORE: _on_restore,
@@ -343,7 +340,7 @@ def _send_responses(pipe: int, responses: Iterable[tuple[Any, ...]]) -> None:
 
 
 def _serve(committer: StateCommitter, commands: int, responses: int) -> None:
-    """Carry orders out until the pipe ends. A timer asks for the commit of what has waited long enough."""
+    """Execute commands until the pipe is closed. A timer requests a commit when rows have waited long enough."""
     decoder = PipeFrameDecoder()
     armed = False
     signal.signal(signal.SIGALRM, lambda *_: _send_responses(responses, [(WriterResponse.COMMIT_DUE,)]))
@@ -363,7 +360,7 @@ def main(arguments: Sequence[str]) -> int:
     path = arguments[0]
     parent, map_bytes, commands, responses = map(int, arguments[1:])
     exit_with_parent(parent)
-    gc.disable()  # no cycles here, and rows by the hundred thousand
+    gc.disable()  # This process creates no reference cycles, and collections would scan all its buffered rows.
     try:
         _send_responses(responses, [(WriterResponse.STARTED,)])
         convert_format(Path(path), TREES)
@@ -372,7 +369,7 @@ def main(arguments: Sequence[str]) -> int:
         _serve(committer, commands, responses)
         committer.close()
     except BrokenPipeError:
-        return 1  # the node is gone
+        return 1  # The node has exited.
     except (DiskError, Malformed) as error:
         kind = ERROR_TYPES.index(type(error) if type(error) in ERROR_TYPES else DiskError)
         _send_responses(responses, [(WriterResponse.FAILED, str(error), kind)])

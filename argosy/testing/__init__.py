@@ -1,59 +1,46 @@
-"""A whole cluster inside one process, under a virtual clock: one seed, one history.
+"""Deterministic simulation of a whole cluster in one process, under a virtual clock.
 
-For programs that use Argosy, a cluster that fails on command (tests/argosy/testing/test_booking_example.py is a whole example):
+Programs that use Argosy get a cluster that fails on command (tests/argosy/testing/test_booking_example.py is a complete
+example):
 
-    with argosy.testing.cluster(nodes=3, seed=7) as c:            # `async with` gives the form for trio
+    with argosy.testing.cluster(nodes=3, seed=7) as c:            # `async with` gives the async API, for trio
         c.database[b"k"] = b"v"
         c.partition({1}, {2, 3})
         c.crash(c.leader(b"k"))
-        c.run_for(5.0)                                            # simulated seconds; they take no time
+        c.run_for(5.0)                                            # simulated seconds, so nothing sleeps
         assert c.database[b"k"] == b"v"
 
     argosy.testing.run(main, nodes=3, seed=7)                     # `await main(c)`; trio.sleep is simulated too
 
-and for Argosy itself, faults and load that are drawn from the seed:
+Argosy's own tests derive the faults and the workload from the seed (see docs/internals/testing.md):
 
-    Simulation(seed=8271, workload="bank", seconds=30).run()      # raises Violation if a promise is broken
+    Simulation(seed=8271, workload="bank", seconds=30).run()      # raises Violation if a guarantee is broken
 
-The hosts, machines and clients are the real ones: all that decides is sans-IO and runs here unchanged. Only what
-lies outside is simulated, each by one file:
+The stores, state machines and clients are the production code, which does no I/O and runs here unchanged. Only the
+clocks, the network and the disks are simulated.
 
-    clock and steps   world.py       a heap of plans
-                      turns.py       when a node is stepped; its clock has its own start and rate
-    links             network.py     order; cuts, silence, partitions; Raft frames that are lost, doubled, out of order
-                      ways.py        latency and bandwidth
-    disks             disk.py        a journal whose syncs take time; a crash loses what was not synced, or does not
-                      rows.py        applied rows over durable ones, which advance by whole batches
-                      files.py       on demand the real journal and state, beside these and equal to them
-    faults            faults.py      a schedule drawn from the seed up front
-                      nemesis.py     carries them out; all is undone at the end, but the dead stay dead
-                      *_faults.py    what each one does
-                      orders.py      an operator's splits, merges and moves, which are drawn like faults
-                      members.py     nodes that join, and those that are given up; a policy that splits and merges
-    load              workloads/     bank, counters, crowd, cycle, followers, lists, registers, sets, sql
-    a user's program  commands.py    what may be done to a cluster; plain.py and virtual.py are its two forms
+    controls.py       the fault commands of the public API, and the bootstrapped cluster behind them
+    sync_cluster.py   `SimulatedCluster`, the sync API
+    trio_cluster.py   `AsyncSimulatedCluster`, the async API
+    sim/              simulated time, network, disks and nodes
+    faults/           the fault schedule, and the code that injects each fault
+    workloads/        client programs that record their histories
+    checkers/         checks of those histories
+    invariants/       checks of the nodes' internal state
+    runner/           the run of one seed, with tracing, shrinking and coverage probes
 
-What must hold is checked while it runs (safety.py: Raft's safety, equal replicas; promises.py: what is said, and
-leases; grounds.py: rules whose breach histories hardly ever show; queues.py: bounds) and afterwards,
-from what clients saw (linear.py: single keys are linearizable; serial.py:
-transactions are strictly serializable, and what is not is called by its name; snapshots.py, growing.py: what a bank, a
-ring, a set and a counter may never show; books.py, entries.py: what tables and their indexes must hold), from all that
-nodes answered (timeline.py: whatever was said of a time is so for ever) and from what is left (aftermath.py: writes
-succeed soon, nothing is left unsettled, nothing waits for ever).
+The simulator guarantees the following:
 
-A person drives it by `python -m tests.simulator` (one seed, its trace, the faults that a failure takes: trace.py,
-shrink.py) and by `make soak` (fresh seeds, and what they reach: coverage.py, points.py).
+1. The same seed gives the same history, even in another process or under another PYTHONHASHSEED.
+2. Nothing sleeps or reads a real clock. Time advances from one queued event to the next.
+3. A run fails unless, after the last fault, every range accepts a write and every client gets a response within a
+   bounded simulated time.
 
-1. The same seed gives the same history, in another process and under another PYTHONHASHSEED: traces are equal.
-2. Nothing here is slept for or measured: time is a number on a heap.
-3. After the last fault every range takes a write and every client gets an answer, within simulated time.
+On a simulated disk, a log record is written completely or not at all. With real files, a crash tears the write in
+progress, and the real log store must discard it. A flipped bit is detected by its checksum at the next start, or by a
+snapshot export. The node then quarantines the affected replicas or, if it cannot start, is replaced.
 
-On a simulated disk a record is whole or not there. With real files a crash tears the write that is on its way, and the
-real journal has to drop it (real_journal.py). A changed bit is found by its checksum at the next start, or by a dump;
-the node is then lost with its disk, and people begin another one.
-
-Left out: clients that die (their transactions live at a coordinator's node, which does crash).
-Read next: argosy/testing/runner/simulation.py.
+Client crashes are not simulated. A transaction's coordinator runs on a node, and nodes do crash.
 """
 
 import importlib
@@ -74,12 +61,13 @@ T = TypeVar("T")
 
 
 def cluster(nodes: int = 3, seed: int = 0) -> "DatabaseContext[SimulatedCluster, AsyncSimulatedCluster]":
-    """A simulated cluster, all of it in this process: enter it with `with` or, under trio, with `async with`.
+    """Return a simulated in-process cluster. Enter it with `with` or, under trio, with `async with`.
 
-    The same seed and the same program give the same history. Its time passes only while calls wait for it: within
-    `run_for`, and until the answer is there. Under an ordinary `trio.run`, `trio.sleep` and time-outs still take real
-    time, in which the cluster stands still; `run` makes them simulated.
-    Raises `Violation` at the end of the block (unless that raises by itself) if the database broke a promise.
+    The same seed and the same program give the same history. Simulated time passes only while a call waits: in
+    `run_for`, or until the database responds. Under an ordinary `trio.run`, `trio.sleep` and timeouts take real time,
+    during which the cluster is frozen. Use `run` to simulate them too.
+
+    Raises `Violation` at the end of the block if the database broke a guarantee, unless the block itself raised.
     """
 
     def asynchronous() -> "AbstractAsyncContextManager[AsyncSimulatedCluster]":
@@ -92,20 +80,20 @@ def cluster(nodes: int = 3, seed: int = 0) -> "DatabaseContext[SimulatedCluster,
 
 
 def run(main: "Callable[[AsyncSimulatedCluster], Awaitable[T]]", *, nodes: int = 3, seed: int = 0) -> T:
-    """`trio.run` of `main(cluster)`, all of it in simulated time: returns what `main` returned.
+    """Run `main(cluster)` under trio, entirely in simulated time, and return its result.
 
-    `trio.sleep`, `trio.move_on_after` and which task comes first belong to the history that the seed replays. What
-    waits for the real world (threads, sockets) does not: simulated time goes on meanwhile.
+    The seed also determines `trio.sleep`, `trio.move_on_after` and the order in which tasks run. Waits for threads or
+    sockets are not deterministic, because simulated time keeps advancing during them.
     """
     from argosy.testing.trio_cluster import run_with_virtual_clock
 
     return run_with_virtual_clock(main, nodes, seed)
 
 
-if not TYPE_CHECKING:  # a checker would take any name for one that is there
+if not TYPE_CHECKING:  # With `__getattr__`, a type checker would accept any name.
 
     def __getattr__(name: str) -> Any:
-        """The form for trio is imported when it is first named: trio takes a while."""
+        """Import the async API on first use, because importing trio is slow."""
         if name == "AsyncSimulatedCluster":
             return importlib.import_module("argosy.testing.trio_cluster").AsyncSimulatedCluster
         raise AttributeError(f"module 'argosy.testing' has no attribute {name!r}")

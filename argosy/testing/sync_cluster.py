@@ -1,8 +1,4 @@
-"""A simulated cluster for plain, synchronous programs: whoever calls lets time pass until the answer is there.
-
-Owns `SimulatedCluster`. Does not own its commands (commands.py) nor its form for trio (virtual.py).
-Read next: argosy/testing/trio_cluster.py.
-"""
+"""The sync API of the simulated cluster. Each call advances simulated time until it has its result."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -13,9 +9,9 @@ from argosy.testing.controls import ClusterControls, ReadyCluster, require_posit
 
 
 class SimulatedCluster(ClusterControls):
-    """A cluster whose `database` is the one that `with argosy.connect(...)` gives. For one thread.
+    """A simulated cluster whose `database` has the same API as `with argosy.connect(...)`. It is single-threaded.
 
-    1. Time passes within a call of the database, within `run_for` and `split`, and nowhere else.
+    Time passes only during database calls, `run_for` and `split`.
     """
 
     def __init__(self, ready_cluster: ReadyCluster) -> None:
@@ -23,17 +19,17 @@ class SimulatedCluster(ClusterControls):
         self.database = Database(ready_cluster.core, ready_cluster)
 
     def run_for(self, seconds: float) -> None:
-        """Let so many simulated seconds pass."""
-        self._ready_cluster.advance(require_positive(seconds, "a time to run for"))
+        """Advance simulated time by `seconds`."""
+        self._ready_cluster.advance(require_positive(seconds, "the duration of run_for"))
 
     def split(self, key: BytesOrStr) -> None:
-        """Split the range that holds a key at it, once what else changes there is done. Raises `Unavailable`."""
+        """Split a range at `key`, waiting for other changes to it to finish. Raises `Unavailable`."""
         self._ready_cluster.run(split_at(self._ready_cluster.core.router, as_bytes(key)))
 
 
 @contextmanager
 def open_sync_cluster(nodes: int, seed: int) -> Iterator[SimulatedCluster]:
-    """The plain form. Raises `Violation` at the end of the block, unless that raises by itself."""
+    """Open a cluster with the sync API. The final checks may raise `Violation`, unless the block itself raised."""
     ready_cluster = ReadyCluster(nodes, seed)
     try:
         yield SimulatedCluster(ready_cluster)

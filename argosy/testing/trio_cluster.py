@@ -1,8 +1,7 @@
-"""A simulated cluster for programs under trio: time passes when all of the program's tasks wait.
+"""The async API of the simulated cluster, for trio. Time advances when all of the program's tasks are blocked.
 
-Owns `AsyncSimulatedCluster`, the task that moves the world on, and a clock for trio that is the world's, so that
-sleeping and time-outs are simulated too. Does not own the commands (commands.py) nor the world (world.py).
-Read next: argosy/testing/sim/world.py.
+A background task drives the simulation. An optional trio clock shows simulated time, so that sleeps and timeouts are
+simulated too.
 """
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
@@ -26,17 +25,18 @@ from argosy.testing.controls import (
 )
 from argosy.testing.sim.world import SimWorld
 
-IDLE_POLL_SECONDS = 0.01  # real ones: how often to look whether a program that waits for the real world sleeps by now
-TIME_SLICE_SECONDS_MAX = 1.0  # simulated ones, until trio has a turn: only then does Ctrl-C reach the program
+# Real seconds between checks whether a program that was waiting for real I/O has begun a simulated sleep.
+IDLE_POLL_SECONDS = 0.01
+TIME_SLICE_SECONDS_MAX = 1.0  # Simulated seconds between yields to trio, which can deliver Ctrl-C only when it runs.
 
 T = TypeVar("T")
 
 
 class AsyncSimulatedCluster(ClusterControls):
-    """A cluster whose `database` is the one that `async with argosy.connect(...)` gives; for any number of tasks.
+    """A simulated cluster whose `database` has the same API as `async with argosy.connect(...)`.
 
-    1. Time passes when all tasks wait and one of them waits for the database, for `run_for` or `split`.
-    2. Under `argosy.testing.run` it also passes when they all sleep: trio's time is `now`.
+    Any number of tasks may use it. Time passes when all tasks are blocked and at least one waits for the database,
+    `run_for` or `split`. Under `argosy.testing.run`, it also passes when all tasks sleep, and trio's time equals `now`.
     """
 
     def __init__(self, ready_cluster: ReadyCluster, driver: "TimeDriver") -> None:
@@ -45,30 +45,33 @@ class AsyncSimulatedCluster(ClusterControls):
         self.database = AsyncDatabase(ready_cluster.core, driver)
 
     async def run_for(self, seconds: float) -> None:
-        """Wait until so many simulated seconds have passed."""
-        await self._driver.sleep(require_positive(seconds, "a time to run for"))
+        """Wait until `seconds` of simulated time have passed."""
+        await self._driver.sleep(require_positive(seconds, "the duration of run_for"))
 
     async def split(self, key: BytesOrStr) -> None:
-        """Split the range that holds a key at it, once what else changes there is done. Raises `Unavailable`."""
+        """Split a range at `key`, waiting for other changes to it to finish. Raises `Unavailable`."""
         await self._driver.run(split_at(self._ready_cluster.core.router, as_bytes(key)))
 
 
 class TimeDriver:
-    """Runs the calls of many tasks, and moves the world on while they wait.
+    """A driver that runs the calls of many tasks, and advances the simulation while they wait.
 
-    1. The world stands still while any task can run: which of them runs first is no matter of real time.
-    2. It stops for each task that can go on, before anything else happens.
+    1. The simulation is frozen while any task is runnable, so real time does not affect the order of tasks.
+    2. The simulation stops as soon as an event wakes a task, before it handles the next event.
     """
 
     def __init__(self, ready_cluster: ReadyCluster, virtual_clock: bool) -> None:
         self._ready_cluster = ready_cluster
-        self._virtual_clock = virtual_clock  # trio's time is the world's
-        self._deadlines: dict[TrioFuture[Any], float] = {}  # who waits -> when that must be over
+        self._virtual_clock = virtual_clock  # whether trio's clock shows simulated time
+        self._deadlines: dict[TrioFuture[Any], float] = {}  # waiter -> simulated time by which it must be woken
         self._woken = False
         self._idle_waiter: TrioFuture[None] = TrioFuture()
 
     async def run(self, coroutine: Coro[T]) -> T:
-        """The flow's result, or its exception. If it is cancelled, the flow ends; what it has sent may still happen."""
+        """Run a coroutine, and return its result or raise its exception.
+
+        Cancellation closes the coroutine, but requests that it has already sent may still take effect.
+        """
         await trio.lowlevel.checkpoint_if_cancelled()
         parked: TrioFuture[T] = TrioFuture()
         self._ready_cluster.start(coroutine, lambda value, error: self._wake(parked, value, error))
@@ -78,14 +81,14 @@ class TimeDriver:
             coroutine.close()
 
     async def sleep(self, seconds: float) -> None:
-        """Until so much time has passed."""
+        """Wait for `seconds` of simulated time."""
         self._ready_cluster.require_open()
         parked: TrioFuture[None] = TrioFuture()
         self._ready_cluster.world.call_later(seconds, lambda: self._wake(parked, None, None))
         await self._park(parked, seconds + 1.0)
 
     async def drive(self) -> None:
-        """The task that lets time pass."""
+        """Advance simulated time whenever all other tasks are blocked. This runs as a background task."""
         cushion = 0.0
         while True:
             await trio.testing.wait_all_tasks_blocked(cushion)
@@ -96,12 +99,12 @@ class TimeDriver:
                 await self._idle_waiter.wait()
 
     def close(self) -> None:
-        """Tasks that outlive the block wait no longer."""
+        """Fail the calls of tasks that outlive the `async with` block."""
         for parked in list(self._deadlines):
-            parked.resolve(None, RuntimeError("the block of this simulated cluster has ended"))
+            parked.resolve(None, RuntimeError("this simulated cluster is closed: use it only inside its `with` block"))
 
     def _advance(self) -> bool:
-        """Until somebody can go on, or a turn is over; False if nobody waits for the world."""
+        """Advance until a task wakes or the time slice ends. Returns False if no task waits for the simulation."""
         world = self._ready_cluster.world
         end = min(self._deadlines.values(), default=float("inf"))
         seconds = end - world.now
@@ -131,28 +134,28 @@ class TimeDriver:
 
 
 class SimTrioClock(trio.abc.Clock):
-    """trio's clock: it shows the world's time, and only a `Mover` lets it pass."""
+    """A trio clock that shows simulated time. Only a `TimeDriver` advances it."""
 
     def __init__(self, world: SimWorld) -> None:
         self._world = world
 
     def start_clock(self) -> None:
-        """It runs already."""
+        """Do nothing, because the simulation is already running."""
 
     def current_time(self) -> float:
-        """The world's."""
+        """Return the simulated time."""
         return self._world.now
 
     def deadline_to_sleep_time(self, deadline: float) -> float:
-        """No real time makes a deadline come nearer."""
+        """Return infinity for a future deadline, because real time does not bring it closer."""
         return 0.0 if deadline <= self._world.now else float("inf")
 
 
 @contextmanager
 def deterministic_scheduling(seed: int) -> Iterator[None]:
-    """trio draws by lot which task runs first: from this seed, while the block lasts, in the order of their making.
+    """Seed trio's random task order for the duration of the block, with tasks first sorted by creation.
 
-    Trio has this for Hypothesis, and no public name for it.
+    Trio provides this for Hypothesis, but has no public API for it.
     """
     trio_run = trio._core._run
     state, ordered = trio_run._r.getstate(), trio_run._ALLOW_DETERMINISTIC_SCHEDULING
@@ -169,7 +172,7 @@ def deterministic_scheduling(seed: int) -> Iterator[None]:
 async def open_async_cluster(
     ready_cluster: ReadyCluster, virtual_clock: bool = False
 ) -> AsyncIterator[AsyncSimulatedCluster]:
-    """The form for trio; one task lives as long as the block. Raises `Violation` as the plain form does."""
+    """Open a cluster with the async API and run its driver task. The final checks may raise `Violation`."""
     driver = TimeDriver(ready_cluster, virtual_clock)
     try:
         with deterministic_scheduling(ready_cluster.seed):
@@ -182,11 +185,11 @@ async def open_async_cluster(
 
 
 def run_with_virtual_clock(main: Callable[[AsyncSimulatedCluster], Awaitable[T]], nodes: int, seed: int) -> T:
-    """`await main(cluster)` under a clock that is the world's."""
+    """Run `main(cluster)` under a trio clock that shows simulated time."""
     ready_cluster = ReadyCluster(nodes, seed)
 
-    async def whole() -> T:
+    async def run_main() -> T:
         async with open_async_cluster(ready_cluster, virtual_clock=True) as cluster:
             return await main(cluster)
 
-    return trio.run(whole, clock=SimTrioClock(ready_cluster.world))
+    return trio.run(run_main, clock=SimTrioClock(ready_cluster.world))

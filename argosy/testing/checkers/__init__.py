@@ -1,1 +1,11 @@
-"""The checkers package."""
+"""Checkers that decide whether the history observed by clients is legal.
+
+history.py               `Operation`, the base record of a history, and `Violation`
+linearizability.py       linearizability of single keys
+serializability.py       strict serializability of list-append transactions
+dependency_graph.py      dependency cycles between transactions, and their anomaly names
+snapshot_invariants.py   invariants of every snapshot of the `bank` and `cycle` workloads
+sets_counters.py         grow-only sets and counters
+sql_ledger.py            consistency of the tables of the `sql` workload
+sql_indexes.py           consistency of SQL indexes with their tables
+"""

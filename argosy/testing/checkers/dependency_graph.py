@@ -1,12 +1,11 @@
-"""Transactions that must come before each other: the graph of them, its circles, and what a circle is called.
+"""The dependency graph of a set of transactions, with the search for cycles and their classification.
 
-Owns the names: Adya's (G0, G1c, G-single, G2-item, and G2 where a scan missed a row), with -process or -realtime
-where only the order of a client's own transactions, or real time, closes the circle. Does not own how edges follow
-from what was read (argosy/testing/checkers/serializability.py). Read next: argosy/testing/workloads/__init__.py.
+Anomalies have Adya's names: G0, G1c, G-single, G2-item, and G2 if a scan missed a row. The suffix -process or -realtime
+means that the cycle exists only with the order of one client's transactions, or with real-time order.
 
-    ww   the source wrote a version, the target the next one
+    ww   the source wrote a version, and the target wrote the next one
     wr   the target read what the source wrote
-    rw   the source read a version, the target wrote the next one
+    rw   the source read a version, and the target wrote the next one
 """
 
 from collections import deque
@@ -16,11 +15,11 @@ from typing import NamedTuple
 
 from argosy.testing.checkers.history import INFINITY, Operation, Violation
 
-CYCLE_SEARCH_EDGES_MAX = 500  # of one kind, when a circle through one of them is looked for
+CYCLE_SEARCH_EDGES_MAX = 500  # edges of one kind from which a cycle search is started
 
 
 class EdgeKind(Enum):
-    """Why one comes before the other."""
+    """The reason why one transaction precedes another."""
 
     WW = "ww"
     WR = "wr"
@@ -30,7 +29,10 @@ class EdgeKind(Enum):
 
 
 class Edge(NamedTuple):
-    """`source` comes before `target`, both numbers of operations. For `WW` `item` and then `later` were written."""
+    """A dependency: `source` precedes `target`. Both are indexes of operations.
+
+    For `WW`, the source appended `item` and the target appended `next_item`.
+    """
 
     source: int
     target: int
@@ -41,7 +43,7 @@ class Edge(NamedTuple):
     from_scan: bool = False  # the source did not find the key in a scan
 
     def explain(self) -> str:
-        """In words."""
+        """Describe the dependency in words."""
         source, target, key = f"T{self.source}", f"T{self.target}", self.key.decode(errors="replace")
         match self.kind:
             case EdgeKind.WW:
@@ -57,13 +59,15 @@ class Edge(NamedTuple):
                 return f"{source} ended before {target} began"
 
 
-CYCLE_SEARCHES = (  # through an edge of this kind, and else along these: G0, G1c, G-single, G2
+# Each pair is the kind of the first edge and the kinds allowed after it. In order: G0, G1c, G-single, G2.
+CYCLE_SEARCHES = (
     (EdgeKind.WW, frozenset((EdgeKind.WW,))),
     (EdgeKind.WR, frozenset((EdgeKind.WW, EdgeKind.WR))),
     (EdgeKind.RW, frozenset((EdgeKind.WW, EdgeKind.WR))),
     (EdgeKind.RW, frozenset((EdgeKind.WW, EdgeKind.WR, EdgeKind.RW))),
 )
-ORDERING_LEVELS = (  # the first that has a circle names it: what fewer orders forbid is the graver anomaly
+# The first level with a cycle names the anomaly, because a cycle that needs fewer orderings is more severe.
+ORDERING_LEVELS = (
     ("", frozenset[EdgeKind]()),
     ("-process", frozenset((EdgeKind.PROCESS,))),
     ("-realtime", frozenset((EdgeKind.PROCESS, EdgeKind.REALTIME))),
@@ -71,7 +75,7 @@ ORDERING_LEVELS = (  # the first that has a circle names it: what fewer orders f
 
 
 class DependencyGraph:
-    """Operations in order of their begin, and who of them comes before whom."""
+    """A graph of dependencies between operations, which must be sorted by begin time."""
 
     def __init__(self, operations: Sequence[Operation]) -> None:
         self._operations = operations
@@ -88,12 +92,12 @@ class DependencyGraph:
         next_item: int = 0,
         from_scan: bool = False,
     ) -> None:
-        """One more edge; nobody comes before himself."""
+        """Add an edge, unless it would be a self-loop."""
         if source != target:
             self._out_edges[source].append(Edge(source, target, kind, key, item, next_item, from_scan))
 
     def check(self) -> None:
-        """Raise `Violation` with a short circle and its name, if there is any. Adds the edges of clients and time."""
+        """Add the process and real-time edges, then raise `Violation` with a short cycle if the graph has any."""
         self._add_process_edges()
         self._add_realtime_edges()
         self._component = _strongly_connected_components([[edge.target for edge in edges] for edges in self._out_edges])
@@ -103,7 +107,7 @@ class DependencyGraph:
             raise Violation(self._format_anomaly(name, cycle))
 
     def _is_on_cycle(self, edge: Edge) -> bool:
-        """Does it lie on a circle?"""
+        """Return whether the edge lies on a cycle."""
         return self._component[edge.source] == self._component[edge.target]
 
     def _add_process_edges(self) -> None:
@@ -116,15 +120,16 @@ class DependencyGraph:
                 last[operation.client] = index
 
     def _add_realtime_edges(self) -> None:
-        """Whoever ended before another began, without those that follow from the others: a sweep over the intervals.
+        """Add an edge from each operation to those that began after it ended, omitting transitive edges.
 
-        `frontier` are those that have ended, and not before the begin of one that has ended since.
+        This is a sweep over the intervals. `frontier` holds the completed operations that do not precede another
+        completed operation.
         """
         events = [(each.begin, 0, index) for index, each in enumerate(self._operations)]
         events += [(each.end, 1, index) for index, each in enumerate(self._operations) if each.effective_end < INFINITY]
         frontier: list[int] = []
-        for _, ends, index in sorted(events):
-            if ends:
+        for _, is_end, index in sorted(events):
+            if is_end:
                 begin = self._operations[index].begin
                 frontier = [each for each in frontier if self._operations[each].end >= begin]
                 frontier.append(index)
@@ -132,23 +137,23 @@ class DependencyGraph:
                 for before in frontier:
                     self._out_edges[before].append(Edge(before, index, EdgeKind.REALTIME))
 
-    # -- names -----------------------------------------------------------------------------------------------------
+    # -- Classification ----------------------------------------------------------------------------------------------
 
     def _find_anomaly(self, edges: Sequence[Edge]) -> tuple[str, list[Edge]]:
-        """The gravest anomaly that these make, and a short circle that shows it."""
+        """Return the most severe anomaly that these edges form, and a short cycle that shows it."""
         for suffix, order in ORDERING_LEVELS:
             if EdgeKind.REALTIME in order:
-                found = self._find_realtime_violation(edges)
-                if found is not None:
-                    return found
+                anomaly = self._find_realtime_violation(edges)
+                if anomaly is not None:
+                    return anomaly
             for kind, allowed in CYCLE_SEARCHES:
                 cycle = self._shortest_cycle([each for each in edges if each.kind is kind], allowed | order)
                 if cycle:
                     return _anomaly_name(cycle, suffix), cycle
-        raise AssertionError("a client did two things at once: its own time goes in a circle")
+        raise AssertionError("the history is invalid: operations of one client overlap in time")
 
     def _find_realtime_violation(self, edges: Iterable[Edge]) -> tuple[str, list[Edge]] | None:
-        """The commonest case, which needs no search: two of them, in an order that real time forbids."""
+        """Find a dependency that contradicts real-time order. This is the most common case and needs no search."""
         operations = self._operations
         for kind in (EdgeKind.WW, EdgeKind.WR, EdgeKind.RW):
             for edge in edges:
@@ -158,7 +163,7 @@ class DependencyGraph:
         return None
 
     def _shortest_cycle(self, edges: Sequence[Edge], allowed_kinds: frozenset[EdgeKind]) -> list[Edge]:
-        """The shortest circle that goes through one of the edges, and else through usable ones only."""
+        """Return the shortest cycle that has one of `edges` and otherwise only edges of `allowed_kinds`."""
         best: list[Edge] = []
         for edge in edges[:CYCLE_SEARCH_EDGES_MAX]:
             path = self._shortest_path(
@@ -173,7 +178,7 @@ class DependencyGraph:
     def _shortest_path(
         self, source: int, target: int, allowed_kinds: frozenset[EdgeKind], max_edges: int
     ) -> list[Edge] | None:
-        """The shortest way, of fewer than `most` edges; breadth first."""
+        """Return the shortest path with fewer than `max_edges` edges, or None. The search is breadth-first."""
         parent_edge: dict[int, Edge | None] = {source: None}
         depth = {source: 0}
         queue = deque([source])
@@ -193,7 +198,7 @@ class DependencyGraph:
         return path[::-1]
 
     def _format_anomaly(self, name: str, cycle: Sequence[Edge]) -> str:
-        lines = [f"{name}: no order explains these {len(cycle)} transactions"]
+        lines = [f"{name}: these {len(cycle)} transactions have no valid serial order"]
         lines += [f"  T{edge.source} = {self._operations[edge.source]}" for edge in cycle]
         lines += [f"  T{edge.source} → T{edge.target} {edge.kind.value}: {edge.explain()}" for edge in cycle]
         return "\n".join(lines)
@@ -203,7 +208,7 @@ TEMPORAL_EDGE_KINDS = (EdgeKind.PROCESS, EdgeKind.REALTIME)
 
 
 def _collapse_temporal_edges(cycle: Sequence[Edge]) -> list[Edge]:
-    """Time is transitive: of its edges in a row one remains. The first edge is not time's."""
+    """Merge consecutive process and real-time edges, which are transitive. The first edge must be neither."""
     collapsed: list[Edge] = []
     for edge in cycle:
         if collapsed and collapsed[-1].kind in TEMPORAL_EDGE_KINDS and edge.kind in TEMPORAL_EDGE_KINDS:
@@ -215,7 +220,7 @@ def _collapse_temporal_edges(cycle: Sequence[Edge]) -> list[Edge]:
 
 
 def _anomaly_name(cycle: Sequence[Edge], suffix: str) -> str:
-    """Adya's name, and the common one where there is one."""
+    """Return Adya's name for the cycle, with the common name if there is one."""
     rw_edges = [edge for edge in cycle if edge.kind is EdgeKind.RW]
     if not rw_edges:
         return ("G1c" if any(edge.kind is EdgeKind.WR for edge in cycle) else "G0") + suffix
@@ -235,7 +240,7 @@ def _g_single_name(cycle: Sequence[Edge]) -> str:
 
 
 def _strongly_connected_components(successors: Sequence[Sequence[int]]) -> list[int]:
-    """For each node a number that all nodes of its strongly connected component share (Tarjan 1972, not recursive)."""
+    """Return the id of each node's strongly connected component (Tarjan 1972, iterative)."""
     number = [0] * len(successors)  # in order of discovery, from 1
     low = [0] * len(successors)
     component = [-1] * len(successors)

@@ -1,9 +1,7 @@
-"""What clients saw, as records that a checker is fed with.
+"""The records of a client history, which are the input of the checkers.
 
-Owns `Operation`: when somebody asked, when he was told, and what it was. Every checker has records of its own that
-add what was read and written. A checker is an object with two methods: `note(operation)`, in any order, and
-`check()`, which raises `Violation` with the part of the history that breaks the promise.
-Does not own how a history is gathered (argosy/testing/workloads). Read next: argosy/testing/checkers/linearizability.py.
+Each checker subclasses `Operation` to add what was read and written. A checker has two methods. `record(operation)`
+takes the operations in any order, and `check()` raises `Violation` with the offending part of the history.
 """
 
 from dataclasses import dataclass
@@ -13,16 +11,16 @@ INFINITY = float("inf")
 
 
 class Outcome(Enum):
-    """What a client was told at the end."""
+    """The result of an operation as the client saw it."""
 
     OK = "ok"
-    FAILED = "failed"  # it certainly did not happen
-    UNKNOWN = "unknown"  # it may have happened, or may still
+    FAILED = "failed"  # definitely did not take effect
+    UNKNOWN = "unknown"  # may have taken effect, or may do so later
 
 
 @dataclass(frozen=True, slots=True)
 class Operation:
-    """Something that a client did between two moments of one clock; each client does one thing after the other."""
+    """One client operation, with its interval on a global clock. The operations of one client never overlap."""
 
     begin: float
     end: float
@@ -31,7 +29,7 @@ class Operation:
 
     @property
     def effective_end(self) -> float:
-        """When it had certainly taken effect, if ever it does: what begins later comes after it."""
+        """The time by which the operation has definitely taken effect, or infinity if it was not acknowledged."""
         return self.end if self.outcome is Outcome.OK else INFINITY
 
     def __str__(self) -> str:
@@ -39,9 +37,9 @@ class Operation:
         return f"c{self.client} [{self.begin:.4f}, {self.end:.4f}{outcome_suffix}] {self.describe()}"
 
     def describe(self) -> str:
-        """What was read and written."""
+        """Describe what was read and written."""
         return ""
 
 
 class Violation(Exception):
-    """A promise was broken; the text says which one, and shows the part of the history that breaks it."""
+    """The database broke a guarantee. The message names it and shows the offending part of the history."""

@@ -1,8 +1,8 @@
-"""Is a history of single keys linearizable? (Wing and Gong 1993, with Lowe's memory of what was tried.)
+"""A linearizability checker for single keys (Wing and Gong 1993, with Lowe's memoization).
 
-Owns `Call` and `Linear`. Each key is looked at for itself, which suffices: linearizability is local. Writes write
-distinct values, so that a value names its write, and the search hardly ever has to turn back. A call of unknown
-outcome may take effect at any later time, or never. Read next: argosy/testing/checkers/serializability.py.
+Linearizability is a local property, so each key is checked separately. Written values are distinct, so a value
+identifies its write and the search rarely backtracks. An operation with an unknown outcome may take effect at any later
+time, or never.
 """
 
 from collections.abc import Iterator, Sequence
@@ -11,18 +11,18 @@ from types import EllipsisType
 
 from argosy.testing.checkers.history import INFINITY, Operation, Outcome, Violation
 
-CONTEXT_OPS = 6  # calls of a key before and after the one that does not fit
+CONTEXT_OPS = 6  # operations shown before and after the one that cannot be linearized
 
-OpValue = bytes | EllipsisType | None  # `...`: nothing
+OpValue = bytes | EllipsisType | None  # `...` means that no value was read or written.
 SearchState = tuple[int, int, int, bytes | None]
 
 
 @dataclass(frozen=True, slots=True)
 class RegisterOp(Operation):
-    """One operation on one key, at one instant: it found the value `saw` and left the value `wrote`.
+    """An atomic operation on one key, which read `observed` and wrote `written`.
 
-    None is an absent key, and `...` means that it looked at nothing, or changed nothing. So a read only saw, a put or
-    delete only wrote, and what compares and sets, or changes what it finds, did both.
+    None stands for an absent key, and `...` for no read or no write. A get has only `observed`, a put or delete has
+    only `written`, and a compare-and-set or read-modify-write has both.
     """
 
     key: bytes
@@ -30,25 +30,25 @@ class RegisterOp(Operation):
     written: OpValue = ...
 
     def describe(self) -> str:
-        """The key, what was found, what was left."""
-        saw = "" if self.observed is ... else f" read {self.observed!r}"
-        wrote = "" if self.written is ... else f" wrote {self.written!r}"
-        return f"{self.key.decode(errors='replace')}{saw}{wrote}"
+        """Describe the key and the values read and written."""
+        read_text = "" if self.observed is ... else f" read {self.observed!r}"
+        write_text = "" if self.written is ... else f" wrote {self.written!r}"
+        return f"{self.key.decode(errors='replace')}{read_text}{write_text}"
 
 
 class LinearizabilityChecker:
-    """Feed it with calls; every key is absent at first."""
+    """A checker of `RegisterOp` histories. Every key is initially absent."""
 
     def __init__(self) -> None:
         self._ops_by_key: dict[bytes, list[RegisterOp]] = {}
 
     def record(self, op: RegisterOp) -> None:
-        """One call has ended. What failed, or may only have read, explains nothing and needs no explanation."""
+        """Record a finished operation. Failed operations and reads with an unknown outcome constrain nothing."""
         if op.outcome is Outcome.OK or (op.outcome is Outcome.UNKNOWN and op.written is not ...):
             self._ops_by_key.setdefault(op.key, []).append(op)
 
     def check(self) -> None:
-        """Raise `Violation` unless for each key some order of its calls, true to real time, explains every value."""
+        """Raise `Violation` unless each key has a real-time order of operations that explains its reads."""
         for key, ops in sorted(self._ops_by_key.items()):
             completed = sorted(
                 (each for each in ops if each.effective_end < INFINITY), key=lambda op: (op.begin, op.end)
@@ -63,34 +63,36 @@ class LinearizabilityChecker:
 
 
 def _relevant_unknown_ops(ops: Sequence[RegisterOp]) -> list[RegisterOp]:
-    """The calls of unknown outcome without which somebody's value might not be explained."""
+    """Return the operations with an unknown outcome that may be needed to explain an observed value."""
     written = [op.written for op in ops if op.written is not ... and op.written is not None]
-    assert len(set(written)) == len(written), "a history for this check writes distinct values"
+    assert len(set(written)) == len(written), "the linearizability checker requires distinct written values"
     unknown = [op for op in ops if op.outcome is Outcome.UNKNOWN]
     wanted = {op.observed for op in ops if op.outcome is Outcome.OK} | {None}
     while True:
         useful = [op for op in unknown if op.written in wanted]
-        more = wanted | {op.observed for op in useful}
-        if more == wanted:
+        extended = wanted | {op.observed for op in useful}
+        if extended == wanted:
             return useful
-        wanted = more
+        wanted = extended
 
 
 class _LinearizationSearch:
-    """Depth first over states: how many calls are behind us, which of the others have taken effect, and the value now.
+    """A depth-first search for a linearization of one key's operations.
 
-    1. Known calls stand in order of their begin. A state is (first, taken, spent, value): all before `first` are taken;
-       bit i of `taken` is call first + i; `spent` are the bits of the doubtful ones that took effect.
-    2. A read that may come next and fits the value is taken at once: it closes no way.
-    3. A doubtful call takes effect only just before somebody needs its value. Deletions are alike: one is tried.
-    4. A value that somebody has yet to read is not overwritten, as it never comes back. (Absence does.)
+    1. Completed operations are sorted by begin time. A state is (first, linearized, unknown_applied, value). All
+       operations before `first` are linearized, and bit i of `linearized` stands for operation first + i.
+       `unknown_applied` is the bit set of operations with an unknown outcome that took effect.
+    2. A read that may come next and matches the value is linearized at once, because that excludes no solution.
+    3. An operation with an unknown outcome takes effect only just before its value is needed. Deletes are
+       interchangeable, so only one is tried.
+    4. A value that an operation has yet to read is not overwritten, because it never recurs. Absence can recur.
     """
 
     def __init__(self, completed: Sequence[RegisterOp], unknown: Sequence[RegisterOp]) -> None:
         self._completed = completed
         self._unknown = sorted(unknown, key=lambda op: op.observed is not ...)
-        self._writers: dict[OpValue, list[int]] = {}  # value -> doubtful calls, first those who look at nothing
-        self._readers: dict[bytes, list[int]] = {}  # value -> known calls
+        self._writers: dict[OpValue, list[int]] = {}  # value -> indexes into `_unknown`, blind writes first
+        self._readers: dict[bytes, list[int]] = {}  # value -> indexes into `_completed`
         for number, op in enumerate(self._unknown):
             self._writers.setdefault(op.written, []).append(number)
         for index, op in enumerate(completed):
@@ -98,7 +100,7 @@ class _LinearizationSearch:
                 self._readers.setdefault(op.observed, []).append(index)
 
     def run(self) -> int:
-        """How many of the known calls, in order of their begin, could be explained at most: all, if linearizable."""
+        """Return the length of the longest linearizable prefix of the completed operations."""
         reached = 0
         visited: set[SearchState] = set()
         stack: list[SearchState] = [(0, 0, 0, None)]
@@ -118,18 +120,18 @@ class _LinearizationSearch:
         completed = self._completed
         while True:
             candidates = self._candidates(first, linearized)
-            fit = [
+            matching_reads = [
                 index for index in candidates if completed[index].written is ... and completed[index].observed == value
             ]
-            if not fit:
+            if not matching_reads:
                 return first, linearized, candidates
-            for index in fit:
+            for index in matching_reads:
                 linearized |= 1 << index - first
             while linearized & 1:
                 first, linearized = first + 1, linearized >> 1
 
     def _candidates(self, first: int, linearized: int) -> list[int]:
-        """The places of the known calls that may come next: none of the others ended before they began."""
+        """Return the indexes of the operations that may come next: no remaining operation ended before they began."""
         completed = self._completed
         candidates: list[int] = []
         earliest_end = INFINITY
@@ -163,10 +165,10 @@ class _LinearizationSearch:
                 yield after, bits, unknown_applied, op.written
 
     def _unknown_op_successors(self, state: SearchState, candidates: list[int], latest: float) -> Iterator[SearchState]:
-        """Whoever writes a value that may be needed next, or that somebody needs who does."""
+        """Yield the states reached by an unknown operation that writes a value needed next, directly or indirectly."""
         first, linearized, unknown_applied, value = state
         wanted = [self._completed[index].observed for index in candidates]
-        for need in wanted:  # grows as it goes
+        for need in wanted:  # The loop appends to the list.
             for number in self._writers.get(need, ()):
                 op = self._unknown[number]
                 if unknown_applied >> number & 1 or op.begin > latest:
@@ -174,16 +176,16 @@ class _LinearizationSearch:
                 if op.observed is ... or op.observed == value:
                     yield first, linearized, unknown_applied | 1 << number, need  # type: ignore[misc]
                     if op.observed is ...:
-                        break  # others who do the same are as good later on
+                        break  # Other blind writes of this value can be used later instead.
                 elif op.observed not in wanted:
                     wanted.append(op.observed)
 
     def _pending_readers(self, first: int, linearized: int, value: bytes | None) -> list[int]:
-        """Who has yet to find this value, which will not come again; two of them, if there are more."""
-        found: list[int] = []
+        """Return up to two operations that have yet to read this value, which never recurs."""
+        readers: list[int] = []
         for index in reversed(self._readers.get(value, ()) if value is not None else ()):
             if index >= first and not linearized >> index - first & 1:
-                found.append(index)
-                if len(found) == 2:
+                readers.append(index)
+                if len(readers) == 2:
                     break
-        return found
+        return readers

@@ -1,9 +1,8 @@
-"""Is a history of transactions that read and append to lists strictly serializable? (After Elle, VLDB 2020.)
+"""A strict serializability checker for transactions that read and append to lists (after Elle, VLDB 2020).
 
-Owns `Attempt` and `Serial`, and all anomalies that one transaction or one list shows. Every appended item is distinct,
-so a list that was read tells the order in which its items were appended. From that and from real time follow edges
-between transactions; a circle of them is a violation, too. Does not own the circles nor their names
-(argosy/testing/checkers/dependency_graph.py). Read next: argosy/testing/checkers/dependency_graph.py.
+Appended items are distinct, so a read of a list reveals the order of its appends. This module detects the anomalies
+that a single transaction or list shows. It then derives the dependencies between transactions, and `DependencyGraph`
+searches them for cycles.
 """
 
 from bisect import bisect_left
@@ -13,12 +12,12 @@ from dataclasses import dataclass, field
 from argosy.testing.checkers.dependency_graph import DependencyGraph, EdgeKind
 from argosy.testing.checkers.history import Operation, Outcome, Violation
 
-DISPLAYED_ITEMS_MAX = 4  # the last ones of a list
+DISPLAYED_ITEMS_MAX = 4  # Only the last items of a list are shown.
 
 Key = bytes
 Item = int
 Items = tuple[Item, ...]
-Writer = tuple[int, Item]  # the number of an attempt, and what it appended
+Writer = tuple[int, Item]  # the index of an attempt, and the item that it appended
 
 
 def _format_key(key: Key) -> str:
@@ -36,7 +35,7 @@ def _format_items(items: Items) -> str:
 
 @dataclass(frozen=True, slots=True)
 class ListRead:
-    """A list was read whole; an absent one is empty."""
+    """A read of a whole list. An absent list is empty."""
 
     key: Key
     items: Items
@@ -47,7 +46,7 @@ class ListRead:
 
 @dataclass(frozen=True, slots=True)
 class ListAppend:
-    """An item was put at a list's end."""
+    """An append of one item to a list."""
 
     key: Key
     item: Item
@@ -58,7 +57,7 @@ class ListAppend:
 
 @dataclass(frozen=True, slots=True)
 class ListScan:
-    """All lists with start <= key < end were read; what is not among the rows was found absent."""
+    """A read of all lists with start <= key < end. Keys that are not in `rows` were absent."""
 
     start: Key
     end: Key
@@ -74,28 +73,30 @@ TxnStep = ListRead | ListAppend | ListScan
 
 @dataclass(frozen=True, slots=True)
 class TxnAttempt(Operation):
-    """One transaction: what it read and appended, step by step."""
+    """One transaction attempt, with its reads and appends in order."""
 
     steps: tuple[TxnStep, ...]
 
     def describe(self) -> str:
-        """Its steps."""
+        """Describe the steps."""
         return ", ".join(map(str, self.steps))
 
 
 class SerializabilityChecker:
-    """Feed it with attempts. The last of them must have read every list after all else had ended, else a lost append
-    goes unseen."""
+    """A checker of `TxnAttempt` histories.
+
+    The last attempt must read every list after all others have ended, or a lost append can go undetected.
+    """
 
     def __init__(self) -> None:
         self._attempts: list[TxnAttempt] = []
 
     def record(self, attempt: TxnAttempt) -> None:
-        """One attempt has ended."""
+        """Record a finished attempt."""
         self._attempts.append(attempt)
 
     def check(self) -> None:
-        """Raise `Violation`, which names the anomaly, unless the attempts are strictly serializable."""
+        """Raise `Violation` with the name of the anomaly unless the attempts are strictly serializable."""
         views = _build_views(sorted(self._attempts, key=lambda attempt: (attempt.begin, attempt.end)))
         writers = _index_writers(views)
         committed, orders = _infer_committed(views)
@@ -105,12 +106,12 @@ class SerializabilityChecker:
         _build_graph(committed, orders).check()
 
 
-# -- what one attempt saw ----------------------------------------------------------------------------------------------
+# -- Anomalies within one attempt ------------------------------------------------------------------------------------
 
 
 @dataclass(slots=True, eq=False)
 class _TxnView:
-    """An attempt as others see it: lists as they were before its own appends, and its appends in order."""
+    """The external view of an attempt: the lists that it read, without its own appends, and its appends in order."""
 
     attempt: TxnAttempt
     reads: dict[Key, Items] = field(default_factory=dict)
@@ -121,9 +122,13 @@ class _TxnView:
         own = tuple(self.appends.get(key, ()))
         before = items[: len(items) - len(own)]
         if items[len(before) :] != own:
-            raise Violation(f"internal: it does not see its own appends to {_format_key(key)}:\n  {self.attempt}")
+            raise Violation(
+                f"internal: a transaction does not see its own appends to {_format_key(key)}:\n  {self.attempt}"
+            )
         if self.reads.setdefault(key, before) != before:
-            raise Violation(f"internal: it read two states of {_format_key(key)}:\n  {self.attempt}")
+            raise Violation(
+                f"internal: a transaction read two different states of {_format_key(key)}:\n  {self.attempt}"
+            )
 
 
 def _build_views(attempts: Sequence[TxnAttempt]) -> list[_TxnView]:
@@ -136,15 +141,15 @@ def _step_keys(step: TxnStep) -> Iterable[Key]:
 
 
 def _build_view(attempt: TxnAttempt, keys: list[Key]) -> _TxnView:
-    """A failed attempt is looked at for its appends only."""
+    """Build the view of an attempt. The reads of a failed attempt are ignored."""
     view = _TxnView(attempt)
-    reads = attempt.outcome is not Outcome.FAILED
+    include_reads = attempt.outcome is not Outcome.FAILED
     for step in attempt.steps:
         if isinstance(step, ListAppend):
             view.appends.setdefault(step.key, []).append(step.item)
-        elif reads and isinstance(step, ListRead):
+        elif include_reads and isinstance(step, ListRead):
             view.record_read(step.key, step.items)
-        elif reads and isinstance(step, ListScan):
+        elif include_reads and isinstance(step, ListScan):
             rows = dict(step.rows)
             for key in keys[bisect_left(keys, step.start) : bisect_left(keys, step.end)]:
                 view.record_read(key, rows.get(key, ()))
@@ -158,17 +163,17 @@ def _index_writers(views: Iterable[_TxnView]) -> dict[tuple[Key, Item], _TxnView
     for view in views:
         for key, items in view.appends.items():
             for item in items:
-                assert (key, item) not in writers, "a history for this check appends distinct items"
+                assert (key, item) not in writers, "the serializability checker requires distinct appended items"
                 writers[key, item] = view
     return writers
 
 
-# -- what one list shows -----------------------------------------------------------------------------------------------
+# -- Anomalies within one list ---------------------------------------------------------------------------------------
 
 
 @dataclass(frozen=True, slots=True)
 class _VersionOrder:
-    """A list as it was read longest, the place of each item in it, and who read that."""
+    """The longest read of a list, with the position of each item and the attempt that read it."""
 
     items: Items
     positions: dict[Item, int]
@@ -176,7 +181,7 @@ class _VersionOrder:
 
 
 def _infer_version_orders(views: Sequence[_TxnView]) -> dict[Key, _VersionOrder]:
-    """Every list that was read must be a prefix of the longest reading, which holds each item once."""
+    """Return the order of each list. Every read must be a prefix of the longest, which must have no duplicates."""
     longest: dict[Key, tuple[Items, _TxnView]] = {}
     for view in views:
         for key, items in view.reads.items():
@@ -187,7 +192,8 @@ def _infer_version_orders(views: Sequence[_TxnView]) -> dict[Key, _VersionOrder]
             longest_items, reader = longest[key]
             if items != longest_items[: len(items)]:
                 raise Violation(
-                    f"incompatible orders of {_format_key(key)}: {list(items)} is no prefix of {list(longest_items)}\n"
+                    f"incompatible orders of {_format_key(key)}: "
+                    f"{list(items)} is not a prefix of {list(longest_items)}\n"
                     f"  {view.attempt}\n  {reader.attempt}"
                 )
     orders = {}
@@ -200,19 +206,22 @@ def _infer_version_orders(views: Sequence[_TxnView]) -> dict[Key, _VersionOrder]
 
 
 def _infer_committed(views: Sequence[_TxnView]) -> tuple[list[_TxnView], dict[Key, _VersionOrder]]:
-    """Whoever was told so, or whose appends were seen by them; and what they all read."""
+    """Return the committed attempts, and the version orders that their reads imply.
+
+    An attempt is committed if it was acknowledged, or if a committed attempt read one of its appends.
+    """
     committed = [view for view in views if view.attempt.outcome is Outcome.OK]
     while True:
         orders = _infer_version_orders(committed)
-        more = [
+        extended = [
             view
             for view in views
             if view.attempt.outcome is Outcome.OK
             or (view.attempt.outcome is Outcome.UNKNOWN and _is_observed(view, orders))
         ]
-        if len(more) == len(committed):
+        if len(extended) == len(committed):
             return committed, orders
-        committed = more
+        committed = extended
 
 
 def _is_observed(view: _TxnView, orders: dict[Key, _VersionOrder]) -> bool:
@@ -222,36 +231,39 @@ def _is_observed(view: _TxnView, orders: dict[Key, _VersionOrder]) -> bool:
 def _check_garbage_and_aborted_reads(
     orders: dict[Key, _VersionOrder], writers: dict[tuple[Key, Item], _TxnView]
 ) -> None:
-    """Every item was appended by somebody, who did not fail."""
+    """Check that every item read was appended by an attempt that did not fail."""
     for key, order in orders.items():
         for item in order.items:
             writer = writers.get((key, item))
             if writer is None:
-                raise Violation(f"garbage: nobody appended {item} to {_format_key(key)}\n  {order.reader.attempt}")
+                raise Violation(
+                    f"garbage read: no transaction appended {item} to {_format_key(key)}\n  {order.reader.attempt}"
+                )
             if writer.attempt.outcome is Outcome.FAILED:
                 raise Violation(
-                    f"G1a (aborted read): {item} in {_format_key(key)} was appended by an attempt that did not happen\n"
+                    f"G1a (aborted read): {item} in {_format_key(key)} was appended by an aborted attempt\n"
                     f"  {order.reader.attempt}\n  {writer.attempt}"
                 )
 
 
 def _check_intermediate_reads(views: Sequence[_TxnView], writers: dict[tuple[Key, Item], _TxnView]) -> None:
-    """Nobody sees half of what one attempt appended to a list."""
+    """Check that no read saw only some of one attempt's appends to a list."""
     for view in views:
         for key, items in view.reads.items():
             writer = writers[key, items[-1]] if items else view
             last = writer.appends[key][-1] if items else 0
             if items and last != items[-1]:
                 raise Violation(
-                    f"G1b (intermediate read): behind {items[-1]} in {_format_key(key)} its writer appended {last}\n"
+                    f"G1b (intermediate read): a read of {_format_key(key)} ends at {items[-1]}, "
+                    f"but the same writer also appended {last}\n"
                     f"  {view.attempt}\n  {writer.attempt}"
                 )
 
 
 def _check_lost_appends(committed: Sequence[_TxnView], orders: dict[Key, _VersionOrder]) -> None:
-    """What was acknowledged before a list was read for the last time is in it."""
+    """Check that each list contains every append that was acknowledged before its last read began."""
     latest: dict[Key, _TxnView] = {}
-    for view in committed:  # in order of their begin
+    for view in committed:  # sorted by begin time
         for key in view.reads:
             latest[key] = view
     for view in committed:
@@ -261,38 +273,39 @@ def _check_lost_appends(committed: Sequence[_TxnView], orders: dict[Key, _Versio
                 lost = [item for item in items if item not in orders[key].positions]
                 if lost:
                     raise Violation(
-                        f"lost append: {lost[0]} is not in {_format_key(key)} later on\n  {view.attempt}\n  {reader.attempt}"
+                        f"lost append: {lost[0]} is missing from a later read of {_format_key(key)}\n  "
+                        f"{view.attempt}\n  {reader.attempt}"
                     )
 
 
-# -- who comes before whom ---------------------------------------------------------------------------------------------
+# -- Dependencies between attempts -----------------------------------------------------------------------------------
 
 
 def _build_graph(committed: Sequence[_TxnView], orders: dict[Key, _VersionOrder]) -> DependencyGraph:
-    """All edges of Adya's kinds; `Graph` adds those of clients and of real time."""
+    """Build the graph of ww, wr and rw edges. `DependencyGraph.check` adds the process and real-time edges."""
     graph = DependencyGraph([view.attempt for view in committed])
-    read: dict[Key, list[Writer]] = {key: [(0, 0)] * len(order.items) for key, order in orders.items()}
-    unread: dict[Key, list[Writer]] = {}  # they stand behind all that was read, in some order
+    observed: dict[Key, list[Writer]] = {key: [(0, 0)] * len(order.items) for key, order in orders.items()}
+    unobserved: dict[Key, list[Writer]] = {}  # These follow all items that were read, in an unknown order.
     for index, view in enumerate(committed):
         for key, appended in view.appends.items():
             positions = orders[key].positions if key in orders else {}
             for item in appended:
                 if item in positions:
-                    read[key][positions[item]] = index, item
+                    observed[key][positions[item]] = index, item
                 else:
-                    unread.setdefault(key, []).append((index, item))
+                    unobserved.setdefault(key, []).append((index, item))
 
-    def behind(key: Key, length: int) -> list[Writer]:
-        return read[key][length : length + 1] or unread.get(key, [])
+    def next_writers(key: Key, length: int) -> list[Writer]:
+        return observed[key][length : length + 1] or unobserved.get(key, [])
 
-    for key, writers in read.items():
+    for key, writers in observed.items():
         for position, (index, item) in enumerate(writers):
-            for target, next_item in behind(key, position + 1):
+            for target, next_item in next_writers(key, position + 1):
                 graph.add_edge(index, target, EdgeKind.WW, key, item, next_item)
     for index, view in enumerate(committed):
         for key, items in view.reads.items():
             if items:
-                graph.add_edge(read[key][len(items) - 1][0], index, EdgeKind.WR, key, items[-1])
-            for target, next_item in behind(key, len(items)):
+                graph.add_edge(observed[key][len(items) - 1][0], index, EdgeKind.WR, key, items[-1])
+            for target, next_item in next_writers(key, len(items)):
                 graph.add_edge(index, target, EdgeKind.RW, key, next_item, from_scan=key in view.absent_in_scan)
     return graph

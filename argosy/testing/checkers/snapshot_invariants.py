@@ -1,7 +1,6 @@
-"""What every snapshot must show: the accounts of a bank hold one sum, and the pointers of a ring make one ring.
+"""Checkers of invariants that hold in every snapshot: a bank's total is constant, and a ring is unbroken.
 
-Owns `Look`, `Sums` and `Ring`. Each look is judged for itself. Does not own in which order looks may come
-(argosy/testing/checkers/serializability.py). Read next: argosy/testing/checkers/sets_counters.py.
+Each snapshot is checked in isolation. The order of the snapshots is not checked.
 """
 
 from collections.abc import Sequence
@@ -12,31 +11,31 @@ from argosy.testing.checkers.history import Operation, Outcome, Violation
 
 @dataclass(frozen=True, slots=True)
 class SnapshotRead(Operation):
-    """All rows at one moment, in the order in which they came."""
+    """An atomic read of all rows, in the order in which they were returned."""
 
     rows: tuple[tuple[bytes, bytes], ...]
 
     def describe(self) -> str:
-        """The rows."""
+        """Describe the rows."""
         return " ".join(f"{key.decode(errors='replace')}={value!r}" for key, value in self.rows)
 
 
 class SnapshotChecker:
-    """Feed it with looks at these keys, which always exist. What a value must be is up to those that follow."""
+    """The base class for checkers of snapshots of a fixed set of keys. Subclasses check the values."""
 
     def __init__(self, keys: Sequence[bytes]) -> None:
         self._keys = sorted(keys)
         self._reads: list[SnapshotRead] = []
 
     def record(self, read: SnapshotRead) -> None:
-        """Somebody has seen all rows. Who failed has seen nothing."""
+        """Record a read of all rows. Failed reads are ignored."""
         if read.outcome is Outcome.OK:
             self._reads.append(read)
 
     def check(self) -> None:
-        """Raise `Violation` if a look is wrong, or if there was none."""
+        """Raise `Violation` if a snapshot is invalid, or if none was read."""
         if not self._reads:
-            raise Violation("nobody saw all rows even once")
+            raise Violation("no read of all rows succeeded")
         for read in self._reads:
             keys = sorted(key for key, _ in read.rows)
             error = self.find_error(dict(read.rows)) if keys == self._keys else self._describe_key_mismatch(keys)
@@ -44,42 +43,42 @@ class SnapshotChecker:
                 raise Violation(f"{error}:\n  {read}")
 
     def find_error(self, rows: dict[bytes, bytes]) -> str:
-        """What is wrong with the rows; nothing if they are right."""
+        """Return a description of the broken invariant, or "" if the rows are valid."""
         raise NotImplementedError
 
     def _describe_key_mismatch(self, keys: list[bytes]) -> str:
         missing = [key for key in self._keys if key not in keys]
-        return f"{len(keys)} rows instead of {len(self._keys)}, missing are {missing}"
+        return f"found {len(keys)} rows instead of {len(self._keys)}; missing keys: {missing}"
 
 
 class BankChecker(SnapshotChecker):
-    """A bank: what is taken from one account is given to another, and no account is overdrawn."""
+    """A checker of bank accounts: transfers preserve the total, and no account is overdrawn."""
 
     def __init__(self, keys: Sequence[bytes], total: int) -> None:
         super().__init__(keys)
         self._total = total
 
     def find_error(self, rows: dict[bytes, bytes]) -> str:
-        """The sum, and who owes."""
+        """Check the total, and that no balance is negative."""
         total = sum(map(int, rows.values()))
         if total != self._total:
-            return f"the accounts hold {total}, not {self._total}"
+            return f"the balances sum to {total}, expected {self._total}"
         overdrawn = [key for key, value in rows.items() if int(value) < 0]
-        return f"overdrawn are {overdrawn}" if overdrawn else ""
+        return f"overdrawn accounts: {overdrawn}" if overdrawn else ""
 
 
 class RingChecker(SnapshotChecker):
-    """Each value is the key of the next one, and whoever goes on from any comes back there after all others.
+    """A checker of a ring: each value is the next key, and the keys form a single cycle.
 
-    (After FoundationDB's workload `Cycle`.)
+    It follows FoundationDB's `Cycle` workload.
     """
 
     def find_error(self, rows: dict[bytes, bytes]) -> str:
-        """How many can be reached before one comes again."""
+        """Check that following the pointers visits every key before it returns to the first."""
         current, visited = self._keys[0], set[bytes]()
         while current in rows and current not in visited:
             visited.add(current)
             current = rows[current]
         if len(visited) < len(rows) or current != self._keys[0]:
-            return f"a ring of {len(rows)} is broken: after {len(visited)} comes {current!r}"
+            return f"the ring of {len(rows)} keys is broken: {current!r} follows after {len(visited)} keys"
         return ""

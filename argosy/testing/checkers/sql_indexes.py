@@ -1,7 +1,7 @@
-"""What must lie in the key space of SQL: the catalog, rows, and for each row of a table its entries in every index.
+"""A consistency check of one snapshot of the SQL key space.
 
-Owns this comparison, in one snapshot of everything. Does not own what rows say (argosy/testing/checkers/sql_ledger.py).
-Read next: sql_lite_frontend/statements/index.py.
+Every key must belong to the catalog, to a table, to an index, or to a dropped object that awaits removal. Every index
+must hold exactly the entries of its table's rows, although an index that is being built may lack some.
 """
 
 from collections.abc import Iterable
@@ -21,7 +21,7 @@ KeyValues = dict[bytes, bytes]
 
 
 def find_keyspace_error(transaction: KvTransaction) -> Coro[str]:
-    """What is wrong with the key space as a transaction sees it; nothing if all is right."""
+    """Return a description of an inconsistency that the transaction sees, or "" if there is none."""
     tables = yield from all_tables(transaction)
     stored = dict((yield from transaction.scan()))
     known = [*_with_prefix(stored, table_prefix(CATALOG_TABLE_ID))]
@@ -36,25 +36,25 @@ def find_keyspace_error(transaction: KvTransaction) -> Coro[str]:
                 return f"index {index.name}, which is {'being built' if index.building else 'ready'}, {error}"
             known += entries
     orphans = stored.keys() - set(known)
-    return f"nobody knows of {len(orphans)} keys: {_format_keys(orphans)}" if orphans else ""
+    return f"{len(orphans)} keys belong to no table or index: {_format_keys(orphans)}" if orphans else ""
 
 
 def expected_index_entries(table: Table, index: Index, rows: KeyValues) -> set[tuple[bytes, bytes]]:
-    """The entries that these rows have in an index; while a unique one is being built several may share a key."""
-    fields = [Field(each.name, each.type, True, position=at) for at, each in enumerate(table.columns)]
-    made, of = IndexEncoder(table, index), tuple_getter(index.entry_columns)
-    values = map(of, compile_decoder(table.layout, fields, None)(list(rows.items()), ()))
-    return {(made.key(each), made.value(each)) for each in values}
+    """Return the index entries of these rows. While a unique index is being built, several may share a key."""
+    fields = [Field(each.name, each.type, True, position=position) for position, each in enumerate(table.columns)]
+    encoder, get_columns = IndexEncoder(table, index), tuple_getter(index.entry_columns)
+    values = map(get_columns, compile_decoder(table.layout, fields, None)(list(rows.items()), ()))
+    return {(encoder.key(each), encoder.value(each)) for each in values}
 
 
 def _compare_index(table: Table, index: Index, rows: KeyValues, entries: KeyValues) -> str:
     expected = expected_index_entries(table, index, rows)
     dangling = {key for key, _ in entries.items() - expected}
     if dangling:
-        return f"holds {len(dangling)} entries without their rows: {_format_keys(dangling)}"
+        return f"has {len(dangling)} entries without a matching row: {_format_keys(dangling)}"
     missing = {key for key, _ in expected - entries.items()}
     if missing and not index.building:
-        return f"lacks {len(missing)} entries of {len(rows)} rows: {_format_keys(missing)}"
+        return f"is missing {len(missing)} entries for {len(rows)} rows: {_format_keys(missing)}"
     return ""
 
 

@@ -1,8 +1,7 @@
-"""What every snapshot of the tables of `sql` must show: accounts, the log of their transfers, and its archive.
+"""A checker for the tables of the `sql` workload: the accounts, the log of transfers, and its archive.
 
-Owns `Books` with `Tables` and `Finding`. What an account holds follows from the rows of log and archive together, each
-transfer is in one of them from its acknowledgement on, and no two rows of the log have the same seat. Does not own
-what indexes must hold (argosy/testing/checkers/sql_indexes.py). Read next: argosy/testing/workloads/sql.py.
+In every snapshot, each balance must follow from the rows of the log and the archive. An acknowledged transfer must be
+in exactly one of the two, and no two rows of the log may have the same value in the unique column `seat`.
 """
 
 from collections import Counter
@@ -18,33 +17,37 @@ LedgerRow = tuple[int, ...]
 
 @dataclass(frozen=True, slots=True)
 class LedgerRead(Operation):
-    """All rows at one moment: (account, balance, transfers sent); (number, source, target, amount), of the log with
-    the seat behind. A number below 0 is that of the same transfer above 0."""
+    """An atomic read of all three tables.
+
+    Accounts are (id, balance, transfers sent), and transfers are (id, source, target, amount). Rows of the log also
+    have the seat. A negative id denotes the same transfer as its absolute value.
+    """
 
     accounts: Sequence[LedgerRow]
     log: Sequence[LedgerRow]
     archive: Sequence[LedgerRow]
 
     def describe(self) -> str:
-        """How many rows."""
-        return f"read {len(self.accounts)} accounts, {len(self.log)} rows of the log, {len(self.archive)} archived"
+        """Describe the number of rows in each table."""
+        return f"read {len(self.accounts)} accounts, {len(self.log)} log rows, {len(self.archive)} archived rows"
 
 
 @dataclass(frozen=True, slots=True)
 class LedgerError(Operation):
-    """Something that is wrong by itself."""
+    """An error that the workload detected itself."""
 
     message: str
 
     def describe(self) -> str:
-        """What it is."""
+        """Return the message."""
         return self.message
 
 
 class LedgerChecker:
-    """Feed it with transfers (`Add` to `LOG`), looks and findings. The last look begins after all transfers ended.
+    """A checker of transfers (`SetAdd` to `TRANSFER_SET`), reads and workload errors.
 
-    1. Of every account the balance at first is `balance`, and nothing of it was sent.
+    Every account starts with `initial_balance` and no transfers. The last read must begin after all transfers have
+    ended.
     """
 
     def __init__(self, accounts: int, initial_balance: int) -> None:
@@ -55,7 +58,7 @@ class LedgerChecker:
         self._read_count = 0
 
     def record(self, operation: SetAdd | LedgerRead | LedgerError) -> None:
-        """One operation has ended. A look that failed has seen nothing."""
+        """Record a finished operation. Failed reads are ignored."""
         if isinstance(operation, SetAdd):
             self._transfers.record(operation)
         elif isinstance(operation, LedgerError):
@@ -64,11 +67,11 @@ class LedgerChecker:
             self._record_read(operation)
 
     def check(self) -> None:
-        """Raise `Violation` if a look was wrong, or a transfer was lost or came from nowhere."""
+        """Raise `Violation` if a read was inconsistent, or if a transfer was lost or appeared without being made."""
         for error, operation in self._errors:
             raise Violation(f"{error}:\n  {operation}")
         if not self._read_count:
-            raise Violation("nobody saw all tables even once")
+            raise Violation("no read of all tables succeeded")
         self._transfers.check()
 
     def _record_read(self, read: LedgerRead) -> None:
@@ -82,16 +85,16 @@ class LedgerChecker:
         )
 
     def _find_error(self, read: LedgerRead) -> str:
-        """What is wrong with a look; nothing if it is right."""
+        """Return a description of an inconsistency in the read, or "" if there is none."""
         if sorted(row[0] for row in read.accounts) != list(range(self._accounts)):
-            return f"there are {len(read.accounts)} accounts, not {self._accounts}"
+            return f"found {len(read.accounts)} accounts, expected {self._accounts}"
         transfers = [*read.log, *read.archive]
         duplicates = _duplicates(abs(row[0]) for row in transfers)
         if duplicates:
-            return f"transfers {duplicates} stand twice"
+            return f"transfers {duplicates} appear more than once"
         seats = _duplicates(row[4] for row in read.log if row[4] is not None)
         if seats:
-            return f"UNIQUE is broken: seats {seats} are taken twice"
+            return f"UNIQUE constraint violated: seats {seats} appear more than once"
         sent = Counter(row[1] for row in transfers)
         moved: Counter[int] = Counter()
         for _, source, target, amount, *_ in transfers:
@@ -100,10 +103,11 @@ class LedgerChecker:
         for account, balance, count in read.accounts:
             if balance != self._initial_balance + moved[account] or balance < 0:
                 return (
-                    f"account {account} holds {balance}, its transfers leave {self._initial_balance + moved[account]}"
+                    f"account {account} has balance {balance}, but its transfers give "
+                    f"{self._initial_balance + moved[account]}"
                 )
             if count != sent[account]:
-                return f"account {account} has counted {count} transfers, {sent[account]} are written down"
+                return f"account {account} counts {count} transfers, but {sent[account]} are recorded"
         return ""
 
 

@@ -1,8 +1,4 @@
-"""What an operator orders while faults go on: splits, merges, moves, collections, and that nodes go.
-
-Owns `Orders`: of which range or node each is given, and how many were carried out. Does not own when (faults.py) nor
-who is sent away (members.py). Read next: argosy/testing/faults/membership.py.
-"""
+"""Admin operations that run alongside the faults: splits, merges, moves, garbage collection and node removal."""
 
 from collections.abc import Callable
 from itertools import pairwise
@@ -23,13 +19,17 @@ from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.worker import GcWorker
 
 ADMIN_TIMEOUT_SECONDS = 5.0
-MERGE_ATTEMPTS = 10  # a merge needs every node of both sides, and a moment in which nothing else is done with them
-RETRY_SECONDS = 1.0  # until what was refused is ordered again
-GC_AGE_SECONDS = (0.0, 3.0)  # how old what is collected is: what has just begun, too, in every other collection
+MERGE_ATTEMPTS = 10  # A merge needs all nodes of both ranges, and no other operation in progress on them.
+RETRY_SECONDS = 1.0  # delay before a refused request is sent again
+# The age of the GC safe point. Half of the collections use 0 instead, which affects running transactions.
+GC_AGE_SECONDS = (0.0, 3.0)
 
 
 class AdminOperations:
-    """An operator's orders, each drawn by the chance of its fault; the cluster gets them by their names."""
+    """The admin operations, registered by name in `cluster.admin_operations`.
+
+    Each chooses its target with the random source of its scheduled fault.
+    """
 
     def __init__(
         self,
@@ -39,7 +39,7 @@ class AdminOperations:
         membership: MembershipAdmin,
         workload: Workload,
     ) -> None:
-        self.counts: dict[str, int] = {}  # of each kind, how many were done, and how many refused
+        self.counts: dict[str, int] = {}  # operation -> count; refusals are counted under "<operation> refused"
         self._cluster = cluster
         self._spawn = spawn
         self._router = router
@@ -55,7 +55,7 @@ class AdminOperations:
         }
 
     def send_until_done(self, message: Any) -> Coro[bool]:
-        """Order it until it is done."""
+        """Send a request to the placement driver until it succeeds."""
         while not isinstance((yield from self._router.call_pd(message, ADMIN_TIMEOUT_SECONDS)), Done):
             yield Sleep(0.2)
         return True
@@ -65,46 +65,47 @@ class AdminOperations:
         self._submit(lambda ranges: AdminSplit(key))
 
     def _merge(self, rng: Random) -> None:
-        def order(ranges: ListRangesResponse) -> Any:
+        def make_request(ranges: ListRangesResponse) -> Any:
             pairs = [pair for pair in pairwise(ranges.ranges) if pair[1].descriptor.start > USER_SPACE]
-            apart = [pair for pair in pairs if pair[0].leader != pair[1].leader]  # more can go wrong
-            return AdminMerge(rng.choice(apart or pairs)[1].descriptor.start) if pairs else None
+            # With separate leaders, more can fail.
+            separate_leaders = [pair for pair in pairs if pair[0].leader != pair[1].leader]
+            return AdminMerge(rng.choice(separate_leaders or pairs)[1].descriptor.start) if pairs else None
 
-        self._submit(order, MERGE_ATTEMPTS)
+        self._submit(make_request, MERGE_ATTEMPTS)
 
     def _move_leader(self, rng: Random) -> None:
-        def order(ranges: ListRangesResponse) -> Any:
-            one = rng.choice(ranges.ranges).descriptor
-            return MoveLeader(one.group_id, rng.choice(one.replicas).node)
+        def make_request(ranges: ListRangesResponse) -> Any:
+            descriptor = rng.choice(ranges.ranges).descriptor
+            return MoveLeader(descriptor.group_id, rng.choice(descriptor.replicas).node)
 
-        self._submit(order)
+        self._submit(make_request)
 
     def _move_replica(self, rng: Random) -> None:
-        def order(ranges: ListRangesResponse) -> Any:
-            one = rng.choice(ranges.ranges).descriptor
-            present = [replica.node for replica in one.replicas]
+        def make_request(ranges: ListRangesResponse) -> Any:
+            descriptor = rng.choice(ranges.ranges).descriptor
+            present = [replica.node for replica in descriptor.replicas]
             absent = [node.node for node in self._cluster.nodes if node.node not in present]
             target = rng.choice(absent or present)
-            return MoveReplica(one.group_id, rng.choice(present), target)
+            return MoveReplica(descriptor.group_id, rng.choice(present), target)
 
-        self._submit(order)
+        self._submit(make_request)
 
     def _run_gc(self, rng: Random) -> None:
         router = self._router
 
-        def flow() -> Coro[None]:
+        def run() -> Coro[None]:
             ts = yield from router.get_timestamps(1)
             if ts is not None:
                 yield Sleep(rng.choice((0.0, rng.uniform(*GC_AGE_SECONDS))))
                 done = yield from GcWorker(router, IntentResolver(router)).collect(ts)
                 self._count_result("Collection", done)
 
-        self._spawn(flow())
+        self._spawn(run())
 
     def _submit(self, make_request: Callable[[ListRangesResponse], Any], attempts: int = 1) -> None:
         router = self._router
 
-        def flow() -> Coro[None]:
+        def run() -> Coro[None]:
             for _ in range(attempts):
                 ranges = yield from router.call_pd(ListRanges(USER_SPACE, 100), ADMIN_TIMEOUT_SECONDS)
                 if isinstance(ranges, ListRangesResponse) and any(each.descriptor.replicas for each in ranges.ranges):
@@ -112,14 +113,14 @@ class AdminOperations:
                     if message is None:
                         return
                     reply = yield from router.call_pd(message, ADMIN_TIMEOUT_SECONDS)
-                    self._cluster.log(f"operator: {message} -> {reply}")
+                    self._cluster.log(f"admin: {message} -> {reply}")
                     name = message.operation if isinstance(message, AdminNodeOperation) else type(message).__name__
                     self._count_result(name, isinstance(reply, Done))
                     if isinstance(reply, Done):
                         return
                 yield Sleep(RETRY_SECONDS)
 
-        self._spawn(flow())
+        self._spawn(run())
 
     def _count_result(self, name: str, done: bool) -> None:
         name = name if done else f"{name} refused"

@@ -1,8 +1,6 @@
-"""Who belongs to a simulated cluster: how an operator takes nodes in, sends them away, and gives up dead ones.
+"""Membership changes in a simulated cluster: joining, draining, decommissioning and replacing nodes.
 
-Owns the joining of nodes, one at a time, whom an operator drains or decommissions and takes back, what is ordered about
-a node whose disk is gone, and the rules of the policy. Does not own when that happens (node_faults.py, faults.py) nor
-what the cluster makes of it (ranges/placement/). Read next: argosy/testing/runner/simulation.py.
+This module also derives the placement driver's settings from the seed.
 """
 
 from collections.abc import Callable
@@ -19,19 +17,21 @@ from argosy.testing.sim.cluster import SimCluster, SimNode
 
 ADMIN_TIMEOUT_SECONDS = 5.0
 RETRY_SECONDS = 0.2
-DECOMMISSION_RETRY_SECONDS = 1.0  # until what was impossible is ordered again
-UNDO_PROBABILITY = 0.4  # of the orders, where somebody was sent
+DECOMMISSION_RETRY_SECONDS = 1.0  # delay before a refused decommission is requested again
+UNDO_PROBABILITY = 0.4  # chance that a request undoes an earlier drain or decommission, if there is one
 UNDO_OPERATIONS = {"drain": "undrain", "decommission": "recommission"}
-DEAD_TIMEOUT_MILLISECONDS = (4_000, 15_000, 300_000)  # of silence, until a run's policy takes a node for dead
-EAGER_PROBABILITY = 0.2  # of the runs, in which the policy splits and merges the little that a workload makes
+DEAD_TIMEOUT_MILLISECONDS = (4_000, 15_000, 300_000)  # silence after which a node is declared dead
+# The fraction of runs whose thresholds are low enough for a small workload to cause splits and merges.
+EAGER_PROBABILITY = 0.2
 EAGER_SPLIT_BYTES = (6 << 10, 24 << 10)
-EAGER_SPLIT_LOAD = (25, 50)  # requests a second
+EAGER_SPLIT_LOAD = (25, 50)  # requests per second
 EAGER_COLD_SECONDS = (1.0, 5.0)
-EAGER_GROUPS_MAX = 12  # when so many have been made, it splits and merges no more: a run has few (queues.py)
+# Automatic splits and merges stop at this many groups, because the queue bounds assume a small cluster.
+EAGER_GROUPS_MAX = 12
 
 
 def random_cluster_settings(seed: int, allow_eager: bool) -> tuple[ClusterSettings, float]:
-    """What a seed's policy aims at, and after how many seconds it takes a range for cold."""
+    """Return the cluster settings of a seed, and the idle seconds after which a range may be merged."""
     dead = Random(f"rules of {seed}").choice(DEAD_TIMEOUT_MILLISECONDS)
     rng = Random(f"eagerness of {seed}")
     if not allow_eager or rng.random() >= EAGER_PROBABILITY:
@@ -41,11 +41,11 @@ def random_cluster_settings(seed: int, allow_eager: bool) -> tuple[ClusterSettin
 
 
 class MembershipAdmin:
-    """An operator's hand.
+    """A simulated administrator that adds and removes nodes.
 
-    1. Nodes join one after another, so a node's number in the world is the id that the cluster hands out.
-    2. An operator knows where each node is that was taken in: those of the beginning may all be gone before anybody
-       has to name others.
+    1. Nodes join one at a time, so a node's number in the simulation equals the id that the cluster assigns.
+    2. The admin client remembers the address of every node that joins, because all of the original nodes may be gone
+       before it learns of others.
     """
 
     def __init__(
@@ -55,7 +55,7 @@ class MembershipAdmin:
         self._cluster = cluster
         self._spawn = spawn
         self._router = router
-        self._pending_joins = 0  # nodes that are to join
+        self._pending_joins = 0  # nodes that wait to join
         self._joining = False
         self._targeted_nodes: dict[str, set[int]] = {operation: set() for operation in UNDO_OPERATIONS}
         cluster.replace_node, cluster.request_new_node = self.replace_node, self.request_new_node
@@ -63,29 +63,29 @@ class MembershipAdmin:
             spawn(self._limit_eager_policy())
 
     def join(self, node: SimNode) -> Coro[None]:
-        """Take a node in, and start it."""
+        """Join a node to the cluster, and start it."""
         token = (b"%d" % node.node).ljust(JOIN_TOKEN_BYTES, b"\0")
         reply = yield from self._send_until_answered(JoinCluster(token, node.address))
-        assert isinstance(reply, JoinResponse), f"{reply} is no answer to a join"
-        assert reply.node == node.node, "ids are handed out in the order of joining"
+        assert isinstance(reply, JoinResponse), f"unexpected reply to a join: {reply}"
+        assert reply.node == node.node, "node ids must be assigned in the order of joining"
         self._router.range_cache.update_addresses([(node.node, node.address)])
         node.saved_routes = reply.pd_nodes
         node.restart()
 
     def request_new_node(self) -> None:
-        """One more node joins, when those before it have."""
+        """Add a new node once all earlier joins have finished."""
         self._pending_joins += 1
         if not self._joining:
             self._joining = True
             self._spawn(self._join_pending())
 
     def replace_node(self, node: SimNode) -> None:
-        """This node never comes back: its replicas are to live elsewhere, and another node comes in its place."""
+        """Decommission a node that is permanently gone, and add a new one in its place."""
         self._spawn(self._decommission(node))
         self.request_new_node()
 
     def next_node_request(self, operation: str, rng: Random) -> AdminNodeOperation:
-        """What to order next: that some node drains or is decommissioned, or that one that was sent so comes back."""
+        """Return a request that drains or decommissions a random node, or that undoes an earlier such request."""
         living, targeted = [node.node for node in self._cluster.live_nodes()], self._targeted_nodes[operation]
         undoable = sorted(targeted.intersection(living))
         if undoable and rng.random() < UNDO_PROBABILITY:
@@ -97,7 +97,7 @@ class MembershipAdmin:
         return AdminNodeOperation(node, operation)
 
     def undo_node_operations(self) -> Coro[None]:
-        """No living node drains or leaves any more, unless it has been removed already."""
+        """Cancel the drain or decommission of every live node that has not been removed yet."""
         undo_by_state = {"draining": "undrain", "leaving": "recommission"}
         for node in self._cluster.live_nodes():
             status = yield from self._send_until_answered(GetDrainProgress(node.node))
@@ -105,7 +105,7 @@ class MembershipAdmin:
                 yield from self._send_until_answered(AdminNodeOperation(node.node, undo_by_state[status.state]))
 
     def _limit_eager_policy(self) -> Coro[None]:
-        """An eager policy comes to an end: a long run would make ever more ranges."""
+        """Stop automatic splits and merges at `EAGER_GROUPS_MAX`, or a long run would keep creating ranges."""
         nodes = self._cluster.nodes
         while all(
             group_id < EAGER_GROUPS_MAX for node in nodes if node.up for group_id in node.store.replicas.by_group
@@ -114,7 +114,7 @@ class MembershipAdmin:
         yield from self._send_until_answered(
             SetSettings(ClusterSettings(dead_milliseconds=self.cluster_settings.dead_milliseconds, merge_bytes=0))
         )
-        self._cluster.log("the policy splits and merges no more")
+        self._cluster.log("automatic splits and merges are disabled")
 
     def _join_pending(self) -> Coro[None]:
         while self._pending_joins:
@@ -125,11 +125,11 @@ class MembershipAdmin:
         self._joining = False
 
     def _decommission(self, node: SimNode) -> Coro[None]:
-        """What is impossible now is ordered again: another node is to take its place first."""
+        """Request the decommission until it is accepted. It may be refused until a replacement has joined."""
         while True:
             status = yield from self._send_until_answered(GetDrainProgress(node.node))
             if not isinstance(status, DrainProgressResponse) or status.state in ("leaving", "removed"):
-                self._cluster.log(f"{node} is given up: {status}")
+                self._cluster.log(f"{node} is being decommissioned: {status}")
                 return
             yield from self._send_until_answered(AdminNodeOperation(node.node, "decommission"))
             yield Sleep(DECOMMISSION_RETRY_SECONDS)
@@ -137,7 +137,7 @@ class MembershipAdmin:
     def _send_until_answered(
         self, message: JoinCluster | GetDrainProgress | AdminNodeOperation | SetSettings
     ) -> Coro[Any]:
-        """Ask until somebody answers; each of these may be asked again."""
+        """Send a request until the placement driver responds. All of these requests are safe to repeat."""
         while True:
             reply = yield from self._router.call_pd(message, ADMIN_TIMEOUT_SECONDS)
             if isinstance(reply, JoinResponse | DrainProgressResponse | Done | Refused):

@@ -1,8 +1,4 @@
-"""What goes wrong in a simulated cluster: carries out the faults of a schedule, and undoes them at the end.
-
-Owns `Nemesis`. Does not own which faults come when (faults.py) nor what each of them does (network_faults.py,
-disk_faults.py, node_faults.py; orders of an operator: orders.py). Read next: argosy/testing/faults/node.py.
-"""
+"""The nemesis, which injects the faults of a schedule and heals the cluster at the end."""
 
 from collections.abc import Collection
 from random import Random
@@ -16,25 +12,25 @@ if TYPE_CHECKING:
 
 
 class Nemesis:
-    """One fault after another, as the schedule has them, until `end`.
+    """An injector of scheduled faults, active from `start` until `stop`.
 
-    1. Whatever it does is undone by itself after a while, and all at once by `end`; but the dead stay dead.
-    2. Each fault has a chance of its own: what it draws does not depend on the faults before it.
+    1. Each fault heals itself after a while, and `stop` heals all at once. Dead nodes stay dead.
+    2. Each fault has its own random source, so its random numbers do not depend on earlier faults.
     """
 
     def __init__(self, cluster: "SimCluster", faults: Collection[Fault]) -> None:
         self._cluster = cluster
         self._stopped = False
         self.faults = faults
-        self.counts: dict[str, int] = {}  # name -> how often it was carried out
+        self.counts: dict[str, int] = {}  # fault name -> number of injections
 
     def start(self) -> None:
-        """From now on their time runs."""
+        """Schedule the faults, with their times counted from now."""
         for fault in self.faults:
             self._cluster.world.call_later(fault.at, lambda fault=fault: self._inject(fault))  # type: ignore[misc]
 
     def stop(self) -> None:
-        """Undo everything; nothing goes wrong any more."""
+        """Heal all faults, and inject no more."""
         self._stopped = True
         self._cluster.heal()
 
@@ -45,9 +41,9 @@ class Nemesis:
         rng = Random(fault.seed)
         if admin_operation is not None:
             admin_operation(rng)
-            description = "ordered"
+            description = "requested"
         else:
             description = FAULT_INJECTORS[fault.name](FaultContext(self._cluster, rng, lambda: self._stopped))
-        self._cluster.log(f"{fault}: {description or 'finds nobody'}")
+        self._cluster.log(f"{fault}: {description or 'no target'}")
         if description:
             self.counts[fault.name] = self.counts.get(fault.name, 0) + 1

@@ -1,8 +1,4 @@
-"""What goes wrong between simulated nodes: partitions whole and partial, ways that are slow, loose or narrow.
-
-Owns what each of these faults does, and for how long. Does not own when they come (faults.py) nor how frames travel
-(network.py). Read next: argosy/testing/sim/network.py.
-"""
+"""Network faults: full and partial partitions, slow links, and dropped, duplicated or reordered frames."""
 
 from argosy.testing.faults.context import FaultContext
 from argosy.testing.faults.disk import slow_disk
@@ -19,22 +15,23 @@ from argosy.testing.sim.network import (
 )
 
 BLOCKED_SECONDS = (0.3, 5.0)
-SUPPORT_EXPIRY_SECONDS = (0.7, 1.5)  # from a partition to a restart: when one of the two has lost the other's support
-REELECTION_SECONDS = (1.2, 2.5)  # until others lead in a node's place
+# The delay from a partition to the restart of a third node. By then, support between the pair has expired.
+SUPPORT_EXPIRY_SECONDS = (0.7, 1.5)
+REELECTION_SECONDS = (1.2, 2.5)  # time for other nodes to take over a node's leaderships
 FRAME_FAULT_SECONDS = (0.5, 5.0)
 LOSS_PROBABILITY_MAX = 0.2
 DISRUPTION_PROBABILITY_MAX = 0.3
 SLOW_SECONDS = (0.5, 5.0)
 SLOW_FACTOR = (5.0, 200.0)
-DEGRADE_SECONDS = (0.3, 1.5)  # from slow to silent
+DEGRADE_SECONDS = (0.3, 1.5)  # time from the slowdown to the partition
 DEGRADE_FACTOR = (50.0, 300.0)
-THROTTLED_BYTES_PER_SECOND = (2_000, 5_000, 20_000, 100_000)  # a second
+THROTTLED_BYTES_PER_SECOND = (2_000, 5_000, 20_000, 100_000)
 
 Pairs = list[tuple[str, str]]
 
 
 def isolate(context: FaultContext) -> str:
-    """Two-way: some nodes from all others, clients on either side or none."""
+    """Partition some nodes from all others in both directions. Each client may or may not be cut off from them too."""
     nodes = context.node_names()
     isolated = context.rng.sample(nodes, context.rng.randint(1, max(1, len(nodes) // 2)))
     others = [
@@ -43,11 +40,11 @@ def isolate(context: FaultContext) -> str:
         if name not in isolated and (name in nodes or context.rng.random() < 0.5)
     ]
     seconds = _block(context, _bidirectional([(one, other) for one in isolated for other in others]))
-    return f"{' '.join(isolated)} and {' '.join(others)} are apart for {seconds:.2f} s"
+    return f"{' '.join(isolated)} and {' '.join(others)} are partitioned for {seconds:.2f} s"
 
 
 def block_one_way(context: FaultContext) -> str:
-    """Some ways to or from one node; or what follows a hand-over does not come through."""
+    """Block some directed paths to or from one node, or block one path just after a leadership transfer."""
     if context.rng.random() < 0.6:
         return _partition_after_transfer(context)
     source = context.rng.choice(context.node_names())
@@ -62,20 +59,26 @@ def block_one_way(context: FaultContext) -> str:
 
 
 def _partition_after_transfer(context: FaultContext) -> str:
-    """The old leader hears nothing of the new one (P5), or the new one gets no ticks from who leads group 0 (L2)."""
-    cluster, unheard = context.cluster, context.rng.random() < 0.5
+    """Transfer a leadership, then block the new leader's messages to one node.
 
-    def cut(old: int, new: int) -> None:
-        one, other = (cluster.nodes[node - 1].name for node in (new, old if unheard else cluster.safety.leader_node(0)))
-        cluster.log(f"cut transfer: {one} → {other} blocked for {_block(context, [(one, other)]):.2f} s")
+    Either the old leader hears nothing from the new one and must not use its lease (rule P5), or the new leader gets no
+    timestamp from the placement driver to raise its low-water mark (rule L2).
+    """
+    cluster, block_old_leader = context.cluster, context.rng.random() < 0.5
 
-    cluster.safety.on_transfer = cut
+    def block_path(old: int, new: int) -> None:
+        target = old if block_old_leader else cluster.safety.leader_node(0)
+        one, other = (cluster.nodes[node - 1].name for node in (new, target))
+        cluster.log(f"after the transfer: {one} → {other} blocked for {_block(context, [(one, other)]):.2f} s")
+
+    cluster.safety.on_transfer = block_path
     cluster.admin_operations["move leader"](context.rng)
-    return f"ordered to move a leader, and the next one will not reach {'its forerunner' if unheard else 'group 0'}"
+    unreachable = "the old leader" if block_old_leader else "group 0"
+    return f"requested a leadership transfer; the new leader will not reach {unreachable}"
 
 
 def partial_partition(context: FaultContext) -> str:
-    """Two nodes do not reach each other, or only one way, and both reach all others."""
+    """Block one or both directions between two nodes, both of which still reach all others."""
     nodes = context.node_names()
     if len(nodes) < 2:
         return ""
@@ -86,23 +89,23 @@ def partial_partition(context: FaultContext) -> str:
 
 
 def _maybe_restart_third_node(context: FaultContext, *partitioned: str) -> None:
-    """Another node is killed and is back at once: what it has promised to one of the two still binds it (P6)."""
+    """Maybe restart a third node at once. It must still honor the support that it granted to the pair (rule P6)."""
     others = [node for node in context.cluster.nodes if node.up and node.name not in partitioned]
     if others and context.rng.random() < 0.5:
         node = context.rng.choice(others)
         node.crash()
         node.restart()
-        context.cluster.log(f"part two: {node} has started again")
+        context.cluster.log(f"during the partial partition: {node} has restarted")
 
 
 def partition_pair(context: FaultContext, *nodes: int) -> str:
-    """These two nodes, by their numbers, do not reach each other."""
+    """Block both directions between the two nodes with these ids."""
     one, other = (context.cluster.nodes[node - 1].name for node in nodes)
     return f"{one} ↔ {other} blocked for {_block(context, [(one, other), (other, one)]):.2f} s"
 
 
 def bridge_partition(context: FaultContext) -> str:
-    """Two halves that reach each other only by way of one node, which reaches everybody."""
+    """Split the cluster into two sides that are connected only through one node."""
     nodes = context.node_names()
     if len(nodes) < 3:
         return ""
@@ -110,89 +113,106 @@ def bridge_partition(context: FaultContext) -> str:
     half = context.rng.randint(1, len(rest) - 1)
     left, right = rest[:half], rest[half:]
     seconds = _block(context, _bidirectional([(one, other) for one in left for other in right]))
-    return f"{' '.join(left)} and {' '.join(right)} meet only at {middle} for {seconds:.2f} s"
+    return f"{' '.join(left)} and {' '.join(right)} are connected only through {middle} for {seconds:.2f} s"
 
 
 def break_connection(context: FaultContext) -> str:
-    """One link breaks; it may be made again at once."""
-    links = context.network.connection_ids()
-    if not links:
+    """Break one connection. It may be re-established at once."""
+    connection_ids = context.network.connection_ids()
+    if not connection_ids:
         return ""
-    link = context.rng.choice(links)
-    description = f"{context.network.describe(link)} is cut"
-    context.network.disconnect(link, notify=True)
+    connection_id = context.rng.choice(connection_ids)
+    description = f"connection {context.network.describe(connection_id)} is broken"
+    context.network.disconnect(connection_id, notify=True)
     return description
 
 
 def drop_frames(context: FaultContext) -> str:
-    """Loose frames do not arrive."""
+    """Drop some Raft and support frames."""
     return _enable_frame_fault(context, DROPPED, LOSS_PROBABILITY_MAX)
 
 
 def duplicate_frames(context: FaultContext) -> str:
-    """Loose frames arrive again later."""
+    """Deliver some Raft and support frames again later."""
     return _enable_frame_fault(context, DUPLICATED, DISRUPTION_PROBABILITY_MAX)
 
 
 def reorder_frames(context: FaultContext) -> str:
-    """Loose frames arrive later than those after them."""
+    """Deliver some Raft and support frames after frames that were sent later."""
     return _enable_frame_fault(context, REORDERED, DISRUPTION_PROBABILITY_MAX)
 
 
 def delay_rpcs(context: FaultContext) -> str:
-    """Requests and replies come when their senders have sent others, and a range splits meanwhile (F3, M4, C4)."""
+    """Delay requests and replies until their senders have retried, and split a range meanwhile.
+
+    This exercises definite aborts, commits across a range change, and implicit commits (rules F3, M4 and C4).
+    """
     context.after(RPC_DELAY_SECONDS, lambda: context.cluster.admin_operations["split"](context.rng))
-    return _enable_frame_fault(context, RPC_DELAYED, DISRUPTION_PROBABILITY_MAX, "frames of requests and replies")
+    return _enable_frame_fault(context, RPC_DELAYED, DISRUPTION_PROBABILITY_MAX, "request and reply frames")
 
 
 def drop_write_replies(context: FaultContext) -> str:
-    """Links break just as a reply is to leave: who asked does not learn what was done (F2, F3, C4)."""
-    return _enable_frame_fault(context, RESET_BEFORE_REPLY, 1.0, "replies that tell a node what was done")
+    """Break connections just before write replies, so that the sender cannot know the outcome (rules F2, F3, C4)."""
+    return _enable_frame_fault(context, RESET_BEFORE_REPLY, 1.0, "write replies to nodes")
 
 
 def drop_support_frames(context: FaultContext) -> str:
-    """Leases end while Raft goes on, so reads take rounds; at a leader with a slow disk these wait for their index."""
+    """Drop support frames and slow down a disk.
+
+    Leases expire while Raft keeps working, so reads need ReadIndex rounds. On a leader with a slow disk, they must then
+    wait for their index to be applied.
+    """
     return f"{_enable_frame_fault(context, SUPPORT_DROPPED, 1.0, 'support frames')}; {slow_disk(context)}"
 
 
 def drop_append_entries(context: FaultContext) -> str:
-    """Who was cut off, with entries that nobody else has, hears of commits before he gets the right ones (Raft 5.3)."""
+    """Isolate a node, then reconnect it while Appends lose their entries.
+
+    The node may hold entries that no other node has, and learns the commit index before it receives the entries that
+    replace them (Raft paper, section 5.3).
+    """
     name, *others = context.rng.sample(context.node_names(), len(context.node_names()))
-    cut = context.network.block(_bidirectional([(name, other) for other in others]))
+    partition_id = context.network.block(_bidirectional([(name, other) for other in others]))
 
-    def back() -> None:
-        context.cluster.log(f"lose entries: {_enable_frame_fault(context, ENTRIES_DROPPED, 1.0, 'Appends')}")
-        context.network.unblock(cut)
+    def reconnect() -> None:
+        context.cluster.log(f"after the isolation: {_enable_frame_fault(context, ENTRIES_DROPPED, 1.0, 'Appends')}")
+        context.network.unblock(partition_id)
 
-    return f"{name} is cut off for {context.after(REELECTION_SECONDS, back):.2f} s, and then Appends lose their entries"
+    return (
+        f"{name} is isolated for {context.after(REELECTION_SECONDS, reconnect):.2f} s, and then Appends lose their "
+        "entries"
+    )
 
 
 def slow_link(context: FaultContext) -> str:
-    """The ways between two stations, or one of them, take many times as long."""
+    """Multiply the latency between two processes, in one or both directions."""
     factor = context.rng.uniform(*SLOW_FACTOR)
-    return _apply_slowdown(context, Slowdown(factor=factor), f"{factor:.0f} times as slow")
+    return _apply_slowdown(context, Slowdown(factor=factor), f"{factor:.0f} times slower")
 
 
 def degrade_then_isolate(context: FaultContext) -> str:
-    """A node's ways grow slow, then nothing more gets through: the last that either side hears is old (P2, P4)."""
+    """Slow down a node's links, then isolate it.
+
+    The last messages that either side receives are then old, which tests when support and leases expire (rules P2 and
+    P4).
+    """
     name, *others = context.rng.sample(context.node_names(), len(context.node_names()))
     paths = _bidirectional([(name, other) for other in others])
     slowdown = Slowdown(factor=context.rng.uniform(*DEGRADE_FACTOR))
     context.network.slowdowns.update(dict.fromkeys(paths, slowdown))
 
-    def cut() -> None:
+    def isolate_node() -> None:
         _clear_slowdown(context, paths, slowdown)
-        context.cluster.log(f"fade: {name} is cut off for {_block(context, paths):.2f} s")
+        context.cluster.log(f"after the slowdown: {name} is isolated for {_block(context, paths):.2f} s")
 
-    return (
-        f"{name} is {slowdown.factor:.0f} times as slow, and is cut off in {context.after(DEGRADE_SECONDS, cut):.2f} s"
-    )
+    seconds = context.after(DEGRADE_SECONDS, isolate_node)
+    return f"{name} is {slowdown.factor:.0f} times slower, and will be isolated in {seconds:.2f} s"
 
 
 def throttle_link(context: FaultContext) -> str:
-    """So many bytes a second get through."""
+    """Limit the bandwidth between two processes."""
     rate = context.rng.choice(THROTTLED_BYTES_PER_SECOND)
-    return _apply_slowdown(context, Slowdown(bytes_per_second=rate), f"{rate:,} bytes a second")
+    return _apply_slowdown(context, Slowdown(bytes_per_second=rate), f"{rate:,} bytes per second")
 
 
 def _bidirectional(pairs: Pairs) -> Pairs:
@@ -200,9 +220,9 @@ def _bidirectional(pairs: Pairs) -> Pairs:
 
 
 def _block(context: FaultContext, paths: Pairs) -> float:
-    """For how many seconds."""
-    cut = context.network.block(paths)
-    return context.after(BLOCKED_SECONDS, lambda: context.network.unblock(cut))
+    """Block these paths for a random time, and return that time in seconds."""
+    partition_id = context.network.block(paths)
+    return context.after(BLOCKED_SECONDS, lambda: context.network.unblock(partition_id))
 
 
 def _enable_frame_fault(
@@ -228,7 +248,7 @@ def _apply_slowdown(context: FaultContext, slowdown: Slowdown, description: str)
 
 
 def _clear_slowdown(context: FaultContext, paths: Pairs, slowdown: Slowdown) -> None:
-    """These ways are not slow any more, unless they have become so in another manner since."""
+    """Remove this slowdown from the paths, unless another one has replaced it."""
     for path in paths:
         if context.network.slowdowns.get(path) is slowdown:
             del context.network.slowdowns[path]

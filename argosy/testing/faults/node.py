@@ -1,8 +1,4 @@
-"""What goes wrong with a simulated node: crashes at every point, pauses, clocks, lost disks, deaths; and who joins.
-
-Owns what each of these faults does, and for how long. Does not own when they come (faults.py) nor how a node comes
-back (cluster.py, members.py). Read next: argosy/testing/sim/cluster.py.
-"""
+"""Node faults: crashes at various points, pauses, clock drift, lost disks, permanent failures and joins."""
 
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Gather, Send
 from argosy.node.protocol.messages import ChangeMembers, Done
@@ -16,18 +12,19 @@ from argosy.testing.sim.cluster import SimNode
 DOWN_SECONDS = (0.05, 4.0)
 PAUSED_SECONDS = (0.05, 2.0)
 FROZEN_SECONDS = (0.5, 10.0)  # longer than any lease
-POWER_CUT_DELAY_SECONDS = (0.1, 0.8)  # of slow disks, before it goes out
-INTENT_CRASH_DELAY_SECONDS = (0.0, 0.008)  # from an intent to the crash: in the middle of a commit over several ranges
-MERGE_CRASH_DELAY_SECONDS = (0.0, 0.8)  # from the order of a merge to the crash: at any of its steps
-UNFLUSHED_SECONDS = 3.0  # for which a real node's rows wait for their commit
-# from a split to a crash, or to a move, when its right side has a leader
+POWER_CUT_DELAY_SECONDS = (0.1, 0.8)  # how long the disks are slow before the power cut
+# The delay from an intent to the crash. It is short enough to interrupt a multi-range commit.
+INTENT_CRASH_DELAY_SECONDS = (0.0, 0.008)
+MERGE_CRASH_DELAY_SECONDS = (0.0, 0.8)  # from the merge request to the crash; covers every step of a merge
+UNFLUSHED_SECONDS = 3.0  # how long a real node keeps applied rows in its memtable
+# The delay from a split to a crash or a replica move. By then, the right-hand range has a leader.
 SPLIT_CRASH_DELAY_SECONDS = (0.2, UNFLUSHED_SECONDS)
 ADMIN_TIMEOUT_SECONDS = 2.0
-NODES_MAX = 8  # that live at once
+NODES_MAX = 8  # live nodes at any one time
 
 
 def crash(context: FaultContext) -> str:
-    """One node, with or without its links' notice."""
+    """Crash one node, by a kill that closes its connections or by a power cut that does not."""
     node = context.pick_running_node()
     if node is None:
         return ""
@@ -38,37 +35,41 @@ def crash(context: FaultContext) -> str:
 
 
 def crash_mid_step(context: FaultContext) -> str:
-    """A node dies while it carries out a step: some of the frames have left, the record may have."""
+    """Crash a node in the middle of a step, after it has sent some frames and maybe submitted its log record."""
     node = context.pick_running_node()
     if node is None:
         return ""
     node.mid_step_crash = context.rng.randrange
-    return f"{node} ends within its next step that sends something"
+    return f"{node} will crash during its next step that sends a frame"
 
 
 def crash_after_intent(context: FaultContext) -> str:
-    """Crash a node soon after the next intent has been put: maybe its coordinator, maybe before the verdict."""
+    """Crash a node soon after the next intent is written. This may hit the coordinator in mid-commit."""
 
-    def spring() -> None:
-        context.after(INTENT_CRASH_DELAY_SECONDS, lambda: context.cluster.log(f"ambush: {crash(context)}"))
+    def schedule_crash() -> None:
+        context.after(INTENT_CRASH_DELAY_SECONDS, lambda: context.cluster.log(f"after the intent: {crash(context)}"))
 
-    context.cluster.safety.on_intent = spring
+    context.cluster.safety.on_intent = schedule_crash
     return "a node will crash soon after the next intent"
 
 
 def interrupt_merge(context: FaultContext) -> str:
-    """Crash a node while a merge is under way, or have one not hear how it ended."""
+    """Request a merge, then either crash a node during it or keep a node from learning its outcome."""
     cluster = context.cluster
     cluster.admin_operations["merge"](context.rng)
     if context.rng.random() < 0.5:
-        seconds = context.after(MERGE_CRASH_DELAY_SECONDS, lambda: cluster.log(f"cut merge: {crash(context)}"))
-        return f"ordered, and a node will crash in {seconds:.2f} s"
-    cluster.safety.on_merge = lambda *nodes: cluster.log(f"cut merge: {partition_pair(context, *nodes)}")
-    return "ordered, and who led the range will not hear from the first that it is done"
+        seconds = context.after(MERGE_CRASH_DELAY_SECONDS, lambda: cluster.log(f"during the merge: {crash(context)}"))
+        return f"requested a merge; a node will crash in {seconds:.2f} s"
+    cluster.safety.on_merge = lambda *nodes: cluster.log(f"during the merge: {partition_pair(context, *nodes)}")
+    return "requested a merge; the first node to apply it will be partitioned from the right-hand range's leader"
 
 
 def interrupt_split(context: FaultContext) -> str:
-    """A split is in the journals and in no state yet, while a replica moves and a node crashes (traps 1, 4, 13)."""
+    """Crash a node and move a replica while a split is in the logs but in no durable state store.
+
+    Replaying the split must not lose the term and vote of the right-hand range, separate rows from their applied index,
+    or allow a write below a read that was already served.
+    """
     cluster = context.cluster
     for node in cluster.nodes:
         node.flush_blocked_until = cluster.world.now + UNFLUSHED_SECONDS
@@ -78,20 +79,25 @@ def interrupt_split(context: FaultContext) -> str:
             node.crash()
             context.after(DOWN_SECONDS, node.restart)
 
-    def spring(node: int) -> None:
+    def schedule_crash(node: int) -> None:
         context.after(
             context.rng.choice((INTENT_CRASH_DELAY_SECONDS, SPLIT_CRASH_DELAY_SECONDS)),
             lambda: kill(cluster.nodes[node - 1]),
         )
 
-    cluster.safety.on_split = spring
+    cluster.safety.on_split = schedule_crash
     cluster.admin_operations["split"](context.rng)
     context.after(SPLIT_CRASH_DELAY_SECONDS, lambda: cluster.admin_operations["move replica"](context.rng))
-    return f"ordered, no rows are flushed for {UNFLUSHED_SECONDS:g} s, and who applies it first will crash"
+    return (
+        f"requested a split; no rows are flushed for {UNFLUSHED_SECONDS:g} s, and the first node to apply it will crash"
+    )
 
 
 def stale_membership_changes(context: FaultContext) -> str:
-    """What former leaders of group 0 had ordered reaches a range's leader all at once (thesis 4.1, traps 12)."""
+    """Send a range's leader several membership changes at once, as if from former placement driver leaders.
+
+    The leader must apply one change at a time (Raft thesis, section 4.1), and judge each by its own configuration.
+    """
     up = [each for each in context.cluster.nodes if each.up]
     candidates = [
         (node, replica, other.node)
@@ -110,24 +116,27 @@ def stale_membership_changes(context: FaultContext) -> str:
         )
     )
     node.request_step()
-    return f"{node} is told to take node {non_member} into group {replica.group_id}, and to let it go"
+    return f"{node} is asked to add node {non_member} to group {replica.group_id}, and to remove it"
 
 
 def _send_stale_changes(group_id: int, voters: tuple[int, ...], non_member: int) -> Coro[None]:
-    """The first two must be refused: who has not learned may not vote, and the voters are not as was thought."""
-    more = (*voters, non_member)
-    invalid = ChangeMembers(more, (), voters), ChangeMembers(voters, (non_member,), more)
+    """Send four membership changes, of which the first two must be refused.
+
+    The first adds a voter that was never a learner. The second expects the wrong set of voters.
+    """
+    extended_voters = (*voters, non_member)
+    invalid = ChangeMembers(extended_voters, (), voters), ChangeMembers(voters, (non_member,), extended_voters)
     requests = *invalid, ChangeMembers(voters, (non_member,), voters), ChangeMembers(voters, (), voters)
     replies = yield from Gather(
         tuple(Send(LOCAL_NODE, group_id, 0, request, ADMIN_TIMEOUT_SECONDS) for request in requests)
     )
     for request, reply in zip(invalid, replies, strict=False):
         if type(reply) is Done:
-            raise Violation(f"group {group_id} on nodes {voters} carries out {request}")
+            raise Violation(f"group {group_id} on nodes {voters} accepted the invalid membership change {request}")
 
 
 def crash_all(context: FaultContext) -> str:
-    """All at once; they come back one by one."""
+    """Kill all nodes at once. They restart at different times."""
     up = [each for each in context.cluster.nodes if each.up]
     for node in up:
         node.crash(silent=False)
@@ -136,27 +145,27 @@ def crash_all(context: FaultContext) -> str:
 
 
 def power_cut(context: FaultContext) -> str:
-    """All disks are slow for a moment, then everybody loses power: what was told too early is missed."""
+    """Slow down all disks, then cut the power of all nodes. This exposes acknowledgements sent before a sync."""
     for node in context.cluster.nodes:
         node.disk_latency_factor = context.rng.uniform(*SLOW_FACTOR)
 
-    def cut() -> None:
+    def cut_power() -> None:
         for node in context.cluster.nodes:
             node.disk_latency_factor = 1.0
             if node.up:
                 node.crash(silent=True)
                 context.after(DOWN_SECONDS, node.restart)
 
-    return f"all disks are slow, and all nodes lose power in {context.after(POWER_CUT_DELAY_SECONDS, cut):.2f} s"
+    return f"all disks are slow, and all nodes lose power in {context.after(POWER_CUT_DELAY_SECONDS, cut_power):.2f} s"
 
 
 def pause(context: FaultContext) -> str:
-    """A node does nothing for a moment."""
+    """Suspend a node briefly."""
     return _pause(context, PAUSED_SECONDS)
 
 
 def long_pause(context: FaultContext) -> str:
-    """A node does nothing for so long that its promises, and those to it, are over."""
+    """Suspend a node for so long that the support it granted and received expires."""
     return _pause(context, FROZEN_SECONDS)
 
 
@@ -166,20 +175,20 @@ def _pause(context: FaultContext, duration_range: tuple[float, float]) -> str:
         return ""
     seconds = context.rng.uniform(*duration_range)
     node.pause(seconds)
-    return f"{node} stands still for {seconds:.2f} s"
+    return f"{node} is paused for {seconds:.2f} s"
 
 
 def drift_clocks(context: FaultContext) -> str:
-    """Two nodes' clocks run as differently as they may, from now on."""
+    """Set the clock rates of two nodes to opposite ends of the allowed range."""
     error = context.cluster.world.clock_rate_error
     nodes = context.rng.sample(context.cluster.live_nodes(), 2)
     for node, rate in zip(nodes, (1 - error, 1 + error), strict=True):
         node.set_clock_rate(rate)
-    return f"the clock of {nodes[0]} runs at {1 - error:g}, that of {nodes[1]} at {1 + error:g}"
+    return f"the clock of {nodes[0]} runs at {1 - error:g}, and the clock of {nodes[1]} at {1 + error:g}"
 
 
 def lose_disk(context: FaultContext) -> str:
-    """A node's disk is gone, and the node with it; people give it up and begin a new one."""
+    """Destroy a node's disk. The administrator decommissions the node and adds a new one."""
     node = context.pick_expendable_node(min_survivors=2)
     if node is None:
         return ""
@@ -188,7 +197,7 @@ def lose_disk(context: FaultContext) -> str:
 
 
 def kill_permanently(context: FaultContext) -> str:
-    """A node never comes back, and nobody says so: the policy has to find out."""
+    """Kill a node permanently without decommissioning it, so that the placement driver must detect the failure."""
     node = context.pick_expendable_node(min_survivors=3)
     if node is None:
         return ""
@@ -198,11 +207,11 @@ def kill_permanently(context: FaultContext) -> str:
 
 
 def add_node(context: FaultContext) -> str:
-    """A new node comes."""
+    """Add a new node to the cluster."""
     if len(context.cluster.live_nodes()) >= NODES_MAX:
         return ""
     context.cluster.request_new_node()
-    return "one more node"
+    return "a new node will join"
 
 
 FAULTS = {

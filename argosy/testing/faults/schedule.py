@@ -1,8 +1,6 @@
-"""The faults of a run, drawn before it begins: what goes wrong, when, and with which luck.
+"""The fault schedule of a run, derived from the seed before the run begins.
 
-Owns `Fault`, the schedule of a seed, and how likely each fault is in its climate. A schedule is data: leaving one
-fault out changes nothing about how the others are drawn. Does not own what a fault does.
-Read next: argosy/testing/faults/nemesis.py.
+Each fault has its own time and seed, so omitting one does not change the others. Shrinking relies on this.
 """
 
 from collections.abc import Callable, Mapping
@@ -13,8 +11,8 @@ from argosy.testing.faults import disk, network, node
 from argosy.testing.faults.context import FaultContext
 
 FAULT_INTERVAL_SECONDS = (0.2, 2.5)
-CATEGORY_WEIGHT_FACTOR = 5  # how much likelier the faults of a climate's kind are
-SINGLE_FAULT_WEIGHT_FACTOR = 12  # and how much likelier a single fault, in climates that have one
+CATEGORY_WEIGHT_FACTOR = 5  # for the category that a fault profile emphasizes
+SINGLE_FAULT_WEIGHT_FACTOR = 12  # for the single fault that a fault profile emphasizes
 
 ADMIN_OPERATION_WEIGHTS = {
     "split": 4,
@@ -25,24 +23,24 @@ ADMIN_OPERATION_WEIGHTS = {
     "drain": 2,
     "decommission": 2,
 }
-"""Of an operator."""
+"""The relative frequencies of the admin operations."""
 FAULT_CATEGORIES = {"nodes": node.FAULTS, "network": network.FAULTS, "disks": disk.FAULTS}
 
 FAULT_INJECTORS: Mapping[str, Callable[[FaultContext], str]] = {
     name: injector for faults in FAULT_CATEGORIES.values() for name, (_, injector) in faults.items()
 }
-"""What carries a fault out, and says what it did to whom; nothing if there was nobody to do it to."""
+"""Fault name -> injector. An injector returns a description of what it did, or "" if it found no target."""
 
 FAULT_WEIGHTS: Mapping[str, Mapping[str, int]] = {
     **{kind: {name: weight for name, (weight, _) in faults.items()} for kind, faults in FAULT_CATEGORIES.items()},
     "placement": ADMIN_OPERATION_WEIGHTS,
 }
-"""Kind -> fault -> how likely it is. What an operator orders is drawn like all that goes wrong."""
+"""Category -> fault name -> relative frequency. Admin operations are scheduled like faults."""
 
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """One entry of a schedule: `at` seconds after the nemesis begins; all its luck is drawn from `seed`."""
+    """A scheduled fault, injected `at` seconds after the nemesis starts. `seed` determines its random choices."""
 
     index: int
     at: float
@@ -54,7 +52,7 @@ class Fault:
 
 
 def fault_profile(seed: int) -> tuple[str, dict[str, int]]:
-    """What a seed's run emphasises: nothing, one kind of faults, or one fault; and the weights that follow."""
+    """Return what a seed emphasizes ("even", a category or a single fault), and the resulting weights."""
     rng = Random(f"climate of {seed}")
     weights = {name: weight for faults in FAULT_WEIGHTS.values() for name, weight in faults.items()}
     kind = rng.choice(("even", "fault", *FAULT_WEIGHTS))
@@ -67,7 +65,7 @@ def fault_profile(seed: int) -> tuple[str, dict[str, int]]:
 
 
 def generate_schedule(seed: int, seconds: float, weights: Mapping[str, int] | None = None) -> tuple[Fault, ...]:
-    """All faults of a seed's run, in order of time; `weights` stand in for those of its climate."""
+    """Return the faults of a seed in time order. `weights` overrides the seed's fault profile."""
     weights = weights or fault_profile(seed)[1]
     rng = Random(f"faults of {seed}")
     names, shares = list(weights), list(weights.values())

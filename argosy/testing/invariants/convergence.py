@@ -1,7 +1,4 @@
-"""What must hold once the faults are over: writes succeed soon, everything can be settled, nothing waits for ever.
-
-Owns these last demands on a cluster. Does not own what clients saw (workloads.py). Read next: argosy/testing/invariants/queue_bounds.py.
-"""
+"""Checks for the time after the faults: writes succeed soon, all intents can be resolved, and nothing hangs."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
@@ -26,8 +23,8 @@ from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 
 RECOVERY_TIMEOUT_SECONDS = 30.0  # from the last fault to a write in every range
 GC_TIMEOUT_SECONDS = 60.0
-IDLE_WAIT_SECONDS = 12.0  # after which no request, alarm or try of anybody's is left
-QUIESCE_SECONDS = 0.5  # in which groups go to sleep
+IDLE_WAIT_SECONDS = 12.0  # after this, no request, timer or retry should remain
+QUIESCE_SECONDS = 0.5  # time for idle groups to quiesce
 QUIESCE_LOSS_PROBABILITY = 0.1
 CONVERGENCE_TIMEOUT_SECONDS = 30.0
 POLL_SECONDS = 0.05
@@ -36,7 +33,7 @@ RANGES_MAX = 1_000
 
 
 def write_to_every_range(router: Router, database: KvDatabase) -> Coro[bool]:
-    """A write to each range that is known now: of its first key, which gets the value that it has."""
+    """Write to every current range, by rewriting its first key with the value that it already has."""
     ranges = None
     while not isinstance(ranges, ListRangesResponse) or not ranges.ranges:
         ranges = yield from router.call_pd(ListRanges(USER_SPACE, RANGES_MAX), RECOVERY_TIMEOUT_SECONDS)
@@ -46,7 +43,7 @@ def write_to_every_range(router: Router, database: KvDatabase) -> Coro[bool]:
 
 
 def _rewrite_key(database: KvDatabase, key: bytes) -> Coro[None]:
-    def again(transaction: KvTransaction) -> Coro[None]:
+    def rewrite(transaction: KvTransaction) -> Coro[None]:
         value = yield from transaction.get(key)
         if value is None:
             transaction.delete(key)
@@ -55,7 +52,7 @@ def _rewrite_key(database: KvDatabase, key: bytes) -> Coro[None]:
 
     while True:
         try:
-            yield from database.run(again)
+            yield from database.run(rewrite)
         except (Aborted, OutcomeUnknown, Unavailable):
             yield Sleep(RETRY_SECONDS)
         else:
@@ -63,7 +60,7 @@ def _rewrite_key(database: KvDatabase, key: bytes) -> Coro[None]:
 
 
 def run_full_gc(router: Router) -> Coro[int]:
-    """Settle every intent, and collect all that no snapshot from now on needs; the tick up to which it was done."""
+    """Resolve all intents and collect all versions that no future snapshot needs. Returns the GC timestamp."""
     while True:
         ts = yield from router.get_timestamps()
         if ts is not None and (yield from GcWorker(router, IntentResolver(router)).collect(ts)):
@@ -72,7 +69,7 @@ def run_full_gc(router: Router) -> Coro[int]:
 
 
 def wait_for_quiescence(world: SimWorld) -> None:
-    """Let all come to rest; some do not hear that they may sleep, and have to ask (Z4)."""
+    """Let all groups quiesce. Some frames are dropped, so that some followers must ask their leader (rule Z4)."""
     world.network.fault_probabilities[DROPPED] = QUIESCE_LOSS_PROBABILITY
     world.run(QUIESCE_SECONDS)
     world.network.heal()
@@ -80,26 +77,28 @@ def wait_for_quiescence(world: SimWorld) -> None:
 
 
 def check_queues_drained(nodes: Sequence[SimNode], advance: Callable[[float], object]) -> None:
-    """Every queue of who runs must be seen empty, else there is a leak. `run` lets time pass."""
+    """Check that every queue of every running node is empty at some point. `advance` advances simulated time."""
 
-    def busy() -> dict[str, int]:
-        """Who was removed may still end meanwhile."""
+    def find_leaks() -> dict[str, int]:
+        """Return the leaked containers. A removed node may still shut down between polls."""
         return {
             f"{name} of {node}": count for node in nodes if node.up for name, count in leaked_containers(node).items()
         }
 
-    remaining = _poll_until_cleared(busy, advance)
+    remaining = _poll_until_cleared(find_leaks, advance)
     if remaining:
-        what = ", ".join(f"{name} {count}" for name, count in remaining.items())
-        raise Violation(f"although nothing is going on, so much is held: {what}")
+        details = ", ".join(f"{name} {count}" for name, count in remaining.items())
+        raise Violation(f"the cluster is idle, but these containers hold too many items: {details}")
 
 
 def check_replicas_caught_up(nodes: Sequence[SimNode], advance: Callable[[float], object]) -> None:
-    """Every member of a group must be seen as far as its leader if its node runs, else fewer failures can be taken than
-    it seems; and asleep if its leader is, else an idle group costs something."""
+    """Check that every replica on a running node catches up with its leader, and quiesces if the leader does.
 
-    def behind() -> dict[str, int]:
-        """How far the leader is, by replica."""
+    A lagging replica reduces fault tolerance unnoticed. A replica that stays active makes an idle group use resources.
+    """
+
+    def find_lagging() -> dict[str, int]:
+        """Return the leader's applied index for each lagging replica."""
         running = {node.node: node for node in nodes if node.up}
         return {
             f"replica {member.replica_id} of group {leader.group_id} on {running[member.node]}": leader.raft.applied
@@ -108,10 +107,10 @@ def check_replicas_caught_up(nodes: Sequence[SimNode], advance: Callable[[float]
             if member.node in running and not _is_caught_up(running[member.node], member.replica_id, leader)
         }
 
-    remaining = _poll_until_cleared(behind, advance)
+    remaining = _poll_until_cleared(find_lagging, advance)
     if remaining:
-        what = ", ".join(f"{name} has not applied {index}, or stays awake" for name, index in remaining.items())
-        raise Violation(f"although nothing goes wrong any more, {what}")
+        details = ", ".join(f"{name} has not applied {index} or has not quiesced" for name, index in remaining.items())
+        raise Violation(f"all faults are healed, but {details}")
 
 
 def _is_caught_up(node: SimNode, replica_id: int, leader: Replica) -> bool:
@@ -122,7 +121,7 @@ def _is_caught_up(node: SimNode, replica_id: int, leader: Replica) -> bool:
 
 
 def _leaders(nodes: Iterable[SimNode]) -> Iterator[tuple[SimNode, Replica]]:
-    """Every group, with the node that leads it."""
+    """Yield every leader replica with its node."""
     for node in nodes:
         for replica in node.store.replicas.by_group.values() if node.up else ():
             if replica.raft.role == Role.LEADER:
@@ -130,19 +129,20 @@ def _leaders(nodes: Iterable[SimNode]) -> Iterator[tuple[SimNode, Replica]]:
 
 
 def _poll_until_cleared(probe: Callable[[], dict[str, int]], advance: Callable[[float], object]) -> dict[str, int]:
-    """What is there now and at each of many looks within `REST_SECONDS`."""
+    """Return the items that `probe` reports at every poll for `CONVERGENCE_TIMEOUT_SECONDS`."""
     remaining, polls = probe(), round(CONVERGENCE_TIMEOUT_SECONDS / POLL_SECONDS)
     while remaining and polls:
         advance(POLL_SECONDS)
-        polls, now = polls - 1, probe()
-        remaining = {each: count for each, count in remaining.items() if each in now}
+        polls, current = polls - 1, probe()
+        remaining = {each: count for each, count in remaining.items() if each in current}
     return remaining
 
 
 def check_garbage_collected(nodes: Iterable[SimNode], gc_ts: int) -> None:
-    """No leader's rows hold an intent, a verdict, a bar, or what was superseded by the tick of the collection.
+    """Check that no leader holds an intent, a transaction or rollback record, or a version superseded at `gc_ts`.
 
-    A put whose caller has given up may have waited for a tick on its node, and come later.
+    Versions above `gc_ts` are allowed: a put that its client abandoned may have waited for a timestamp on its node, and
+    been applied after the collection.
     """
     for node, replica in _leaders(nodes):
         if isinstance(replica.machine, RangeStateMachine):
@@ -150,10 +150,13 @@ def check_garbage_collected(nodes: Iterable[SimNode], gc_ts: int) -> None:
 
 
 def _check_rows(node: SimNode, group_id: int, rows: list[tuple[bytes, bytes, bytes]], gc_ts: int) -> None:
-    before = b""
+    visible_prefix = b""
     for prefix, suffix, _ in rows:
-        what = {INTENT_KIND: "an intent", RECORD_KIND: "a verdict or a bar"}.get(suffix[0], "")
-        if what or prefix == before:
-            raise Violation(f"{what or 'a superseded version'} of {prefix!r} is left in group {group_id} at {node}")
+        leftover = {INTENT_KIND: "an intent", RECORD_KIND: "a transaction or rollback record"}.get(suffix[0], "")
+        if leftover or prefix == visible_prefix:
+            raise Violation(
+                f"{leftover or 'a superseded version'} of {prefix!r} survived garbage collection in group {group_id} "
+                f"on {node}"
+            )
         if version_commit_ts(suffix) <= gc_ts:
-            before = prefix
+            visible_prefix = prefix

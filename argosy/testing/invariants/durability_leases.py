@@ -1,12 +1,16 @@
-"""What a node may say only when its own disk holds it, and that leases never overlap.
+"""Checks that a node's messages never run ahead of its disk, and that leases never overlap.
 
-Owns `Promises`, which listens to every host of a cluster: to each vote and acknowledgement as it leaves, and to what
-its leaders do at each step. It finds at once what a history shows only when a crash comes at the worst moment: an
-answer ahead of its disk (traps 1), two votes in a term (Raft paper, 5.2), a commit without a durable majority (5.3,
-5.4.2), a second change of members before the first is committed (thesis 4.1), a vote against a leader that counts on
-the voter, and a leader that is elected, or has a lease, before an older lease has ended (L2, P1 to P6), one that names
-a commit which it has not applied (M2), one that sends away whom it has proposed (F3). Does not own what replicas apply
-(safety.py). Read next: argosy/testing/sim/raft_safety.py.
+The checker sees every vote and acknowledgement as it is sent, and every leader after each step. It immediately detects
+the following bugs, which a client history shows only after a crash at the worst moment:
+
+- A reply is sent before the term, vote or entries that it relies on are durable.
+- A replica votes twice in a term (Raft paper, section 5.2).
+- A leader commits without a durable majority (sections 5.3 and 5.4.2).
+- A membership change starts before the previous one is committed (Raft thesis, section 4.1).
+- A replica votes against a leader whose lease relies on its support (rule P1).
+- A leader is elected, or gets a lease, before an older lease has expired (rules L2 and P1 to P6).
+- A leader announces a commit index that it has not applied (rule M2).
+- A leader redirects a request that it has already proposed (rule F3).
 """
 
 from collections.abc import Sequence
@@ -32,58 +36,61 @@ from argosy.txn.protocol.replies import ReadResponse, ScanResponse
 
 
 class ObservedStore(Store):
-    """A host whose `send_raft` and `reply` can be replaced by who listens: a compiled `Host` lets nobody do that."""
+    """A store whose `send_raft` and `reply` methods can be replaced, which a compiled `Store` does not allow."""
 
 
 class DurabilityLeaseChecker:
-    """Remembers votes, by replica and term, and who held a lease last, by group.
+    """A checker that remembers every vote, and the latest leaseholder of each group.
 
-    1. `leases`: whether they are looked at; where clocks break their bound, nothing is promised of them.
+    `check_leases` is False when clocks exceed their drift bound, because leases then guarantee nothing.
     """
 
     def __init__(self, cluster: SimCluster, check_leases: bool = True) -> None:
         self.check_leases = check_leases
         self._cluster = cluster
-        self._commits: dict[int, tuple[int, int]] = {}  # group -> (term, commit index) of the leader that stepped last
-        self._votes: dict[tuple[int, int, int], int] = {}  # (group, replica, term) -> for which replica
-        self._leaseholders: dict[int, tuple[SimNode, Any, Any]] = {}  # group -> (station, its host, its replica)
+        self._commits: dict[int, tuple[int, int]] = {}  # group -> (term, commit index) last seen on its leader
+        self._votes: dict[tuple[int, int, int], int] = {}  # (group, replica, term) -> candidate
+        self._leaseholders: dict[int, tuple[SimNode, Any, Any]] = {}  # group -> (node, store, replica)
 
     def attach(self, process: SimNode, store: Any) -> None:
-        """Listen to a `WatchedHost` from its start on."""
+        """Intercept the Raft messages and replies of a newly started `ObservedStore`."""
         send = store.send_raft
 
-        def heard(replica: Any, target: int, message: RaftMessage) -> None:
+        def checked_send(replica: Any, target: int, message: RaftMessage) -> None:
             self._check_message(process, replica, target, message)
             send(replica, target, message)
 
-        store.send_raft = heard
+        store.send_raft = checked_send
         reply = store.reply
 
-        def answered(request: Request, response: Any) -> None:
+        def checked_reply(request: Request, response: Any) -> None:
             if type(response) is ReadResponse or type(response) is ScanResponse:
-                if request.group_id:  # else it was passed on from another node
+                if request.group_id:  # Otherwise the reply was proxied from another node.
                     self._check_stale_leader_read(process, store, request.group_id, response.read_ts)
             elif type(response) is NotLeader:
                 _check_not_proposed(process, store, request)
             reply(request, response)
 
-        store.reply = answered
+        store.reply = checked_reply
 
     def _check_stale_leader_read(self, process: SimNode, store: Any, group_id: int, read_ts: int) -> None:
-        """What a deposed leader still answers is of a time at which its successor lets in no write (L2, L3)."""
+        """Check that a deposed leader serves reads only at timestamps where its successor rejects writes.
+
+        The successor's low-water mark must cover every such read (rule L2).
+        """
         successor = self._cluster.safety.leader_node(group_id)
         replica = store.replicas.by_group.get(group_id)
         if successor in (0, process.node) or replica is None or replica.raft.leader_state is None:
             return
-        newer = self._cluster.nodes[successor - 1]
-        leader_replica = newer.store.replicas.by_group.get(group_id) if newer.up else None
-        memory = (
+        successor_node = self._cluster.nodes[successor - 1]
+        leader_replica = successor_node.store.replicas.by_group.get(group_id) if successor_node.up else None
+        state = (
             None if leader_replica is None or leader_replica.machine is None else leader_replica.machine.leader_state
         )
-        if self.check_leases and memory is not None and memory.open and memory.low < read_ts:
+        if self.check_leases and state is not None and state.writes_enabled and state.low_water_mark < read_ts:
             raise Violation(
-                f"{process} answers for group {group_id} at {read_ts}, though {newer} leads it and lets in writes above "
-                f"{memory.low}"
+                f"{process} served a read of group {group_id} at {read_ts}, "
+                f"but the new leader {successor_node} accepts writes above {state.low_water_mark}"
             )
 
     def _check_message(self, process: SimNode, replica: Any, target: int, message: RaftMessage) -> None:
@@ -93,7 +100,7 @@ class DurabilityLeaseChecker:
         elif kind is Append or kind is Heartbeat:
             if message.commit > replica.raft.applied:  # type: ignore[union-attr]
                 raise Violation(
-                    f"{process} names a commit of group {replica.group_id} that it has not applied: {message}"
+                    f"{process} announced a commit index of group {replica.group_id} that it has not applied: {message}"
                 )
         elif kind is VoteRequest or (kind is VoteReply and message.granted):  # type: ignore[union-attr]
             candidate = target if kind is VoteReply else replica.replica_id
@@ -106,35 +113,37 @@ class DurabilityLeaseChecker:
             callback(process.node, replica.node_of(target))
 
     def _check_append_durable(self, process: SimNode, replica: Any, message: Any) -> None:
-        """What is acknowledged is durable, unless a newer leader has cut it off since; so is the term."""
+        """Check that the acknowledged term and entries are durable. A newer leader may have truncated the entries."""
         log = process.disk.logs.get(replica.group_id)
         last, term = (log.base[0] + len(log.entries), log.hard_state[0]) if log is not None else (0, 0)
         if message.term > term:
             raise Violation(
-                f"{process} acknowledges group {replica.group_id} in term {message.term}, its disk is in term {term}"
+                f"{process} acknowledged an Append of group {replica.group_id} in term {message.term}, but "
+                f"its durable term is {term}"
             )
         if message.matched > last and replica.raft.term == message.term:
             raise Violation(
-                f"{process} acknowledges group {replica.group_id} up to {message.matched}, its disk ends at {last}"
+                f"{process} acknowledged group {replica.group_id} up to index {message.matched}, but its "
+                f"durable log ends at {last}"
             )
 
     def _check_vote(self, process: SimNode, replica: Any, term: int, candidate: int) -> None:
-        """A vote is durable, and the only one in its term."""
+        """Check that a vote is durable, and is the replica's only vote in its term."""
         log = process.disk.logs.get(replica.group_id)
-        hard = (0, 0) if log is None else log.hard_state[:2]
-        if hard[0] < term or (hard[0] == term and hard[1] != candidate):
+        hard_state = (0, 0) if log is None else log.hard_state[:2]
+        if hard_state[0] < term or (hard_state[0] == term and hard_state[1] != candidate):
             raise Violation(
-                f"{process} votes in group {replica.group_id} for replica {candidate} in term {term}; "
-                f"its disk holds a vote for {hard[1]} in term {hard[0]}"
+                f"{process} voted in group {replica.group_id} for replica {candidate} in term {term}, but "
+                f"its durable vote is for {hard_state[1]} in term {hard_state[0]}"
             )
         first = self._votes.setdefault((replica.group_id, replica.replica_id, term), candidate)
         if first != candidate:
             raise Violation(
-                f"{process} votes in group {replica.group_id} for replicas {first} and {candidate} in term {term}"
+                f"{process} voted in group {replica.group_id} for both replicas {first} and {candidate} in term {term}"
             )
 
     def _check_fortification(self, process: SimNode, replica: Any, term: int, candidate: int) -> None:
-        """Whom the leader counts towards its lease is for nobody else (P1), whether or not anything comes of it."""
+        """Check that a voter that counts towards a lease backs no other candidate, even one that loses (rule P1)."""
         node = self._cluster.safety.leader_node(replica.group_id)
         if node == 0 or replica.node_of(candidate) == node or not self._cluster.nodes[node - 1].up:
             return
@@ -147,25 +156,25 @@ class DurabilityLeaseChecker:
             or leader_state.lease_revoked
             or term <= leader_replica.raft.term
         ):
-            return  # of an older term, it has waited for its disk since, and elects nobody any more
+            return  # A vote for an older term was delayed by the disk, and cannot elect a leader.
         progress = leader_state.progress_of(replica.replica_id)
-        left = voter_support_until(leader_replica.raft, progress) - leader.clock if progress is not None else 0.0
-        if left > 0.0:
+        remaining = voter_support_until(leader_replica.raft, progress) - leader.clock if progress is not None else 0.0
+        if remaining > 0.0:
             raise Violation(
-                f"{process} is for replica {candidate} of group {replica.group_id}, and {leader}, which leads it, counts "
-                f"on {process} for {left:.3f} s more"
+                f"{process} backed replica {candidate} of group {replica.group_id}, but the leader {leader} "
+                f"relies on its support for another {remaining:.3f} s"
             )
 
     def after_step(self, process: SimNode, replicas: Sequence[Any]) -> None:
-        """Look at these groups, which this node leads.
+        """Check these replicas, which are leaders on this node.
 
-        What was looked at when it last changed need not be looked at again: a lease that is in nobody's way when it
-        begins ends by itself, and whoever would begin one beside it is looked at then.
+        Unchanged replicas need no check. A lease that overlaps no other when it begins expires by itself, and any later
+        lease is checked when it begins.
         """
         commits, holders = self._commits, self._leaseholders
         for replica in replicas:
             raft, group_id = replica.raft, replica.group_id
-            known = commits.get(group_id)  # in the open: every step of every node passes here
+            known = commits.get(group_id)  # inlined, because this runs on every step of every node
             if known is None or known[1] != raft.commit or known[0] != raft.term:
                 self._check_commit(process, group_id, raft)
             if raft.configuration_index > raft.commit:
@@ -175,7 +184,7 @@ class DurabilityLeaseChecker:
                 self._check_lease(process, process.store, replica)
 
     def _check_commit(self, process: SimNode, group_id: int, raft: Any) -> None:
-        """A leader commits by counting what is of its own term, and durable on a majority of each half (5.4.2, 6)."""
+        """Check that a newly committed entry is of the leader's term and durable on a quorum (Raft 5.4.2 and 6)."""
         term, commit = self._commits.get(group_id, (0, 0))
         self._commits[group_id] = (raft.term, raft.commit)
         if term != raft.term:
@@ -183,26 +192,35 @@ class DurabilityLeaseChecker:
         if term != raft.term or raft.commit <= commit:
             return
         if raft.log.term(raft.commit) != raft.term:
-            raise Violation(f"{process} commits group {group_id} up to {raft.commit}, an entry of an older term")
-        held = self._is_durable_on_quorum(group_id, raft, raft.configuration)
-        if not held and not self._is_durable_on_quorum(group_id, raft, raft.configuration_at(raft.commit)):
-            raise Violation(f"{process} commits group {group_id} up to {raft.commit}: no majority of disks holds that")
+            raise Violation(
+                f"{process} committed group {group_id} up to {raft.commit}, which is an entry of an older term"
+            )
+        durable = self._is_durable_on_quorum(group_id, raft, raft.configuration)
+        if not durable and not self._is_durable_on_quorum(group_id, raft, raft.configuration_at(raft.commit)):
+            raise Violation(
+                f"{process} committed group {group_id} up to {raft.commit}, which is not durable on a majority"
+            )
 
     def _check_config_change(self, process: SimNode, group_id: int, raft: Any) -> None:
-        """Members change one step at a time, and after an entry of the leader's own term (thesis 4.1, erratum)."""
+        """Check that a membership change waits until the previous one and an entry of this term are committed.
+
+        See the Raft thesis, section 4.1, and its erratum.
+        """
         first, earlier = (
             raft.leader_state.term_start_index,
             raft.prior_configurations[-1][0] if raft.prior_configurations else 0,
         )
         if raft.configuration_index > first and max(first, earlier) > raft.commit:
             raise Violation(
-                f"{process} changes the members of group {group_id} at {raft.configuration_index}, but has committed only {raft.commit}"
+                f"{process} changed the membership of group {group_id} at index {raft.configuration_index}, "
+                f"but has committed only up to {raft.commit}"
             )
 
     def _is_durable_on_quorum(self, group_id: int, raft: Any, configuration: Configuration) -> bool:
-        """Whether a majority of each half has on its disks what is committed; a node that was lost since had it.
+        """Return whether the committed entry is durable on a majority of each voter set.
 
-        Counted here, and not by node/raft/quorum.py: that is what is being checked.
+        A dead node without a log counts as having had the entry. This does not use node/raft/quorum.py, because that is
+        the code under test.
         """
         nodes, commit = self._cluster.nodes, raft.commit
         for half in (configuration.voters, configuration.outgoing):
@@ -219,35 +237,35 @@ class DurabilityLeaseChecker:
         return True
 
     def _check_election(self, process: SimNode, group_id: int, raft: Any) -> None:
-        """Whoever counts towards a lease votes for nobody else, so nobody is elected while it runs (P1)."""
+        """Check that no leader is elected during another's lease, whose supporters must not vote (rule P1)."""
         holder = self._leaseholders.get(group_id)
         if self.check_leases and holder is not None and raft.term > holder[2].raft.term and _has_lease(*holder):
             raise Violation(
-                f"{process} leads group {group_id} in term {raft.term} while {holder[0]} has a lease of term "
-                f"{holder[2].raft.term}"
+                f"{process} leads group {group_id} in term {raft.term} while {holder[0]} holds a lease from "
+                f"term {holder[2].raft.term}"
             )
 
     def _check_lease(self, process: SimNode, store: Any, replica: Any) -> None:
-        """No two replicas of a group have a lease at the same moment, each by its own clock."""
+        """Check that no two replicas of a group hold a lease at once, each judged by its own clock."""
         group_id = replica.group_id
         holder = self._leaseholders.get(group_id)
         if holder is not None and _has_lease(*holder):
             raise Violation(
-                f"two leases of group {group_id}: {holder[0]} in term {holder[2].raft.term} "
-                f"and {process} in term {replica.raft.term}"
+                f"overlapping leases in group {group_id}: {holder[0]} in term {holder[2].raft.term} and "
+                f"{process} in term {replica.raft.term}"
             )
         self._leaseholders[group_id] = (process, store, replica)
 
 
 def _check_not_proposed(process: SimNode, store: Any, request: Request) -> None:
-    """Who is sent elsewhere was not proposed here: it might happen all the same, and then again (F3)."""
+    """Check that a redirected request was not proposed here, or it could be applied twice (rule F3)."""
     replica = store.replicas.by_group.get(request.group_id)
     if replica is not None and id(request) in map(id, replica.pending().proposed.values()):
-        what = type(request.message).__name__
-        raise Violation(f"{process} sends a {what} away from group {request.group_id}, although it has proposed it")
+        request_type = type(request.message).__name__
+        raise Violation(f"{process} redirected a {request_type} for group {request.group_id} after proposing it")
 
 
 def _has_lease(process: SimNode, store: Any, replica: Any) -> bool:
-    """Whether this replica has a lease now."""
-    lives = process.port is store and process.store.replicas.contains(replica)
-    return bool(lives and replica.raft.lease_until > process.clock)
+    """Return whether this replica is still running and holds a lease."""
+    is_running = process.port is store and process.store.replicas.contains(replica)
+    return bool(is_running and replica.raft.lease_until > process.clock)

@@ -1,8 +1,7 @@
-"""How much waits where in a node: every container of every part of a host, by name.
+"""Size checks for every container in every component of a node.
 
-Owns the walk over a node's parts, the bounds that hold at any time, and what may be left once nothing is going on.
-A container that somebody adds to a part is counted without being named here, and must be empty in quiet unless it is
-in `KEPT`. Read next: argosy/testing/invariants/convergence.py.
+Some containers have a bound that holds at all times. Containers are found by introspection, so a new one is covered
+automatically: it must be empty on an idle node, unless it is listed in `RETAINED_WHEN_IDLE`.
 """
 
 import sys
@@ -27,7 +26,7 @@ from argosy.ranges.base.config import TS_CACHE_KEYS_MAX
 from argosy.testing.checkers.history import Violation
 
 CONTAINERS = (list, dict, deque, set)
-IDLE_SIZE_MAX = 64  # in a container that may hold something: a cluster of a simulation has few nodes, groups and keys
+IDLE_SIZE_MAX = 64  # for containers that may stay non-empty; a simulated cluster has few nodes, groups and keys
 
 NODE_BOUNDS = {
     "ObservedStore._inbox": INBOX_REQUESTS_MAX,
@@ -39,7 +38,7 @@ NODE_BOUNDS = {
     **dict.fromkeys(("Outbox._snapshots", "Outbox._dials", "Outbox._disconnects"), 0),
     "CheckedStateStore._unsealed_rows": MEMTABLE_ROWS_MAX,
 }
-"""Between two steps of a node."""
+"""The bounds per node, which hold between any two steps."""
 
 REPLICA_BOUNDS = {
     "PendingRequests.parked": PARKED_REQUESTS_MAX,
@@ -49,7 +48,7 @@ REPLICA_BOUNDS = {
     "RangeLeaderState._older": TS_CACHE_KEYS_MAX + 1,
     "RaftLog.entries": 2 * LOG_RETAINED_ENTRIES,
 }
-"""The same for each group of a node."""
+"""The bounds per replica, which hold between any two steps."""
 
 _BOUNDED = frozenset((*NODE_BOUNDS, *REPLICA_BOUNDS, "CoroutineRunner._timers"))
 
@@ -61,7 +60,7 @@ RETAINED_WHEN_IDLE = {
             "ReplicaManager.by_group",
             "ReplicaManager.tombstones",
         ),
-        "what there is",
+        "one item per existing node or replica",
     ),
     **dict.fromkeys(
         (
@@ -71,7 +70,7 @@ RETAINED_WHEN_IDLE = {
             "Outbox._lost_since",
             "SupportManager._peers",
         ),
-        "links and those at their ends",
+        "connections and their peers",
     ),
     **dict.fromkeys(("ReplicaLiveness._groups_by_nodes", "ObservedStore._changed_groups"), "groups, until they change"),
     **dict.fromkeys(
@@ -80,26 +79,28 @@ RETAINED_WHEN_IDLE = {
             "CatalogLeaderState._last_heard",
             "CatalogLeaderState._replicas_by_group",
         ),
-        "what nodes reported",
+        "the contents of node heartbeats",
     ),
     "CatalogLeaderState._latest_heartbeat": "a number for each node",
     **dict.fromkeys(
-        ("CatalogLeaderState._silent_since", "ClusterCatalog.inherited_silence"), "nodes that do not report"
+        ("CatalogLeaderState._silent_since", "ClusterCatalog.inherited_silence"), "nodes that send no heartbeats"
     ),
-    **dict.fromkeys(("RangeLeaderState._recent", "RangeLeaderState._older", "RaftLog.entries"), "bounded, above"),
-    "ReplicaManager._logs_without_state": "term and vote of who may still be a member, and no log (`waiting`)",
+    **dict.fromkeys(
+        ("RangeLeaderState._recent", "RangeLeaderState._older", "RaftLog.entries"), "bounded by REPLICA_BOUNDS"
+    ),
+    "ReplicaManager._logs_without_state": "the term and vote of a possible member, without entries",
     "ReplicaManager._replay_targets": "a number for each group",
-    "Scrubber._digests": "the latest ones",
-    "CatalogLeaderState.replaced": "the latest ones",
-    "ReplicaManager._lagging": "groups, until they cycle",
-    "CoroutineRunner._sleeping": "what runs behind on every node",
-    "CoroutineRunner._timers": "of the same",
+    "Scrubber._digests": "the latest digests",
+    "CatalogLeaderState.replaced": "the latest replacements",
+    "ReplicaManager._lagging": "groups, until their next Ready",
+    "CoroutineRunner._sleeping": "background tasks that run on every node",
+    "CoroutineRunner._timers": "the timers of those tasks",
     "CoroutineRunner._busy_until": "a time for each node",
-    "ReplicaTimers._timeouts": "those of tokens that were woken meanwhile, for some seconds: placement never quite rests",
-    "Dispatcher._closed_connections": "client links that closed shortly before the last one",
-    "Outbox._dial_slow_at": "dials to nodes that have just gone",
-    "Dispatcher.client_cert_connections": "links",
-    "Dispatcher._services": "a table",
+    "ReplicaTimers._timeouts": "timeouts of woken tokens, for a few seconds; the placement driver is never idle",
+    "Dispatcher._closed_connections": "client connections that closed shortly before the most recent one",
+    "Outbox._dial_slow_at": "dials to nodes that have just gone down",
+    "Dispatcher.client_cert_connections": "open connections",
+    "Dispatcher._services": "a static table",
     **dict.fromkeys(
         ("CheckedStateStore._applied_index", "CheckedStateStore._tombstones", "CheckedLogStore._pending_compactions"),
         "a number for each group",
@@ -109,13 +110,15 @@ RETAINED_WHEN_IDLE = {
         ("RealLogStore._pending_compactions", "RealLogStore._compaction_limits"), "a number for each group"
     ),
     **dict.fromkeys(("CheckedStateStore._rows", "RealStateStore._rows"), "the rows"),
-    "RealLogStore._pending_operations": "cuts since the last record, until the next one",
-    **dict.fromkeys(("CheckedLogStore._submitted_logs", "RealLogStore._submitted_logs"), "what was written"),
+    "RealLogStore._pending_operations": "compactions that wait for the next log record",
+    **dict.fromkeys(
+        ("CheckedLogStore._submitted_logs", "RealLogStore._submitted_logs"), "a copy of each submitted log"
+    ),
 }
-"""What may hold something in quiet, and why."""
+"""The containers that may be non-empty on an idle node, each with the reason."""
 
 RETAINED_WITHOUT_LEASES = ("ReplicaTimers._deadlines", "ObservedStore.processed")
-"""The same without leases, where no group sleeps: each has its next beat, and any step may have had one."""
+"""Further such containers for runs without leases, where no group quiesces and each has a heartbeat timer."""
 
 GROWS_WITH_DATA = (
     "CheckedStateStore._rows",
@@ -123,37 +126,37 @@ GROWS_WITH_DATA = (
     "RaftLog.entries",
     "RangeLeaderState._recent",
     "RangeLeaderState._older",
-)  # with what is read and written, up to their bounds above
+)  # These grow with reads and writes, up to the bounds above.
 
 
 def container_sizes(node: Any, only: frozenset[str] | None = None) -> dict[str, int]:
-    """Class.attribute -> how much it holds, in all parts together; a dict of lists counts what is in them."""
-    found: dict[str, int] = {}
+    """Return "Class.attribute" -> item count, summed over all instances. A dict of lists counts the lists' items."""
+    sizes: dict[str, int] = {}
     for component in _components(node):
         for name, value in _attributes(component, only):
             if isinstance(value, CONTAINERS):
                 key = f"{type(component).__name__}.{name}"
-                found[key] = found.get(key, 0) + _item_count(value)
-    return found
+                sizes[key] = sizes.get(key, 0) + _item_count(value)
+    return sizes
 
 
 def check_bounds(node: Any) -> None:
-    """Raise `Violation` if more waits somewhere than what the configuration states."""
-    held, groups = container_sizes(node, _BOUNDED), len(node.store.replicas.by_group)
+    """Raise `Violation` if a container exceeds its configured bound."""
+    sizes, groups = container_sizes(node, _BOUNDED), len(node.store.replicas.by_group)
     bounds = [*NODE_BOUNDS.items(), *((name, each * groups) for name, each in REPLICA_BOUNDS.items())]
     for name, bound in [*bounds, ("CoroutineRunner._timers", node.store.coroutines._sweep_threshold)]:
-        if held.get(name, 0) > bound:
-            raise Violation(f"{name} of {node} holds {held[name]}, and {bound} is the most it should")
+        if sizes.get(name, 0) > bound:
+            raise Violation(f"{name} of {node} holds {sizes[name]} items, above its bound of {bound}")
 
 
 def leaked_containers(node: Any) -> dict[str, int]:
-    """What holds more than it should if nothing is going on."""
+    """Return the containers that hold more than they should on an idle node, with their sizes."""
     bounds = dict.fromkeys(RETAINED_WHEN_IDLE, IDLE_SIZE_MAX) | dict.fromkeys(GROWS_WITH_DATA, sys.maxsize)
     if not node.store.settings.leases:
         bounds |= dict.fromkeys(RETAINED_WITHOUT_LEASES, IDLE_SIZE_MAX)
     logs = sum(log != RecoveredLog(log.hard_state) for log in node.store.replicas._logs_without_state.values())
-    held = container_sizes(node) | {"logs without a replica": logs}
-    return {name: count for name, count in held.items() if count > bounds.get(name, 0)}
+    sizes = container_sizes(node) | {"logs without a replica": logs}
+    return {name: count for name, count in sizes.items() if count > bounds.get(name, 0)}
 
 
 def _components(node: Any) -> Iterator[Any]:
@@ -176,10 +179,10 @@ def _components(node: Any) -> Iterator[Any]:
 
 
 def _attributes(component: Any, only: frozenset[str] | None = None) -> Iterator[tuple[str, Any]]:
-    """Those that have a slot, or that a method sets; a compiled class lists its own.
+    """Yield the attributes that have a slot or that a method assigns. A compiled class lists its own.
 
-    Never by `__dict__`: once somebody has asked for it, Python finds each attribute of that object the slow way, and a
-    node that is looked at while it runs would need a tenth more time for all that it does.
+    This avoids `__dict__`. Accessing it makes CPython use a slower attribute lookup for that object, which would make a
+    node about a tenth slower.
     """
     for name in _attribute_names(type(component), only):  # type: ignore[arg-type]  # classes are hashable
         yield name, getattr(component, name, None)
@@ -190,8 +193,8 @@ def _attribute_names(cls: type, only: frozenset[str] | None) -> list[str]:
     slots = {name for each in cls.__mro__ for name in getattr(each, "__slots__", ())}
     slots.update(getattr(cls, "__mypyc_attrs__", ()))
     methods = [method for each in cls.__mro__ for method in vars(each).values() if isinstance(method, FunctionType)]
-    steps = chain.from_iterable(map(get_instructions, methods))
-    names = slots | {step.argval for step in steps if step.opname == "STORE_ATTR"}
+    instructions = chain.from_iterable(map(get_instructions, methods))
+    names = slots | {instruction.argval for instruction in instructions if instruction.opname == "STORE_ATTR"}
     return sorted(name for name in names if only is None or f"{cls.__name__}.{name}" in only)
 
 

@@ -1,9 +1,8 @@
-"""What a run reaches: named branches of the real code, counted while simulations run, without a line in that code.
+"""Coverage probes, which count how often simulations reach named branches without changing the production code.
 
-Owns the list of what is worth reaching, and `counting`, which puts a counter around each named function for a while.
-A place is `module:name` or `module:Class.name`; one that does not exist is an error at once. Most of these functions
-are called rarely, so that counting costs next to nothing. Compiled code takes no counters: it raises `IsCompiled`.
-Read next: argosy/testing/runner/coverage_points.py.
+`measure_coverage` temporarily wraps each target function in a counter. A target is `module:name` or
+`module:Class.name`, and one that does not exist is an immediate error. Most targets are called rarely, so the overhead
+is negligible. Compiled code cannot be wrapped, and raises `CompiledCodeError`.
 """
 
 import sys
@@ -16,24 +15,24 @@ from importlib import import_module
 from inspect import isfunction, isgeneratorfunction
 from typing import Any
 
-DEFAULT_PROBE_HOURS = 5.0  # simulated ones; ten minutes of two cores make more
+DEFAULT_PROBE_HOURS = 5.0  # simulated hours; ten minutes on two cores simulate more than this
 
 HitCounter = Callable[[Sequence[Any], Any], int]
-"""`look(arguments, result)`: how many of what is counted a call stands for."""
+"""A function of a call's arguments and result that returns how many hits the call represents."""
 
 
 def count_every_call(args: Sequence[Any], result: Any) -> int:
-    """Every call counts."""
+    """Count every call as one hit."""
     return 1
 
 
 class CompiledCodeError(Exception):
-    """What is to be counted is compiled."""
+    """The target of a probe is compiled, so it cannot be instrumented."""
 
 
 @dataclass(frozen=True, slots=True)
 class CoverageProbe:
-    """Something that a run may reach. A soak of so many simulated `hours` that never reaches it shows a gap."""
+    """A branch that simulations should reach. A soak of `hours` simulated hours fails if it never does."""
 
     name: str
     target: str
@@ -43,13 +42,14 @@ class CoverageProbe:
 
 @contextmanager
 def measure_coverage(probes: Sequence[CoverageProbe]) -> Iterator[Counter[str]]:
-    """Count what is reached until the block ends. A flow is looked at when it has ended."""
+    """Count the hits of each probe during the block. A coroutine is counted when it returns."""
     counts: Counter[str] = Counter()
     by_target: dict[str, list[CoverageProbe]] = {}
     for probe in probes:
         by_target.setdefault(probe.target, []).append(probe)
     undo: list[Callable[[], None]] = []
-    import_module("argosy.testing.workloads.sql")  # is imported when it is wanted, and must not find counters then
+    # This module is imported lazily. Import it first, or it would keep references to the wrappers.
+    import_module("argosy.testing.workloads.sql")
     try:
         for target, target_probes in by_target.items():
             _instrument(target, target_probes, counts, undo)
@@ -67,7 +67,7 @@ def _instrument(target: str, probes: list[CoverageProbe], counts: Counter[str], 
         owner = getattr(owner, each)
     original = vars(owner)[last]
     if not isfunction(original):
-        raise CompiledCodeError(f"{module} is compiled: what a run reaches can be counted under plain Python only")
+        raise CompiledCodeError(f"{module} is compiled: coverage probes need the interpreted build")
     wrapper = _wrap_with_counter(original, probes, counts)
     if classes:
         setattr(owner, last, wrapper)
@@ -80,7 +80,7 @@ def _instrument(target: str, probes: list[CoverageProbe], counts: Counter[str], 
 
 
 def _namespaces() -> Iterator[dict[Any, Any]]:
-    """Where functions are found by name: the globals of our modules, and the tables among them."""
+    """Yield the namespaces that may refer to a function: Argosy's module globals, and the dicts among them."""
     for name, module in list(sys.modules.items()):
         if name.startswith("argosy.") and module is not None:
             yield vars(module)
@@ -88,7 +88,7 @@ def _namespaces() -> Iterator[dict[Any, Any]]:
 
 
 def _wrap_with_counter(original: Any, probes: list[CoverageProbe], counts: Counter[str]) -> Any:
-    def note(args: Sequence[Any], result: Any) -> None:
+    def record_hits(args: Sequence[Any], result: Any) -> None:
         for probe in probes:
             hits = probe.count_hits(args, result)
             if hits:
@@ -97,17 +97,17 @@ def _wrap_with_counter(original: Any, probes: list[CoverageProbe], counts: Count
     if isgeneratorfunction(original):
 
         @wraps(original)
-        def flow(*args: Any, **kwargs: Any) -> Any:
+        def generator_wrapper(*args: Any, **kwargs: Any) -> Any:
             result = yield from original(*args, **kwargs)
-            note(args, result)
+            record_hits(args, result)
             return result
 
-        return flow
+        return generator_wrapper
 
     @wraps(original)
-    def call(*args: Any, **kwargs: Any) -> Any:
+    def function_wrapper(*args: Any, **kwargs: Any) -> Any:
         result = original(*args, **kwargs)
-        note(args, result)
+        record_hits(args, result)
         return result
 
-    return call
+    return function_wrapper

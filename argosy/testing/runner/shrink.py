@@ -1,7 +1,6 @@
-"""The few faults of a schedule that a failure needs, found by leaving others out and running again.
+"""A search for the few faults that a failure needs, by rerunning the seed without the others.
 
-Owns the search (delta debugging: Zeller and Hildebrandt, "Simplifying and isolating failure-inducing input", 2002).
-Does not own runs, nor which failures count as the same. Read next: argosy/testing/faults/schedule.py.
+This is delta debugging (Zeller and Hildebrandt, "Simplifying and isolating failure-inducing input", 2002).
 """
 
 from collections.abc import Callable, Sequence
@@ -11,10 +10,10 @@ from itertools import pairwise
 def shrink(
     indexes: Sequence[int], fails: Callable[[tuple[int, ...]], bool], out_of_time: Callable[[], bool]
 ) -> tuple[int, ...]:
-    """The least part of `places` found with which it still fails; all of them if none is less.
+    """Return the smallest subset of `indexes` that was found to reproduce the failure.
 
-    `fails` is one run with this part only. Once `over` says so, the least part found so far stands. Unless it did,
-    no single place of the result can be left out.
+    `fails` runs the simulation with only the given faults. If `out_of_time` returns True, the best subset so far is
+    returned. Otherwise the result is minimal: no single fault can be removed from it.
     """
     remaining = tuple(indexes)
     if remaining and not out_of_time() and fails(()):
@@ -35,7 +34,7 @@ def shrink(
 def _try_removing_chunk(
     remaining: tuple[int, ...], chunks: int, fails: Callable[[tuple[int, ...]], bool], out_of_time: Callable[[], bool]
 ) -> tuple[int, ...] | None:
-    """What is left without one of so many pieces, if it still fails; late faults are left out first."""
+    """Return `remaining` without one of its chunks if that still fails, or None. Later chunks are tried first."""
     boundaries = [len(remaining) * number // chunks for number in range(chunks + 1)]
     for start, end in reversed(list(pairwise(boundaries))):
         rest = remaining[:start] + remaining[end:]

@@ -1,8 +1,6 @@
-"""One run of one seed: a cluster that forms itself, clients at work, a nemesis, calm, and the checks.
+"""The run of one seed: bootstrap a cluster, run a workload under faults, heal the cluster, and check everything.
 
-Owns `Simulation` and its totals. Everything is drawn from the seed: how many nodes, when they join, what goes wrong.
-Does not own what any part of it does (cluster.py, nemesis.py, orders.py, workloads/).
-Read next: argosy/testing/sim/world.py.
+The seed determines every random choice, including the number of nodes, their settings and the faults.
 """
 
 import gc
@@ -13,7 +11,7 @@ from typing import Any
 from argosy.node.base.config import ENTRIES_PER_APPEND_MAX, LOG_RETAINED_ENTRIES, NodeSettings
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.drivers.gc_tuning import GEN0_THRESHOLD, GEN1_THRESHOLD, GEN2_THRESHOLD
-from argosy.node.protocol import raft_codec  # noqa: F401  (registers what Raft says with the codec)
+from argosy.node.protocol import raft_codec  # noqa: F401  # registers the Raft messages with the codec
 from argosy.node.protocol.events import Hello
 from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.raftstore.store import Store
@@ -49,30 +47,31 @@ from argosy.txn.gc.worker import GcWorker
 from argosy.txn.protocol.config import TXN_LIVENESS_SECONDS, Retention
 
 CLUSTER_ID = b"simulated world."
-THINK_SECONDS = (0.15, 0.15, 0.03)  # between two operations of one client, on average; short in some runs
-DEADLINE_SECONDS = (1.0, 3.0, 10.0)  # of a client's operations: short ones end more often in an unknown outcome
-FOLLOWER_READ_PROBABILITY = 0.3  # of the clients, who read from the nearest replica
+THINK_SECONDS = (0.15, 0.15, 0.03)  # mean time between a client's operations; short in some runs
+DEADLINE_SECONDS = (1.0, 3.0, 10.0)  # Client timeouts. Short ones cause more unknown outcomes.
+FOLLOWER_READ_PROBABILITY = 0.3  # fraction of clients that read from the nearest replica
 APPLY_LATER_BYTES = (0, 2048)
-# with few, who was away for a moment needs a snapshot
+# With a short log, a replica needs a snapshot after a brief absence.
 LOG_RETENTION_ENTRIES = (LOG_RETAINED_ENTRIES, LOG_RETAINED_ENTRIES, 20)
-# with less, who meets an intent bars what is under way
+# With a short wait, a request that meets an intent aborts transactions that are still running.
 INTENT_WAIT_SECONDS = (TXN_LIVENESS_SECONDS, TXN_LIVENESS_SECONDS, 0.01)
-ADDRESS_CHANGE_PROBABILITY = 0.2  # of the runs, in which nodes come back at other addresses
-SHORT_RETENTION_PROBABILITY = 0.25  # of the runs, in which who thinks for long comes too late
+ADDRESS_CHANGE_PROBABILITY = 0.2  # fraction of runs in which nodes restart at new addresses
+SHORT_RETENTION_PROBABILITY = 0.25  # fraction of runs in which slow transactions fall below the GC safe point
 SHORT_RETENTION = Retention(0.3, 0.25)
-ENTRIES_PER_APPEND = (ENTRIES_PER_APPEND_MAX, ENTRIES_PER_APPEND_MAX, 2)  # with few, one catches up in many steps
+# With few entries per Append, a follower catches up in many steps.
+ENTRIES_PER_APPEND = (ENTRIES_PER_APPEND_MAX, ENTRIES_PER_APPEND_MAX, 2)
 SCRUB_SECONDS = (3600.0, 3600.0, 7.0)  # With the short period, replicas are compared while faults happen.
-ELECTION_SECONDS = (0.25, 0.6)  # the least election timeout: a short one has promises put to the test
-BOOTSTRAP_TIMEOUT_SECONDS = 60.0  # until all nodes are members, at most
-FINISH_TIMEOUT_SECONDS = 90.0  # until everybody has been answered and the last look has been taken, at most
+ELECTION_SECONDS = (0.25, 0.6)  # The minimum election timeout. The short one stresses lease support.
+BOOTSTRAP_TIMEOUT_SECONDS = 60.0  # for each step of the setup, such as a join
+FINISH_TIMEOUT_SECONDS = 90.0  # for clients to finish after the faults, and for the final read
 INITIAL_SPLITS_MAX = 3
-QUEUE_CHECK_SECONDS = 5.0  # between two looks at how much waits in the nodes
+QUEUE_CHECK_SECONDS = 5.0  # interval between checks of the queue bounds
 
 WorkloadFactory = Callable[[Random, Callable[[], float]], Workload]
 
 
 class SimClient(SimProcess):
-    """A client of the cluster: flows over links of the world."""
+    """A simulated client process, which runs coroutines over the simulated network."""
 
     def __init__(self, world: SimWorld, name: str, seeds: list[str]) -> None:
         super().__init__(world, name)
@@ -82,25 +81,33 @@ class SimClient(SimProcess):
         self.start(self.client)
 
     def hello(self) -> Hello:
-        """The client knows."""
+        """Return the client's handshake message."""
         return self.client.hello()
 
     def spawn(self, coroutine: Coro[Any], on_done: Callable[[Any], None] = lambda result: None) -> None:
-        """Run a flow from the next step on; an exception that it raises ends the simulation."""
+        """Start a coroutine in the next step. An exception from it ends the simulation."""
 
-        def ended(result: Any, error: BaseException | None) -> None:
+        def on_finished(result: Any, error: BaseException | None) -> None:
             if error is not None:
                 raise error
             on_done(result)
 
-        self.client.start_task(coroutine, ended)
+        self.client.start_task(coroutine, on_finished)
         self.request_step()
 
 
 class Simulation:
-    """One seed's run, to be asked for its totals afterwards.
+    """The run of one seed.
 
-    1. `run` raises `Violation`, or what a part of the cluster raised; a second run of the seed does the same again.
+    `run` raises `Violation`, or any exception from the cluster's code. Another run of the same seed fails in the same
+    way. `totals` returns statistics afterwards.
+
+    - `faults` holds the indexes of the scheduled faults to inject, or None for all.
+    - `nodes` and `ranges` are the initial counts, or 0 to derive them from the seed. With `ranges` 0, the seed may also
+      enable automatic splits and merges.
+    - With `wild_clocks`, clocks exceed their drift bound, so leases and client histories are not checked.
+    - With `files`, nodes use the real log and state stores.
+    - Without `leases`, reads use ReadIndex, leaders use check quorum, and no group quiesces.
     """
 
     def __init__(
@@ -116,11 +123,6 @@ class Simulation:
         files: bool = False,
         leases: bool = True,
     ) -> None:
-        """`faults`: the places in the seed's schedule that are kept, or all. `nodes` and `ranges`: so many at the
-        beginning; 0: drawn from the seed, and for `ranges` also whether the policy is eager (members.py).
-        `wild_clocks`: their rates differ by more than nodes are told, so only Raft's own safety is checked, not what
-        clients saw, nor leases. `files`: nodes keep real ones (files.py). Without `leases` it is plain Raft:
-        each read takes a round, leaders check their quorum, and no group sleeps."""
         self.world = SimWorld(seed)
         self._wild_clocks = wild_clocks
         configured_rate_error = 2 * self.world.clock_rate_error
@@ -137,8 +139,8 @@ class Simulation:
         for _ in range(nodes or rng.choice((3, 3, 4, 5))):
             self.cluster.add_node()
         self.world.network.link_model, self.world.network.encode_payloads = random_link_model(seed), rng.random() < 0.1
-        make = WORKLOADS[workload] if isinstance(workload, str) else workload
-        self.workload: Workload = make(Random(rng.random()), lambda: self.world.now)
+        create_workload = WORKLOADS[workload] if isinstance(workload, str) else workload
+        self.workload: Workload = create_workload(Random(rng.random()), lambda: self.world.now)
         seeds = [node.address for node in self.cluster.nodes]
         self.admin_client = SimClient(self.world, "operator", seeds)
         admin_args = self.cluster, self.admin_client.spawn, self.admin_client.client.router
@@ -150,22 +152,22 @@ class Simulation:
             fault for fault in generate_schedule(seed, seconds) if faults is None or fault.index in faults
         ]
         self.nemesis = Nemesis(self.cluster, self._enable_real_files(selected_faults) if files else selected_faults)
-        self.recovery_seconds = 0.0  # from the last fault until every range had taken a write
+        self.recovery_seconds = 0.0  # from the end of the faults until every range has accepted a write
         self._initial_ranges, self._think_seconds = ranges, Random(f"think of {seed}").choice(THINK_SECONDS)
         self._active_clients = 0
-        # in a run with tame clocks; then all answers are remembered, too
+        # Set only if clocks stay within their bound. The MVCC model then records all replies too.
         self._precondition_checker: PreconditionChecker | None = None
 
-    # -- the run ---------------------------------------------------------------------------------------------------
+    # -- Running -----------------------------------------------------------------------------------------------------
 
     def run(self) -> "Simulation":
-        """From the first node to the last check."""
-        before = gc.get_threshold()
+        """Run the simulation and all of its checks, and return `self`."""
+        saved_thresholds = gc.get_threshold()
         gc.set_threshold(GEN0_THRESHOLD, GEN1_THRESHOLD, GEN2_THRESHOLD)  # as on a real node
         try:
             self._run()
         finally:
-            gc.set_threshold(*before)
+            gc.set_threshold(*saved_thresholds)
             if self.cluster.files is not None:
                 self.cluster.files.close()
         return self
@@ -177,54 +179,54 @@ class Simulation:
         self._create_initial_ranges()
         self.nemesis.start()
         self._run_until_done(
-            "the first rows", BOOTSTRAP_TIMEOUT_SECONDS, self.workload.prepare(self.admin_client.database)
+            "the workload setup", BOOTSTRAP_TIMEOUT_SECONDS, self.workload.prepare(self.admin_client.database)
         )
         end = self.world.now + self.seconds
         router = self.admin_client.client.router
         if Random(f"retention of {self.world.seed}").random() < SHORT_RETENTION_PROBABILITY:
-            collection = GcWorker(router, IntentResolver(router))
-            aging = SafePointTracker(router, collection, SHORT_RETENTION, lambda: self.world.now)
-            self.admin_client.spawn(aging.run(lambda: self.world.now < end))
+            gc_worker = GcWorker(router, IntentResolver(router))
+            safe_point_tracker = SafePointTracker(router, gc_worker, SHORT_RETENTION, lambda: self.world.now)
+            self.admin_client.spawn(safe_point_tracker.run(lambda: self.world.now < end))
         for number, process in enumerate(self.clients * self.workload.concurrency):
             self._active_clients += 1
             process.spawn(self._client_loop(number, process.database, end), self._on_client_done)
         self.world.run(self.seconds)
         self.nemesis.stop()
-        if self._wild_clocks:  # no progress is promised among such clocks
+        if self._wild_clocks:  # Liveness is not guaranteed with such clocks.
             for node in self.cluster.nodes:
                 node.set_clock_rate(1.0)
-        healed = self.world.now
+        healed_at = self.world.now
         self.admin_client.spawn(self.membership.undo_node_operations())
         self._run_until_done(
             "a write to every range", RECOVERY_TIMEOUT_SECONDS, write_to_every_range(router, self.admin_client.database)
         )
-        self.recovery_seconds = self.world.now - healed
+        self.recovery_seconds = self.world.now - healed_at
         if not self.world.run(FINISH_TIMEOUT_SECONDS, lambda: not self._active_clients):
             raise Violation(
                 f"{self._active_clients} clients are still waiting {FINISH_TIMEOUT_SECONDS} s after the last fault"
             )
-        self._run_until_done("the last look", FINISH_TIMEOUT_SECONDS, self.workload.finish(self.admin_client.database))
+        self._run_until_done("the final read", FINISH_TIMEOUT_SECONDS, self.workload.finish(self.admin_client.database))
         self.cluster.compare_replicas()
         if not self._wild_clocks:
             self.workload.check()
-        until = self._run_until_done("a collection of everything", GC_TIMEOUT_SECONDS, run_full_gc(router))
+        gc_ts = self._run_until_done("the final GC", GC_TIMEOUT_SECONDS, run_full_gc(router))
         wait_for_quiescence(self.world)
         check_replicas_caught_up(self.cluster.nodes, self.world.run)
         check_queues_drained(self.cluster.nodes, self.world.run)
-        check_garbage_collected(self.cluster.nodes, until)
+        check_garbage_collected(self.cluster.nodes, gc_ts)
         self.cluster.compare_replicas()
         if self._precondition_checker is not None:
             self.cluster.safety.mvcc_model.check()
 
     def _check_queue_bounds(self) -> None:
-        """Nothing grows beyond its bounds."""
+        """Check the queue bounds of every running node, and schedule the next check."""
         for node in self.cluster.nodes:
             if node.up:
                 check_bounds(node)
         self.world.call_later(QUEUE_CHECK_SECONDS, self._check_queue_bounds)
 
     def totals(self) -> dict[str, int]:
-        """What happened, in numbers; equal for two runs of one seed."""
+        """Return the statistics of the run. They are equal for two runs of one seed."""
         safety = self.cluster.safety
         return {
             "nodes": len(self.cluster.nodes),
@@ -255,28 +257,28 @@ class Simulation:
         self._active_clients -= 1
 
     def _run_until_done(self, description: str, seconds: float, coroutine: Coro[Any]) -> Any:
-        """Run a flow of the operator's to its end."""
+        """Run a coroutine on the admin client and return its result. Raises `Violation` after `seconds`."""
         results: list[Any] = []
         self.admin_client.spawn(coroutine, results.append)
         if not self.world.run(seconds, lambda: bool(results)):
-            raise Violation(f"{description} did not come within {seconds} s")
+            raise Violation(f"{description} did not finish within {seconds} s")
         return results[0]
 
-    # -- nodes -----------------------------------------------------------------------------------------------------
+    # -- Nodes -------------------------------------------------------------------------------------------------------
 
     def bootstrap(self) -> None:
-        """The first node begins the cluster, the others join it."""
+        """Bootstrap the cluster on the first node, and join the others to it."""
         first, *others = self.cluster.nodes
-        start = bootstrap_data(CLUSTER_ID, first.address, self.membership.cluster_settings)
-        for prefix, suffix, value in start.rows:
+        initial_data = bootstrap_data(CLUSTER_ID, first.address, self.membership.cluster_settings)
+        for prefix, suffix, value in initial_data.rows:
             first.disk.put(prefix, suffix, value)
-        first.disk.replica_states.update(start.replica_states)
+        first.disk.replica_states.update(initial_data.replica_states)
         first.restart()
         for node in others:
-            self._run_until_done(f"{node} as a member", BOOTSTRAP_TIMEOUT_SECONDS, self.membership.join(node))
+            self._run_until_done(f"the join of {node}", BOOTSTRAP_TIMEOUT_SECONDS, self.membership.join(node))
 
     def _create_initial_ranges(self) -> None:
-        """The first ranges: as many as are wanted, or as come of some orders."""
+        """Split the key space into the requested number of ranges, or request a few random splits."""
         if not self._initial_ranges:
             for _ in range(self.world.rng.randint(0, INITIAL_SPLITS_MAX)):
                 self.cluster.admin_operations["split"](self.world.rng)
@@ -311,7 +313,7 @@ class Simulation:
         return store
 
     def _enable_real_files(self, faults: list[Fault]) -> list[Fault]:
-        """Give the nodes real files; the faults that these can take."""
+        """Give the nodes real files, and return the faults that work with them."""
         from argosy.testing.sim.real_files import UNSUPPORTED_FAULTS, RealFiles
 
         self.cluster.files = RealFiles(self.world.seed)

@@ -1,1 +1,13 @@
-"""The sim package."""
+"""The simulated environment of the nodes and clients: time, network and disks.
+
+world.py              the event queue, simulated processes, their clocks and their steps
+network.py            connections, latency, partitions and frame faults
+disk.py               the durable contents of a node, and an in-memory log store
+state_store.py        an in-memory state store
+cluster.py            nodes that start, crash and restart, and the cluster of them
+raft_safety.py        checks of Raft's safety properties, fed by the log and state stores
+mvcc_model.py         a reference model that checks every read and commit against the applied versions
+real_files.py         data directories for runs with real files
+real_log_store.py     the real log store, compared with the simulated one
+real_state_store.py   the real state store, compared with the simulated one
+"""

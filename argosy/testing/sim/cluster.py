@@ -1,8 +1,4 @@
-"""Nodes with disks in a world: how they start, crash and come back, and what is watched while they run.
-
-Owns `NodeStation` (a host, its simulated disk, its life) and `Cluster` (all nodes, their safety, their totals).
-Does not own what a host is made of: `build` makes one. Read next: argosy/testing/runner/simulation.py.
-"""
+"""Simulated nodes, which start, crash and restart from their disks, and the cluster that they form."""
 
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -28,22 +24,22 @@ if TYPE_CHECKING:
 
 SYNC_SECONDS = (0.0003, 0.002)
 FLUSH_SECONDS = (0.005, 0.1)
-# until rows are flushed: with none logs are cut soon, else replayed
+# How long rows stay in the memtable. With 0, logs are compacted soon. Otherwise they are replayed after a crash.
 MEMTABLE_FLUSH_SECONDS = (0.0, 1.0, COMMIT_DUE_SECONDS)
-DOWN_SECONDS = 1.0  # of a node whose disk broke
-REPLICA_COMPARE_SECONDS = 2.0  # how often all replicas are compared
+DOWN_SECONDS = 1.0  # downtime after a disk error or a crash in mid-step
+REPLICA_COMPARE_SECONDS = 2.0  # interval between comparisons of all replicas
 
 StoreFactory = Callable[["SimNode"], Any]
 StepObserver = Callable[["SimNode", Sequence[Any]], None]
-"""Called after each step of a node, before its effects, with groups that may have changed in it."""
+"""A callback that runs after each step of a node, before its effects, with the replicas that may have changed."""
 
 
 class SimNode(SimProcess):
-    """A node: a host while it is up, and a disk for ever.
+    """A simulated node: a disk that survives crashes, and a store while the node is up.
 
-    1. `life` rises at each start, before the host is made.
-    2. One that is `dead` never starts again: its disk is gone, or it was removed. One that is `doomed` has a torn disk
-       and does not know.
+    1. `incarnation` increases at each start, before the store is built.
+    2. A `dead` node never starts again, because it lost its disk or was removed.
+    3. `has_latent_corruption` means that the disk is corrupt and the node has not detected it yet.
     """
 
     def __init__(self, cluster: "SimCluster", node_id: int) -> None:
@@ -56,40 +52,41 @@ class SimNode(SimProcess):
         self.has_latent_corruption = False
         self.was_repaired = False  # whether a start has ever repaired its disk
         self.disk_latency_factor = 1.0
-        self.flush_blocked_until = 0.0  # no commit of its state that begins ends before then
-        self.stall_seconds = 0.0  # of the next sync of its journal, beside what it takes anyway
-        self.mid_step_crash: Callable[[int], int] | None = None  # how many frames of the next step with any still leave
-        # group 0's members, as the node's directory on disk keeps them
+        self.flush_blocked_until = 0.0  # No state commit completes before this time.
+        self.stall_seconds = 0.0  # extra latency of the next log sync
+        # If set, the node crashes in its next step that sends frames, and this function picks how many are sent first.
+        self.mid_step_crash: Callable[[int], int] | None = None
+        # The placement driver's members, as a real node stores them in its data directory.
         self.saved_routes: tuple[tuple[int, str], ...] = ()
-        self._support_version = -1  # the version of what others have granted, when it was last looked at
-        self._leader_states: dict[int, Any] = {}  # group -> the leadership here that was noted last
+        self._support_version = -1  # version of the support table at the last check
+        self._leader_states: dict[int, Any] = {}  # group -> the leader state last reported to the checker
         self.log_store: CheckedLogStore
         self.state_store: CheckedStateStore
         cluster.world.network.bind(self.address, self)
 
     @property
     def store(self) -> Any:
-        """The host that runs now."""
+        """The store of the running node."""
         assert self.port is not None, f"{self.name} is down"
         return self.port
 
     def hello(self) -> Hello:
-        """The host knows."""
+        """Return the store's handshake message."""
         hello: Hello = self.store.hello()
         return hello
 
     def save_routes(self, routes: tuple[tuple[int, str], ...]) -> None:
-        """Write group 0's members down for the next life."""
+        """Persist the placement driver's members for the next start."""
         self.saved_routes = routes
 
     def restart(self) -> None:
-        """Begin a new life from what the disk holds; nothing if it is up or dead. Who finds its disk torn is lost."""
+        """Start the node from its disk, unless it is up or dead. A node that cannot open its disk is lost."""
         if self.port is not None or self.dead:
             return
         self.incarnation += 1
         if self.incarnation > 1 and self.cluster.changes_addresses and self._can_change_address():
             self._change_address()
-        self.cluster.log(f"{self.name} starts life {self.incarnation}")
+        self.cluster.log(f"{self.name} starts incarnation {self.incarnation}")
         try:
             self.log_store, self.state_store = self._open_storage()
             self.state_store.space = DiskSpaceMonitor(
@@ -97,31 +94,34 @@ class SimNode(SimProcess):
             )
             store = self.cluster.build_store(self)
         except DiskError as error:
-            self.cluster.log(f"{self.name} does not start: {error}")
+            self.cluster.log(f"{self.name} fails to start: {error}")
             self._check_corruption_detection(detected=True)
             self.lose_disk()
         else:
             self._check_corruption_detection(detected=False)
             self._support_version = -1
-            # what was torn has been written anew, or is needed no more: all was read
+            # The start read everything, so any corrupt data has been overwritten or is not needed.
             self.has_latent_corruption = False
             self.start(store)
 
     def _can_change_address(self) -> bool:
-        """Would the others meet it at a new address? Only while each of them is up and knows where the rest is, and its
-        own disk knows where those of them are that it names, since any one may die before it has answered: where
-        several have moved at once, people help with --join."""
-        others, kept = [each for each in self.cluster.live_nodes() if each is not self], dict(self.saved_routes)
-        return {kept[each.node] == each.address for each in others if each.node in kept} == {True} and all(
+        """Return whether the other nodes would find this one at a new address.
+
+        All others must be up and know each other's addresses, and the addresses on this node's disk must be current,
+        because any one node may die before it responds. If several nodes move at once, a real cluster needs an
+        administrator to pass --join.
+        """
+        others, saved = [each for each in self.cluster.live_nodes() if each is not self], dict(self.saved_routes)
+        return {saved[each.node] == each.address for each in others if each.node in saved} == {True} and all(
             each.up and all(each.store.hooks.routes.address(other.node) == other.address for other in others)
             for each in others
         )
 
     def _change_address(self) -> None:
-        """From now on it has another address, and nobody is at the old one."""
+        """Move the node to a new address. Nothing listens at the old one."""
         self.address = f"{self.name}:{4480 + self.incarnation}"
         self.cluster.world.network.bind(self.address, self)
-        self.cluster.log(f"{self.name} is at {self.address} now")
+        self.cluster.log(f"{self.name} has moved to {self.address}")
 
     def _open_storage(self) -> tuple[CheckedLogStore, CheckedStateStore]:
         if self.cluster.files is not None:
@@ -132,12 +132,15 @@ class SimNode(SimProcess):
         return CheckedLogStore(*common_args, self._sync_delay), state
 
     def _repair(self) -> None:
-        """Quarantine the replicas with corrupt rows, as node/storage/integrity/repair.py does. Raises `DiskError` for an only copy."""
+        """Quarantine the replicas with corrupt rows, as node/storage/integrity/repair.py does.
+
+        Raises `DiskError` if such a replica is the only copy of its range.
+        """
         disk, lost = self.disk, self.disk.corrupt_keys()
         if not lost.spans() and not disk.diverged:
             return
         if disk.diverged and not self.has_latent_corruption:
-            raise Violation(f"the sound replicas {disk.diverged} of {self.name} were found to differ from the others")
+            raise Violation(f"the intact replicas {disk.diverged} of {self.name} were reported as diverged")
         self.was_repaired = True
         damage = classify_damage(disk.replica_states, lost, disk.diverged, affected_groups)
         if damage.irreplaceable:
@@ -156,27 +159,28 @@ class SimNode(SimProcess):
         disk.diverged.clear()
 
     def _check_corruption_detection(self, detected: bool) -> None:
-        """A disk that is torn has a changed bit; of real files, one that has is found torn."""
+        """Check that corruption is reported only if it was injected and, with real files, that it is never missed."""
         if detected != self.has_latent_corruption and (detected or self.cluster.files is not None):
-            raise Violation(f"the disk of {self.name} is {'torn' if detected else 'found whole, and it is not'}")
+            problem = "was reported corrupt, but is intact" if detected else "is corrupt, but passed its checks"
+            raise Violation(f"the disk of {self.name} {problem}")
 
     def corrupt_disk(self, pick: Callable[[int], int]) -> str:
-        """Flip a bit of what is stored; what was hit. Real files are read while they change, so the node is stopped."""
+        """Flip one stored bit, and describe its location. With real files, the node is stopped first."""
         if self.cluster.files is None:
             return self.disk.flip_random_bit(pick)
         self.crash()
         return self.cluster.files.flip_random_bit(self, pick)
 
     def crash(self, silent: bool = False) -> None:
-        """Lose what is only in memory, as a kill does, or (`silent`) a power cut."""
+        """Crash the node, which loses its memory. `silent` models a power cut instead of a kill."""
         self.cluster.log(f"{self.name} {'loses power' if silent else 'is killed'}")
         self.stop(silent)
         self.mid_step_crash = None
-        for part in (self.log_store, self.state_store):
-            part.crash(lambda count: self.world.rng.randint(0, count))
+        for store in (self.log_store, self.state_store):
+            store.crash(lambda count: self.world.rng.randint(0, count))
 
     def lose_disk(self) -> None:
-        """Its disk is gone, so it is dead for ever; people give it up and begin another node in its place."""
+        """Destroy the node's disk. The node is permanently dead, and the administrator replaces it."""
         if self.port is not None:
             self.crash(silent=True)
         elif self.cluster.files is not None:
@@ -185,15 +189,15 @@ class SimNode(SimProcess):
         self.cluster.replace_node(self)
 
     def _notify_observers(self, store: Any) -> None:
-        """Look at each group that the step may have changed, before anything of it is seen elsewhere.
+        """Show the observers each replica that this step may have changed, before its effects are visible elsewhere.
 
-        Nothing of a replica changes unless it cycles in that step, but for a leader's lease: that also hangs on what
-        other nodes have granted to this one, so all leaders are looked at when a grant has come.
+        A replica changes only in a step that processes it. The exception is a leader's lease, which also depends on the
+        support of other nodes, so all leaders are shown whenever the support table has changed.
         """
-        cluster, groups, support_version = self.cluster, store.replicas.by_group, store.liveness.table.version
+        cluster, replicas, support_version = self.cluster, store.replicas.by_group, store.liveness.table.version
         changed, leaders = [], []
         for each in store.processed:
-            if groups.get(each.group_id) is each:
+            if replicas.get(each.group_id) is each:
                 changed.append(each)
                 if each.raft.leader_state is not None:
                     leaders.append(each)
@@ -202,15 +206,15 @@ class SimNode(SimProcess):
                         cluster.safety.on_leader_elected(self.node, each)
         if support_version != self._support_version:
             self._support_version = support_version
-            leaders = [each for each in groups.values() if each.raft.leader_state is not None]
-        for watch in cluster.step_observers:
-            watch(self, changed)
+            leaders = [each for each in replicas.values() if each.raft.leader_state is not None]
+        for observer in cluster.step_observers:
+            observer(self, changed)
         if leaders:
             for check in cluster.leader_observers:
                 check(self, leaders)
 
     def execute_effects(self, effects: Effects) -> None:
-        """Frames leave, then the record goes to the disk: the order of node/drivers/event_loop.py."""
+        """Send the frames, then submit the log record, in the same order as node/drivers/event_loop.py."""
         store: Any = self.port
         if store.processed or store.liveness.table.version != self._support_version:
             self._notify_observers(store)
@@ -224,10 +228,10 @@ class SimNode(SimProcess):
         if effects.stop_reason is not None:
             self._on_store_stopped(effects.stop_reason)
         elif store.replicas.quarantined and not self.was_repaired:
-            raise Violation(f"{self.name} quarantines {store.replicas.quarantined}, though its disk was never damaged")
+            raise Violation(f"{self.name} quarantined {store.replicas.quarantined}, but its disk was never damaged")
 
     def _on_store_stopped(self, reason: str) -> None:
-        """Its host goes no further."""
+        """Handle a store that stopped itself. Only a disk error or a removal from the cluster justifies that."""
         if self.log_store.failed or self.state_store.failed:
             self.disk.failing_operation = ""
             self.crash()
@@ -235,22 +239,22 @@ class SimNode(SimProcess):
         elif self.store.removed_from_cluster:
             self._on_removed()
         else:
-            raise Violation(f"{self.name} stopped by itself: {reason}")
+            raise Violation(f"{self.name} stopped unexpectedly: {reason}")
 
     def _on_removed(self) -> None:
-        """It was removed and ends; people begin another node, so that the cluster does not shrink."""
+        """Shut down a removed node, and add a new one so that the cluster does not shrink."""
         self.crash()
         self.dead = True
-        self.cluster.log(f"{self.name} has left")
+        self.cluster.log(f"{self.name} has been removed")
         self.cluster.request_new_node()
 
     def _crash_during_step(self, effects: Effects, pick: Callable[[int], int]) -> None:
-        """It dies while it carries out a step: some frames have left, the record may be on its way to the disk."""
+        """Crash in the middle of a step, after sending some of its frames and maybe submitting its log record."""
         sends = effects.sends[: pick(len(effects.sends) + 1)]
         super().execute_effects(Effects(sends=sends))
         if effects.record is not None and pick(2):
             self.log_store.submit(effects.record)
-        self.cluster.log(f"{self.name} ends after {len(sends)} of {len(effects.sends)} frames of a step")
+        self.cluster.log(f"{self.name} crashes after sending {len(sends)} of {len(effects.sends)} frames of a step")
         self.crash()
         self.world.call_later(DOWN_SECONDS, self.restart)
 
@@ -265,38 +269,38 @@ class SimNode(SimProcess):
 
 
 class SimCluster:
-    """All nodes of a world."""
+    """All nodes of a simulation, with the hooks of its checkers and its administrator."""
 
     def __init__(self, world: SimWorld, build_store: StoreFactory) -> None:
         self.world = world
         self.build_store = build_store
         self.safety = RaftSafetyChecker()
         self.memtable_flush_seconds = Random(f"generations of {world.seed}").choice(MEMTABLE_FLUSH_SECONDS)
-        self.files: RealFiles | None = None  # where nodes' journals and states are real ones
+        self.files: RealFiles | None = None  # set if the nodes use the real log and state stores
         self.nodes: list[SimNode] = []
-        self.client_names: list[str] = []  # names of stations that are not nodes
+        self.client_names: list[str] = []  # names of the processes that are not nodes
         self.log: Callable[[str], None] = lambda text: None
-        self.changes_addresses = False  # whether nodes come back at other addresses
-        # name -> what an operator orders, by this chance
+        self.changes_addresses = False  # whether nodes restart at new addresses
+        # Name -> a function that starts the admin operation with the given random source.
         self.admin_operations: dict[str, Callable[[Random], None]] = {}
-        self.replace_node: Callable[[SimNode], None] = lambda node: None  # by an operator, if there is one
+        self.replace_node: Callable[[SimNode], None] = lambda node: None  # set by `MembershipAdmin`, if there is one
         self.request_new_node: Callable[[], None] = lambda: None
-        self.step_observers: list[StepObserver] = []  # of all these groups
-        self.leader_observers: list[StepObserver] = []  # of those that the node leads
+        self.step_observers: list[StepObserver] = []  # called with all changed replicas
+        self.leader_observers: list[StepObserver] = []  # called with the leaders only
         world.call_later(REPLICA_COMPARE_SECONDS, self._compare_periodically)
 
     def add_node(self) -> SimNode:
-        """One more node, not started yet; its number is its node id."""
+        """Create a node with the next node id, without starting it."""
         node = SimNode(self, len(self.nodes) + 1)
         self.nodes.append(node)
         return node
 
     def process_names(self) -> list[str]:
-        """Of everybody that the network knows."""
+        """Return the names of all nodes and clients."""
         return [node.name for node in self.nodes] + self.client_names
 
     def heal(self) -> None:
-        """Undo every fault: all ways open, all disks quick, all nodes up, but those that are dead."""
+        """Heal the network and all disks, and restart every node that is not dead."""
         self.world.network.heal()
         self.safety.clear_hooks()
         for node in list(self.nodes):
@@ -311,15 +315,15 @@ class SimCluster:
                 node.restart()
 
     def live_nodes(self) -> list[SimNode]:
-        """All that run or may run again."""
+        """Return the nodes that are running or can restart."""
         return [node for node in self.nodes if not node.dead]
 
     def can_lose_node(self, node: SimNode, min_survivors: int) -> bool:
-        """Whether all would live on without this node's disk: every group, by each replica's own word.
+        """Return whether every group keeps a quorum without this node, by the configuration of each replica.
 
-        Only while all others are well: what a node that is down holds nobody can say, and one that is doomed may be
-        given more until somebody finds out. A learner counts as a voter that has taken the place of a live one: it
-        may be ordered to in this very moment.
+        All other nodes must be healthy: the replicas of a stopped node are unknown, and a node with latent corruption
+        may receive more replicas before it fails. A learner on this node counts as a voter that has replaced a live
+        one, because that change may already be under way.
         """
         survivors = [each for each in self.nodes if each is not node and not each.dead]
         if (
@@ -346,14 +350,16 @@ class SimCluster:
         )
 
     def has_dead_member(self) -> bool:
-        """Whether a node that never comes back is a member of a group, by the word of any replica that runs."""
-        groups = [group for each in self.nodes if each.up for group in each.store.replicas.by_group.values()]
+        """Return whether any running replica has a dead node in its configuration."""
+        replicas = [replica for each in self.nodes if each.up for replica in each.store.replicas.by_group.values()]
         return any(
-            self.nodes[member.node - 1].dead for group in groups for member in all_members(group.raft.configuration)
+            self.nodes[member.node - 1].dead
+            for replica in replicas
+            for member in all_members(replica.raft.configuration)
         )
 
     def compare_replicas(self) -> None:
-        """All replicas that have applied as far hold the same rows."""
+        """Check that replicas with the same applied index hold the same rows."""
         self.safety.compare_replicas(
             (node.node, replica, node.state_store)
             for node in self.nodes

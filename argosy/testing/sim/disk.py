@@ -1,9 +1,7 @@
-"""The disk of a simulated node: what survives a crash, and a journal on it whose syncs take simulated time.
+"""The disk of a simulated node, and an in-memory log store whose syncs take simulated time.
 
-Owns `Disk` (the durable part of journal and state, and what may go wrong with it) and `MemoryJournal`, which behaves
-as node/storage/log/store.py does: what was submitted and not yet synced is lost, or not, when the node crashes; what finds no
-room waits for it; an error is final. Does not own rows (rows.py) nor time: whoever runs a node passes `later`.
-Read next: argosy/testing/sim/state_store.py.
+`MemoryLogStore` behaves like node/storage/log/store.py. A crash may or may not lose records that are submitted but not
+yet synced. Writes wait while the disk is full, and the first I/O error is final.
 """
 
 from bisect import bisect_left
@@ -19,38 +17,38 @@ from argosy.node.raft.messages import Entry
 
 DISK_CAPACITY_BYTES = 1 << 40
 
-DurableRow = tuple[bytes, bytes, bytes]  # a row: head, tail, value
-# all rows of a head, in order; never changed, so that a copy of all rows is one of a dict
+DurableRow = tuple[bytes, bytes, bytes]  # key prefix, key suffix, value
+# All rows with one prefix, in order. It is immutable, so copying a dict of chains copies all rows.
 RowChain = tuple[DurableRow, ...]
 RowsByPrefix = dict[bytes, RowChain]
 
 ScheduleEvent = Callable[[float, Callable[[], Any]], None]
-"""`later(seconds, act)`: after so many seconds run `act` and hand the event that it returns to the host.
+"""A function `schedule(seconds, action)` that runs `action` later and delivers the returned event to the store.
 
-Nothing is handed over for None. It is dropped when the node crashes before.
+Nothing is delivered if `action` returns None. The action is dropped if the node crashes first.
 """
 
 DiskLatency = Callable[[], float]
-"""How many seconds the next disk commit takes; a world draws it from its seed."""
+"""A function that returns the duration of the next disk commit in seconds."""
 
 
 class CorruptBytes(bytes):
-    """Stored bytes of which a bit has changed. Their checksum would tell it, so whoever reads them knows."""
+    """Stored bytes with a flipped bit. The type stands in for a failing checksum, so every reader detects it."""
 
     __slots__ = ()
 
 
 @dataclass(slots=True)
 class SimDisk:
-    """What of one node outlives a crash.
+    """The part of a node that survives a crash.
 
-    1. `logs` is what `recover` gives: each group's log and hard state as of the last durable record.
-    2. `rows` has no head without a row; `marks` is group -> (applied index, mark). Both change only by whole sealed
-       batches, in order (traps 4).
-    3. `room` is how many bytes are left: with none, nothing is written until there is some. `broken` is where the
-       next write of the journal fails: "write" (nothing of it arrives) or "sync" (some of it may); or it is "commit",
-       and the next one of the state fails (some of it may arrive).
-    4. What `flip` has changed is `Torn` until something else is written there; only `_flipped` heads may have such.
+    1. `logs` holds each group's log and hard state as of the last durable record.
+    2. `rows` has no empty chain, and `replica_states` maps a group to (applied index, replica state). Both change only
+       by whole batches and in order, so rows always match their applied index.
+    3. While `free_bytes` is 0, writes wait.
+    4. `failing_operation` names the next operation to fail: "write" (none of the log record is stored), "sync" (some
+       records may be) or "commit" (part of the state commit may be).
+    5. A corrupted value stays `CorruptBytes` until it is overwritten. Only `_corrupt_prefixes` can have such rows.
     """
 
     free_bytes: int = DISK_CAPACITY_BYTES
@@ -58,12 +56,12 @@ class SimDisk:
     logs: dict[int, RecoveredLog] = field(default_factory=dict)
     rows: RowsByPrefix = field(default_factory=dict)
     replica_states: dict[int, tuple[int, bytes]] = field(default_factory=dict)
-    # group and replica id, as in node/storage/disk/suspect_marker.py
+    # Pairs of group id and replica id, as in node/storage/disk/suspect_marker.py.
     diverged: set[tuple[int, int]] = field(default_factory=set)
     _corrupt_prefixes: list[bytes] = field(default_factory=list)
 
     def apply_record(self, record: LogRecord) -> None:
-        """A record has become durable."""
+        """Make a log record durable."""
         for each in record.groups:
             self._apply_group_record(each)
 
@@ -82,12 +80,12 @@ class SimDisk:
         if record.entries:
             position = record.first_index - log.base[0] - 1
             assert 0 <= position <= len(log.entries), (
-                f"group {record.group_id}: a hole in the log before {record.first_index}"
+                f"group {record.group_id}: gap in the log before index {record.first_index}"
             )
             log.entries[position:] = record.entries
 
     def apply_compaction(self, group_id: int, index: int) -> None:
-        """The entries at or below `index` have been deleted."""
+        """Delete the entries at or below `index`."""
         log = self.logs.get(group_id)
         count = index - log.base[0] if log is not None else 0
         if log is not None and 0 < count <= len(log.entries):
@@ -99,41 +97,44 @@ class SimDisk:
         put_row(self.rows, (prefix, suffix, value))
 
     def clear(self, first: bytes, last: bytes) -> None:
-        """Remove the rows of the heads first <= head < last durably."""
+        """Durably remove the rows with first <= prefix < last."""
         for prefix in [prefix for prefix in self.rows if first <= prefix < last]:
             del self.rows[prefix]
 
     def flip_random_bit(self, pick: Callable[[int], int]) -> str:
-        """Flip a bit of one stored entry's body, or of one row's value; what was hit, empty if nothing is there.
+        """Flip a bit in one entry's body or one row's value. Returns the location, or "" if nothing is stored.
 
-        `pick(count)` chooses one of so many.
+        `pick(count)` returns an index below `count`.
         """
         bodies = [
-            (group, position) for group, log in self.logs.items() for position, e in enumerate(log.entries) if e.body
+            (group_id, position)
+            for group_id, log in self.logs.items()
+            for position, entry in enumerate(log.entries)
+            if entry.body
         ]
         values = [row for chain in self.rows.values() for row in chain if row[2]]
         if not bodies and not values:
             return ""
         chosen = pick(len(bodies) + len(values))
         if chosen < len(bodies):
-            group, position = bodies[chosen]
-            entries = self.logs[group].entries
+            group_id, position = bodies[chosen]
+            entries = self.logs[group_id].entries
             entries[position] = entries[position]._replace(body=_flip_bit(entries[position].body, pick))
-            return f"an entry of group {group}"
+            return f"an entry of group {group_id}"
         return self.flip_row_bit(values[chosen - len(bodies)], pick)
 
     def flip_row_bit(self, row: DurableRow, pick: Callable[[int], int]) -> str:
-        """`flip` of this one."""
+        """Flip a bit in this row's value, and describe the location."""
         prefix, suffix, value = row
         self.put(prefix, suffix, _flip_bit(value, pick))
         self._corrupt_prefixes.append(prefix)
         return f"a row of {prefix!r}"
 
     def read_logs(self) -> dict[int, RecoveredLog]:
-        """Each group's log. Raises `DiskError` for a torn one."""
+        """Return a copy of each group's log. Raises `DiskError` if one is corrupt."""
         for group, log in self.logs.items():
             if any(map(_is_corrupt, log.entries)):
-                raise DiskError(f"the log of group {group} is torn: a checksum is wrong")
+                raise DiskError(f"the log of group {group} is corrupt: checksum mismatch")
         return {group: replace(log, entries=list(log.entries)) for group, log in sorted(self.logs.items())}
 
     def corrupt_keys(self) -> SpanSet:
@@ -145,10 +146,10 @@ class SimDisk:
         return lost
 
     def check_rows(self, first: bytes, last: bytes) -> None:
-        """For who reads the rows of the heads first <= head < last. Raises `DiskError` for a torn one."""
+        """Raise `CorruptionError` if a row with first <= prefix < last is corrupt."""
         for prefix, suffix, value in sorted(row for each in self._corrupt_prefixes for row in self.rows.get(each, ())):
             if first <= prefix < last and type(value) is CorruptBytes:
-                raise CorruptionError(f"the row {prefix!r}, {suffix!r} is torn: its checksum is wrong")
+                raise CorruptionError(f"the row {prefix!r}, {suffix!r} is corrupt: checksum mismatch")
 
 
 def _is_corrupt(entry: Entry) -> bool:
@@ -161,7 +162,7 @@ def _flip_bit(old: bytes, pick: Callable[[int], int]) -> CorruptBytes:
 
 
 class MemoryLogStore:
-    """`JournalPort` on a `Disk`: one sync at a time; what is submitted meanwhile gathers for the next one."""
+    """A log store on a `SimDisk`. One sync runs at a time, and records submitted meanwhile form the next."""
 
     def __init__(self, disk: SimDisk, schedule: ScheduleEvent, latency: DiskLatency) -> None:
         self._disk = disk
@@ -174,26 +175,26 @@ class MemoryLogStore:
         self.failed = False
 
     def recover(self) -> dict[int, RecoveredLog]:
-        """Each group's log, copied: the host may change what it gets."""
-        assert self._next_sequence == 0, "the journal is read once, before the first submit"
+        """Return a copy of each group's log, which the store may modify."""
+        assert self._next_sequence == 0, "the log store must be recovered before the first submit"
         return self._disk.read_logs()
 
     def submit(self, record: LogRecord) -> None:
-        """Take a record; `Synced` follows through `later`."""
-        assert self._next_sequence in (0, record.sequence), f"record {record.sequence} comes out of order"
+        """Queue a record. A `LogSynced` event follows when it is durable."""
+        assert self._next_sequence in (0, record.sequence), f"record {record.sequence} was submitted out of order"
         self._next_sequence = record.sequence + 1
         self._queued.append(record)
         if not self._syncing and not self.failed:
             self._start_sync()
 
     def compact(self, group_id: int, index: int) -> None:
-        """Note what may go; it goes with the next sync, as the real journal deletes while it appends."""
+        """Compact a log with the next sync, because the real log store also deletes as it appends."""
         self._pending_compactions[group_id] = max(index, self._pending_compactions.get(group_id, 0))
 
     def crash(self, pick_survivors: Callable[[int], int]) -> None:
-        """Lose what is not durable, except the first `survive(count)` of the `count` records on their way to the disk.
+        """Lose all unsynced records, except the first `pick_survivors(count)` of the `count` being synced.
 
-        A sync that was cut off may have reached the disk although nobody was told.
+        An interrupted sync may have reached the disk although it was never acknowledged.
         """
         for record in self._syncing[: pick_survivors(len(self._syncing))]:
             self._disk.apply_record(record)
@@ -206,10 +207,10 @@ class MemoryLogStore:
 
     def _finish_sync(self) -> Any:
         if self._disk.failing_operation in ("write", "sync"):
-            self.failed = True  # the first error is final (traps 23)
+            self.failed = True  # After a failed sync, no later write can be trusted.
             if self._disk.failing_operation == "write":
                 self._syncing = []
-            return DiskFailed(f"the journal cannot be written: an error on {self._disk.failing_operation}")
+            return DiskFailed(f"cannot write the Raft log: simulated {self._disk.failing_operation} error")
         if not self._disk.free_bytes:
             self._schedule(DISK_FULL_RETRY_SECONDS, self._finish_sync)
             return None
@@ -225,12 +226,12 @@ class MemoryLogStore:
 
 
 def put_row(rows: RowsByPrefix, row: DurableRow) -> bool:
-    """Write one row into a dict of chains; True if its head is new."""
+    """Write one row into a dict of chains. Returns True if its prefix is new."""
     prefix, suffix, _ = row
     chain = rows.get(prefix)
     if chain is None:
         rows[prefix] = (row,)
-    elif suffix < chain[0][1]:  # as a newer version's is
+    elif suffix < chain[0][1]:  # the common case, because a newer version sorts first
         rows[prefix] = (row,) + chain  # noqa: RUF005 - twice as fast
     else:
         first, end = find_row_slice(chain, prefix, suffix)
@@ -239,18 +240,18 @@ def put_row(rows: RowsByPrefix, row: DurableRow) -> bool:
 
 
 def delete_row(rows: RowsByPrefix, prefix: bytes, suffix: bytes) -> bool:
-    """Remove one row, if it is there; True if its head went with it."""
+    """Remove one row if it exists. Returns True if it was the last row of its prefix."""
     chain = rows.get(prefix)
     if chain is None:
         return False
     first, end = find_row_slice(chain, prefix, suffix)
-    rows[prefix] = left = chain[:first] + chain[end:]
-    if not left:
+    rows[prefix] = remaining = chain[:first] + chain[end:]
+    if not remaining:
         del rows[prefix]
-    return not left
+    return not remaining
 
 
 def find_row_slice(chain: RowChain, prefix: bytes, suffix: bytes) -> tuple[int, int]:
-    """The bounds of the slice of a chain that is this row: empty where it is not there, and would belong."""
+    """Return the slice bounds of a row in its chain. If the row is absent, the slice is empty at its position."""
     position = bisect_left(chain, (prefix, suffix))
     return position, position + (position < len(chain) and chain[position][1] == suffix)

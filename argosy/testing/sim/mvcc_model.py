@@ -1,17 +1,15 @@
-"""What stood when: whatever a node has answered of a time must be so for ever, and each attempt has one fate.
+"""A reference model of MVCC, which checks every reply of every node against the versions that were applied.
 
-Owns `Timeline`, which hears every reply of every host and sees every version as it is applied first. Workloads find a
-broken rule only where clients see something odd; here it is found as soon as it is broken:
+Workloads detect a broken rule only if a client observes an anomaly. This model detects the violation itself:
 
-    a read at T       tells the newest version below T of each key, whatever is written later            (R1 to R4, L2)
-    a commit at C     has a version of each written key, all at C, and of each key at most one           (C2 to C5, X5)
-                      what it read has not changed between its S and C                                         (C2, C5)
-                      is not sent anew to a changed range; at its S it takes a verdict if an answer was lost   (M4, C4)
-    a version         is never put under another attempt's intent                                             (C2, C2a)
-    an abort          is for ever: no version comes of it                                                          (F3)
-    what is closed    gets no intent any more, and what is safe holds none                                     (F4, F5)
-
-Does not own what clients see (workloads/). Read next: txn/protocol/replies.py.
+- A read returns the newest version below its timestamp, whatever is written later (rules R1 to R4 and L2).
+- A committed transaction has exactly one version of each written key, all at commit_ts (rules C2 to C5 and X5).
+- Its read set did not change between start_ts and commit_ts (rules C2 and C5).
+- It is not sent again to a range that has changed (rule M4).
+- A commit at start_ts needs a transaction record if a prewrite response was lost (rule C4).
+- No version is written under another transaction's intent (rules C2 and C2a).
+- An abort is final, and the transaction leaves no version (rule F3).
+- No intent is written at or below min_start_ts, and none remains at or below the safe point (rules F4 and F5).
 """
 
 from bisect import bisect_left
@@ -46,60 +44,62 @@ from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 from argosy.txn.requests.write import OnePhaseCommit, Prewrite
 
-RequestResponse = tuple[Any, Any]  # what was asked, what was answered
+RequestResponse = tuple[Any, Any]  # a request and its response
 Versions = dict[bytes, dict[int, bytes]]  # key -> timestamp -> row
 
 
 class MvccModel:
-    """Remembers versions, and what was said of them.
+    """A record of all applied versions, and of the replies that describe them.
 
-    1. `note_rows` is told of each entry's rows, by whoever applies them; the first one counts.
-    2. `_made` has, for each index that somebody has applied up to, how many rows were made by then: all make the same.
+    1. Every replica calls `record_rows` for each batch that it applies. Only the first report of an entry counts.
+    2. `_row_counts` holds the cumulative number of rows at each reported index, which is equal on all replicas.
     """
 
     def __init__(self) -> None:
-        self._applied: dict[int, int] = {}  # group -> index up to which its rows are known
-        self._row_counts: dict[int, dict[int, int]] = defaultdict(dict)  # group -> index -> rows
-        self._rows: list[RowMutation] = []  # all that were made
-        self._write_sets: dict[bytes, tuple[bytes, ...]] = {}  # attempt -> W, of those over several ranges
-        self.safe_point = 0  # of every range: up to there one has been told that it is safe
-        self._min_start_ts: dict[int, int] = {}  # group -> up to when it is closed
-        self._pending_min_start_ts: dict[int, int] = {}  # the same as of the entries that it is about to be told of
+        self._applied: dict[int, int] = {}  # group -> index up to which its rows are recorded
+        self._row_counts: dict[int, dict[int, int]] = defaultdict(dict)  # group -> index -> cumulative rows
+        self._rows: list[RowMutation] = []  # all applied mutations
+        self._write_sets: dict[bytes, tuple[bytes, ...]] = {}  # txn_id -> write set, for multi-range transactions
+        self.safe_point = 0  # the highest safe point of any range
+        self._min_start_ts: dict[int, int] = {}  # by group
+        self._pending_min_start_ts: dict[int, int] = {}  # by group; takes effect with the next `record_rows`
         self._intents: dict[bytes, Intent] = {}  # by key
-        self._rollbacks: set[tuple[bytes, bytes]] = set()  # (key, attempt)
-        # group -> the same, of the entries not told of yet
+        self._rollbacks: set[tuple[bytes, bytes]] = set()  # (key, txn_id)
+        # Group -> rollbacks that take effect with the next `record_rows`.
         self._pending_rollbacks: dict[int, list[tuple[bytes, bytes]]] = {}
-        self._outcomes: dict[bytes, int] = {}  # attempt -> its C, 0: aborted
-        self._prewritten: set[tuple[bytes, bytes]] = set()  # (key, attempt)
-        self._prewritten_twice: set[bytes] = set()  # attempts that were told so twice of a key
-        # attempts that took no verdict, though they read more than they wrote
+        self._outcomes: dict[bytes, int] = {}  # txn_id -> commit_ts, or 0 if aborted
+        self._prewritten: set[tuple[bytes, bytes]] = set()  # (key, txn_id)
+        self._prewritten_twice: set[bytes] = set()  # transactions with two prewrite responses for one key
+        # Transactions that committed without a transaction record, although they read keys that they did not write.
         self._committed_at_start_ts: set[bytes] = set()
-        self._range_versions: dict[bytes, int] = {}  # attempt -> the span version of its Write; 0 over several ranges
+        # txn_id -> range version of its one-phase commit; 0 if multi-range
+        self._range_versions: dict[bytes, int] = {}
         self._reads: list[RequestResponse] = []
         self._commits: list[RequestResponse] = []
 
     def attach(self, store: Any) -> None:
-        """Listen to a host from its start on: a `WatchedHost` (promises.py)."""
+        """Intercept the replies of a newly started `ObservedStore`."""
         reply = store.reply
 
-        def heard(request: Request, response: Any) -> None:
+        def recording_reply(request: Request, response: Any) -> None:
             handler = _RESPONSE_HANDLERS.get(type(response))
-            if handler is not None and type(request.message) is not ProxyRequest:  # it was heard where it comes from
+            # A proxied reply is recorded on the node that made it.
+            if handler is not None and type(request.message) is not ProxyRequest:
                 handler(self, request, response)
             reply(request, response)
 
-        store.reply = heard
+        store.reply = recording_reply
 
     def record_rows(self, group_id: int, index: int, rows: Sequence[RowMutation], prev_index: int = 0) -> None:
-        """A range has applied its entries behind `after`, up to `index`, and made these rows: known ones come first."""
-        row_counts, known = self._row_counts[group_id], self._applied.get(group_id, 0)
-        before = row_counts[prev_index] if prev_index > 1 else 0
-        row_counts[index] = before + len(rows)
-        if not group_id or index <= known:
+        """Record the rows written by the entries from `prev_index` + 1 to `index`, skipping those already known."""
+        row_counts, recorded_index = self._row_counts[group_id], self._applied.get(group_id, 0)
+        prev_count = row_counts[prev_index] if prev_index > 1 else 0
+        row_counts[index] = prev_count + len(rows)
+        if not group_id or index <= recorded_index:
             return
         self._applied[group_id] = index
-        if 0 < prev_index < known:
-            rows = rows[row_counts[known] - before :]
+        if 0 < prev_index < recorded_index:
+            rows = rows[row_counts[recorded_index] - prev_count :]
         self._rows += rows
         for prefix, suffix, value in rows:
             if suffix == INTENT_SUFFIX:
@@ -114,7 +114,7 @@ class MvccModel:
     def _record_version(self, key: bytes, txn_id: bytes) -> None:
         intent = self._intents.get(key)
         if intent is not None and intent.txn_id != txn_id:
-            raise Violation(f"the attempt {txn_id.hex()} writes {key!r} under the intent of {intent.txn_id.hex()}")
+            raise Violation(f"transaction {txn_id.hex()} wrote {key!r} under the intent of {intent.txn_id.hex()}")
 
     def _record_intent(self, group_id: int, key: bytes, row: bytes | None) -> None:
         if row is None:
@@ -125,11 +125,14 @@ class MvccModel:
         if intent.write_keys:
             self._write_sets[intent.txn_id] = intent.write_keys
         if (key, intent.txn_id) in self._rollbacks:
-            raise Violation(f"the attempt {intent.txn_id.hex()} is barred from {key!r}, and puts an intent there")
+            raise Violation(f"transaction {intent.txn_id.hex()} wrote an intent on {key!r} despite its rollback record")
         if max(self.safe_point, self._min_start_ts.get(group_id, 0)) >= intent.start_ts:
-            raise Violation(f"group {group_id} is closed, and takes an intent of {intent.start_ts} on {key!r}")
+            raise Violation(
+                f"group {group_id} accepted an intent on {key!r} whose start_ts {intent.start_ts} is at or below "
+                "its min_start_ts or the safe point"
+            )
 
-    # -- what is said ------------------------------------------------------------------------------------------------
+    # -- Replies -----------------------------------------------------------------------------------------------------
 
     def _on_done(self, request: Request, _: Any) -> None:
         message = request.message
@@ -139,10 +142,11 @@ class MvccModel:
             )
         elif type(message) is RaiseSafePoint:
             self.safe_point = max(message.timestamp, self.safe_point)
-            left = [key for key, intent in self._intents.items() if message.timestamp >= intent.start_ts]
-            if left:
+            unresolved = [key for key, intent in self._intents.items() if message.timestamp >= intent.start_ts]
+            if unresolved:
                 raise Violation(
-                    f"all up to {message.timestamp} is called safe, but an intent of then stands on {left[0]!r}"
+                    f"the safe point was raised to {message.timestamp}, but an older intent remains on "
+                    f"{unresolved[0]!r}"
                 )
 
     def _on_read(self, request: Request, response: Any) -> None:
@@ -162,9 +166,7 @@ class MvccModel:
             type(message) is not Put
             and self._range_versions.setdefault(message.txn_id, request.range_version) != request.range_version
         ):
-            raise Violation(
-                f"the attempt {message.txn_id.hex()} is committed, and sent again after its range has changed"
-            )
+            raise Violation(f"transaction {message.txn_id.hex()} was committed, and sent again after its range changed")
         implicit = type(message) is CommitRequest and message.txn_id not in self._outcomes
         if implicit and not message.chunk_count and not dict(message.writes).keys() >= set(message.reads):
             self._committed_at_start_ts.add(message.txn_id)
@@ -194,13 +196,13 @@ class MvccModel:
         first = self._outcomes.setdefault(txn_id, commit_ts)
         if first != commit_ts:
             raise Violation(
-                f"the attempt {txn_id.hex()} {_describe_outcome(first)}, and later {_describe_outcome(commit_ts)}"
+                f"transaction {txn_id.hex()} {_describe_outcome(first)}, and later {_describe_outcome(commit_ts)}"
             )
 
-    # -- what must be so ---------------------------------------------------------------------------------------------
+    # -- Final checks ------------------------------------------------------------------------------------------------
 
     def check(self) -> None:
-        """Once every intent is settled: all that was said is so."""
+        """Check all recorded replies against the versions. Every intent must be resolved first."""
         versions: Versions = {}
         for prefix, suffix, value in self._rows:
             if suffix[:1] == VERSION_SUFFIX and value is not None:
@@ -213,29 +215,32 @@ class MvccModel:
                 first, last = message.start, message.end
                 if response.resume_key is not None:
                     first, last = (response.resume_key, last) if message.reverse else (first, response.resume_key)
-                found = dict(response.rows)
+                rows = dict(response.rows)
                 history.check_values(
-                    ((key, found.get(key)) for key in history.keys_in_span(first, last)), response.read_ts
+                    ((key, rows.get(key)) for key in history.keys_in_span(first, last)), response.read_ts
                 )
         self._check_atomicity(versions)
-        if unsure := self._prewritten_twice & self._committed_at_start_ts:
-            raise Violation(f"the attempt {min(unsure).hex()} has missed an answer, and is committed without a verdict")
+        if ambiguous := self._prewritten_twice & self._committed_at_start_ts:
+            raise Violation(
+                f"transaction {min(ambiguous).hex()} lost a prewrite response, but committed without a transaction "
+                "record"
+            )
         for message, response in self._commits:
             if type(message) in (OnePhaseCommit, CommitRequest) and response.commit_ts > message.start_ts:
                 history.check_read_set_unchanged(message, response.commit_ts)
 
     def _check_atomicity(self, versions: Versions) -> None:
-        """All of an attempt's writes stand at one time, or none."""
-        made: dict[bytes, dict[bytes, int]] = {}  # attempt -> key -> when
+        """Check that either all writes of a transaction exist at one timestamp, or none do."""
+        written: dict[bytes, dict[bytes, int]] = {}  # txn_id -> key -> commit_ts
         for key, rows in versions.items():
             for commit_ts, row in rows.items():
                 txn_id = row[VERSION_TXN_ID]
                 outcome = self._outcomes.setdefault(txn_id, commit_ts)
                 if outcome != commit_ts:
                     raise Violation(
-                        f"the attempt {txn_id.hex()} {_describe_outcome(outcome)}, and wrote {key!r} at {commit_ts}"
+                        f"transaction {txn_id.hex()} {_describe_outcome(outcome)}, but wrote {key!r} at {commit_ts}"
                     )
-                made.setdefault(txn_id, {})[key] = commit_ts
+                written.setdefault(txn_id, {})[key] = commit_ts
         write_sets = dict(self._write_sets)
         for message, _ in self._commits:
             write_sets[message.txn_id] = (
@@ -243,31 +248,36 @@ class MvccModel:
             )
         for txn_id, keys in write_sets.items():
             outcome = self._outcomes.get(txn_id, 0)
-            missing = set(keys) - made.get(txn_id, {}).keys()
+            missing = set(keys) - written.get(txn_id, {}).keys()
             if outcome and missing:
                 raise Violation(
-                    f"the attempt {txn_id.hex()} {_describe_outcome(outcome)}, but never wrote {min(missing)!r}"
+                    f"transaction {txn_id.hex()} {_describe_outcome(outcome)}, but never wrote {min(missing)!r}"
                 )
 
 
 class _VersionHistory:
-    """All versions, in order."""
+    """All versions of all keys, sorted for lookup by timestamp."""
 
     def __init__(self, versions: Versions) -> None:
         self._keys = sorted(versions)
         self._versions = versions
-        self._timestamps = {key: sorted(found) for key, found in versions.items()}
+        self._timestamps = {key: sorted(rows) for key, rows in versions.items()}
 
     def keys_in_span(self, first: bytes, last: bytes) -> list[bytes]:
-        """The keys in [first, last) that ever had a version."""
+        """Return the keys in [first, last) that ever had a version."""
         return self._keys[bisect_left(self._keys, first) : bisect_left(self._keys, last)]
 
     def check_values(self, values: Iterable[tuple[bytes, bytes | None]], read_ts: int) -> None:
-        """A transaction that read at its S may have written at just that time, later: both sides of it are right."""
+        """Check the values returned by a read at `read_ts`.
+
+        A transaction may later commit at the timestamp at which it read, so the value before or after a write at
+        exactly `read_ts` is accepted.
+        """
         for key, value in values:
             if value != self._value_before(key, read_ts) and value != self._value_before(key, read_ts + 1):
                 raise Violation(
-                    f"a read of {key!r} at {read_ts} found {value!r}, but there stands {self._value_before(key, read_ts)!r}"
+                    f"a read of {key!r} at {read_ts} returned {value!r}, but the committed value is "
+                    f"{self._value_before(key, read_ts)!r}"
                 )
 
     def _value_before(self, key: bytes, ts: int) -> bytes | None:
@@ -277,7 +287,7 @@ class _VersionHistory:
         return None if row[0] else row[VERSION_VALUE]
 
     def check_read_set_unchanged(self, message: OnePhaseCommit | CommitRequest, commit_ts: int) -> None:
-        """Nobody else has written what an attempt read, after its S and up to its C."""
+        """Check that no other transaction wrote a key of the read set in (start_ts, commit_ts]."""
         for key in self._read_set(message):
             timestamps = self._timestamps.get(key, [])
             for version_ts in timestamps[
@@ -285,8 +295,8 @@ class _VersionHistory:
             ]:
                 if self._versions[key][version_ts][VERSION_TXN_ID] != message.txn_id:
                     raise Violation(
-                        f"the attempt {message.txn_id.hex()} read {key!r} at {message.start_ts} and is committed at {commit_ts}, "
-                        f"but somebody else wrote that key at {version_ts}"
+                        f"transaction {message.txn_id.hex()} read {key!r} at {message.start_ts} and "
+                        f"committed at {commit_ts}, but another transaction wrote that key at {version_ts}"
                     )
 
     def _read_set(self, message: OnePhaseCommit | CommitRequest) -> Iterator[bytes]:
@@ -296,7 +306,7 @@ class _VersionHistory:
 
 
 def _describe_outcome(commit_ts: int) -> str:
-    return f"is committed at {commit_ts}" if commit_ts else "is aborted"
+    return f"was committed at {commit_ts}" if commit_ts else "was aborted"
 
 
 _RESPONSE_HANDLERS: dict[type, Callable[[MvccModel, Request, Any], None]] = {

@@ -1,24 +1,19 @@
-"""Links between simulated nodes and clients: frames in order, with latency; silence, cuts and partitions.
+"""The simulated network: ordered connections with latency, bandwidth limits, partitions and frame faults.
 
-Owns link numbers, what is under way, and which ways are blocked. A blocked way holds its frames back: if it opens in
-time they arrive late, else the link dies on both sides, as TCP would have it. Does not own how long a frame takes
-(ways.py), time (the world's) nor who speaks.
+A blocked path holds its frames back. If it opens in time, they arrive late. Otherwise the connection times out at both
+ends, as with TCP.
 
-In half of the worlds TCP reports unacknowledged packets, as on Linux, so heartbeats close a blocked link within a
-second (node/transport/heartbeat.py). In the others the link is only suspect until it dies.
+For half of the seeds, TCP reports unacknowledged packets, as on Linux, so heartbeats close a blocked connection within
+a second (node/transport/heartbeat.py). For the others, the connection is only suspect until it times out.
 
-Requests, replies and snapshots arrive at most once, as long as their link stands, and in order; but requests and
-replies may straggle, as those do that another node passes on (node/raftstore/proxy.py). Raft and support
-frames may be lost, and while `shares` says so they also arrive twice, or late and out of order, also after frames
-that were sent later. The real link (TCP) does that only where one link takes another's place, but no rule of
-node/liveness/support.py or node/raft/ stands on the order: stamps, stretches, lives, terms and rounds tell what is old. What
-no rule allows for is a frame of a link that has gone, or of a node's former life after a newer one has greeted: a
-newer link takes the older one's place, with all that was under way there. Read next: argosy/testing/sim/world.py.
+Requests, replies and snapshots arrive at most once and in order, as long as their connection is up. Requests and
+replies may also be delayed past later ones, as proxied ones are (node/raftstore/proxy.py).
 
-What the ways between simulated stations are like: how long a frame takes, how large it is.
-
-Owns `Ways` (one per run) and `Slow` (a way that is slow for a while). Does not own order, loss or partitions.
-Read next: argosy/testing/sim/network.py.
+Raft and support frames may be dropped, duplicated or reordered, according to `fault_probabilities`. TCP does that only
+when one connection replaces another, but no rule of node/liveness/support.py or node/raft relies on order: send times,
+support epochs, incarnations, terms and rounds identify stale messages. The protocols do assume that no frame arrives
+from a closed connection, or from a node's earlier incarnation after the handshake of a newer one. A new connection
+therefore replaces the old one and discards its frames in flight.
 """
 
 from collections.abc import Callable, Collection
@@ -50,17 +45,17 @@ if TYPE_CHECKING:
     from argosy.testing.sim.world import ProcessStepper, SimProcess, SimWorld
 
 
-ROW_OVERHEAD_BYTES = 40  # of a frame's row, beside its byte strings: about
-LATENCY_SECONDS_MAX = 5.0  # a link on which a frame took longer than that would be given up, as TCP does
+ROW_OVERHEAD_BYTES = 40  # approximate size of a frame's row, apart from its byte strings
+LATENCY_SECONDS_MAX = 5.0  # TCP would give up on a connection with a higher latency.
 
 
 @dataclass(frozen=True, slots=True)
 class LinkModel:
-    """How long a frame takes from one station to another, in seconds.
+    """The latency distribution of frames, in seconds.
 
-    `least` is drawn once for each pair of stations; each frame takes up to `spread` times that more. Some share has
-    a hiccup, which holds up all behind it: any length up to the longest is as likely (`power` 1), or nearly all are
-    short and few are very long (a larger power).
+    A base latency is drawn once for each pair of processes, and each frame takes up to `jitter` times that longer. Some
+    frames also have a spike, which delays all frames behind them. With `spike_exponent` 1, spikes are uniform up to
+    `spike_seconds`. With a larger exponent, most are short and a few are very long.
     """
 
     name: str
@@ -71,7 +66,7 @@ class LinkModel:
     spike_exponent: float
 
     def sample_latency(self, base_latency: float, rng: Random) -> float:
-        """For one frame."""
+        """Return a random latency for one frame."""
         seconds = base_latency * (1.0 + self.jitter * rng.random())
         if rng.random() < self.spike_probability:
             seconds += self.spike_seconds * rng.random() ** self.spike_exponent
@@ -84,23 +79,24 @@ JITTERY = LinkModel("uneven", (0.0003, 0.002), 4.0, 0.03, 1.5, 5.0)
 
 
 def random_link_model(seed: int) -> LinkModel:
-    """Those of a seed's run: as in one room most of the time."""
+    """Return the link model of a seed. Most seeds use a LAN."""
     return Random(f"ways of {seed}").choices((LAN, WAN, JITTERY), (4, 1, 1))[0]
 
 
 @dataclass(slots=True)
 class Slowdown:
-    """A way that is slow: everything takes `factor` times as long, and at most so many bytes a second get through.
+    """A slow path, with `factor` times the latency and an optional bandwidth limit.
 
-    A frame with a hiccup is not held up for minutes by that, or the way would be slow long after its time.
+    The multiplied latency is capped. Otherwise a frame with a spike would block the path for minutes, long after the
+    fault has ended.
     """
 
     factor: float = 1.0
-    bytes_per_second: float = 0.0  # 0: any number
-    busy_until: float = 0.0  # when what was sent before is through
+    bytes_per_second: float = 0.0  # 0 means unlimited.
+    busy_until: float = 0.0  # when the frames sent so far have been transmitted
 
     def delivery_seconds(self, now: float, latency: float, payload: Any) -> float:
-        """How long a frame that is sent now takes."""
+        """Return the delivery time in seconds of a frame that is sent at `now`."""
         latency = min(latency * self.factor, max(latency, LATENCY_SECONDS_MAX))
         if not self.bytes_per_second:
             return latency
@@ -109,7 +105,7 @@ class Slowdown:
 
 
 def frame_bytes(payload: Any) -> int:
-    """About how many bytes a frame's payload has on the wire."""
+    """Return the approximate size of a frame's payload on the wire."""
     if isinstance(payload, bytes):
         return ROW_OVERHEAD_BYTES + len(payload)
     if isinstance(payload, tuple | list):
@@ -117,26 +113,27 @@ def frame_bytes(payload: Any) -> int:
     return ROW_OVERHEAD_BYTES
 
 
-CONNECTION_TIMEOUT_SECONDS = (1.0, 6.0)  # how long a blocked link lives
-REORDER_SECONDS_MAX = 2.0  # how late a frame out of order comes, at most; most are much earlier
+CONNECTION_TIMEOUT_SECONDS = (1.0, 6.0)  # how long a blocked connection survives
+REORDER_SECONDS_MAX = 2.0  # maximum delay of a reordered frame; most delays are much shorter
 UNRELIABLE_KINDS = frozenset((RAFT, SUPPORT))
-DROPPED, DUPLICATED, REORDERED = "lost", "twice", "astray"  # what may become of a loose frame
-RPC_DELAYED, SUPPORT_DROPPED = "straggling", "unheard"  # of requests and replies; of support alone, which is lost
-# of Raft's: a leader may send an Append without entries at any time, and the entries may be lost
-ENTRIES_DROPPED = "emptied"
-RESET_BEFORE_REPLY = "severed"  # of replies to nodes: the link breaks before one of the `DEEDS` is told
+# The frame faults. Their values appear in the trace.
+DROPPED, DUPLICATED, REORDERED = "dropped", "duplicated", "reordered"  # Raft and support frames
+RPC_DELAYED = "delayed"  # requests and replies
+SUPPORT_DROPPED = "discarded"  # support frames only
+ENTRIES_DROPPED = "stripped of their entries"  # legal, because a leader may send an empty Append at any time
+RESET_BEFORE_REPLY = "lost in a connection reset"  # one of the `WRITE_REPLIES`, on its way to a node
 WRITE_REPLIES = (PrewriteResponse, Committed, TxnRecordResponse, RolledBack)
-RPC_DELAY_SECONDS = (0.5, 3.0)  # mostly so late that another copy has been sent
+RPC_DELAY_SECONDS = (0.5, 3.0)  # usually long enough for the sender to retry
 
 
 @dataclass(eq=False, slots=True)
 class ConnectionEnd:
-    """One station's end of a link; `due` is when the last frame to this end arrives, `least` the way's latency."""
+    """One process's end of a connection. `last_delivery_at` is when the last frame sent to this end arrives."""
 
     connection_id: int
     process: "SimProcess"
     stepper: "ProcessStepper"
-    path: tuple[str, str]  # to this end: (source, target) names
+    path: tuple[str, str]  # (source, target) names, in the direction of this end
     base_latency: float
     peer: "ConnectionEnd" = field(repr=False, default=None)  # type: ignore[assignment]
     up: bool = True
@@ -146,17 +143,17 @@ class ConnectionEnd:
     timeout_pending: bool = False
 
     def deliver(self, frame: Frame) -> None:
-        """A frame's time has come."""
+        """Hand a frame to the process, unless this end is closed."""
         if self.up:
             self.stepper.deliver(frame)
 
 
 class SimNetwork:
-    """All links of one world.
+    """All connections of one simulation.
 
-    1. A link number is never used twice; each end of a link has its own.
-    2. What one end sends arrives at the other in order while `shares` is empty; snapshots always do.
-    3. Between two nodes stands one link: a newer one takes its place.
+    1. Each end of a connection has its own id, which is never reused.
+    2. Frames arrive in order while `fault_probabilities` is empty. Snapshots always do.
+    3. Two nodes have at most one connection, and a newer one replaces it.
     """
 
     def __init__(self, rng: Random, world: "SimWorld") -> None:
@@ -165,10 +162,10 @@ class SimNetwork:
         self._after = world.call_later
         self._ends: dict[int, ConnectionEnd] = {}
         self._last_connection_id = 0
-        self._by_address: dict[str, SimProcess] = {}  # by address
-        self._by_hostname: dict[str, SimProcess] = {}  # by host, as a name service has it
+        self._by_address: dict[str, SimProcess] = {}
+        self._by_hostname: dict[str, SimProcess] = {}  # like a name service
         self._base_latencies: dict[tuple[str, str], float] = {}  # (name, name) -> latency of this pair
-        # (source, target) -> end of the link between two nodes
+        # The connection of each pair of nodes, by their sorted names.
         self._node_connections: dict[tuple[str, str], ConnectionEnd] = {}
         self._partitions: dict[int, frozenset[tuple[str, str]]] = {}
         self._last_partition_id = 0
@@ -176,29 +173,29 @@ class SimNetwork:
         self.link_model = LAN
         self.reports_loss = Random(f"loss reports of {world.seed}").random() < 0.5
         self.connection_timeout_seconds = CONNECTION_TIMEOUT_SECONDS
-        self.fault_probabilities: dict[str, float] = {}  # of the frames, by what becomes of them
-        self.fault_counts: dict[str, int] = {}  # how many of them were
+        self.fault_probabilities: dict[str, float] = {}  # frame fault -> probability per frame
+        self.fault_counts: dict[str, int] = {}  # frame fault -> affected frames
         self.slowdowns: dict[tuple[str, str], Slowdown] = {}  # (source, target) names
-        self.encode_payloads = False  # push every payload through its encoding
+        self.encode_payloads = False  # whether to encode and decode every payload
         self.frames_sent = 0
         self.on_frame: Callable[[SimProcess, SimProcess, Frame], None] | None = None
-        self.on_frame_fault: Callable[[str], None] = lambda fault: None  # what becomes of the frame that was sent last
+        self.on_frame_fault: Callable[[str], None] = lambda fault: None  # reports a fault of the frame sent last
         self.on_frame_blocked: Callable[[SimProcess, Frame, float], None] = lambda source, frame, seconds: None
 
     def bind(self, address: str, process: "SimProcess") -> None:
-        """This station listens at this address, and no longer at the one before."""
+        """Make a process listen at this address instead of its previous one."""
         host = address.partition(":")[0]
-        self._by_address = {at: each for at, each in self._by_address.items() if each is not process} | {
+        self._by_address = {bound: each for bound, each in self._by_address.items() if each is not process} | {
             address: process
         }
         self._by_hostname[host] = process
 
-    # -- links -----------------------------------------------------------------------------------------------------
+    # -- Connections -------------------------------------------------------------------------------------------------
 
     def dial(self, process: "SimProcess", node: int, address: str) -> None:
-        """Connect a station to an address; LinkUp for both, or LinkDown(-1, node), follows.
+        """Connect a process to an address. Both ends get `Connected`, or the dialer gets `Disconnected(-1, node)`.
 
-        Clients find a node by its host's name, wherever it is: they may rest while all nodes move.
+        Clients resolve a node by host name, regardless of its port, because all nodes may move while a client is idle.
         """
         target = self._by_address.get(address) if process.node else self._by_hostname.get(address.partition(":")[0])
         if target is None or not target.up:
@@ -241,7 +238,7 @@ class SimNetwork:
         return end
 
     def _replace_connection(self, near: ConnectionEnd) -> None:
-        """A new link between two nodes: the one that stood there is gone, for both."""
+        """Register a new connection between two nodes, and destroy their previous one at both ends."""
         names = sorted((near.process.name, near.peer.process.name))
         old = self._node_connections.get((names[0], names[1]))
         if old is not None and old.connection_id in self._ends:
@@ -249,14 +246,14 @@ class SimNetwork:
         self._node_connections[names[0], names[1]] = near
 
     def _base_latency(self, one: str, other: str) -> float:
-        """The latency of a pair of stations."""
+        """Return the base latency between two processes, which is drawn on first use."""
         pair = (one, other) if one < other else (other, one)
         if pair not in self._base_latencies:
             self._base_latencies[pair] = self._rng.uniform(*self.link_model.base_latency_range)
         return self._base_latencies[pair]
 
     def execute_effects(self, process: "SimProcess", effects: Effects) -> None:
-        """Send a step's frames, each from the end with its number, unless that is down; then dial, and hang up."""
+        """Send a step's frames over the connections that are up, then dial and disconnect as it requested."""
         for connection_id, kind, payload in effects.sends:
             end = self._ends.get(connection_id)
             if end is None or not end.up:
@@ -288,7 +285,7 @@ class SimNetwork:
         return self.reports_loss and (not end.peer.up or end.path in self.blocked or end.peer.path in self.blocked)
 
     def _hold_blocked_frame(self, end: ConnectionEnd, frame: Frame) -> None:
-        """The way to this end is blocked."""
+        """Hold back a frame, because the path to this end is blocked."""
         if not end.blocked_frames:
             end.blocked_since = self._world.now
         self.on_frame_blocked(end.peer.process, frame, self._world.now - end.blocked_since)
@@ -296,16 +293,16 @@ class SimNetwork:
         self._schedule_timeout(end.peer)
 
     def connection_ids(self) -> list[int]:
-        """The numbers of all ends that are up."""
+        """Return the ids of all connection ends that are up."""
         return [end.connection_id for end in self._ends.values() if end.up]
 
     def describe(self, connection_id: int) -> str:
-        """Whose link this is."""
+        """Return the names of the two processes of a connection."""
         end = self._ends[connection_id]
         return f"{end.process.name} - {end.peer.process.name}"
 
     def disconnect(self, connection_id: int, notify: bool = False) -> None:
-        """Close a station's end; the station itself is told only on demand."""
+        """Close one end of a connection. Its own process gets `Disconnected` only if `notify` is set."""
         end = self._ends.get(connection_id)
         if end is not None and end.up:
             self._close(end)
@@ -313,7 +310,7 @@ class SimNetwork:
                 end.process.post(Disconnected(connection_id))
 
     def crash(self, process: "SimProcess", silent: bool) -> None:
-        """Every link of a station dies; if `silent`, as in a power cut, the others notice only after a while."""
+        """Close all connections of a process. If `silent`, as in a power cut, its peers notice only after a timeout."""
         for end in [end for end in self._ends.values() if end.process is process]:
             if silent:
                 end.up = False
@@ -323,7 +320,7 @@ class SimNetwork:
                 self._close(end)
 
     def _close(self, end: ConnectionEnd) -> None:
-        """This end is gone at once; the other hears of it after all that was sent before."""
+        """Close this end at once. The peer notices after it has received all earlier frames."""
         end.up = False
         other = end.peer
         if other.blocked_frames or other.path in self.blocked:
@@ -332,17 +329,17 @@ class SimNetwork:
             self._after_pending_frames(other, lambda: self._destroy_connection(end))
 
     def _schedule_timeout(self, end: ConnectionEnd) -> None:
-        """Nothing gets through: unless the way opens first, the link dies."""
+        """Destroy a blocked connection after a timeout, unless the path opens first."""
         if end.timeout_pending:
             return
         end.timeout_pending = True
 
-        def look() -> None:
+        def on_timeout() -> None:
             end.timeout_pending = False
             if end.peer.blocked_frames or not end.up:
                 self._destroy_connection(end)
 
-        self._after(self._rng.uniform(*self.connection_timeout_seconds), look)
+        self._after(self._rng.uniform(*self.connection_timeout_seconds), on_timeout)
 
     def _destroy_connection(self, end: ConnectionEnd) -> None:
         for each in (end, end.peer):
@@ -352,27 +349,27 @@ class SimNetwork:
                 each.up = False
                 each.process.post(Disconnected(each.connection_id))
 
-    # -- delivery --------------------------------------------------------------------------------------------------
+    # -- Delivery ----------------------------------------------------------------------------------------------------
 
     def block(self, paths: Collection[tuple[str, str]]) -> int:
-        """Nothing gets from source to target on these ways until `open` is called with what this returns."""
+        """Block these (source, target) paths, and return an id for `unblock`."""
         self._last_partition_id += 1
         self._partitions[self._last_partition_id] = frozenset(paths)
         self.blocked |= self._partitions[self._last_partition_id]
         return self._last_partition_id
 
     def unblock(self, partition_id: int) -> None:
-        """These ways are open again, as far as no other cut blocks them; what was held back there arrives."""
+        """Remove a partition, and deliver the frames held back on paths that no other partition blocks."""
         self._partitions.pop(partition_id, None)
-        self.blocked = frozenset(way for paths in self._partitions.values() for way in paths)
+        self.blocked = frozenset(path for paths in self._partitions.values() for path in paths)
         for end in list(self._ends.values()):
             if end.blocked_frames and end.path not in self.blocked:
-                held, end.blocked_frames = end.blocked_frames, []
-                for frame in held:
+                frames, end.blocked_frames = end.blocked_frames, []
+                for frame in frames:
                     self._schedule_delivery(end, frame)
 
     def heal(self) -> None:
-        """All ways are open, quick and orderly."""
+        """Remove all partitions, slowdowns and frame faults."""
         self.fault_probabilities.clear()
         self.slowdowns.clear()
         for partition_id in list(self._partitions):
@@ -382,7 +379,7 @@ class SimNetwork:
         return (source.name, target.name) in self.blocked
 
     def _inject_frame_fault(self, end: ConnectionEnd, frame: Frame) -> bool:
-        """What becomes of a frame: whether it does not come in its turn."""
+        """Maybe apply a fault to a frame. Returns True if the frame must not be delivered normally."""
         if (
             RESET_BEFORE_REPLY in self.fault_probabilities
             and end.process.node
@@ -400,11 +397,11 @@ class SimNetwork:
             return True
         if frame.kind == RAFT and self._should_inject(ENTRIES_DROPPED):
             frame.payload = tuple(map(_strip_entries, frame.payload))
-        for name in (DUPLICATED, REORDERED):
-            if self._should_inject(name):
-                late = REORDER_SECONDS_MAX * self._rng.random() ** 3
-                self._after(self._latency(end) + late, partial(end.deliver, frame))
-                return name == REORDERED
+        for fault in (DUPLICATED, REORDERED):
+            if self._should_inject(fault):
+                delay = REORDER_SECONDS_MAX * self._rng.random() ** 3
+                self._after(self._latency(end) + delay, partial(end.deliver, frame))
+                return fault == REORDERED
         return False
 
     def _should_inject(self, fault: str) -> bool:
@@ -424,7 +421,7 @@ class SimNetwork:
         heappush(world.event_queue, (end.last_delivery_at, next(world.sequence), end.deliver, frame))
 
     def _after_pending_frames(self, end: ConnectionEnd, action: Callable[[], None]) -> None:
-        """After everything that was sent to this end before."""
+        """Run `action` after all frames already sent to this end have arrived."""
         end.last_delivery_at = max(end.last_delivery_at, self._world.now + self._latency(end))
         self._world.call_at(end.last_delivery_at, action)
 
@@ -433,7 +430,10 @@ class SimNetwork:
 
 
 def _contains_write_reply(frame: Frame) -> bool:
-    """Most replies between nodes are ticks and receipts of reports, whose loss leaves nobody in doubt."""
+    """Return whether the frame has the reply to a write.
+
+    Most replies between nodes are timestamps and heartbeat acknowledgements, whose loss causes no ambiguity.
+    """
     return frame.kind == REPLIES and any(type(decode(body)) in WRITE_REPLIES for _, body in frame.payload)
 
 

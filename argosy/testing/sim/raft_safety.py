@@ -1,21 +1,18 @@
-"""What must hold in every node at every moment: Raft's safety, and that replicas are copies.
+"""Continuous checks of Raft's safety properties (Raft paper, figure 3), and of the equality of replicas.
 
-Owns `Safety`, fed by a cluster as it runs. Does not own what clients see (linear.py, serial.py).
+- Election Safety: a term has at most one leader.
+- Leader Append-Only: a leader never replaces entries of its own log.
+- Log Matching: an index and term identify one entry and its predecessor, and therefore all earlier entries.
+- Leader Completeness: a new leader holds the last entry that was applied under an earlier leader.
+- State Machine Safety: no two replicas apply different entries at one index.
+- A replica's stored term never decreases, and its vote never changes within a term (section 5.2).
+- A node applies only entries that are durable in its own log.
+- A removed replica is never created again on its node.
+- The same entries produce the same rows. Replicas at one applied index have the same rows, bounds and members.
+- The rows of a range that is frozen for a merge do not change until the merge is rolled back (rule M3).
 
-    Election Safety         one leader in a term                                         (Raft paper, figure 3)
-    Leader Append-Only      who leads a term replaces nothing of its log in it
-    Log Matching            an index and term name one entry, and one entry before it: so all before it, too
-    Leader Completeness     who takes office holds the last entry that was applied under an earlier leader
-    State Machine Safety    no two replicas apply different entries at an index
-    one vote                a term never falls, and in one term a vote never changes       (5.2, traps 1)
-    durable first           what is applied lies durably in the own journal                (traps 3)
-    gone for good           who has left a node is not made there again                   (traps 9)
-    copies                  the same entries make the same rows; replicas at an index hold the same rows, bounds,
-                            members
-    frozen for a merge      a range keeps its rows until it thaws                                             (M3)
-
-Each is looked at where it could change: records on their way to a journal, batches of rows, who leads after a step.
-Read next: argosy/testing/sim/cluster.py.
+Each property is checked where it could break: on log records as they are submitted, on batches of applied rows, and on
+leaders after each step.
 """
 
 from collections import defaultdict
@@ -35,7 +32,7 @@ from argosy.testing.sim.state_store import MemoryStateStore, RowMutation
 
 
 class SubmittedLog:
-    """The log of one group on one node, as of all that was submitted: `terms` are those from the index `base` on."""
+    """One replica's log, including records that are not yet durable. `terms` starts at the index `base`."""
 
     __slots__ = ("base", "term", "terms", "vote")
 
@@ -46,43 +43,46 @@ class SubmittedLog:
 
 
 class GroupHistory:
-    """What replicas of one group have written and applied, by index."""
+    """The entries that the replicas of one group have logged and applied."""
 
     __slots__ = ("applied", "batches", "entries", "logged")
 
     def __init__(self) -> None:
-        self.logged: dict[int, dict[int, tuple[int, Entry]]] = defaultdict(dict)  # term -> index -> term before, entry
-        self.entries: dict[int, Entry] = {}  # that were applied
-        # entries -> to -> node, rows
+        # term -> index -> (previous term, entry)
+        self.logged: dict[int, dict[int, tuple[int, Entry]]] = defaultdict(dict)
+        self.entries: dict[int, Entry] = {}  # applied entries, by index
+        # Number of entries in the batch -> last index -> (first node to apply it, rows).
         self.batches: dict[int, dict[int, tuple[int, list[RowMutation]]]] = defaultdict(dict)
-        self.applied = 0, 0, 0  # the last index and term, under which leader
+        self.applied = 0, 0, 0  # last applied index, its term, and the term of the leader at that time
 
 
 class RaftSafetyChecker:
-    """Remembers what was seen, by group; every `note` compares with it."""
+    """The history of every group. Each `on_` method compares a new observation with it."""
 
     def __init__(self) -> None:
         self.leaders: dict[tuple[int, int], tuple[int, int]] = {}  # (group, term) -> (node, replica)
         self._histories: dict[int, GroupHistory] = defaultdict(GroupHistory)
-        self.snapshot_exports: set[tuple[int, int, bytes, bytes]] = set()  # (group, index, first head, last one)
+        self.snapshot_exports: set[tuple[int, int, bytes, bytes]] = set()  # (group, index, span start, span end)
         self.mvcc_model = MvccModel()
         self.comparisons = 0
-        self.intents_written = 0  # put, as far as counted
-        self.intents_resolved = 0  # intents that became versions or went
+        self.intents_written = 0
+        self.intents_resolved = 0  # intents that were committed or removed
         self.rollbacks_written = 0
-        self.on_intent: Callable[[], None] | None = None  # called once, when an intent has been put
-        self.on_merge: Callable[[int, int], None] | None = None  # called once, with the first node on which a group
-        self._merged: set[int] = set()  # has ended by a merge, and with the other node that leads it
-        self.on_split: Callable[[int], None] | None = None  # called once, when a node begins the log of a right side
-        self.on_transfer: Callable[[int, int], None] | None = None  # called once, when one node makes another one lead
+        # One-shot hooks with which faults wait for an event.
+        self.on_intent: Callable[[], None] | None = None  # An intent was written.
+        # A merge ended a group. The arguments are the first node to apply it, and the other node that leads the group.
+        self.on_merge: Callable[[int, int], None] | None = None
+        self._merged: set[int] = set()
+        self.on_split: Callable[[int], None] | None = None  # This node started the log of a split's right-hand range.
+        self.on_transfer: Callable[[int, int], None] | None = None  # The first node sent TimeoutNow to the second.
         self._latest_term: dict[int, int] = {}  # group -> the highest term that had a leader
 
     def clear_hooks(self) -> None:
-        """Nobody waits for anything to happen any more."""
+        """Cancel all one-shot hooks."""
         self.on_intent = self.on_merge = self.on_split = self.on_transfer = None
 
     def on_leader_elected(self, node: int, replica: Any) -> None:
-        """A replica has taken office: no other has in this term, and it holds what was applied under earlier ones."""
+        """Check Election Safety and Leader Completeness for a new leader."""
         group_id, raft = replica.group_id, replica.raft
         first = self.leaders.setdefault((group_id, raft.term), (node, replica.replica_id))
         if first != (node, replica.replica_id):
@@ -92,29 +92,30 @@ class RaftSafetyChecker:
         log = raft.log
         if raft.term > leader_term and index > log.offset and log.term(index) != term:
             raise Violation(
-                f"node {node} leads group {group_id} in term {raft.term} without the entry {index}@{term}, which was "
-                f"applied before; it holds {log.term(index)} there, and ends at {log.last}"
+                f"node {node} leads group {group_id} in term {raft.term} without the applied entry "
+                f"{index}@{term}; its log has term {log.term(index)} at that index, and ends at {log.last}"
             )
 
     def leader_node(self, group_id: int) -> int:
-        """The node that leads a group, as far as was seen; 0 before there is one."""
+        """Return the node of the group's latest known leader, or 0 if it has had none."""
         return self.leaders.get((group_id, self._latest_term.get(group_id, 0)), (0, 0))[0]
 
     def on_log_write(self, node: int, submitted: SubmittedLog, record: GroupRecord) -> None:
-        """What a node is about to write of one group, beside what it has written so far; that then includes it."""
+        """Check a record against the replica's submitted log, and add it to that log."""
         group_id = record.group_id
         if record.hard_state is not None:
             term, vote, _ = record.hard_state
             if term < submitted.term or (term == submitted.term and submitted.vote and vote != submitted.vote):
                 raise Violation(
-                    f"node {node}, group {group_id}, voted for {submitted.vote} in term {submitted.term}, "
-                    f"and writes {vote} in term {term}"
+                    f"node {node} voted for {submitted.vote} in term {submitted.term} of group {group_id}, "
+                    f"and then wrote a vote for {vote} in term {term}"
                 )
             submitted.term, submitted.vote = term, vote
         if record.entries and record.first_index < submitted.base + len(submitted.terms):
             if self.leaders.get((group_id, submitted.term), (0, 0))[0] == node:
                 raise Violation(
-                    f"node {node} leads group {group_id} in term {submitted.term}, and replaces entries from {record.first_index}"
+                    f"node {node} leads group {group_id} in term {submitted.term}, but replaced its entries "
+                    f"from index {record.first_index}"
                 )
             del submitted.terms[record.first_index - submitted.base :]
         if record.base is not None:
@@ -124,12 +125,13 @@ class RaftSafetyChecker:
                 callback(node)
         index, terms, logged = record.first_index, submitted.terms, self._histories[group_id].logged
         for entry in record.entries:
-            term, held = entry[0], (terms[-1], entry)
-            known = logged[term].setdefault(index, held)
-            if known != held:
+            term, link = entry[0], (terms[-1], entry)
+            first_seen = logged[term].setdefault(index, link)
+            if first_seen != link:
                 raise Violation(
-                    f"node {node} holds another entry {index}@{term} of group {group_id}, or another one before it, "
-                    f"of term {terms[-1]}, than was held before, of term {known[0]}"
+                    f"log mismatch in group {group_id}: entry {index}@{term} on node {node}, or the term of "
+                    f"its predecessor ({terms[-1]}), differs from an earlier copy (predecessor term "
+                    f"{first_seen[0]})"
                 )
             terms.append(term)
             index += 1
@@ -137,22 +139,23 @@ class RaftSafetyChecker:
     def on_applied(
         self, node: int, disk: SimDisk, group_id: int, prev_index: int, last_index: int, rows: list[RowMutation]
     ) -> None:
-        """State machine safety: a node has applied the entries after `after`, up to `to`, and made these rows."""
+        """Check State Machine Safety for a node that applied the entries from `prev_index` + 1 to `last_index`."""
         log, history = disk.logs.get(group_id) or RecoveredLog(), self._histories[group_id]
         base = log.base[0]
         if last_index > base + len(log.entries):
             last = base + len(log.entries)
             raise Violation(
-                f"node {node} applied group {group_id} to {last_index}, but its journal durably ends at {last}"
+                f"node {node} applied group {group_id} up to {last_index}, but its durable log ends at {last}"
             )
         index = prev_index if prev_index > base else base
         for entry in log.entries[index - base : last_index - base]:
             index += 1
             if type(entry[2]) is CorruptBytes:
-                continue  # what changed on the disk is not what was applied: that was still in memory
+                continue  # The node applied the intact copy that it still had in memory.
             if history.entries.setdefault(index, entry) != entry:
                 raise Violation(
-                    f"node {node} applied another entry of group {group_id} at {index} than was applied before"
+                    f"node {node} applied a different entry of group {group_id} at index {index} than was "
+                    "applied before"
                 )
         if prev_index >= history.applied[0]:
             history.applied = last_index, log.entries[last_index - base - 1][0], self._latest_term.get(group_id, 0)
@@ -160,12 +163,12 @@ class RaftSafetyChecker:
         first, expected = history.batches[last_index - prev_index].setdefault(last_index, (node, rows))
         if expected != rows:
             raise Violation(
-                f"group {group_id}, entries {prev_index + 1} to {last_index}, made other rows at node {node} than at {first}:\n"
-                f"  {rows}\n  {expected}"
+                f"entries {prev_index + 1} to {last_index} of group {group_id} produced different rows "
+                f"on nodes {node} and {first}:\n  {rows}\n  {expected}"
             )
 
     def on_group_merged(self, node: int, group_id: int) -> None:
-        """A group has ended on this node, since another one took its span over; elsewhere it may go on for a while."""
+        """Note that a merge ended a group on this node. Its other replicas may run for a while longer."""
         if group_id in self._merged:
             return
         self._merged.add(group_id)
@@ -186,20 +189,22 @@ class RaftSafetyChecker:
                 self.rollbacks_written += value is not None
 
     def compare_replicas(self, replicas: Iterable[tuple[int, Any, MemoryStateStore]]) -> None:
-        """(node, group, its rows) of all replicas: those that have applied as far hold the same rows and bounds."""
-        known: dict[tuple[int, int], list[tuple[int, Any, MemoryStateStore]]] = defaultdict(list)
+        """Check that replicas with the same applied index are equal. Each item is (node, replica, state store)."""
+        by_index: dict[tuple[int, int], list[tuple[int, Any, MemoryStateStore]]] = defaultdict(list)
         for node, replica, state in replicas:
             if replica.machine is None or replica.restoring:
                 continue
             self._check_min_start_ts(node, replica)
             if replica.raft.configuration_at(replica.raft.applied) != replica.configuration:
-                raise Violation(f"node {node} has other members of group {replica.group_id} in use than it has applied")
-            known[replica.group_id, replica.raft.applied].append((node, replica, state))
-        for (group_id, applied), ((first, replica, state), *others) in known.items():
-            held = others and _replica_contents(replica, state)
+                raise Violation(
+                    f"node {node} uses a configuration of group {replica.group_id} that differs from the applied one"
+                )
+            by_index[replica.group_id, replica.raft.applied].append((node, replica, state))
+        for (group_id, applied), ((first, replica, state), *others) in by_index.items():
+            contents = others and _replica_contents(replica, state)
             for node, other, others_state in others:
                 self.comparisons += 1
-                if _replica_contents(other, others_state) != held:
+                if _replica_contents(other, others_state) != contents:
                     raise Violation(
                         f"group {group_id} at {applied} differs between node {first} and node {node}:\n"
                         + _format_row_diff(
@@ -208,23 +213,25 @@ class RaftSafetyChecker:
                     )
 
     def _check_min_start_ts(self, node: int, replica: Any) -> None:
-        """`closed` goes with the keys: once all ranges are closed, so is whatever becomes of them (F5)."""
-        machine, until = replica.machine, self.mvcc_model.safe_point
-        if not isinstance(machine, RangeStateMachine) or machine.frozen_merge_id or machine.min_start_ts >= until:
+        """Check that min_start_ts survives splits and merges: no leader's is below the safe point (rule F5)."""
+        machine, safe_point = replica.machine, self.mvcc_model.safe_point
+        if not isinstance(machine, RangeStateMachine) or machine.frozen_merge_id or machine.min_start_ts >= safe_point:
             return
         if replica.leader_term and replica.leader_term == self._latest_term.get(replica.group_id):
-            raise Violation(f"node {node} leads group {replica.group_id}, which is open below {until} again")
+            raise Violation(
+                f"node {node} leads group {replica.group_id} with a min_start_ts below the safe point {safe_point}"
+            )
 
 
 def _format_row_diff(left: list[Any], right: list[Any]) -> str:
-    """The first rows that only one of two lists has."""
+    """Format the first few rows that are in only one of the two lists."""
     only_left = [row for row in left if row not in right][:5]
     only_right = [row for row in right if row not in left][:5]
-    return f"  only the first: {only_left}\n  only the second: {only_right}"
+    return f"  only in the first: {only_left}\n  only in the second: {only_right}"
 
 
 class CheckedStateStore(MemoryStateStore):
-    """A `MemoryState` that tells `Safety` of every batch as it is sealed."""
+    """A `MemoryStateStore` that reports every batch to the `RaftSafetyChecker`."""
 
     def __init__(
         self,
@@ -238,14 +245,16 @@ class CheckedStateStore(MemoryStateStore):
         super().__init__(disk, schedule, latency, memtable_flush_seconds)
         self._node = node
         self._safety = safety
-        self._applied_index = {group: index for group, (index, _) in disk.replica_states.items()}
-        self._frozen: dict[int, int] = {}  # group -> for which merge, as of its last batch
+        self._applied_index = {group_id: index for group_id, (index, _) in disk.replica_states.items()}
+        self._frozen: dict[int, int] = {}  # group -> id of the merge that froze it, as of its last batch
         self._tombstones = {
-            group: gone for group, (_, mark) in disk.replica_states.items() if (gone := decode_tombstone(mark))
+            group_id: tombstone
+            for group_id, (_, replica_state) in disk.replica_states.items()
+            if (tombstone := decode_tombstone(replica_state))
         }
 
     def commit_batch(self, group_id: int, index: int, replica_state: bytes | None) -> None:
-        """Compare, then seal. A group's first batch only says where it begins; at 0 it has not begun."""
+        """Check a batch, then commit it. A group's first batch only sets its starting index, and 0 means none yet."""
         prev_index = self._applied_index.get(group_id, 0)
         if 0 < prev_index < index:
             self._safety.on_applied(self._node, self._disk, group_id, prev_index, index, self._unsealed_rows)
@@ -257,24 +266,22 @@ class CheckedStateStore(MemoryStateStore):
             and group_id in self._tombstones
             and decode_replica_state(replica_state)[0] < self._tombstones[group_id]
         ):
-            raise Violation(f"node {self._node} makes a replica of group {group_id} again that has left")
+            raise Violation(f"node {self._node} re-created a removed replica of group {group_id}")
         self._applied_index[group_id] = index
         super().commit_batch(group_id, index, replica_state)
 
     def _check_frozen(self, group_id: int, replica_state: bytes | None) -> None:
-        """A frozen range's rows do not change any more, but after a thaw (M3)."""
-        before = self._frozen.pop(group_id, 0)
-        said = decode_replica_state(replica_state)[2] if group_id and replica_state is not None else b""
-        frozen = unpack_range_state(said).frozen_merge_id if said else before
-        if frozen:
-            self._frozen[group_id] = frozen
-        if before and frozen == before and self._unsealed_rows:
-            raise Violation(
-                f"node {self._node} changes rows of group {group_id}, which is frozen: {self._unsealed_rows}"
-            )
+        """Check that a frozen range's rows do not change until the merge is rolled back (rule M3)."""
+        previous_merge_id = self._frozen.pop(group_id, 0)
+        range_state = decode_replica_state(replica_state)[2] if group_id and replica_state is not None else b""
+        merge_id = unpack_range_state(range_state).frozen_merge_id if range_state else previous_merge_id
+        if merge_id:
+            self._frozen[group_id] = merge_id
+        if previous_merge_id and merge_id == previous_merge_id and self._unsealed_rows:
+            raise Violation(f"node {self._node} changed rows of the frozen group {group_id}: {self._unsealed_rows}")
 
     def export_snapshot(self, export_id: int, group_id: int, start: bytes, end: bytes) -> None:
-        """Note of which span it is."""
+        """Record the index and span of the snapshot, then export it."""
         self._safety.snapshot_exports.add((group_id, self._disk.replica_states.get(group_id, (0, b""))[0], start, end))
         super().export_snapshot(export_id, group_id, start, end)
 
@@ -282,7 +289,7 @@ class CheckedStateStore(MemoryStateStore):
         self, group_id: int, index: int, replica_state: bytes, start: bytes, end: bytes, chunks: Sequence[bytes],
         tombstones: Sequence[tuple[int, bytes]] = (),
     ) -> None:  # fmt: skip
-        """The group goes on from a snapshot; `gone` were merged into it before that was taken, and end here."""
+        """Restore a group from a snapshot. `tombstones` ends the groups that were merged into it before."""
         for each in (group_id, *(group_id for group_id, _ in tombstones)):
             self._applied_index.pop(each, None)
             self._frozen.pop(each, None)
@@ -291,7 +298,7 @@ class CheckedStateStore(MemoryStateStore):
         super().restore(group_id, index, replica_state, start, end, chunks, tombstones)
 
     def destroy_group(self, group_id: int, tombstone: bytes, span: tuple[bytes, bytes] | None) -> None:
-        """The group is gone from this node; another replica of it may come. Its rows stay if it was merged."""
+        """Remove a replica from this node. `span` is None after a merge, which keeps the rows."""
         self._applied_index.pop(group_id, None)
         self._frozen.pop(group_id, None)
         self._tombstones[group_id] = decode_tombstone(tombstone)
@@ -301,7 +308,7 @@ class CheckedStateStore(MemoryStateStore):
 
 
 class CheckedLogStore(MemoryLogStore):
-    """A `MemoryJournal` that tells `Safety` of every record before it is written."""
+    """A `MemoryLogStore` that reports every record to the `RaftSafetyChecker` before writing it."""
 
     def __init__(
         self, node: int, safety: RaftSafetyChecker, disk: SimDisk, schedule: ScheduleEvent, latency: DiskLatency
@@ -312,24 +319,24 @@ class CheckedLogStore(MemoryLogStore):
         self._submitted_logs: dict[int, SubmittedLog] = {}
 
     def submitted_log(self, group_id: int) -> SubmittedLog:
-        """A group's log as of all that was submitted."""
+        """Return a group's log, including records that are not yet durable."""
         return self._submitted_logs.get(group_id) or SubmittedLog(self._disk.logs.get(group_id) or RecoveredLog())
 
     def submit(self, record: LogRecord) -> None:
-        """Compare, then write."""
-        known = self._submitted_logs
+        """Check a record, then submit it."""
+        logs = self._submitted_logs
         for each in record.groups:
             if each.destroyed:
-                known.pop(each.group_id, None)
+                logs.pop(each.group_id, None)
                 continue
-            if each.group_id not in known:
-                known[each.group_id] = self.submitted_log(each.group_id)
-            self._safety.on_log_write(self._node, known[each.group_id], each)
+            if each.group_id not in logs:
+                logs[each.group_id] = self.submitted_log(each.group_id)
+            self._safety.on_log_write(self._node, logs[each.group_id], each)
         super().submit(record)
 
 
 def _replica_contents(replica: Any, state: MemoryStateStore) -> tuple[Any, ...]:
-    """The rows, the members, and what the machine's mark says, but for the size, which is only about right."""
+    """Return the rows, configuration and state of a replica, without its size, which is only an estimate."""
     machine = replica.machine
     rows = state.span_contents(*machine.span())
     if isinstance(machine, RangeStateMachine):

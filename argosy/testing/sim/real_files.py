@@ -1,12 +1,9 @@
-"""Real files under simulated time: each node of a world has a folder with its journal and its state, as in real life.
+"""Real files under simulated time: each node gets a directory with the real log store and state store.
 
-Owns `Files`: the folders, who has them open, and bits that change in them. The host's disk is then node/storage/log/store.py and
-node/storage/state/store.py with its writer process; the simulated disk goes on beside them, as what they must agree with. Does not
-own that comparison (real_journal.py, real_state.py).
+The simulated disk runs alongside them as the reference that they must match.
 
-Left out: what a power cut does to files beyond tearing the journal's last write, full and broken disks. Those are
-simulated without files, and tested with real ones for themselves (tests/node/).
-Read next: argosy/testing/sim/real_state_store.py.
+Full and failing disks are not covered, nor is any effect of a power cut beyond a torn last WAL write. Runs without
+files simulate these, and tests/node tests them on real files.
 """
 
 import os
@@ -25,12 +22,12 @@ from argosy.testing.sim.real_state_store import RealFileStats, RealStateStore
 if TYPE_CHECKING:
     from argosy.testing.sim.cluster import SimNode
 
-UNSUPPORTED_FAULTS = ("full disk", "broken disk")  # faults that a simulated disk alone has
-TMPFS_PATH = Path("/dev/shm")  # where there is one, a sync takes no time; real power is not cut here
+UNSUPPORTED_FAULTS = ("full disk", "broken disk")  # These need a simulated disk.
+TMPFS_PATH = Path("/dev/shm")  # used if it exists, because syncs are free there and no real power is cut
 
 
 class RealFiles:
-    """The folders of all nodes of one world; `close` removes them."""
+    """The data directories of all nodes of one simulation. `close` removes them."""
 
     def __init__(self, seed: int) -> None:
         self._directory = TemporaryDirectory(prefix="argosy-", dir=TMPFS_PATH if TMPFS_PATH.is_dir() else None)
@@ -42,7 +39,7 @@ class RealFiles:
     def open(
         self, node: "SimNode", sync_latency: DiskLatency, flush_latency: DiskLatency
     ) -> tuple[RealLogStore, RealStateStore]:
-        """A node's journal and state as they lie there. Raises `DiskError` if they are torn."""
+        """Open a node's log store and state store. Raises `DiskError` if they are corrupt."""
         directory = self._node_path(node)
         directory.mkdir(exist_ok=True)
         common_args = node.node, node.cluster.safety, node.disk, node.schedule
@@ -57,42 +54,42 @@ class RealFiles:
         return log_store, state
 
     def close_node(self, node: "SimNode") -> None:
-        """A node does not run; what it has open is closed, if it has not closed it by itself."""
+        """Close the stores of a stopped node, if they are still open."""
         for store in self._open_stores.pop(node.node, ()):
             store.shut_down()
 
     def flip_random_bit(self, node: "SimNode", pick: Callable[[int], int]) -> str:
-        """Flip a bit in a stored record or row of a node that does not run; what was hit, empty if there is nothing.
+        """Flip a bit in a record or row of a stopped node. Returns the location, or "" if nothing is stored.
 
-        A journal's front is spared: a bit that changes in its last record looks like a torn write (node/storage/log/wal.py).
+        The WAL is spared, because a flipped bit in its last record looks like a torn write (node/storage/log/wal.py).
         """
         paths = {name: self._node_path(node) / name for name in ("journal", "state")}
-        found = {
+        items_by_store = {
             name: sorted(_read_lmdb_items(path, None if name == "journal" else b"rows")) for name, path in paths.items()
         }
-        names = [name for name, stored in found.items() if stored]
+        names = [name for name, items in items_by_store.items() if items]
         if not names:
             return ""
         name = names[pick(len(names))]
-        path, stored = paths[name], found[name]
-        key, value = stored[pick(len(stored))]
+        path, items = paths[name], items_by_store[name]
+        key, value = items[pick(len(items))]
         changed = bytearray(value)
         changed[pick(len(value))] ^= 1 << pick(8)
         file = path / "data.mdb"
         contents = file.read_bytes()
-        with file.open("r+b") as opened:
+        with file.open("r+b") as stream:
             offset = contents.find(value)
-            while offset >= 0:  # older copies of it count for nothing, wherever they are
-                os.pwrite(opened.fileno(), changed, offset)
+            while offset >= 0:  # The file may also hold obsolete copies, so change every one.
+                os.pwrite(stream.fileno(), changed, offset)
                 offset = contents.find(value, offset + len(value))
         return f"the {name}, at {key.hex()}"
 
     def totals(self) -> dict[str, int]:
-        """What was done with files."""
+        """Return the statistics of the real files."""
         return asdict(self.counts)
 
     def close(self) -> None:
-        """End all writers, and remove everything."""
+        """Stop all writers, and remove the directories."""
         for stores in self._open_stores.values():
             for store in stores:
                 store.shut_down()
@@ -104,7 +101,7 @@ class RealFiles:
 
 
 def _read_lmdb_items(path: Path, name: bytes | None) -> Iterator[tuple[bytes, bytes]]:
-    """What an environment holds under each key; a journal's id apart."""
+    """Yield the items of an LMDB database, except the log store's id."""
     with open_environment(path, map_size(path, STATE_MAP_DIVISOR), max_dbs=3, readonly=True, lock=False) as environment:
         database = environment.open_db(name, create=False) if name else None
         with environment.begin(db=database) as transaction:

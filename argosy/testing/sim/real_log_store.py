@@ -1,9 +1,8 @@
-"""The real journal of a simulated node, with a simulated one beside it that says when, and what must be there.
+"""The real log store of a simulated node, driven and checked by a simulated one.
 
-Owns `RealJournal`. The simulated journal decides at which moment of simulated time a record is durable, and what a
-crash loses; then the real one writes exactly that, and the world waits for it. So what it gives back after a crash
-is known to the last entry. Of the first record that a crash loses on its way, the front keeps a torn part, which a
-start must drop. Does not own the real files (node/storage/log/store.py). Read next: argosy/testing/sim/real_state_store.py.
+The simulated store decides when a record becomes durable and what a crash loses. The real store then writes exactly
+that, while the simulation waits. Its contents after a crash are therefore known to the last entry. The WAL keeps a torn
+part of the first lost record, which recovery must discard.
 """
 
 import shutil
@@ -23,28 +22,28 @@ from argosy.testing.sim.disk import DiskLatency, ScheduleEvent, SimDisk
 from argosy.testing.sim.raft_safety import CheckedLogStore, RaftSafetyChecker
 from argosy.testing.sim.real_state_store import RealFileStats
 
-GARBAGE_BYTES_MIN = 1 << 10  # far less than a node has: what is needed is copied all the time
-SMALL_WAL_BYTES = 4 << 12  # likewise: it is emptied every few records
-SYNC_TIMEOUT_SECONDS = 60.0  # of real time; whoever takes longer hangs
-GARBLED_PROBABILITY = 0.5  # of the torn writes; the others are cut short
+GARBAGE_BYTES_MIN = 1 << 10  # far below a real node's, so that live entries are rewritten constantly
+SMALL_WAL_BYTES = 4 << 12  # so small that the WAL is emptied every few records
+SYNC_TIMEOUT_SECONDS = 60.0  # real seconds, after which the store counts as hung
+GARBLED_PROBABILITY = 0.5  # fraction of torn writes that are garbled; the others are truncated
 
 
 class RealLogStore(CheckedLogStore):
-    """A `WatchedJournal` beside a `Journal` in the folder `path`.
+    """A `CheckedLogStore` paired with a real `LogStore` in the directory `path`.
 
-    1. The real one gets records and cuts in the order in which the host asked for them, up to the record that has
-       just become durable in simulated time, or that a crash leaves. It has nothing else that is whole.
-    2. `cuts` outlives this start: how far each group's log was to be cut at most.
-    3. The real one means to cut no more than that (its invariant 5). What it gives back shows a breach only if a
-       replica comes back behind its old cut before the next move, and a crash follows: so the rule is looked at.
+    1. The real store receives records and compactions in the order in which they were requested, up to the last record
+       that is durable in simulated time or survives a crash. It holds no other complete record.
+    2. `compaction_limits` survives restarts. It holds the highest compaction index requested for each group.
+    3. The real store must never plan to compact beyond that limit. Recovery would show a violation only if a replica is
+       re-created below its old compaction index and the node then crashes, so this is checked directly.
     """
 
     def __init__(
-        self, node: int, safety: RaftSafetyChecker, disk: SimDisk, schedule: ScheduleEvent, latency: DiskLatency, path: Path, compaction_limits: dict[int, int],
-        rng: Random, counts: RealFileStats,
+        self, node: int, safety: RaftSafetyChecker, disk: SimDisk, schedule: ScheduleEvent, latency: DiskLatency,
+        path: Path, compaction_limits: dict[int, int], rng: Random, counts: RealFileStats,
     ) -> None:  # fmt: skip
         super().__init__(node, safety, disk, schedule, latency)
-        # and not yet carried out by the real one
+        # Records and compactions that the real store has not received yet.
         self._pending_operations: deque[LogRecord | tuple[int, int]] = deque()
         self._compaction_limits = compaction_limits
         self._rng = rng
@@ -55,46 +54,51 @@ class RealLogStore(CheckedLogStore):
         self._real = LogStore(path, self._events.put, garbage_bytes_min=GARBAGE_BYTES_MIN, wal_bytes=SMALL_WAL_BYTES)
 
     def recover(self) -> dict[int, RecoveredLog]:
-        """What the real one holds; it is what must be durable. Raises `DiskError` if it is torn."""
-        found = self._real.recover()
+        """Return the real store's logs after comparing them with the simulated disk. Raises `DiskError` if corrupt."""
+        actual = self._real.recover()
         expected = super().recover()
-        if sorted(found) != sorted(expected):
-            raise Violation(f"the journal of node {self._node} holds groups {sorted(found)}, not {sorted(expected)}")
-        for group, log in found.items():
-            self._compare_log(group, log, expected[group])
-        self._disk.logs = {group: replace(log, entries=list(log.entries)) for group, log in found.items()}
-        return found
+        if sorted(actual) != sorted(expected):
+            raise Violation(
+                f"the log store of node {self._node} holds groups {sorted(actual)}, expected {sorted(expected)}"
+            )
+        for group_id, log in actual.items():
+            self._compare_log(group_id, log, expected[group_id])
+        self._disk.logs = {group_id: replace(log, entries=list(log.entries)) for group_id, log in actual.items()}
+        return actual
 
     def _compare_log(self, group_id: int, actual: RecoveredLog, expected: RecoveredLog) -> None:
-        """Cuts are noted with the record after them, so either may have more at the beginning; nothing else differs."""
-        what = f"the journal of node {self._node} gives back of group {group_id}"
+        """Compare two logs. Compactions are persisted with the next record, so either may have a longer prefix."""
+        subject = f"the recovered log of group {group_id} on node {self._node}"
         if actual.hard_state != expected.hard_state:
-            raise Violation(f"{what} {actual.hard_state}, not {expected.hard_state}")
+            raise Violation(f"{subject} has {actual.hard_state}, expected {expected.hard_state}")
         if actual.base[0] > max(expected.base[0], self._compaction_limits.get(group_id, 0)):
-            raise Violation(f"{what} nothing up to {actual.base[0]}, which nobody cut off")
+            raise Violation(f"{subject} is compacted up to {actual.base[0]}, which was never requested")
         base = max(actual.base[0], expected.base[0])
         if _log_suffix(actual, base) != _log_suffix(expected, base):
-            raise Violation(f"{what} after {base}: {_log_suffix(actual, base)}, not {_log_suffix(expected, base)}")
+            raise Violation(
+                f"{subject} continues after {base} with {_log_suffix(actual, base)}, expected "
+                f"{_log_suffix(expected, base)}"
+            )
 
     def submit(self, record: LogRecord) -> None:
-        """As far as the host can see, on its way to the disk."""
+        """Submit a record to the simulated store, and queue it for the real one."""
         super().submit(record)
         self._pending_operations.append(record)
 
     def compact(self, group_id: int, index: int) -> None:
-        """For both."""
+        """Compact the simulated store, and queue the compaction for the real one."""
         super().compact(group_id, index)
         self._pending_operations.append((group_id, index))
 
     def crash(self, pick_survivors: Callable[[int], int]) -> None:
-        """What survives is written, and a part of the record after it; then the real one is left."""
+        """Write the surviving records and part of the next one, then abandon the real store."""
         count = pick_survivors(len(self._syncing))
         if count:
             self._write_through(self._syncing[count - 1].sequence)
         lost = self._syncing[count:]
         super().crash(lambda _: count)
         crash_copy = self._path.with_name("left")
-        shutil.copytree(self._path, crash_copy)  # as a kill leaves it: closing tidies up
+        shutil.copytree(self._path, crash_copy)  # Copy the files as a kill leaves them, because closing cleans up.
         if lost:
             self._inject_torn_write(lost[0], crash_copy / "front")
         self.shut_down()
@@ -102,21 +106,21 @@ class RealLogStore(CheckedLogStore):
         crash_copy.rename(self._path)
 
     def shut_down(self) -> None:
-        """End the real one's thread; it has nothing to write."""
+        """Stop the real store's thread, which has nothing left to write."""
         if not self._is_shut_down:
             self._is_shut_down = True
             self._real.close()
 
     def _inject_torn_write(self, record: LogRecord, wal_path: Path) -> None:
-        """Have the real one write a record, and give this copy of its front only a part of that write.
+        """Write a record through the real store, and apply only part of that write to the WAL copy at `wal_path`.
 
-        A front that is full is not written: the record goes into a commit of LMDB, which is whole or not there.
+        If the WAL is full, the record goes into an atomic LMDB commit instead, and nothing is torn.
         """
         self._real.submit(record)
         self._wait_synced(record.sequence)
         before, after = wal_path.read_bytes(), (self._path / wal_path.name).read_bytes()
-        moved = before[:PAGE_BYTES] != after[:PAGE_BYTES]  # The checkpoint or the size has changed.
-        if before != after and not moved:
+        header_changed = before[:PAGE_BYTES] != after[:PAGE_BYTES]  # The checkpoint or the size has changed.
+        if before != after and not header_changed:
             wal_path.write_bytes(_torn_contents(before, after, self._rng))
             self._counts.torn += 1
 
@@ -127,7 +131,7 @@ class RealLogStore(CheckedLogStore):
         return event
 
     def _write_through(self, last_sequence: int) -> None:
-        """Have the real one write all records up to this one, and wait until they are durable."""
+        """Pass all records up to `last_sequence` to the real store, and wait until they are durable."""
         sequence = 0
         while sequence < last_sequence:
             operation = self._pending_operations.popleft()
@@ -144,7 +148,9 @@ class RealLogStore(CheckedLogStore):
         self._wait_synced(last_sequence)
         for group, index in self._real._compactions.items():
             if index > self._compaction_limits.get(group, 0):
-                raise Violation(f"the journal of node {self._node} would cut a later log of group {group} at {index}")
+                raise Violation(
+                    f"the log store of node {self._node} would compact a later log of group {group} up to {index}"
+                )
 
     def _wait_synced(self, last_sequence: int) -> None:
         event: Any = None
@@ -152,15 +158,16 @@ class RealLogStore(CheckedLogStore):
             try:
                 event = self._events.get(timeout=SYNC_TIMEOUT_SECONDS)
             except Empty:
-                raise Violation(f"the journal of node {self._node} does not answer") from None
+                raise Violation(f"the log store of node {self._node} does not respond") from None
             if type(event) is not LogSynced:
-                raise Violation(f"the journal of node {self._node} says {event}")
+                raise Violation(f"the log store of node {self._node} reported the unexpected event {event}")
 
 
 def _torn_contents(before: bytes, after: bytes, rng: Random) -> bytes:
-    """A file between the two: the write has arrived up to some byte, and the rest of it not at all, or garbled."""
+    """Return the file after a torn write, which is complete up to a random byte, and missing or garbled after it."""
     changed = [offset for offset, (old, new) in enumerate(zip(before, after, strict=True)) if old != new]
-    offset, end = changed[int(rng.random() * len(changed))], changed[-1] + 1  # one draw, whatever the file's id is
+    # This uses exactly one random number, whatever the file's id is.
+    offset, end = changed[int(rng.random() * len(changed))], changed[-1] + 1
     rest = (
         bytes(each ^ 0xFF for each in after[offset:end]) if rng.random() < GARBLED_PROBABILITY else before[offset:end]
     )
@@ -168,7 +175,7 @@ def _torn_contents(before: bytes, after: bytes, rng: Random) -> bytes:
 
 
 def _log_suffix(log: RecoveredLog, base: int) -> Any:
-    """The term at `base`, and all entries after it; nothing if the log ends before."""
+    """Return the term at `base` and all entries after it, or () if the log ends before `base`."""
     offset = base - log.base[0]
     if offset > len(log.entries):
         return ()

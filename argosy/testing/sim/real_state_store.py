@@ -1,9 +1,8 @@
-"""The real state of a simulated node, its writer process included, with a simulated one beside it that knows better.
+"""The real state store of a simulated node, with its writer process, driven and checked by a simulated one.
 
-Owns `RealState`. Simulated time decides when a generation of rows ends, when it is durable, and what a crash loses;
-the writer gets no order to commit before, and the world waits for what it answers. So each read, each event, each
-dump, and what is there after a crash, is known, and is compared. Does not own the real files (node/storage/state/store.py).
-Read next: argosy/testing/sim/real_files.py.
+Simulated time decides when a memtable is flushed, when it becomes durable and what a crash loses. The writer receives a
+commit command only then, and the simulation waits for its response. Every read, event and snapshot export, and the
+contents after a crash, are therefore known and compared.
 """
 
 import os
@@ -27,12 +26,12 @@ from argosy.testing.sim.disk import DiskLatency, DurableRow, ScheduleEvent, SimD
 from argosy.testing.sim.raft_safety import CheckedStateStore, RaftSafetyChecker
 from argosy.testing.sim.state_store import PREFIXES_END, SimWriteBatch
 
-MEMTABLE_FLUSH_SECONDS = 0.5  # of a generation: each real commit takes its real time
-WRITER_KILL_PROBABILITY = 0.05  # of the commits: the writer is killed within, and another one goes on
+MEMTABLE_FLUSH_SECONDS = 0.5  # not less, because each real commit takes real time
+WRITER_KILL_PROBABILITY = 0.05  # fraction of commits during which the writer is killed and replaced
 
 
 class GatedWriterClient(WriterClient):
-    """A `Feed` where, once it is `shut`, rows pass, but an order to commit waits, and so does what follows it."""
+    """A `WriterClient` that holds back commit commands, and all that follows them, once `gate_closed` is set."""
 
     def __init__(self, path: Path) -> None:
         super().__init__(path)
@@ -40,7 +39,7 @@ class GatedWriterClient(WriterClient):
         self._gated_frames: deque[tuple[int, bytes]] = deque()
 
     def push(self, sequence: int, data: bytes) -> None:
-        """Queue a frame, here or behind."""
+        """Pass a frame to the writer, or hold it behind the gate."""
         if not self.gate_closed:
             super().push(sequence, data)
             return
@@ -49,30 +48,30 @@ class GatedWriterClient(WriterClient):
             self._release_frames((WriterCommand.ROWS, WriterCommand.DIGEST))
 
     def release_commit(self) -> None:
-        """Let one commit through, and the rows after it."""
+        """Let one commit through, with the rows that follow it."""
         super().push(*self._gated_frames.popleft())
         self._release_frames((WriterCommand.CHUNK,))
         self._release_frames((WriterCommand.ROWS, WriterCommand.DIGEST))
 
     def _release_frames(self, commands: tuple[WriterCommand, ...]) -> None:
-        # an array's head, then a small number
+        # The command is the byte after the array header.
         while self._gated_frames and self._gated_frames[0][1][FRAME_HEADER_BYTES + 1] in commands:
             super().push(*self._gated_frames.popleft())
 
 
 class GatedStateStore(StateStore):
-    """A `State` that commits when it is told to, never by the real time that has passed."""
+    """A `StateStore` that commits only on request, never because real time has passed."""
 
     def __init__(self, path: Path, initial_disk: SimDisk) -> None:
-        """If the folder is new, it begins with what the disk `first` holds."""
+        """Open the store. A new directory is initialized with the contents of `initial_disk`."""
         self._notified_events: list[Any] = []
-        # the answers that the writer may give
+        # The digests that the writer may report.
         self.expected_digests: deque[DigestComputed] = deque(maxlen=DIGESTS_KEPT_MAX)
         fresh = not path.exists()
         super().__init__(path, self._notified_events.append, GatedWriterClient)
         if fresh and initial_disk.replica_states:
             self.bootstrap(_disk_rows(initial_disk), initial_disk.replica_states)
-        assert isinstance(self._writer, GatedWriterClient), "as was asked for"
+        assert isinstance(self._writer, GatedWriterClient), "the store must use the given writer class"
         self._gate = self._writer
         self._gate.gate_closed = True
 
@@ -80,16 +79,18 @@ class GatedStateStore(StateStore):
         if response[0] == WriterResponse.DIGEST:
             actual = DigestComputed(response[1], response[2], tuple(response[3]))
             if actual not in self.expected_digests:
-                raise Violation(f"the state {self._path} says {actual}, not one of {list(self.expected_digests)}")
+                raise Violation(
+                    f"the state store {self._path} reported {actual}, expected one of {list(self.expected_digests)}"
+                )
         elif response[0] != WriterResponse.COMMIT_DUE:
             super()._on_response(response, events)
 
     def poll_expecting_no_events(self) -> None:
-        """Nothing must come of it."""
+        """Poll the writer, and check that it has reported nothing."""
         self._expect_no_events([*self.pump(), *self._notified_events])
 
     def run_next_commit(self, kill_writer: bool) -> Any:
-        """Carry out the oldest commit that waits; what is told of it."""
+        """Run the oldest held commit, and return its event."""
         self._gate.release_commit()
         events = self.pump()
         if kill_writer and not events:
@@ -100,7 +101,7 @@ class GatedStateStore(StateStore):
         return events[0]
 
     def wait_for_export(self) -> Any:
-        """What is told of the dump that was asked for: at once, or when its child has ended."""
+        """Return the event of the requested snapshot export, waiting for its child process if there is one."""
         events, self._notified_events[:] = self._notified_events[:], ()
         while not events:
             os.set_blocking(self._exports[0].fileno(), True)
@@ -109,17 +110,17 @@ class GatedStateStore(StateStore):
         return events[0]
 
     def kill_writer(self) -> None:
-        """As memory that is short does."""
+        """Kill the writer process, as the out-of-memory killer would."""
         os.kill(self._gate.pid, SIGKILL)
 
     def _expect_no_events(self, events: Sequence[Any]) -> None:
         if events:
-            raise Violation(f"the state {self._path} says {events}, and nothing was asked of it")
+            raise Violation(f"the state store {self._path} reported the unexpected events {events}")
 
 
 @dataclass(slots=True)
 class RealFileStats:
-    """Of real files: comparisons after a start, commits and dumps of states, deaths of writers, torn writes."""
+    """Counts of recoveries, state commits, snapshot exports, killed writers and torn writes on real files."""
 
     recovered: int = 0
     commits: int = 0
@@ -129,15 +130,16 @@ class RealFileStats:
 
 
 class RealStateStore(CheckedStateStore):
-    """A `WatchedState` beside a `State` in the folder `path`, from which the host reads.
+    """A `CheckedStateStore` paired with a real `StateStore` in the directory `path`.
 
-    1. `_gathered` are the batches of the real one's newest generation; each of `_commits` is one order behind the gate.
-    2. Whatever is read is read from both.
+    1. `_memtable` mirrors the real store's active memtable. Each item of `_pending_commits` is one commit command held
+       behind the gate.
+    2. Every read goes to both stores, and the results must be equal.
     """
 
     def __init__(
-        self, node: int, safety: RaftSafetyChecker, disk: SimDisk, schedule: ScheduleEvent, latency: DiskLatency, path: Path, rng: Random,
-        counts: RealFileStats,
+        self, node: int, safety: RaftSafetyChecker, disk: SimDisk, schedule: ScheduleEvent, latency: DiskLatency,
+        path: Path, rng: Random, counts: RealFileStats,
     ) -> None:  # fmt: skip
         super().__init__(node, safety, disk, schedule, latency, MEMTABLE_FLUSH_SECONDS)
         self._is_shut_down = False
@@ -151,54 +153,62 @@ class RealStateStore(CheckedStateStore):
             raise
 
     def _compare_with_disk(self) -> None:
-        """What the real one holds must be durable, and all that is. Raises `DiskError` if it is torn."""
-        marks, rows = self._real.replica_states(), sorted(self._real.scan(b"", PREFIXES_END))
-        if marks != self._disk.replica_states:
-            raise Violation(f"the state of node {self._node} is at {marks}, not at {self._disk.replica_states}")
+        """Check that the real store holds exactly the durable data. Raises `DiskError` if it is corrupt."""
+        replica_states, rows = self._real.replica_states(), sorted(self._real.scan(b"", PREFIXES_END))
+        if replica_states != self._disk.replica_states:
+            raise Violation(
+                f"the state store of node {self._node} has replica states {replica_states}, expected "
+                f"{self._disk.replica_states}"
+            )
         if rows != sorted(_disk_rows(self._disk)):
-            raise Violation(f"the state of node {self._node} holds other rows than it was told to make durable")
+            raise Violation(
+                f"the rows in the state store of node {self._node} differ from those that were made durable"
+            )
         self._counts.recovered += 1
 
-    # -- View ------------------------------------------------------------------------------------------------------
+    # -- Rows --------------------------------------------------------------------------------------------------------
 
     def get(self, prefix: bytes, suffix: bytes) -> bytes | None:
-        """The value of one row, or None."""
+        """Return the value of one row, or None."""
         actual, expected = self._real.get(prefix, suffix), super().get(prefix, suffix)
         if actual != expected:
             raise Violation(
-                f"the state of node {self._node} reads {actual!r} at {prefix!r} {suffix!r}, not {expected!r}"
+                f"the state store of node {self._node} read {actual!r} at {prefix!r} {suffix!r}, expected {expected!r}"
             )
         return actual
 
     def rows(self, prefix: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
-        """The rows of one head from a tail on."""
+        """Return the rows of one prefix, from the suffix `start` on."""
         return self._compare_iterators(self._real.rows(prefix, start), super().rows(prefix, start))
 
     def first_row(self, prefix: bytes) -> tuple[bytes, bytes] | None:
-        """The first row of one head, or None."""
+        """Return the first row of one prefix, or None."""
         actual, expected = self._real.first_row(prefix), next(super().rows(prefix), None)
         if actual != expected:
-            raise Violation(f"the state of node {self._node} reads {actual!r} first of {prefix!r}, not {expected!r}")
+            raise Violation(
+                f"the state store of node {self._node} read {actual!r} as the first row of {prefix!r}, expected "
+                f"{expected!r}"
+            )
         return actual
 
     def scan(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[DurableRow]:
-        """The rows of the heads first <= head < last; heads descend if `reverse`, tails always ascend."""
+        """Return the rows with start <= prefix < end. Prefixes descend if `reverse`, but suffixes always ascend."""
         return self._compare_iterators(self._real.scan(start, end, reverse), super().scan(start, end, reverse))
 
     def span_contents(self, first: bytes, last: bytes) -> Any:
-        """All of them are read, from both."""
+        """Return all rows of a span, read from both stores."""
         return list(self.scan(first, last))
 
     def _compare_iterators(self, real: Iterator[Any], simulated: Iterator[Any]) -> Iterator[Any]:
-        """One row after another, as long as both have the same ones."""
+        """Yield the real rows, checking each against the simulated one."""
         for actual in real:
             expected = next(simulated, None)
             if actual != expected:
-                raise Violation(f"the state of node {self._node} reads the row {actual}, not {expected}")
+                raise Violation(f"the state store of node {self._node} read the row {actual}, expected {expected}")
             yield actual
         expected = next(simulated, None)
         if expected is not None:
-            raise Violation(f"the state of node {self._node} does not read the row {expected}")
+            raise Violation(f"the state store of node {self._node} is missing the row {expected}")
 
     def put(self, prefix: bytes, suffix: bytes, value: bytes) -> None:
         """Write one row."""
@@ -210,39 +220,42 @@ class RealStateStore(CheckedStateStore):
         super().delete(prefix, suffix)
         self._real.delete(prefix, suffix)
 
-    # -- StatePort -------------------------------------------------------------------------------------------------
+    # -- Batches, snapshots and crashes ------------------------------------------------------------------------------
 
     def commit_batch(self, group_id: int, index: int, replica_state: bytes | None) -> None:
-        """One more batch of the newest generation; the writer gets its rows, and gathers them."""
+        """Add a batch to both memtables. The writer receives its rows, but does not commit them yet."""
         super().commit_batch(group_id, index, replica_state)
         self._real.commit_batch(group_id, index, replica_state)
         self._real.poll_expecting_no_events()
 
     def flush(self) -> None:
-        """End the newest generation."""
+        """Flush both memtables."""
         if self._memtable:
             self._real.flush()
             super().flush()
 
     def load(self) -> float:
-        """By the real one's word."""
+        """Return the real store's load."""
         return self._real.load()
 
     def export_snapshot(self, export_id: int, group_id: int, start: bytes, end: bytes) -> None:
-        """The real one's copy, made at once, while nothing is committed; `Dumped` follows."""
-        index, mark = self._disk.replica_states.get(group_id, (0, b""))
+        """Export a span from the real store at once, while no commit runs. `SnapshotExported` follows."""
+        index, replica_state = self._disk.replica_states.get(group_id, (0, b""))
         expected = sorted(row for row in _disk_rows(self._disk) if start <= row[0] < end)
         self._real.export_snapshot(export_id, group_id, start, end)
         event = self._real.wait_for_export()
         if type(event) is not SnapshotExported or (event.export_id, event.index, event.replica_state) != (
             export_id,
             index,
-            mark,
+            replica_state,
         ):
-            raise Violation(f"the dump {export_id} of group {group_id} at node {self._node} is {event}, not at {index}")
+            raise Violation(
+                f"snapshot export {export_id} of group {group_id} on node {self._node} returned {event}, "
+                f"expected index {index}"
+            )
         if sorted(_chunk_rows(event.chunks, start, end)) != expected:
             raise Violation(
-                f"the dump {export_id} of group {group_id} at node {self._node} holds other rows than are durable"
+                f"snapshot export {export_id} of group {group_id} on node {self._node} differs from the durable rows"
             )
         self._safety.snapshot_exports.add((group_id, index, start, end))
         self._counts.dumps += 1
@@ -252,13 +265,13 @@ class RealStateStore(CheckedStateStore):
         self, group_id: int, index: int, replica_state: bytes, start: bytes, end: bytes, chunks: Sequence[bytes],
         tombstones: Sequence[tuple[int, bytes]] = (),
     ) -> None:  # fmt: skip
-        """A commit of its own."""
-        known = [encode(tuple(_chunk_rows(chunks, start, end)))]
-        super().restore(group_id, index, replica_state, start, end, known, tombstones)
+        """Restore a snapshot in both stores, as a separate commit."""
+        simulated_chunks = [encode(tuple(_chunk_rows(chunks, start, end)))]
+        super().restore(group_id, index, replica_state, start, end, simulated_chunks, tombstones)
         self._real.restore(group_id, index, replica_state, start, end, chunks, tombstones)
 
     def destroy_group(self, group_id: int, tombstone: bytes, span: tuple[bytes, bytes] | None) -> None:
-        """A commit of its own."""
+        """Remove a replica from both stores, as a separate commit."""
         super().destroy_group(group_id, tombstone, span)
         self._real.destroy_group(group_id, tombstone, span)
 
@@ -274,30 +287,30 @@ class RealStateStore(CheckedStateStore):
         return self._real.verify(start, end, segments)
 
     def crash(self, pick_survivors: Callable[[int], int]) -> None:
-        """The first of the commits that wait may still be made; then the writer is killed."""
+        """Complete some of the oldest pending commits, then kill the writer."""
         for batches in list(self._pending_commits)[: pick_survivors(len(self._pending_commits))]:
             self._commit(batches)
         self._pending_commits.clear()
         self.shut_down()
 
     def shut_down(self) -> None:
-        """Kill the writer; what it gathered is lost."""
+        """Kill the writer, which loses its uncommitted rows."""
         if not self._is_shut_down:
             self._is_shut_down = True
             self._real.kill_writer()
             self._real.close(flush=False)
 
-    # -- inside ----------------------------------------------------------------------------------------------------
+    # -- Internals ---------------------------------------------------------------------------------------------------
 
     def _commit(self, batches: list[SimWriteBatch]) -> Any:
-        """Have the real one make them durable, and wait for its word."""
-        dies = self._rng.random() < WRITER_KILL_PROBABILITY
-        event = self._real.run_next_commit(dies)
+        """Commit the batches in both stores, and check that they report the same event."""
+        kill_writer = self._rng.random() < WRITER_KILL_PROBABILITY
+        event = self._real.run_next_commit(kill_writer)
         self._counts.commits += 1
-        self._counts.writers += dies
+        self._counts.writers += kill_writer
         expected = super()._commit(batches)
         if _normalize_event(event) != _normalize_event(expected):
-            raise Violation(f"the state of node {self._node} says {event}, not {expected}")
+            raise Violation(f"the state store of node {self._node} reported {event}, expected {expected}")
         return event
 
 
@@ -310,7 +323,7 @@ def _disk_rows(disk: SimDisk) -> Iterator[DurableRow]:
 
 
 def _chunk_rows(chunks: Sequence[bytes], first: bytes, last: bytes) -> Iterator[DurableRow]:
-    """The rows of the chunks of a real dump."""
+    """Yield the rows in the chunks of a real snapshot export."""
     for chunk in chunks:
         for length, key, value in zip(*decode_chunk(chunk, first, last), strict=True):
             size = len(key) - length

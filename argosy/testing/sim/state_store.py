@@ -1,8 +1,7 @@
-"""The applied rows of a simulated node: two layers, the applied one in memory and the durable one on a `Disk`.
+"""The state store of a simulated node, with applied rows in memory and durable rows on a `SimDisk`.
 
-Owns `MemoryState`, which behaves as node/storage/state/store.py does: batches gather in a generation, and become durable whole
-and in order, some simulated time later; what is not durable is lost, or not, when the node crashes. Does not own time:
-whoever runs a node passes `later`. Read next: argosy/testing/sim/world.py.
+It behaves like node/storage/state/store.py. Batches collect in a memtable, and become durable atomically and in order
+after a simulated delay. A crash may or may not lose the batches that are being committed.
 """
 
 from bisect import bisect_left
@@ -24,16 +23,16 @@ from argosy.node.storage.state.digests import compute_digest
 from argosy.node.storage.state.format import encode_row
 from argosy.testing.sim.disk import DiskLatency, DurableRow, ScheduleEvent, SimDisk, delete_row, find_row_slice, put_row
 
-ROWS_PER_CHUNK = 16  # few, so that snapshots have several
-PREFIXES_END = b"\xff" * 8  # after every head
+ROWS_PER_CHUNK = 16  # small, so that snapshots have several chunks
+PREFIXES_END = b"\xff" * 8  # sorts after every prefix
 
-RowMutation = tuple[bytes, bytes, bytes | None]  # head, tail, value; None deletes
+RowMutation = tuple[bytes, bytes, bytes | None]  # prefix, suffix, value; None deletes the row
 _row_prefix, _row_suffix_and_value = itemgetter(0), itemgetter(1, 2)
 _read_chunk = typed_decoder(tuple[DurableRow, ...])
 
 
 class SimWriteBatch(FastStruct):
-    """One atomic change of the durable part: `clear` first, then rows, then marks."""
+    """One atomic change of the durable state: first `clear_span`, then the rows, then the replica states."""
 
     group_id: int
     index: int
@@ -45,13 +44,13 @@ class SimWriteBatch(FastStruct):
 
 
 class MemoryStateStore:
-    """`StatePort` on a `Disk`, starting from what the disk holds.
+    """A state store that starts from the contents of a `SimDisk`.
 
-    1. A row put is seen at once; it is durable when the batch that `seal` made of it is.
-    2. Nobody changes rows while a scan of them is under way (asserted when the scan goes on).
-    3. `space`, where there is one, says how much room there is (node/storage/disk/space.py).
-    4. A generation is one commit. The newest, `_gathered`, ends by `flush`, or when it is `gather_seconds` old and no
-       commit is under way. The first of `_commits` is under way.
+    1. A written row is visible at once. It is durable when the batch that `commit_batch` put it in is durable.
+    2. Rows must not change during a scan. The scan asserts this when it resumes.
+    3. `space`, if set, monitors the free space (node/storage/disk/space.py).
+    4. Each memtable becomes one commit. It is flushed by `flush`, or when it is `memtable_flush_seconds` old and no
+       commit is running. The first item of `_pending_commits` is the running commit.
     """
 
     def __init__(
@@ -74,38 +73,38 @@ class MemoryStateStore:
         self._mutation_count = 0
         self.failed = False
 
-    # -- View ------------------------------------------------------------------------------------------------------
+    # -- Rows --------------------------------------------------------------------------------------------------------
 
     def get(self, prefix: bytes, suffix: bytes) -> bytes | None:
-        """The value of one row, or None."""
+        """Return the value of one row, or None."""
         rows = self._rows.get(prefix, ())
         first, end = find_row_slice(rows, prefix, suffix)
         return rows[first][2] if first < end else None
 
     def rows(self, prefix: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
-        """The rows of one head from a tail on, as they are now."""
+        """Return the current rows of one prefix, from the suffix `start` on."""
         rows = self._rows.get(prefix, ())
         return map(_row_suffix_and_value, rows[bisect_left(rows, (prefix, start)) :] if start else rows)
 
     def first_row(self, prefix: bytes) -> tuple[bytes, bytes] | None:
-        """The first row of one head, or None."""
+        """Return the first row of one prefix, or None."""
         rows = self._rows.get(prefix)
         return None if rows is None else rows[0][1:]
 
     def scan(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[DurableRow]:
-        """The rows of the heads first <= head < last; heads descend if `reverse`, tails always ascend."""
+        """Yield the rows with start <= prefix < end. Prefixes descend if `reverse`, but suffixes always ascend."""
         mutation_count = self._mutation_count
-        for head in self._prefixes.irange(start, end, (True, False), reverse):
-            for row in self._rows[head]:
+        for prefix in self._prefixes.irange(start, end, (True, False), reverse):
+            for row in self._rows[prefix]:
                 yield row
-                assert mutation_count == self._mutation_count, "rows changed while a scan of them was under way"
+                assert mutation_count == self._mutation_count, "rows changed during a scan"
 
     def span_contents(self, first: bytes, last: bytes) -> Any:
-        """The rows that `scan` gives, in one value: equal to another state's if that has the same ones."""
+        """Return the rows of a span as one value, for comparison with another store."""
         return list(map(self._rows.__getitem__, self._prefixes.irange(first, last, (True, False))))
 
     def put(self, prefix: bytes, suffix: bytes, value: bytes) -> None:
-        """Write one row; it belongs to the batch that the next `seal` closes."""
+        """Write one row, as part of the batch that the next `commit_batch` ends."""
         self._mutation_count += 1
         row = prefix, suffix, value
         if put_row(self._rows, row):
@@ -113,20 +112,20 @@ class MemoryStateStore:
         self._unsealed_rows.append(row)
 
     def delete(self, prefix: bytes, suffix: bytes) -> None:
-        """Remove one row, in the batch that the next `seal` closes."""
+        """Remove one row, as part of the batch that the next `commit_batch` ends."""
         self._mutation_count += 1
         if delete_row(self._rows, prefix, suffix):
             self._prefixes.remove(prefix)
         self._unsealed_rows.append((prefix, suffix, None))
 
-    # -- StatePort -------------------------------------------------------------------------------------------------
+    # -- Batches, snapshots and crashes ------------------------------------------------------------------------------
 
     def replica_states(self) -> dict[int, tuple[int, bytes]]:
-        """At start: group -> (durable applied index, mark)."""
+        """Return group -> (durable applied index, replica state), for use at startup."""
         return dict(sorted(self._disk.replica_states.items()))
 
     def commit_batch(self, group_id: int, index: int, replica_state: bytes | None) -> None:
-        """What was put since the last seal is one atomic batch that brings the group to `index`."""
+        """End the current atomic batch of writes, which advances the group's applied index to `index`."""
         rows, self._unsealed_rows = self._unsealed_rows, []
         self._unflushed_rows += len(rows)
         self._memtable.append(SimWriteBatch(group_id, index, replica_state, rows))
@@ -137,30 +136,32 @@ class MemoryStateStore:
                 self._on_flush_due(self._memtable)
 
     def flush(self) -> None:
-        """End the newest generation, if there is anything in it."""
+        """Flush the memtable, unless it is empty."""
         if self._memtable:
             batches, self._memtable, self._flush_due = self._memtable, [], False
             self._enqueue_commit(batches)
 
     def load(self) -> float:
-        """How many times `_rows_max` is not durable yet."""
+        """Return the number of rows that are not yet durable, as a fraction of the limit."""
         return self._unflushed_rows / self._rows_max
 
     def export_snapshot(self, export_id: int, group_id: int, start: bytes, end: bytes) -> None:
-        """Copy a span as it is durable at this moment; `Dumped` follows, with nothing if there is no room for it."""
+        """Export the durable rows of a span. `SnapshotExported` follows, and is empty if the disk is full."""
         if not self._disk.free_bytes:
             self._schedule(self._latency(), lambda: SnapshotExported(export_id, 0, b"", ()))
             return
-        index, mark = self._disk.replica_states.get(group_id, (0, b""))
+        index, replica_state = self._disk.replica_states.get(group_id, (0, b""))
         try:
             self._disk.check_rows(start, end)
         except DiskError as error:
             self._fail(error)
             return
-        found = self._disk.rows
-        rows = tuple(chain(*[found[head] for head in sorted(head for head in found if start <= head < end)]))
-        chunks = [encode(rows[at : at + ROWS_PER_CHUNK]) for at in range(0, len(rows), ROWS_PER_CHUNK)]
-        self._schedule(self._latency(), lambda: SnapshotExported(export_id, index, mark, chunks))
+        durable = self._disk.rows
+        rows = tuple(
+            chain(*[durable[prefix] for prefix in sorted(prefix for prefix in durable if start <= prefix < end)])
+        )
+        chunks = [encode(rows[offset : offset + ROWS_PER_CHUNK]) for offset in range(0, len(rows), ROWS_PER_CHUNK)]
+        self._schedule(self._latency(), lambda: SnapshotExported(export_id, index, replica_state, chunks))
 
     def restore(
         self,
@@ -172,8 +173,11 @@ class MemoryStateStore:
         chunks: Sequence[bytes],
         tombstones: Sequence[tuple[int, bytes]] = (),
     ) -> None:
-        """In one commit: clear the span, take the rows, set the mark and tombstones of `gone`; `Restored` follows."""
-        assert not self._unsealed_rows, "rows were put and not sealed before a restore"
+        """Replace a span with a snapshot, and set the replica state and `tombstones`, in one commit.
+
+        `SnapshotRestored` follows.
+        """
+        assert not self._unsealed_rows, "commit_batch must be called before a restore"
         rows = [row for chunk in chunks for row in _read_chunk(chunk)]
         self._replace_span((start, end), rows)
         self.flush()
@@ -182,21 +186,22 @@ class MemoryStateStore:
         )
 
     def destroy_group(self, group_id: int, tombstone: bytes, span: tuple[bytes, bytes] | None) -> None:
-        """In one commit: clear the span, if one is given, and set the group's mark to a tombstone."""
-        assert not self._unsealed_rows, "rows were put and not sealed before a removal"
+        """Clear the span, if there is one, and replace the replica state with a tombstone, in one commit."""
+        assert not self._unsealed_rows, "commit_batch must be called before a removal"
         if span is not None:
             self._replace_span(span, [])
         self.flush()
         self._enqueue_commit([SimWriteBatch(group_id, 0, tombstone, clear_span=span)])
 
     def digest(self, group_id: int, index: int, start: bytes, end: bytes) -> None:
-        """Compute the digest that the real state store would; `Digested` follows."""
+        """Compute the digest that the real state store would. `DigestComputed` follows."""
         event = self._compute_digest(group_id, index, start, end)
         self._schedule(self._latency(), lambda: event)
 
     def _compute_digest(self, group_id: int, index: int, first: bytes, last: bytes) -> DigestComputed:
         rows = [
-            (head + tail, encode_row(head + tail, len(tail), value)) for head, tail, value in self.scan(first, last)
+            (prefix + suffix, encode_row(prefix + suffix, len(suffix), value))
+            for prefix, suffix, value in self.scan(first, last)
         ]
         return DigestComputed(group_id, index, tuple(compute_digest(rows, "")))
 
@@ -207,10 +212,10 @@ class MemoryStateStore:
         except CorruptionError as error:
             self._fail(error)
             raise
-        return end, sum(len(rows) for head, rows in self._disk.rows.items() if start <= head < end)
+        return end, sum(len(rows) for prefix, rows in self._disk.rows.items() if start <= prefix < end)
 
     def mark_diverged(self, group_id: int, replica_id: int) -> None:
-        """Note on the disk that a replica differs from its majority; `Failed` follows."""
+        """Record on the disk that a replica differs from its majority. `DiskFailed` follows."""
         self._disk.diverged.add((group_id, replica_id))
         self._fail(CorruptionError(f"the rows of group {group_id} differ from those of its other replicas"))
 
@@ -218,7 +223,7 @@ class MemoryStateStore:
         """Do nothing, because a simulated repair keeps no old file."""
 
     def crash(self, pick_survivors: Callable[[int], int]) -> None:
-        """Lose what is not durable, but for the first `survive(count)` of the `count` batches on their way."""
+        """Lose all unflushed batches, except the first `pick_survivors(count)` of the `count` being committed."""
         batches = self._pending_commits[0] if self._pending_commits else []
         for batch in batches[: pick_survivors(len(batches))]:
             self._make_durable(batch)
@@ -226,17 +231,17 @@ class MemoryStateStore:
         self._memtable = []
 
     def _fail(self, error: DiskError) -> None:
-        """What is found torn while the node runs ends it."""
+        """Stop the node, because corruption was detected while it was running."""
         self.failed = True
         self._schedule(self._latency(), lambda: DiskFailed(str(error)))
 
-    # -- inside ----------------------------------------------------------------------------------------------------
+    # -- Internals ---------------------------------------------------------------------------------------------------
 
     def _replace_span(self, span: tuple[bytes, bytes], rows: list[DurableRow]) -> None:
         self._mutation_count += 1
-        for head in self._prefixes.irange(*span, (True, False)):
-            del self._rows[head]
-        self._rows.update((head, tuple(same)) for head, same in groupby(sorted(rows), _row_prefix))
+        for prefix in self._prefixes.irange(*span, (True, False)):
+            del self._rows[prefix]
+        self._rows.update((prefix, tuple(prefix_rows)) for prefix, prefix_rows in groupby(sorted(rows), _row_prefix))
         self._prefixes = SortedList(self._rows)
 
     def _on_flush_due(self, memtable: list[SimWriteBatch]) -> None:
@@ -252,8 +257,9 @@ class MemoryStateStore:
 
     def _finish_commit(self) -> Any:
         if self._disk.failing_operation == "commit":
-            self.failed = True  # it stays under way, so that no other commit begins (traps 23)
-            return DiskFailed("the state cannot be written: an error on commit")
+            # The commit stays pending and blocks later ones, because no write after an error can be trusted.
+            self.failed = True
+            return DiskFailed("cannot write the state store: simulated commit error")
         if not self._disk.free_bytes:
             self._schedule(DISK_FULL_RETRY_SECONDS, self._finish_commit)
             return None
@@ -265,7 +271,7 @@ class MemoryStateStore:
         return event
 
     def _commit(self, batches: list[SimWriteBatch]) -> Any:
-        """Make them durable; the event that tells it."""
+        """Make the batches durable, and return the event that reports it."""
         for batch in batches:
             self._make_durable(batch)
         return batches[-1].event or StateFlushed(tuple({batch.group_id: batch.index for batch in batches}.items()))
@@ -278,12 +284,12 @@ class MemoryStateStore:
             if row[2] is None:
                 delete_row(disk.rows, row[0], row[1])
             else:
-                put_row(disk.rows, row)  # type: ignore[arg-type]  # it has a value
+                put_row(disk.rows, row)  # type: ignore[arg-type]  # The value is not None.
         if batch.event is None:
             self._unflushed_rows -= len(batch.rows)
         for group, tombstone in batch.tombstones:
             disk.replica_states[group] = (0, tombstone)
-        mark = (
+        replica_state = (
             disk.replica_states.get(batch.group_id, (0, b""))[1] if batch.replica_state is None else batch.replica_state
         )
-        disk.replica_states[batch.group_id] = (batch.index, mark)
+        disk.replica_states[batch.group_id] = (batch.index, replica_state)

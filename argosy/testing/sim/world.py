@@ -1,14 +1,7 @@
-"""A whole cluster in one process under a virtual clock: one seed, one history.
+"""Simulated time, and the processes (nodes and clients) that run in it.
 
-Owns simulated time, the stations (nodes and clients) and what happens to them: steps, crashes, restarts, pauses.
-Does not own when a station is stepped (turns.py), links (network.py), disks (disk.py, rows.py) nor what goes wrong when
-(nemesis.py). Read next: argosy/testing/sim/cluster.py.
-
-When a station is stepped: with all that has come since its last step, never more often than every `STEP_SECONDS`.
-
-Owns a station's clock, which has its own start and rate, what waits for its next step, and the plans for that. It is
-one class for all kinds of stations, since Python is quick only where a line meets objects of one class, and every step
-passes here. Does not own what comes of a step. Read next: argosy/testing/sim/world.py.
+`SimWorld` holds the event queue. `SimProcess` is a node or client that starts and stops, and its `ProcessStepper` has
+its clock and decides when it takes a step.
 """
 
 from collections.abc import Callable
@@ -23,20 +16,20 @@ from argosy.node.protocol.events import RAFT, Effects, Frame, Hello
 from argosy.node.protocol.ports import StorePort
 from argosy.testing.sim.network import SimNetwork
 
-CLOCK_RATE_ERROR = 0.0005  # clocks run this much too fast or too slow, at most; in some worlds
-CLOCK_RATE_ERROR_LARGE = 0.03  # by this much, which nodes are told
-CLOCK_RATE_ERROR_WILD = 0.4  # more than nodes are told: leases promise nothing then
-LOW_PRIORITY_OFFSET = 1 << 60  # added to a plan's number, it comes after all others of its moment
+CLOCK_RATE_ERROR = 0.0005  # maximum deviation of a clock's rate from 1, for most seeds
+CLOCK_RATE_ERROR_LARGE = 0.03  # the same for the other seeds; nodes are configured for it
+CLOCK_RATE_ERROR_WILD = 0.4  # more than nodes are configured for, so leases guarantee nothing
+LOW_PRIORITY_OFFSET = 1 << 60  # added to a sequence number to run an event after all others at the same time
 
-ScheduledEvent = tuple[float, int, Callable[[Any], None], Any]  # when, its number, what is called, and with what
+ScheduledEvent = tuple[float, int, Callable[[Any], None], Any]  # time, sequence number, callback, argument
 
 
 class SimProcess:
-    """A node or a client in a world: something that is stepped.
+    """A simulated node or client.
 
-    1. `port` is None exactly while it is down; what happens then is lost.
-    2. What is due belongs to the time until the station stops: a crash takes it along. What is begun on the way to a
-       start belongs to that start.
+    1. `port` is None exactly while the process is down. Events that arrive then are lost.
+    2. A scheduled event belongs to the current run of the process, and a crash cancels it. An event scheduled during
+       startup belongs to the run that is starting.
     """
 
     def __init__(self, world: "SimWorld", name: str, node: int = 0) -> None:
@@ -59,39 +52,41 @@ class SimProcess:
 
     @property
     def up(self) -> bool:
-        """Is it running?"""
+        """Whether the process is running."""
         return self.port is not None
 
     @property
     def clock(self) -> float:
-        """What its own clock shows."""
+        """The time on the process's own clock."""
         return self.stepper.now()
 
     def hello(self) -> Hello:
-        """What it says in a handshake."""
+        """Return the process's handshake message."""
         raise NotImplementedError
 
     def execute_effects(self, effects: Effects) -> None:
-        """Do what a step asked for."""
+        """Execute the effects of a step."""
         self._network.execute_effects(self, effects)
 
     def start(self, port: StorePort) -> None:
-        """It runs from now on."""
-        assert self.port is None, f"{self.name} runs already"
+        """Start the process."""
+        assert self.port is None, f"{self.name} is already running"
         self.start_count += 1
         self.port = port
         self.stepper.start()
 
     def stop(self, silent: bool = False) -> None:
-        """It runs no more; its links break, or fall silent first."""
-        assert self.port is not None, f"{self.name} does not run"
+        """Stop the process. Its connections close or, if `silent`, time out."""
+        assert self.port is not None, f"{self.name} is not running"
         self.port = None
         self._stop_count += 1
         self._network.crash(self, silent)
 
     def schedule(self, seconds: float, action: Callable[[], Any]) -> None:
-        """After so many seconds of the world: what `act` returns, if anything, is an event here, unless this start
-        has ended."""
+        """Run `action` after `seconds` of true time, and deliver the event that it returns, if any.
+
+        Nothing happens if the process has stopped in the meantime.
+        """
         world = self.world
         heappush(
             world.event_queue,
@@ -107,11 +102,11 @@ class SimProcess:
 
 
 class SimWorld:
-    """Time, chance, the network and everyone in it.
+    """The simulated time, random source and network of one run.
 
-    1. Everything that happens is on one heap, in order of time, then of planning: the same seed, the same history.
-    2. `plans` is never empty: its last one never comes. Who plans for every step pushes there by himself, with the next
-       of `numbers`.
+    1. All events are in one heap, ordered by time and then by sequence number, which makes a run deterministic.
+    2. `event_queue` is never empty, because it ends with a sentinel that is never due. Hot paths push to it directly,
+       with the next number from `sequence`.
     """
 
     def __init__(self, seed: int) -> None:
@@ -124,21 +119,21 @@ class SimWorld:
         self.network = SimNetwork(Random(self.rng.random()), self)
 
     def call_later(self, seconds: float, action: Callable[[], None]) -> None:
-        """Run something after so many seconds."""
+        """Run `action` after `seconds`."""
         self.call_at(self.now + seconds, action)
 
     def call_at(self, when: float, action: Callable[[], None]) -> None:
-        """Run something when so many seconds have passed since the beginning."""
+        """Run `action` at the absolute time `when`."""
         heappush(self.event_queue, (when, next(self.sequence), call, action))
 
     def call_soon(self, action: Callable[[float], None]) -> None:
-        """Call something with this very moment, when all else that is planned for it has happened."""
+        """Call `action` with the current time, after all other events that are due at this time."""
         heappush(self.event_queue, (self.now, LOW_PRIORITY_OFFSET + next(self.sequence), action, self.now))
 
     def run(self, seconds: float, until: Callable[[], bool] | None = None) -> bool:
-        """Let so much time pass, or less if `until` comes true; False if it was wanted and did not."""
+        """Advance time by `seconds`, or until `until` returns True. Returns False if it was given and never did."""
         end, event_queue = self.now + seconds, self.event_queue
-        assert end < inf, "time passes for a while, not for ever"
+        assert end < inf, "the duration must be finite"
         while event_queue[0][0] <= end:
             self.now, _, action, argument = heappop(event_queue)
             action(argument)
@@ -148,18 +143,22 @@ class SimWorld:
         return until is None
 
 
-STEP_SECONDS = 0.0007  # what one step costs, and so how much gathers for the next one
+STEP_SECONDS = 0.0007  # the duration of a step, which determines how many events the next step receives
 ROUNDING_SECONDS = 1e-6
-CLOCK_OFFSET_SECONDS = 1000.0  # clocks begin anywhere below this
+CLOCK_OFFSET_SECONDS = 1000.0  # Clocks start at a random time below this.
 
 
 class ProcessStepper:
-    """The steps of one station.
+    """The clock of one process, and the scheduling of its steps.
 
-    1. At most one turn counts for what has come: the one at `_turn_at`.
-    2. Plans for what its port waits for are at `_alarms`, each earlier than the one before it, and the last is never
-       later than `_wake`; if it is earlier, there may be another one when it rings, for what a port waits for mostly
-       moves away before it comes.
+    A step receives all events since the previous one, and steps are at least `STEP_SECONDS` apart. The clock has its
+    own offset and rate. Nodes and clients share this class, because CPython is fastest when a call site sees only one
+    type, and every step passes through here.
+
+    1. At most one scheduled step is valid for the pending events: the one at `_next_step_at`.
+    2. `_timers` holds the scheduled wakeups in descending order, and the last is never later than `_wake_at_world`. An
+       earlier one schedules another when it fires. This is cheap, because the requested time usually moves later before
+       it is reached.
     """
 
     def __init__(self, process: "SimProcess") -> None:
@@ -167,48 +166,51 @@ class ProcessStepper:
         self._world = world = process.world
         self.steps = 0
         self._inbox: list[Any] = []
-        self.last_events: list[Any] = []  # by the last step
+        self.last_events: list[Any] = []  # the events of the last step
         self._step_requested = False
         self._clock_offset = world.rng.uniform(0, CLOCK_OFFSET_SECONDS)
         self.clock_rate = 1 + world.rng.uniform(-world.clock_rate_error, world.clock_rate_error)
-        self._busy_until = 0.0  # busy with a step, or paused, until then
-        # what a Raft message costs it, taken or sent: it may get little of its processor
+        self._busy_until = 0.0  # the end of the current step or pause
+        # The cost of each Raft message received or sent, to model a process that is short of CPU.
         self.seconds_per_message = 0.0
         self._next_step_at = inf
         self._timers = [inf]
-        self._wake_at_local = inf  # what the port said after its last step, by its own clock
-        self._wake_at_world = inf  # the same as a moment of the world
+        self._wake_at_local = inf  # the wakeup that the port requested in its last step, on its own clock
+        self._wake_at_world = inf  # the same in true time
 
     def now(self) -> float:
-        """What the station's clock shows."""
+        """Return the time on the process's clock."""
         return self._clock_offset + self.clock_rate * self._world.now
 
     def start(self) -> None:
-        """The station starts: nothing counts that came or was planned before."""
+        """Discard all earlier events and wakeups, and request the first step."""
         self._inbox = []
         self._busy_until = self._world.now
         self._next_step_at = self._wake_at_local = self._wake_at_world = inf
         self.request_step()
 
     def pause(self, seconds: float) -> None:
-        """It does nothing for a while; what comes meanwhile waits for it."""
+        """Take no steps for `seconds`. Events that arrive meanwhile wait."""
         self._busy_until = max(self._busy_until, self._world.now + seconds)
 
     def set_clock_rate(self, rate: float) -> None:
-        """From now on its clock runs at this rate; it goes on from where it is."""
+        """Change the clock's rate, without changing its current time."""
         self._clock_offset += (self.clock_rate - rate) * self._world.now
         self.clock_rate = rate
         if self._process.up:
             self._schedule_wakeup()
 
     def post(self, event: Any) -> None:
-        """Something happened; it is stepped with it as soon as it is free, if it runs."""
+        """Queue an event, and schedule a step for it."""
         self._inbox.append(event)
         if self._next_step_at == inf:
             self._schedule_step()
 
     def deliver(self, event: Any) -> None:
-        """`post`, as the last thing that a plan of the world does: the turn needs no plan if it would be the next."""
+        """Queue an event as `post` does, but step at once if that step would be the next event anyway.
+
+        This must be the last action of the calling event.
+        """
         self._inbox.append(event)
         if self._next_step_at == inf:
             world = self._world
@@ -218,13 +220,13 @@ class ProcessStepper:
                 self._schedule_step()
 
     def request_step(self) -> None:
-        """Step it as soon as it is free, even if nothing has come."""
+        """Schedule a step, even if there are no events."""
         self._step_requested = True
         if self._next_step_at == inf:
             self._schedule_step()
 
     def _schedule_step(self) -> None:
-        """Step it as soon as it is free."""
+        """Schedule a step for the earliest time at which the process is free."""
         world = self._world
         if self._busy_until <= world.now:
             self._next_step_at = world.now
@@ -234,9 +236,10 @@ class ProcessStepper:
             heappush(world.event_queue, (when, next(world.sequence), self._on_step_due, when))
 
     def _schedule_wakeup(self) -> None:
-        """Step it when its clock shows what the port waits for; what rounding leaves over counts as nothing.
+        """Schedule a step for the wakeup that the port requested, ignoring rounding errors.
 
-        That is judged by its own clock, as `_step` does: else one could call it due and the other not, for ever.
+        This uses the process's own clock, as `_step` does. Otherwise the two could disagree forever about whether the
+        wakeup is due.
         """
         when = self._world.now
         if self._wake_at_local - (self._clock_offset + self.clock_rate * when) >= ROUNDING_SECONDS:
@@ -252,13 +255,13 @@ class ProcessStepper:
         heappush(self._world.event_queue, (when, next(self._world.sequence), self._on_timer, when))
 
     def _on_step_due(self, now: float) -> None:
-        """A plan has come; one of a start that has ended is due no more."""
+        """Take a scheduled step, unless it was scheduled before a restart."""
         if now == self._next_step_at:
             self._next_step_at = inf
             self._step(now)
 
     def _on_timer(self, now: float) -> None:
-        """The earliest alarm has come."""
+        """Handle the earliest timer."""
         self._timers.pop()
         if self._wake_at_world <= now:
             self._step(now)
@@ -293,6 +296,6 @@ class ProcessStepper:
 
 
 def _count_raft_messages(events: list[Any], effects: Effects) -> int:
-    """How many Raft messages a step has taken and sent."""
+    """Return the number of Raft messages that a step received and sent."""
     received = sum(len(event.payload) for event in events if type(event) is Frame and event.kind == RAFT)
     return received + sum(len(payload) for _, kind, payload in effects.sends if kind == RAFT)

@@ -1,20 +1,17 @@
-"""Workloads that know how to check themselves: `prepare`, many `step`s at once, `finish`, `check`.
+"""Self-checking workloads. A run calls `prepare`, many concurrent `step`s, `finish` and `check`.
 
-All of them are flows over txn/client/database.py, so that the simulator and the bench run the same ones. One file each:
+Workloads are coroutines over txn/client/database.py, so the simulator and the benchmarks can run the same ones. base.py
+has their base class, and `WORKLOADS` maps their names to them:
 
-    bank        transfers between accounts; every snapshot, a past one too, holds the same sum
-    counters    counted up in retried transactions, alone or two together; nothing is lost or counted twice
-    crowd       every kind of operation on a handful of keys, many at the same moment; what nodes say of it is checked
-    cycle       pointers of a ring are turned by reads that depend on each other; every snapshot shows one ring
-    followers   lists, read from the nearest replica, and snapshots of the past; strictly serializable
-    lists       reads, scans and appends over several lists; strictly serializable
-    registers   single keys by every kind of operation; linearizable
-    sets        elements as keys of their own, which appear in the middle of scans; none is lost
-    sql         transfers between rows of a table, their log and its archive, while indexes are built and dropped
-
-Owns the table of them. What a legal history is, is owned by the checkers that they feed (argosy/testing/checkers/history.py).
-Does not own who runs them, nor for how long.
-Read next: argosy/testing/workloads/base.py.
+    bank        bank.py             transfers between accounts; every snapshot, even a past one, has the same total
+    counters    counters.py         increments in retried transactions; none is lost or applied twice
+    crowd       contention.py       concurrent operations of every kind on a few keys; checked by the MVCC model
+    cycle       cycle.py            dependent reads reorder a ring of pointers; every snapshot shows one ring
+    followers   follower_reads.py   `lists` with follower reads and historical snapshots; strictly serializable
+    lists       list_append.py      reads, scans and appends over several lists; strictly serializable
+    registers   registers.py        every kind of operation on single keys; linearizable
+    sets        sets.py             inserts into spans that are being scanned; no element is lost
+    sql         sql.py              transfers between SQL rows, while indexes are built and dropped
 """
 
 from collections.abc import Callable
@@ -34,7 +31,7 @@ __all__ = ["WORKLOADS", "Workload"]
 
 
 def _create_sql_workload(rng: Random, clock: Callable[[], float]) -> Workload:
-    """Imported when it is wanted: it needs a parser that users of simulated clusters may lack."""
+    """Import the workload on demand, because it needs a SQL parser that users of `argosy.testing` may lack."""
     from argosy.testing.workloads.sql import SqlWorkload
 
     return SqlWorkload(rng, clock)

@@ -1,8 +1,4 @@
-"""`bank`: transfers between accounts in several ranges; every snapshot holds the same sum.
-
-Owns its steps: transfers, looks by scans and by gets, and looks at the past. What is checked is owned by
-argosy/testing/checkers/snapshot_invariants.py. Read next: argosy/testing/workloads/cycle.py.
-"""
+"""The `bank` workload: transfers between accounts in several ranges. Every snapshot must have the same total."""
 
 from collections.abc import Callable
 from random import Random
@@ -20,7 +16,7 @@ AMOUNT_MAX = 30
 
 
 class BankWorkload(Workload):
-    """Every transfer leaves the sum as it is, and overdraws no account."""
+    """Transfers that preserve the total and overdraw no account, mixed with reads of all accounts."""
 
     name = "bank"
 
@@ -28,14 +24,14 @@ class BankWorkload(Workload):
         super().__init__(rng, clock)
         self.keys = [b"account-%02d" % number for number in range(ACCOUNTS)]
         self._checker = BankChecker(self.keys, ACCOUNTS * INITIAL_BALANCE)
-        self._commit_timestamps: list[int] = []  # timestamps of commits, all of them after the accounts were opened
+        self._commit_timestamps: list[int] = []  # all later than the creation of the accounts
 
     def prepare(self, database: KvDatabase) -> Coro[None]:
-        """Open every account."""
+        """Create every account."""
         yield from self.retry_until_ok(lambda: database.bulk_load((key, b"%d" % INITIAL_BALANCE) for key in self.keys))
 
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
-        """A transfer, or a look at all accounts."""
+        """Make a transfer, or read all accounts."""
         roll = self.rng.random()
         if roll < 0.75:
             op_fields, commit_ts = yield from self.run_operation(client, self._transfer(database))
@@ -47,16 +43,16 @@ class BankWorkload(Workload):
         self._checker.record(SnapshotRead(*op_fields, tuple(rows or ())))
 
     def finish(self, database: KvDatabase) -> Coro[None]:
-        """A last look, which must succeed."""
+        """Read all accounts once more, retrying until that succeeds."""
         op_fields, rows = yield from self.retry_until_ok(lambda: self._read_by_scan(database))
         self._checker.record(SnapshotRead(*op_fields, tuple(rows)))
 
     def check(self) -> None:
-        """Every look holds the sum."""
+        """Check that every read saw the correct total."""
         self._checker.check()
 
     def _transfer(self, database: KvDatabase) -> Coro[int]:
-        """In a single attempt, which may be aborted, or again and again until it stands."""
+        """Transfer an amount, with or without retries. Returns the commit timestamp of a single attempt, or else 0."""
         source, target = self.rng.sample(self.keys, 2)
         amount = self.rng.randint(1, AMOUNT_MAX)
 
@@ -88,7 +84,7 @@ class BankWorkload(Workload):
         ]
 
     def _read_historical(self, database: KvDatabase) -> Coro[list[Row]]:
-        """As it was when some transfer had just been committed; the present, if none was."""
+        """Read the accounts as of an earlier transfer's commit, or as of now if there was none."""
         if not self._commit_timestamps:
             return (yield from self._read_by_scan(database))
         snapshot = yield from database.snapshot(self.rng.choice(self._commit_timestamps))

@@ -1,8 +1,4 @@
-"""What a workload is, and what all of them share.
-
-Owns `Workload`: the four things that a run asks of one, chance, the clock, and how many operations ended how. Does not
-own who runs it. Read next: argosy/testing/workloads/registers.py.
-"""
+"""The base class of all workloads."""
 
 from collections.abc import Callable, Generator
 from random import Random
@@ -20,15 +16,15 @@ OperationFields = tuple[float, float, Outcome, int]  # the fields of an `Operati
 
 
 class Workload:
-    """What a run asks of a database, and what all that it may ask have in common.
+    """A client program that records its history and checks it.
 
-    `keys` are keys of `space`, spread like the workload's own, at which ranges may be split; `outcomes` are how many
-    operations ended how. Client 0 is who prepares and finishes.
+    `keys` are split candidates in `keyspace`, distributed like the workload's own keys. `outcomes` counts the
+    operations by result. Client 0 runs `prepare` and `finish`.
     """
 
     name = ""
-    concurrency = 1  # in each client's program, all at the same time; to a workload each is a client
-    has_think_time = True  # whether a pause follows each step; else the steps pause as they like
+    concurrency = 1  # concurrent loops per client process; the workload sees each as a separate client
+    has_think_time = True  # whether the runner pauses after each step
     keyspace = USER_SPACE
     keys: list[bytes]
 
@@ -39,31 +35,31 @@ class Workload:
         self._last_unique_id = 0
 
     def prepare(self, database: KvDatabase) -> Coro[None]:
-        """Write what the steps start from: nothing, unless a workload starts from something."""
+        """Write the initial data. By default there is none."""
         return
         yield
 
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
-        """One operation or transaction of one client; never raises an expected failure."""
+        """Run one operation or transaction of one client. Expected failures are recorded, not raised."""
         raise NotImplementedError
 
     def finish(self, database: KvDatabase) -> Coro[None]:
-        """A last look at everything, after all steps have ended and all faults are over."""
+        """Read the final state, after all steps and faults have ended."""
         raise NotImplementedError
 
     def check(self) -> None:
-        """Raise `Violation` if what was answered breaks a promise."""
+        """Raise `Violation` if the recorded history breaks a guarantee."""
         raise NotImplementedError
 
-    # -- for its steps -----------------------------------------------------------------------------------------------
+    # -- Helpers for subclasses --------------------------------------------------------------------------------------
 
     def next_unique_id(self) -> int:
-        """A number that this run has not used yet."""
+        """Return a number that this run has not used yet."""
         self._last_unique_id += 1
         return self._last_unique_id
 
     def run_operation(self, client: int, coroutine: Coro[T]) -> Generator[Any, Any, tuple[OperationFields, T | None]]:
-        """Run a flow to its end: when it ran, how it ended and whose it was; and its result if it ended well."""
+        """Run a coroutine, and return its `Operation` fields and its result, which is None if it failed."""
         begin = self.clock()
         result = None
         try:
@@ -79,20 +75,20 @@ class Workload:
         return (begin, self.clock(), outcome, client), result
 
     def retry_until_ok(self, make_coroutine: Callable[[], Coro[T]]) -> Generator[Any, Any, tuple[OperationFields, T]]:
-        """Try again until it ends well: for what may be done twice, while nothing is broken for long."""
+        """Retry an idempotent operation until it succeeds. Use this only where no fault lasts long."""
         while True:
             op_fields, result = yield from self.run_operation(0, make_coroutine())
             if op_fields[2] is Outcome.OK:
-                return op_fields, result  # type: ignore[return-value]  # None only where T has it
+                return op_fields, result  # type: ignore[return-value]  # The result is None only if T allows it.
 
     def run_txn_once(self, database: KvDatabase, body: Callable[[KvTransaction], Coro[object]]) -> Coro[int]:
-        """A transaction in a single attempt, which may be aborted; where it stands."""
+        """Run a transaction without retries, and return its commit timestamp."""
         transaction = database.begin()
         yield from body(transaction)
         return (yield from transaction.commit())
 
     def random_scan(self, database: KvDatabase, start: bytes, end: bytes) -> Coro[list[Row]]:
-        """All rows of a span, in either order, at once or in pages of a snapshot; in key order or in reverse."""
+        """Return all rows of a span, in a random direction, by one scan or by several pages of one snapshot."""
         reverse = self.rng.random() < 0.5
         if self.rng.random() < 0.5:
             return (yield from database.scan(start, end, reverse=reverse))

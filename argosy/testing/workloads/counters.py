@@ -1,7 +1,6 @@
-"""`counters`: counted up in transactions that are tried again, one or two counters at once.
+"""The `counters` workload: retried transactions increment one or two counters.
 
-A transaction that is tried again although it has happened counts twice; one that overwrites another loses a count.
-What is checked is owned by argosy/testing/checkers/sets_counters.py. Read next: argosy/testing/workloads/sets.py.
+A retry of a transaction that had committed counts twice, and a lost update misses an increment.
 """
 
 from collections.abc import Callable
@@ -18,7 +17,7 @@ AMOUNT_MAX = 5
 
 
 class CounterWorkload(Workload):
-    """Few counters, so that everybody is in everybody's way."""
+    """Increments of a few counters, so that transactions conflict often."""
 
     name = "counters"
 
@@ -28,7 +27,7 @@ class CounterWorkload(Workload):
         self._checker = CounterChecker()
 
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
-        """Count up, or look."""
+        """Increment or read counters."""
         roll = self.rng.random()
         keys = self.rng.sample(self.keys, 2 if roll < 0.2 else 1)
         if roll < 0.6:
@@ -48,7 +47,7 @@ class CounterWorkload(Workload):
             self._checker.record(CounterRead(*op_fields, key, int(value or 0)))
 
     def check(self) -> None:
-        """Within bounds, never back, no step twice."""
+        """Check that counters stay within their bounds, never decrease, and count each increment once."""
         self._checker.check()
 
     def _increment(self, client: int, database: KvDatabase, keys: list[bytes]) -> Coro[None]:

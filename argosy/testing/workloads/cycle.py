@@ -1,8 +1,7 @@
-"""`cycle`: keys that form a ring, each holding the next one; steps change the order of three neighbours.
+"""The `cycle` workload: each key holds the next key of a ring, and transactions swap neighbors.
 
-After FoundationDB's workload of that name: what a step writes follows from reads that follow from each other, so one
-stale read breaks the ring for ever. What is checked is owned by argosy/testing/checkers/snapshot_invariants.py. Read next:
-argosy/testing/workloads/counters.py.
+It follows FoundationDB's workload of that name. Each read depends on the previous one and the writes depend on all of
+them, so one stale read breaks the ring permanently.
 """
 
 from collections.abc import Callable
@@ -18,7 +17,7 @@ RING_SIZE = 16
 
 
 class CycleWorkload(Workload):
-    """One ring of all keys, in any order."""
+    """Transactions that reorder one ring of all keys."""
 
     name = "cycle"
 
@@ -28,18 +27,18 @@ class CycleWorkload(Workload):
         self._checker = RingChecker(self.keys)
 
     def prepare(self, database: KvDatabase) -> Coro[None]:
-        """Close the ring, in one transaction."""
+        """Create the ring in one transaction."""
 
-        def closing() -> Coro[int]:
+        def create_ring() -> Coro[int]:
             transaction = database.begin()
             for key, successor in zip(self.keys, [*self.keys[1:], self.keys[0]], strict=True):
                 transaction.put(key, successor)
             return (yield from transaction.commit())
 
-        yield from self.retry_until_ok(closing)
+        yield from self.retry_until_ok(create_ring)
 
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
-        """Swap two neighbours, or look at the ring."""
+        """Swap two neighbors, or read the ring."""
         if self.rng.random() < 0.75:
             yield from self.run_operation(client, database.run(self._swap))
             return
@@ -47,16 +46,16 @@ class CycleWorkload(Workload):
         self._checker.record(SnapshotRead(*op_fields, tuple(rows or ())))
 
     def finish(self, database: KvDatabase) -> Coro[None]:
-        """A last look, which must succeed."""
+        """Read the ring once more, retrying until that succeeds."""
         op_fields, rows = yield from self.retry_until_ok(lambda: self._read_ring(database))
         self._checker.record(SnapshotRead(*op_fields, tuple(rows)))
 
     def check(self) -> None:
-        """Every look showed one ring."""
+        """Check that every read saw a single ring."""
         self._checker.check()
 
     def _swap(self, transaction: KvTransaction) -> Coro[None]:
-        """first → second → third → fourth becomes first → third → second → fourth."""
+        """Turn first → second → third → fourth into first → third → second → fourth."""
         first = self.rng.choice(self.keys)
         second = yield from self._read_successor(transaction, first)
         third = yield from self._read_successor(transaction, second)
@@ -66,7 +65,7 @@ class CycleWorkload(Workload):
         transaction.put(second, fourth)
 
     def _read_successor(self, transaction: KvTransaction, key: bytes) -> Coro[bytes]:
-        """An absent key closes the ring too early, which the last look tells."""
+        """Return the next key. An absent key points to itself, which breaks the ring for the final read."""
         return (yield from transaction.get(key)) or key
 
     def _read_ring(self, database: KvDatabase) -> Coro[list[Row]]:

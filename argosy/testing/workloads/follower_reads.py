@@ -1,8 +1,7 @@
-"""`followers`: the lists, read from the nearest replica, and snapshots of the past; strictly serializable.
+"""The `followers` workload: `lists` with follower reads and stale snapshots, checked for strict serializability.
 
-A snapshot is one more transaction of the history: it stands between the moment that it must not miss anything before
-and its end; and the same time shows the same for ever. What is checked is owned by argosy/testing/checkers/serializability.py.
-Read next: argosy/testing/workloads/list_append.py.
+A snapshot enters the history as a read-only transaction that begins at its staleness bound. Snapshots at the same
+timestamp must always return the same rows.
 """
 
 from collections.abc import Callable
@@ -16,14 +15,14 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import Row
 
 STALENESS_SECONDS = (0.0, 0.3, 1.0, 4.0)
-CLOCK_ERROR_MARGIN = 0.07  # of the seconds of a staleness: more than any two clocks of a world differ by
-RECENT_SNAPSHOTS_MAX = 50  # times that somebody may look at again
+CLOCK_ERROR_MARGIN = 0.07  # fraction of the staleness; more than any two simulated clock rates differ
+RECENT_SNAPSHOTS_MAX = 50  # recent timestamps that may be read again
 
-SnapshotResult = tuple[int, list[Row]]  # the time, and all rows in key order
+SnapshotResult = tuple[int, list[Row]]  # the timestamp, and all rows in key order
 
 
 class FollowerReadWorkload(ListAppendWorkload):
-    """Lists, and looks at all of them as of some time; reads are answered by whoever is near."""
+    """List transactions and snapshots of all lists, mostly served by the nearest replica."""
 
     name = "followers"
 
@@ -32,7 +31,7 @@ class FollowerReadWorkload(ListAppendWorkload):
         self._snapshots: dict[int, list[Row]] = {}
 
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
-        """One transaction or look; now and then one is read at the leaders."""
+        """Run one transaction or snapshot read. Some of them read from the leaders."""
         nearest_database = KvDatabase(database.router, timeout=database.timeout, nearest=self.rng.random() < 0.8)
         if self.rng.random() < 0.6:
             yield from super().step(client, nearest_database)
@@ -40,13 +39,13 @@ class FollowerReadWorkload(ListAppendWorkload):
             yield from self._check_snapshot(client, nearest_database)
 
     def check(self) -> None:
-        """That of the lists, with all looks in it."""
+        """Check the list history, including the snapshots."""
         super().check()
         if not self._snapshots:
-            raise Violation("nobody took a snapshot even once")
+            raise Violation("no snapshot read succeeded")
 
     def _check_snapshot(self, client: int, database: KvDatabase) -> Coro[None]:
-        """At a time at which somebody has looked, or as stale as may be."""
+        """Read a snapshot, either at a timestamp that was read before or with a random staleness."""
         read_ts, staleness = None, self.rng.choice(STALENESS_SECONDS)
         if self._snapshots and self.rng.random() < 0.3:
             read_ts, staleness = self.rng.choice(list(self._snapshots)[-RECENT_SNAPSHOTS_MAX:]), 0.0
@@ -57,16 +56,19 @@ class FollowerReadWorkload(ListAppendWorkload):
             return
         snapshot_ts, rows = result
         if self._snapshots.setdefault(snapshot_ts, rows) != rows:
-            raise Violation(f"the time {snapshot_ts} shows {rows}, and has shown {self._snapshots[snapshot_ts]}")
+            raise Violation(
+                f"the snapshot at {snapshot_ts} returned {rows}, but earlier returned {self._snapshots[snapshot_ts]}"
+            )
         if read_ts is None:
             earliest_begin = begin - staleness * (1 + CLOCK_ERROR_MARGIN) - CLOCK_ERROR_MARGIN
-            reader = -self.next_unique_id()  # it may stand before what its client did before
+            # Use a new client id, because a stale read may precede the client's earlier operations.
+            reader = -self.next_unique_id()
             self._checker.record(
                 TxnAttempt(earliest_begin, end, outcome, reader, (to_scan_step(self.keys[0], LISTS_END, rows),))
             )
 
     def _read_snapshot(self, database: KvDatabase, read_ts: int | None, staleness: float) -> Coro[SnapshotResult]:
-        """Everything that there is, in either order; then a little of it once more."""
+        """Scan all lists in a random direction, then check that a get in the same snapshot agrees."""
         snapshot = yield from database.snapshot(read_ts, staleness)
         rows = sorted((yield from snapshot.scan(self.keys[0], LISTS_END, reverse=self.rng.random() < 0.5)))
         key = self.rng.choice(self.keys)

@@ -1,7 +1,6 @@
-"""`lists`: transactions that read lists, scan over them and append to them, in several ranges: strictly serializable.
+"""The `lists` workload: transactions read, scan and append to lists, checked for strict serializability.
 
-A list that has grown long is followed by a fresh one, so that there are always absent keys to scan past. What is
-checked is owned by argosy/testing/checkers/serializability.py. Read next: bench/scenarios/check.py.
+A list that has grown long is replaced by a new one, so that scans always cover absent keys.
 """
 
 from collections.abc import Callable
@@ -23,13 +22,13 @@ from argosy.txn.client.transaction import KvTransaction, Row
 
 SLOTS = 8
 ITEMS_PER_LIST = 40
-KEYS_PER_TXN_MAX = 4  # of one transaction
-SCAN_LIMIT_MAX = 5  # rows, where a scan has a limit
-LISTS_END = b"list-~"  # behind all lists
+KEYS_PER_TXN_MAX = 4
+SCAN_LIMIT_MAX = 5  # rows, for scans that have a limit
+LISTS_END = b"list-~"  # sorts after all lists
 
 
 class ListAppendWorkload(Workload):
-    """Every item is appended once."""
+    """Transactions over lists in several ranges. Every appended item is unique."""
 
     name = "lists"
 
@@ -40,11 +39,11 @@ class ListAppendWorkload(Workload):
         self._checker = SerializabilityChecker()
 
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
-        """One transaction over a few of the present lists, in a single attempt or tried again."""
+        """Run one transaction over a few of the current lists, with or without retries."""
         keys = self.rng.sample(self._current_keys, self.rng.randint(1, KEYS_PER_TXN_MAX))
         plan = [(key, self.rng.choice("rrraaab")) for key in keys]
         scans, retry = self.rng.random() < 0.2, self.rng.random() < 0.3
-        steps: list[TxnStep] = []  # of the last attempt
+        steps: list[TxnStep] = []  # the steps of the latest attempt
         aborted_steps: list[TxnStep] = []
 
         def body(transaction: KvTransaction) -> Coro[None]:
@@ -63,16 +62,16 @@ class ListAppendWorkload(Workload):
         self._checker.record(TxnAttempt(*op_fields, tuple(steps)))
 
     def finish(self, database: KvDatabase) -> Coro[None]:
-        """Read every list that ever was."""
+        """Read every list that was ever written."""
         op_fields, rows = yield from self.retry_until_ok(lambda: self.random_scan(database, self.keys[0], LISTS_END))
         self._checker.record(TxnAttempt(*op_fields, (to_scan_step(self.keys[0], LISTS_END, rows),)))
 
     def check(self) -> None:
-        """No circle, nothing lost, nothing from nowhere."""
+        """Check the history for dependency cycles, lost appends and garbage reads."""
         self._checker.check()
 
     def _access_list(self, transaction: KvTransaction, key: bytes, kind: str, steps: list[TxnStep]) -> Coro[None]:
-        """Read a list; append to it (a); append twice, and read what stands then (b)."""
+        """Read a list. Kind "a" then appends one item, and kind "b" appends two and reads the list again."""
         value = yield from transaction.get(key)
         steps.append(ListRead(key, _decode_items(value)))
         for _ in range("rab".index(kind)):
@@ -87,7 +86,7 @@ class ListAppendWorkload(Workload):
             self._current_keys[slot] = b"%s%03d" % (key[:-3], int(key[-3:]) + 1)
 
     def _scan_lists(self, transaction: KvTransaction) -> Coro[ListScan]:
-        """A span from one list to another or over all, in either order, whole or up to a limit."""
+        """Scan some or all lists, in a random direction and sometimes with a limit."""
         start, end = self.keys[0], LISTS_END
         if self.rng.random() < 0.5:
             start, end = sorted((self.rng.choice(self.keys), self.rng.choice(self._current_keys)))
@@ -103,10 +102,10 @@ class ListAppendWorkload(Workload):
 
 
 def to_scan_step(start: bytes, end: bytes, rows: list[Row]) -> ListScan:
-    """What a scan showed, as a checker takes it."""
+    """Convert the result of a scan into a step for the checker."""
     return ListScan(start, end, tuple((key, _decode_items(value)) for key, value in rows))
 
 
 def _decode_items(value: bytes | None) -> tuple[int, ...]:
-    """The items of a list as it is stored."""
+    """Decode a stored list."""
     return () if value is None else tuple(map(int, value.split(b",")))

@@ -1,7 +1,6 @@
-"""`registers`: single keys, written and read by every kind of operation that there is: each key is linearizable.
+"""The `registers` workload: every kind of operation on single keys, each of which must be linearizable.
 
-Registers stand in pairs without room for a key between them, so that a split at the second of a pair parts
-neighbours. What is checked is owned by argosy/testing/checkers/linearizability.py. Read next: argosy/testing/workloads/bank.py.
+Registers come in pairs with no possible key between them, so a split at the second key separates adjacent keys.
 """
 
 from collections.abc import Callable
@@ -18,7 +17,7 @@ PAIRS = 3
 
 
 class RegisterWorkload(Workload):
-    """Every put writes a value of its own."""
+    """Gets, scans, puts, deletes and compare-and-sets. Every put writes a unique value."""
 
     name = "registers"
 
@@ -26,10 +25,10 @@ class RegisterWorkload(Workload):
         super().__init__(rng, clock)
         self.keys = [b"register-%d%s" % (number, end) for number in range(PAIRS) for end in (b"", b"\x00")]
         self._checker = LinearizabilityChecker()
-        self._last_observed: dict[tuple[int, bytes], bytes | None] = {}  # what a client saw last
+        self._last_observed: dict[tuple[int, bytes], bytes | None] = {}  # (client, key) -> last value read
 
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
-        """One operation on one key, or a read of two."""
+        """Run one operation on one key, or read a pair."""
         key = self.rng.choice(self.keys)
         roll = self.rng.random()
         if roll < 0.3:
@@ -55,7 +54,7 @@ class RegisterWorkload(Workload):
             self._record_reads(op_fields, {key: value})
 
     def check(self) -> None:
-        """Every key for itself."""
+        """Check that each key is linearizable."""
         self._checker.check()
 
     def _record_reads(self, op_fields: OperationFields, values: dict[bytes, bytes | None]) -> None:
@@ -65,19 +64,19 @@ class RegisterWorkload(Workload):
                 self._last_observed[op_fields[3], key] = value
 
     def _read_pair(self, database: KvDatabase, key: bytes) -> Coro[dict[bytes, bytes | None]]:
-        """Both of a pair, by gets or by a scan, or only the end of the pair that a limit leaves."""
+        """Read a pair by gets or by a scan. A scan with a limit may cover only one of the two keys."""
         first = key.rstrip(b"\x00")
         pair = (first, first + b"\x00")
         if self.rng.random() < 0.4:
             return dict(zip(pair, (yield from database.get_many(pair)), strict=True))
         reverse, limit = self.rng.random() < 0.5, self.rng.choice((None, 1, 2))
         rows = dict((yield from database.scan(first, pair[1] + b"\x00", limit, reverse)))
-        ahead = pair[1] if reverse else pair[0]
-        covered = (ahead,) if limit == 1 and ahead in rows else pair
+        scanned_first = pair[1] if reverse else pair[0]
+        covered = (scanned_first,) if limit == 1 and scanned_first in rows else pair
         return {each: rows.get(each) for each in covered}
 
     def _compare_and_set(self, client: int, database: KvDatabase, key: bytes) -> Coro[None]:
-        """Write if the key holds what this client saw last; tried again as long as it is certainly aborted."""
+        """Write the key if it holds the value that this client last read. Definite aborts are retried."""
         expected, value = self._last_observed.get((client, key)), b"%d" % self.next_unique_id()
         observed: list[bytes | None] = []
 

@@ -1,8 +1,7 @@
-"""`sets`: elements that are keys of their own, added one by one or to two sets at once, and read by scans.
+"""The `sets` workload: each element is its own key, added to one or two sets at once and read by scans.
 
-Every added element is a new row between others, so a scan that overlooks what appears in its span loses one. A set
-that has grown large is followed by a fresh one. What is checked is owned by argosy/testing/checkers/sets_counters.py. Read next:
-argosy/testing/workloads/list_append.py.
+Every add inserts a row between existing ones, so a scan that misses a phantom loses an element. A set that has grown
+large is replaced by a new one.
 """
 
 from collections.abc import Callable
@@ -15,13 +14,14 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import Row
 
 SETS = 4
-ELEMENTS_MAX = 100  # of a set, about
-POSITION_DIGITS = 4  # of an element's place in the key, shuffled so that neighbours come at different times
+ELEMENTS_MAX = 100  # approximate size at which a set is replaced
+# An element's position in the key is random, so that adjacent keys are written at different times.
+POSITION_DIGITS = 4
 POSITIONS = 10**POSITION_DIGITS
 
 
 class SetWorkload(Workload):
-    """A set's name, a slash, where the element stands, a dash, and the element: `set-2-000/0042-17`."""
+    """Adds and scans of sets. A key has the set's name, a position and the element: `set-2-000/0042-17`."""
 
     name = "sets"
 
@@ -51,7 +51,7 @@ class SetWorkload(Workload):
                 self._all_sets.add(self._current_sets[slot])
 
     def finish(self, database: KvDatabase) -> Coro[None]:
-        """Read every set that ever was."""
+        """Read every set that was ever written."""
         op_fields, rows = yield from self.retry_until_ok(lambda: self.random_scan(database, b"set-", b"set~"))
         rows_by_set: dict[bytes, list[Row]] = {name: [] for name in sorted(self._all_sets)}
         for key, value in rows:
@@ -60,23 +60,23 @@ class SetWorkload(Workload):
             self._checker.record(SetRead(*op_fields, name, _decode_elements(set_rows)))
 
     def check(self) -> None:
-        """Nothing lost, nothing from nowhere."""
+        """Check that no element was lost, or read without having been added."""
         self._checker.check()
 
     def _add(self, client: int, database: KvDatabase, slots: list[int]) -> Coro[None]:
-        """To one set as a one-shot, to several as a transaction that reads nothing."""
+        """Add an element to one set with a put, or to several with a write-only transaction."""
         element = self.next_unique_id()
         names = [self._current_sets[slot] for slot in slots]
         keys = [b"%s/%0*d-%d" % (name, POSITION_DIGITS, self.rng.randrange(POSITIONS), element) for name in names]
 
-        def together() -> Coro[int]:
+        def add_in_transaction() -> Coro[int]:
             transaction = database.begin()
             for key in keys:
                 transaction.put(key, b"")
             return (yield from transaction.commit())
 
         op_fields, _ = yield from self.run_operation(
-            client, together() if len(keys) > 1 else database.put(keys[0], b"")
+            client, add_in_transaction() if len(keys) > 1 else database.put(keys[0], b"")
         )
         for name in names:
             self._checker.record(SetAdd(*op_fields, name, element))

@@ -1,15 +1,11 @@
-"""`sql`: transfers between rows of a table, their log with UNIQUE seats, and its archive, while indexes come and go.
+"""The `sql` workload: transfers between accounts, with a log and an archive, while indexes are built and dropped.
 
-A transfer writes its number into the log, so that who was told nothing of its outcome can be judged all the same.
-Indexes are built on the filled tables, a few rows at a time, and dropped, so statements meet a catalog that changes.
-Every look reads the tables and asks the same by queries that may go by any index. Owns the steps. What is asked is
-owned by argosy/testing/workloads/sql.py, what is checked by books.py and entries.py beside this folder.
-Read next: argosy/testing/workloads/sql.py.
+Each transfer writes its id to the log, so it can be checked even if its outcome is unknown. The log's column `seat`
+exercises a UNIQUE constraint. Indexes are built on the populated tables in small batches and dropped again, so
+statements see a changing catalog.
 
-What the workload `sql` asks of its tables: queries, and their answers by hand from all rows of the same snapshot.
-
-Rows of whole tables come by the primary key; these queries may be carried out by whichever index there is just now, so
-an index that disagrees with its table is seen by the difference. Owns the queries. Read next: argosy/testing/checkers/sql_ledger.py.
+A full read scans each table by its primary key. It then runs queries that may use any current index, and compares them
+with results computed in Python from the same snapshot. A difference reveals an index that disagrees with its table.
 """
 
 from collections import Counter
@@ -23,7 +19,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.errors import SqlError
 from argosy.sql.session.session import Session, SqlEngine
-from argosy.sql.statements import index as indexes
+from argosy.sql.statements import index
 from argosy.sql.statements.table import FIRST_TABLE_ID
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_tuple, index_prefix
 from argosy.testing.checkers import sql_indexes
@@ -37,7 +33,7 @@ from argosy.txn.protocol.errors import Aborted, ArgosyError, OutcomeUnknown, Una
 SELECT_ACCOUNTS = "SELECT id, branch, balance, sent FROM accounts"
 SELECT_LOG = "SELECT id, source, target, amount, seat FROM log"
 SELECT_ARCHIVE = "SELECT id, source, target, amount FROM archive"
-SELECT_TOTALS = (  # accounts, what they hold, and what they have sent that is not written down
+SELECT_TOTALS = (  # number of accounts, total balance, and number of transfers sent but not recorded
     "SELECT COUNT(*), SUM(balance), SUM(sent) - (SELECT COUNT(*) FROM log) - (SELECT COUNT(*) FROM archive)"
     " FROM accounts"
 )
@@ -47,7 +43,7 @@ ResultRows = Sequence[tuple[Any, ...]]
 
 @dataclass(frozen=True, slots=True)
 class TableSnapshot:
-    """All rows of one snapshot, and the account that queries ask for. Rows of accounts: (id, branch, balance, sent)."""
+    """All rows of one snapshot, and the account used in queries. Accounts are (id, branch, balance, sent)."""
 
     accounts: ResultRows
     log: ResultRows
@@ -57,14 +53,14 @@ class TableSnapshot:
 
 @dataclass(frozen=True, slots=True)
 class CheckedQuery:
-    """A query whose parameters are all the account's number, and what it must show. `sorts`: in this order."""
+    """A query and its expected result. Every parameter is the account id, and `ordered` requires the same order."""
 
     sql: str
     expected_rows: Callable[[TableSnapshot], ResultRows]
     ordered: bool = False
 
     def matches(self, rows: ResultRows, snapshot: TableSnapshot) -> bool:
-        """Is that what all rows say?"""
+        """Return whether `rows` is the result that the snapshot implies."""
         expected = self.expected_rows(snapshot)
         return list(rows) == list(expected) if self.ordered else sorted(rows) == sorted(expected)
 
@@ -102,7 +98,9 @@ def _received_transfers(snapshot: TableSnapshot) -> ResultRows:
 
 CHECKED_QUERIES = (
     CheckedQuery(
-        "SELECT balance FROM accounts ORDER BY balance", lambda snapshot: sorted((row[2],) for row in snapshot.accounts), True
+        "SELECT balance FROM accounts ORDER BY balance",
+        lambda snapshot: sorted((row[2],) for row in snapshot.accounts),
+        True,
     ),
     CheckedQuery(
         "SELECT branch, COUNT(*), MIN(balance) FROM accounts GROUP BY branch ORDER BY branch", _totals_by_branch, True
@@ -110,16 +108,21 @@ CHECKED_QUERIES = (
     CheckedQuery(
         "SELECT id FROM accounts WHERE branch = (SELECT branch FROM accounts WHERE id = ?)",
         lambda snapshot: [
-            (row[0],) for row in snapshot.accounts if row[1] in [each[1] for each in snapshot.accounts if each[0] == snapshot.account]
+            (row[0],)
+            for row in snapshot.accounts
+            if row[1] in [each[1] for each in snapshot.accounts if each[0] == snapshot.account]
         ],
     ),
     CheckedQuery(
         "SELECT id, amount FROM log WHERE source = ? ORDER BY id",
-        lambda snapshot: sorted((row[0], row[3]) for row in snapshot.log if row[1] == snapshot.account), True,
+        lambda snapshot: sorted((row[0], row[3]) for row in snapshot.log if row[1] == snapshot.account),
+        True,
     ),
     CheckedQuery(
         "SELECT id, seat IS NULL FROM log WHERE target = ? AND amount > 10",
-        lambda snapshot: [(row[0], row[4] is None) for row in snapshot.log if row[2] == snapshot.account and row[3] > 10],
+        lambda snapshot: [
+            (row[0], row[4] is None) for row in snapshot.log if row[2] == snapshot.account and row[3] > 10
+        ],
     ),
     CheckedQuery(
         "SELECT a.id, COUNT(l.id), COALESCE(SUM(l.amount), 0) FROM accounts AS a LEFT JOIN log AS l ON l.source = a.id"
@@ -127,12 +130,15 @@ CHECKED_QUERIES = (
         _totals_by_source,
     ),
     CheckedQuery(
-        "SELECT target, COUNT(*), SUM(amount), MAX(amount) FROM log GROUP BY target ORDER BY target", _totals_by_target, True
+        "SELECT target, COUNT(*), SUM(amount), MAX(amount) FROM log GROUP BY target ORDER BY target",
+        _totals_by_target,
+        True,
     ),
     CheckedQuery(
         "SELECT l.seat, a.balance FROM log AS l JOIN accounts AS a ON a.id = l.source WHERE l.seat IS NOT NULL"
         " ORDER BY l.seat",
-        _seat_balances, True,
+        _seat_balances,
+        True,
     ),
     CheckedQuery(
         "SELECT ABS(id), amount FROM log WHERE target = ? UNION ALL"
@@ -143,18 +149,19 @@ CHECKED_QUERIES = (
         "SELECT id FROM archive WHERE source = ? AND amount BETWEEN 5 AND 20",
         lambda snapshot: [(row[0],) for row in snapshot.archive if row[1] == snapshot.account and 5 <= row[3] <= 20],
     ),
-)  # fmt: skip
+)
 
 ACCOUNTS = 16
 INITIAL_BALANCE = 100
 AMOUNT_MAX = 30
 BRANCHES = 4
 SEATS = 8
-ID_BUCKETS = 10  # a transfer's number begins with a place by chance, so that rows come everywhere
+ID_BUCKETS = 10  # A transfer's id starts with a random bucket, so that inserts are spread over the table.
 ID_BUCKET_SIZE = 1_000_000
-QUERIES_PER_READ_MAX = 4  # of one look
-ROWS_PER_READ = 300  # where there are more, looks at all of them are rarer, so that a step costs the same
-BACKFILL_BATCH_ROWS = (4, 15, 60)  # rows of a portion of an index that is built
+QUERIES_PER_READ_MAX = 4
+# Above this table size, full reads become rarer, so that the average cost of a step stays constant.
+ROWS_PER_READ = 300
+BACKFILL_BATCH_ROWS = (4, 15, 60)  # rows per batch of an index backfill
 
 SCHEMA_STATEMENTS = (
     "CREATE TABLE IF NOT EXISTS accounts (id INTEGER PRIMARY KEY, branch INTEGER NOT NULL,"
@@ -166,14 +173,14 @@ SCHEMA_STATEMENTS = (
     "CREATE INDEX IF NOT EXISTS log_source ON log (source)",
     "CREATE INDEX IF NOT EXISTS archive_source ON archive (source, amount)",
 )
-TRANSIENT_INDEXES = (  # that come and go
+TRANSIENT_INDEXES = (  # created and dropped during the run
     ("INDEX", "accounts_branch", "accounts (branch, balance)"),
     ("INDEX", "accounts_balance", "accounts (balance)"),
     ("INDEX", "log_target", "log (target, amount)"),
     ("UNIQUE INDEX", "log_pair", "log (source, id)"),
     ("INDEX", "archive_target", "archive (target)"),
 )
-UPDATE_STATEMENTS: tuple[tuple[str, tuple[int, ...]], ...] = (  # with the bounds of their parameters
+UPDATE_STATEMENTS: tuple[tuple[str, tuple[int, ...]], ...] = (  # each with the bounds of its parameters
     ("UPDATE log SET looked = looked + 1 WHERE source = ?", (ACCOUNTS,)),
     ("UPDATE log SET amount = amount + 0, target = target WHERE target = ? AND amount > ?", (ACCOUNTS, AMOUNT_MAX)),
     (f"UPDATE log SET seat = {SEATS - 1} - seat WHERE seat IS NOT NULL", ()),
@@ -183,18 +190,18 @@ UPDATE_STATEMENTS: tuple[tuple[str, tuple[int, ...]], ...] = (  # with the bound
     ("UPDATE archive SET id = - id WHERE source = ? AND amount > ?", (ACCOUNTS, AMOUNT_MAX)),
 )
 ERRORS_BY_SQLSTATE = {"40001": Aborted, "40003": OutcomeUnknown, "08006": Unavailable}
-# an index is there already, was dropped by others, or is left to be gone on with
+# The index was dropped by another session, already exists, or has an unfinished backfill.
 EXPECTED_DDL_SQLSTATES = ("42704", "42P07", "55000")
 
 T = TypeVar("T")
 
 
 class BackfillInterrupted(Exception):
-    """Somebody goes away while an index is built."""
+    """A simulated client abandons an index backfill."""
 
 
 def query_rows(session: Session, sql: str, *params: Any) -> Coro[list[Any]]:
-    """Carry a query out: all rows."""
+    """Execute a query, and return all of its rows."""
     result = yield from session.execute(sql, params)
     rows: list[Any] = []
     while not result.exhausted:
@@ -203,12 +210,12 @@ def query_rows(session: Session, sql: str, *params: Any) -> Coro[list[Any]]:
 
 
 def execute_for_count(session: Session, sql: str, *params: Any) -> Coro[int]:
-    """Carry a statement out: how many rows it has written."""
+    """Execute a statement, and return the number of rows that it wrote."""
     return (yield from session.execute(sql, params)).count
 
 
 class SqlWorkload(Workload):
-    """Each connection has an engine and a session of its own, as a process of a user would."""
+    """SQL transactions and schema changes. Each client has its own engine and session, as a separate process would."""
 
     name = "sql"
     keyspace = SQL_SPACE
@@ -216,8 +223,8 @@ class SqlWorkload(Workload):
     def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
         super().__init__(rng, clock)
         self.keys = sorted(
-            index_prefix(FIRST_TABLE_ID + table, index) + encode_tuple((value,))
-            for table, index, value in (
+            index_prefix(FIRST_TABLE_ID + table, index_id) + encode_tuple((value,))
+            for table, index_id, value in (
                 (0, PRIMARY_INDEX_ID, ACCOUNTS // 2),
                 (1, PRIMARY_INDEX_ID, 0),
                 (1, PRIMARY_INDEX_ID, ID_BUCKETS // 2 * ID_BUCKET_SIZE),
@@ -229,16 +236,16 @@ class SqlWorkload(Workload):
         )
         self._checker = LedgerChecker(ACCOUNTS, INITIAL_BALANCE)
         self._sessions: dict[KvDatabase, Session] = {}
-        self._row_count = 0  # of log and archive, when they were read last
+        self._row_count = 0  # rows in the log and the archive at the last full read
 
-    # -- what a run asks for ---------------------------------------------------------------------------------------
+    # -- Workload interface ------------------------------------------------------------------------------------------
 
     def prepare(self, database: KvDatabase) -> Coro[None]:
-        """The tables and all accounts, in one transaction."""
+        """Create the tables and all accounts in one transaction."""
         yield from self.retry_until_ok(lambda: self._run_in_session(database, self._create_tables))
 
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
-        """A transaction or a statement."""
+        """Run a transaction or a single statement."""
         roll = self.rng.random()
         if roll < 0.5:
             yield from self._transfer(client, database)
@@ -255,17 +262,17 @@ class SqlWorkload(Workload):
             yield from self.run_operation(client, self._run_in_session(database, self._check_totals))
 
     def finish(self, database: KvDatabase) -> Coro[None]:
-        """A last look at rows and entries."""
+        """Read all tables once more, with all queries and the index check."""
         op_fields, result = yield from self.retry_until_ok(
             lambda: self._run_in_session(database, partial(self._read_tables, full_check=True))
         )
         self._record_read(op_fields, result)
 
     def check(self) -> None:
-        """All looks agree with the log, and with what its writers were told."""
+        """Check that all reads agree with the log, and with the outcomes of the transfers."""
         self._checker.check()
 
-    # -- sessions --------------------------------------------------------------------------------------------------
+    # -- Sessions ----------------------------------------------------------------------------------------------------
 
     def _get_session(self, database: KvDatabase) -> Session:
         session = self._sessions.get(database)
@@ -276,9 +283,10 @@ class SqlWorkload(Workload):
         return session
 
     def _run_in_session(self, database: KvDatabase, work: Callable[[Session], Coro[T]]) -> Coro[T]:
-        """Some work in this client's session, and its failures as the database calls them.
+        """Run `work` in this client's session, and translate SQL errors into the key-value API's exceptions.
 
-        Any other failure is a finding, which `check` tells of: where clocks break their bound, it is none.
+        Unexpected errors are recorded for `check` rather than raised, because they are not bugs if clocks exceed their
+        drift bound.
         """
         session, begin = self._get_session(database), self.clock()
         try:
@@ -288,7 +296,7 @@ class SqlWorkload(Workload):
             if error.state not in ERRORS_BY_SQLSTATE:
                 self._record_error(begin, str(error))
         except (AssertionError, LookupError, RuntimeError, ValueError) as error:
-            failure = Aborted("a finding")
+            failure = Aborted("unexpected error")
             self._record_error(begin, f"{type(error).__name__}: {error}")
         except ArgosyError as error:
             failure = error
@@ -303,7 +311,7 @@ class SqlWorkload(Workload):
         if not condition:
             self._record_error(begin, message)
 
-    # -- writes ----------------------------------------------------------------------------------------------------
+    # -- Writes ------------------------------------------------------------------------------------------------------
 
     def _create_tables(self, session: Session) -> Coro[None]:
         yield from session.execute("BEGIN")
@@ -321,11 +329,11 @@ class SqlWorkload(Workload):
         )
         begin, end, outcome, _ = op_fields
         if outcome is Outcome.OK and not done:
-            outcome = Outcome.FAILED  # it was rolled back
+            outcome = Outcome.FAILED  # It was rolled back.
         self._checker.record(SetAdd(begin, end, outcome, client, TRANSFER_SET, number))
 
     def _run_transfer(self, number: int, session: Session) -> Coro[bool]:
-        """From one account to another, unless it would overdraw the first one, or is rolled back at the end."""
+        """Transfer a random amount. Returns False after a rollback, which is random or prevents an overdraft."""
         source, target = self.rng.sample(range(ACCOUNTS), 2)
         amount = self.rng.randint(1, AMOUNT_MAX)
         yield from session.execute("BEGIN")
@@ -348,22 +356,24 @@ class SqlWorkload(Workload):
         if roll < 0.1:
             yield from session.execute("ROLLBACK")
             return False
-        if roll < 0.13:  # what it leaves to be done must not change what is told of the transfer
+        if roll < 0.13:  # The cleanup after DROP INDEX must not change the reported outcome of the transfer.
             yield from session.execute(f"DROP INDEX IF EXISTS {self.rng.choice(TRANSIENT_INDEXES)[1]}")
         yield from session.execute("COMMIT")
         return True
 
     def _insert_log_row(self, session: Session, row: tuple[int, ...]) -> Coro[None]:
-        """A row of the log, some with a seat if nobody has it."""
+        """Insert a row into the log. Some rows try to take a seat, and go without if it is taken."""
         sql, begin = "INSERT INTO log VALUES (?, ?, ?, ?, ?, 0)", self.clock()
         seat = self.rng.randrange(SEATS) if self.rng.random() < 0.3 else None
         if not (yield from self._try_insert(session, sql, *row, seat)):
             holders = yield from query_rows(session, "SELECT seat FROM log WHERE seat = ?", seat)
-            self._require(begin, holders == [(seat,)], f"seat {seat} was refused, which has {len(holders)} rows")
+            self._require(
+                begin, holders == [(seat,)], f"seat {seat} was refused as a duplicate, but {len(holders)} rows have it"
+            )
             yield from session.execute(sql, (*row, None))
 
     def _try_insert(self, session: Session, sql: str, *row: int | None) -> Coro[bool]:
-        """Has it a place of its own? A statement that fails changes nothing, and the transaction goes on."""
+        """Return False if the insert violates a unique constraint. The transaction then continues unchanged."""
         try:
             yield from session.execute(sql, row)
         except SqlError as error:
@@ -373,36 +383,36 @@ class SqlWorkload(Workload):
         return True
 
     def _archive(self, session: Session) -> Coro[None]:
-        """Some of an account's rows, by two statements that must find the same."""
+        """Move some of an account's log rows to the archive, by two statements that must match the same rows."""
         begin, params = self.clock(), (self.rng.randrange(ACCOUNTS), self.rng.randint(0, AMOUNT_MAX // 2))
         where = "FROM log WHERE source = ? AND amount > ?"
         copy = f"INSERT INTO archive SELECT id, source, target, amount {where}"
         yield from session.execute("BEGIN")
         copied = yield from execute_for_count(session, copy, *params)
         if copied and self.rng.random() < 0.3:
-            again = yield from self._try_insert(session, copy, *params)
-            self._require(begin, not again, f"{copied} rows could be copied twice")
+            copied_twice = yield from self._try_insert(session, copy, *params)
+            self._require(begin, not copied_twice, f"{copied} rows could be copied twice")
         deleted = yield from execute_for_count(session, f"DELETE {where}", *params)
         self._require(begin, copied == deleted, f"{copied} rows were copied and {deleted} deleted")
         yield from session.execute("COMMIT")
 
     def _random_update(self, session: Session) -> Coro[None]:
-        """A statement by itself, or one for many rows of parameters."""
+        """Run one autocommit UPDATE, with one or several rows of parameters."""
         if self.rng.random() < 0.1:
-            some = [(self.rng.randrange(BRANCHES), self.rng.randrange(ACCOUNTS)) for _ in range(3)]
-            yield from session.execute_many("UPDATE accounts SET branch = ? WHERE id = ?", some)
+            params = [(self.rng.randrange(BRANCHES), self.rng.randrange(ACCOUNTS)) for _ in range(3)]
+            yield from session.execute_many("UPDATE accounts SET branch = ? WHERE id = ?", params)
         else:
             sql, bounds = self.rng.choice(UPDATE_STATEMENTS)
             yield from session.execute(sql, tuple(map(self.rng.randrange, bounds)))
 
     def _create_or_drop_index(self, session: Session) -> Coro[None]:
-        what, name, on = self.rng.choice(TRANSIENT_INDEXES)
-        exists = self.rng.random() < 0.5
+        kind, name, target = self.rng.choice(TRANSIENT_INDEXES)
+        conditional = self.rng.random() < 0.5
         if self.rng.random() < 0.6:
-            sql = f"CREATE {what} {'IF NOT EXISTS ' if exists else ''}{name} ON {on}"
+            sql = f"CREATE {kind} {'IF NOT EXISTS ' if conditional else ''}{name} ON {target}"
             coroutine: Coro[Any] = _with_backfill_batch_size(session.execute(sql), self.rng.choice(BACKFILL_BATCH_ROWS))
         else:
-            coroutine = session.execute(f"DROP INDEX {'IF EXISTS ' if exists else ''}{name}")
+            coroutine = session.execute(f"DROP INDEX {'IF EXISTS ' if conditional else ''}{name}")
         previous_progress, session.progress = session.progress, self._on_backfill_progress
         try:
             yield from coroutine
@@ -415,14 +425,14 @@ class SqlWorkload(Workload):
             session.progress = previous_progress
 
     def _on_backfill_progress(self, _: int, total: int | None) -> None:
-        """Some who build an index leave it to those who come later."""
+        """Sometimes abandon an index backfill, so that another session must resume it."""
         if total is None and self.rng.random() < 0.2:
             raise BackfillInterrupted
 
-    # -- looks -----------------------------------------------------------------------------------------------------
+    # -- Reads -------------------------------------------------------------------------------------------------------
 
     def _read_tables(self, session: Session, full_check: bool = False) -> Coro[tuple[TableSnapshot, str]]:
-        """All tables, and the same by some queries; `whole`: by all of them, and all entries too."""
+        """Read all tables and verify some queries. `full_check` runs all queries, and always checks the indexes."""
         begin, account = self.clock(), self.rng.randrange(ACCOUNTS)
         yield from session.execute("BEGIN")
         accounts = yield from query_rows(session, SELECT_ACCOUNTS)
@@ -436,10 +446,12 @@ class SqlWorkload(Workload):
         for each in queries:
             rows = yield from query_rows(session, each.sql, *[account] * each.sql.count("?"))
             if not each.matches(rows, snapshot):
-                self._record_error(begin, f"{each.sql} with {account} shows {rows}, not {each.expected_rows(snapshot)}")
+                self._record_error(
+                    begin, f"{each.sql} with {account} returned {rows}, expected {each.expected_rows(snapshot)}"
+                )
         keyspace_error = ""
         if full_check or self.rng.random() < 0.2:
-            assert session.transaction is not None, "BEGIN has begun one"
+            assert session.transaction is not None, "BEGIN must have started a transaction"
             keyspace_error = yield from sql_indexes.find_keyspace_error(session.transaction)
         yield from session.execute("COMMIT")
         return snapshot, keyspace_error
@@ -453,26 +465,26 @@ class SqlWorkload(Workload):
             self._require(op_fields[0], not keyspace_error, keyspace_error)
 
     def _check_totals(self, session: Session) -> Coro[None]:
-        """What a single statement shows."""
+        """Check the totals that a single statement returns."""
         begin = self.clock()
-        ((accounts, balances, unknown),) = yield from query_rows(session, SELECT_TOTALS)
-        self._require(begin, accounts == ACCOUNTS, f"there are {accounts} accounts, not {ACCOUNTS}")
-        self._require(begin, balances == ACCOUNTS * INITIAL_BALANCE, f"the accounts hold {balances}")
-        self._require(begin, unknown == 0, f"of what was sent, {unknown} are not written down")
+        ((accounts, balances, unrecorded),) = yield from query_rows(session, SELECT_TOTALS)
+        self._require(begin, accounts == ACCOUNTS, f"found {accounts} accounts, expected {ACCOUNTS}")
+        self._require(begin, balances == ACCOUNTS * INITIAL_BALANCE, f"the balances sum to {balances}")
+        self._require(begin, unrecorded == 0, f"{unrecorded} transfers were sent but not recorded")
 
 
 def _with_backfill_batch_size(coroutine: Coro[T], rows: int) -> Coro[T]:
-    """The flow of CREATE INDEX, for which a portion has so few rows while it is at work."""
+    """Run a CREATE INDEX coroutine with a backfill batch size of `rows`, which applies only while it is running."""
     resume: Callable[[], Any] = partial(coroutine.send, None)
     while True:
-        usual, indexes.BACKFILL_BATCH_ROWS = indexes.BACKFILL_BATCH_ROWS, rows
+        default_rows, index.BACKFILL_BATCH_ROWS = index.BACKFILL_BATCH_ROWS, rows
         try:
             instruction = resume()
         except StopIteration as end:
             result: T = end.value
             return result
         finally:
-            indexes.BACKFILL_BATCH_ROWS = usual
+            index.BACKFILL_BATCH_ROWS = default_rows
         try:
             resume = partial(coroutine.send, (yield instruction))
         except ArgosyError as error:

@@ -1,4 +1,25 @@
-"""The `argosy` command line."""
+"""The `argosy` command line.
+
+Each command family is one module, which holds its click declarations and its implementation:
+
+    start.py         start: runs a node
+    status.py        status and nodes
+    ranges.py        ranges, rules, split, merge and move
+    decommission.py  drain, undrain, decommission and recommission
+    check.py         check: looks for corrupt data
+    recover.py       recover: restarts ranges that have lost their quorum
+    cert.py          cert: creates and shows TLS certificates
+    sql.py           sql: runs the SQL shell
+    bench.py         bench: runs the benchmark program
+    support/         code that the commands share
+
+To add the command NAME, define `NAME_command` in one of these modules and list it in `COMMANDS`. A module is imported
+only when one of its commands is used. This keeps `--help` and `status` fast: trio alone would take about a quarter of
+their start-up time.
+
+The exit status is 0 for success, 1 for a failure, 2 for wrong usage, 3 if a plan was shown but not confirmed, and 130
+after Ctrl-C.
+"""
 
 import os
 import sys
@@ -8,43 +29,49 @@ import click
 
 from argosy.cli.support.group import CliGroup
 
+# The commands of each module, with their summaries for `argosy --help`.
 COMMANDS = {
-    "argosy.cli.start": {"start": "Run one node until SIGINT or SIGTERM."},
-    "argosy.cli.status": {"status": "Is all well? Exit code 1 if not.", "nodes": "Every node and how it is."},
+    "argosy.cli.start": {"start": "Run a node until SIGINT or SIGTERM."},
+    "argosy.cli.status": {
+        "status": "Show whether the cluster is healthy.",
+        "nodes": "List the nodes.",
+    },
     "argosy.cli.ranges": {
-        "ranges": "Every range: its span, replicas, leader and size.",
-        "rules": "Show the rules of placement, and change some.",
-        "split": "Split the range that holds KEY, at KEY.",
-        "merge": "Merge the range that begins at KEY into its left neighbour.",
-        "move": "Move RANGE (its number in `argosy ranges`) to NODE.",
+        "ranges": "List the ranges.",
+        "rules": "Show or change the cluster-wide settings.",
+        "split": "Split a range at a key.",
+        "merge": "Merge a range into its left neighbor.",
+        "move": "Move a range's leader or one of its replicas to a node.",
     },
     "argosy.cli.decommission": {
-        "drain": "Let NODE lead nothing, so that it can be stopped for a while.",
-        "undrain": "End the drain of NODE.",
-        "decommission": "Move all that NODE holds to others, and remove it for ever.",
-        "recommission": "Keep NODE, which is being decommissioned.",
+        "drain": "Move all leaders off a node, for maintenance.",
+        "undrain": "End the drain of a node.",
+        "decommission": "Move all replicas off a node and remove it permanently.",
+        "recommission": "Cancel the decommissioning of a node.",
     },
-    "argosy.cli.check": {"check": "Look for corrupt data. Exit code 1 if there is any."},
-    "argosy.cli.recover": {"recover": "Begin again after a majority is lost for ever."},
-    "argosy.cli.cert": {"cert": "Certificates for --tls-dir, signed by an authority of the..."},
-    "argosy.cli.sql": {"sql": "Carry out SQL statements."},
-    "argosy.cli.bench": {"bench": "Measure Argosy on this machine; `argosy bench --help` says..."},
+    "argosy.cli.check": {"check": "Look for corrupt data."},
+    "argosy.cli.recover": {"recover": "Recover from a permanently lost quorum."},
+    "argosy.cli.cert": {"cert": "Create, renew and show TLS certificates."},
+    "argosy.cli.sql": {"sql": "Run SQL interactively or from scripts."},
+    "argosy.cli.bench": {"bench": "Run benchmarks on this machine."},
 }
 
 
 @click.group(cls=CliGroup, summaries=COMMANDS, context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(package_name="argosy")
 def main() -> None:
-    """Argosy, a distributed, transactional, ordered key-value database.
+    """Run and manage Argosy, a distributed, transactional, ordered key-value database.
 
     \b
-    One node:      argosy start --data ./one
-    Two more:      argosy start --data ./two --listen 127.0.0.1:4481 --join 127.0.0.1:4480
-                   argosy start --data ./three --listen 127.0.0.1:4482 --join 127.0.0.1:4480
-    How is it?     argosy status
+    Start a cluster of three nodes, each in its own terminal, and check it:
+      argosy start --data ./one
+      argosy start --data ./two --listen 127.0.0.1:4481 --join 127.0.0.1:4480
+      argosy start --data ./three --listen 127.0.0.1:4482 --join 127.0.0.1:4480
+      argosy status
     """
     for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
-        if getattr(sys, name) is None:  # it was closed before the program began
-            setattr(sys, name, open(os.devnull, mode, encoding="utf-8"))  # noqa: SIM115  (for as long as that runs)
+        if getattr(sys, name) is None:  # The stream was closed before the program started.
+            setattr(sys, name, open(os.devnull, mode, encoding="utf-8"))  # noqa: SIM115  (stays open until exit)
     if isinstance(sys.stdout, TextIOWrapper):
-        sys.stdout.reconfigure(errors="backslashreplace")  # what its encoding lacks is no reason to fail
+        # Escape characters that the output encoding lacks, instead of failing.
+        sys.stdout.reconfigure(errors="backslashreplace")

@@ -1,4 +1,4 @@
-"""`python -m argosy.cli` is `argosy`."""
+"""The entry point of `python -m argosy.cli`, which is equivalent to `argosy`."""
 
 from argosy.cli import main
 

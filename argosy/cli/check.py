@@ -1,4 +1,4 @@
-"""`argosy check`: looks for corruption in a running cluster, or in the data directory of a stopped node."""
+"""The command `argosy check`, which looks for corruption in a running cluster or in a stopped node's files."""
 
 import sys
 from collections.abc import Callable, Iterator
@@ -13,9 +13,7 @@ from rich.progress import Progress
 
 from argosy.cli.support import output
 from argosy.cli.support.admin_client import AdminSession, list_ranges
-from argosy.cli.support.options import (
-    cluster_options,
-)
+from argosy.cli.support.options import cluster_options
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import DirectoryInUse, DiskError, NodeError
@@ -37,12 +35,12 @@ from argosy.ranges.placement.recovery.quarantine import affected_groups, stored_
 from argosy.ranges.routing.router import Router
 from argosy.runtime import remote
 
-COMPARE_TIMEOUT_SECONDS = 15.0  # for a leader to compare the replicas of one range
+COMPARE_TIMEOUT_SECONDS = 15.0  # The time that a leader gets to compare the replicas of one range.
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """One thing that is wrong. `range` is 0 for the cluster catalog, and None for the data directory as a whole."""
+    """One problem. `range` is 0 for the placement driver, and None for the data directory as a whole."""
 
     range: int | None
     start: str | None
@@ -51,9 +49,9 @@ class Finding:
     problem: str
 
     def __str__(self) -> str:
-        what = "the data directory" if self.range is None else format_groups([self.range])
+        subject = "the data directory" if self.range is None else format_groups([self.range])
         span = "" if self.start is None else f" ({self.start} to {self.end})"
-        return escape_control_chars(f"{what}{span}{f' on node {self.node}' if self.node else ''}: {self.problem}")
+        return escape_control_chars(f"{subject}{span}{f' on node {self.node}' if self.node else ''}: {self.problem}")
 
 
 @dataclass(slots=True)
@@ -81,25 +79,29 @@ class CheckReport:
                 click.echo(f"{label}: {each}")
         if self.ok:
             rows, ranges = output.format_count(self.rows, "stored row"), output.format_count(self.ranges, "range")
-            click.echo(f"no damage: checked {rows} in {ranges} and the cluster catalog")
+            click.echo(f"no damage: checked {rows} in {ranges} and the placement driver")
         if self.advice:
             click.echo(self.advice)
 
 
 @click.command("check")
-@click.option("--data", type=click.Path(exists=True, file_okay=False), help="Check this stopped node, not a cluster.")
-@click.option("--salvage-to", type=click.Path(), help="With --data: copy all readable rows to this new directory.")
+@click.option(
+    "--data",
+    type=click.Path(exists=True, file_okay=False),
+    help="Check this data directory of a stopped node instead of a cluster.",
+)
+@click.option("--salvage-to", type=click.Path(), help="Copy all readable rows to this new directory. Requires --data.")
 @cluster_options
 def check_command(session: AdminSession, data: str | None, salvage_to: str | None) -> None:
-    """Verify all stored data, and name the ranges that are damaged.
+    """Verify all stored data and list the damaged ranges.
 
     In a running cluster, every replica verifies its rows, and the replicas of each range are compared. With --data, the
-    files of a stopped node are verified. The exit code is 1 if something is damaged or could not be checked.
+    files of a stopped node are verified. The exit status is 1 if something is damaged or could not be checked.
     """
     if data is not None:
         report = check_directory(Path(data), None if salvage_to is None else Path(salvage_to))
     elif salvage_to is not None:
-        raise click.UsageError("--salvage-to needs --data")
+        raise click.UsageError("--salvage-to requires --data")
     else:
         report = check_cluster(session)
     report.print(session.as_json)
@@ -107,7 +109,7 @@ def check_command(session: AdminSession, data: str | None, salvage_to: str | Non
 
 
 def _range_finding(group_id: int, bounds: Any, node: int | None, problem: str) -> Finding:
-    """`bounds` is anything with the `start` and `end` of a range, or None."""
+    """Build a finding for a range. `bounds` is any object with the range's `start` and `end`, or None."""
     if bounds is None:
         return Finding(group_id, None, None, node, problem)
     return Finding(group_id, format_range_key(bounds.start), format_range_key(bounds.end), node, problem)
@@ -122,7 +124,7 @@ def _progress_bar(label: str) -> Iterator[Callable[[int, int], None]]:
         yield lambda done, total: bar.update(task, completed=done, total=total)
 
 
-# -- a running cluster -------------------------------------------------------------------------------------------------
+# -- Running cluster ---------------------------------------------------------------------------------------------------
 
 
 def check_cluster(session: AdminSession) -> CheckReport:
@@ -133,13 +135,13 @@ def check_cluster(session: AdminSession) -> CheckReport:
     ):
         router = connection.core.router
 
-        def ask(message: Any) -> Any:
+        def request(message: Any) -> Any:
             return driver.run(connection.admin_request(message, remote.ADMIN_TIMEOUT_SECONDS))
 
-        status = ask(GetClusterStatus())
-        router.range_cache.update_addresses((each.node, each.address) for each in ask(ListNodes()).nodes)
+        status = request(GetClusterStatus())
+        router.range_cache.update_addresses((each.node, each.address) for each in request(ListNodes()).nodes)
         groups: dict[int, RangeDescriptor | None] = {PD_GROUP_ID: None}
-        groups.update((each.descriptor.group_id, each.descriptor) for each in list_ranges(ask))
+        groups.update((each.descriptor.group_id, each.descriptor) for each in list_ranges(request))
         report = CheckReport(len(groups) - 1)
         for done, (group_id, descriptor) in enumerate(groups.items()):
             progress(done, len(groups))
@@ -153,8 +155,9 @@ def check_cluster(session: AdminSession) -> CheckReport:
             _add_findings(report, group_id, descriptor, findings)
     if report.damaged:
         report.advice = (
-            "A damaged replica is replaced automatically while a majority of its range is sound; `argosy status` shows "
-            "the progress. If a node holds the only copy, it stops and its log says what to do."
+            "A damaged replica is replaced automatically if a majority of its range is intact; `argosy "
+            "status` shows the progress. If a node holds the only copy, it stops and its log says what to "
+            "do."
         )
     elif report.unchecked:
         report.advice = (
@@ -182,7 +185,7 @@ def _add_findings(
     report.unchecked += [_range_finding(group_id, descriptor, *each) for each in sorted(findings.unchecked.items())]
 
 
-# -- a stopped node ----------------------------------------------------------------------------------------------------
+# -- Stopped node ------------------------------------------------------------------------------------------------------
 
 
 def check_directory(data: Path, salvage_to: Path | None = None) -> CheckReport:
@@ -208,10 +211,8 @@ def _check_stores(directory: DataDir, report: CheckReport, salvage_to: Path | No
     with writer_lock(path), _progress_bar("checking rows") as progress:
         convert_format(path, TREES)
         inspection = inspect_state(path, progress)
-    replica_states, damage = (
-        decode_replica_states(inspection.records.items(), path),
-        assess_damage(path, inspection, affected_groups),
-    )
+    replica_states = decode_replica_states(inspection.records.items(), path)
+    damage = assess_damage(path, inspection, affected_groups)
     ranges = stored_ranges(replica_states)
     report.ranges, report.rows = len(ranges.keys() - {PD_GROUP_ID}), inspection.rows
     problem = inspection.problem or "its rows differ from those of the majority"
@@ -226,7 +227,9 @@ def _check_stores(directory: DataDir, report: CheckReport, salvage_to: Path | No
         report.advice = "Start the node: it quarantines these replicas, and the cluster replaces them."
     elif inspection.problem:
         report.damaged.append(Finding(None, None, None, None, f"{inspection.problem}; no range has lost data"))
-        report.advice = "The node rebuilds the file by itself when it finds this. --salvage-to writes a sound copy now."
+        report.advice = (
+            "The node rebuilds the file when it detects this damage. To write an intact copy now, use --salvage-to."
+        )
     for group_id, (_, replica_state) in sorted(replica_states.items()):
         if decode_quarantine(replica_state):
             report.damaged.append(
@@ -235,9 +238,7 @@ def _check_stores(directory: DataDir, report: CheckReport, salvage_to: Path | No
     _check_logs(directory, replica_states)
     if salvage_to is not None:
         salvage(path, inspection, damage, salvage_to)
-        report.advice = (
-            f"Copied the readable rows to {salvage_to}. Use it instead of {directory.path}, never beside it."
-        )
+        report.advice = f"Copied the readable rows to {salvage_to}. Use it instead of {directory.path}; never run both."
         if damage.irreplaceable:
             report.advice += " In the damaged ranges, keys may be missing or have an older value."
 

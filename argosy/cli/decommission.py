@@ -1,7 +1,8 @@
-"""Draining and decommissioning a node: what it would do, the question, the order, and how far it is.
+"""The commands `argosy drain`, `undrain`, `decommission` and `recommission`.
 
-Owns what is said, and when nothing is done: a plan that is impossible, or one that nobody said yes to. Does not own
-the plan (ranges/placement/scheduler/decommission_plan.py). Interrupted, it goes on in the cluster. Read next: ranges/placement/protocol/decommission.py.
+`drain` and `decommission` print the placement driver's plan, ask for confirmation, start the operation and show its
+progress. They change nothing if the plan is impossible or not confirmed. The placement driver executes the operation,
+so it continues if the command is interrupted. `ranges/placement/scheduler/decommission_plan.py` computes the plan.
 """
 
 import sys
@@ -15,10 +16,7 @@ from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 from argosy.cli.support import output
 from argosy.cli.support.admin_client import AdminSession
 from argosy.cli.support.json_output import plan_json
-from argosy.cli.support.options import (
-    ID_TYPE,
-    cluster_options,
-)
+from argosy.cli.support.options import ID_TYPE, cluster_options
 from argosy.cli.support.output import format_count
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.protocol.messages import Refused
@@ -33,18 +31,18 @@ from argosy.ranges.placement.protocol.decommission import (
 )
 from argosy.runtime import remote
 
-EXIT_NOT_CONFIRMED = 3  # exit code: the plan is possible and was shown, and nothing was done
+EXIT_NOT_CONFIRMED = 3  # The exit status if a feasible plan was shown but not confirmed.
 POLL_SECONDS = 0.5
-PROGRESS_INTERVAL_SECONDS = 5.0  # between two lines of progress where there is no terminal
+PROGRESS_INTERVAL_SECONDS = 5.0  # The minimum time between progress lines when there is no terminal.
 REQUEST_TIMEOUT_SECONDS = 10.0
-TIMEOUTS_MAX = 6
+TIMEOUTS_MAX = 6  # The number of consecutive progress requests that may time out.
 
 Command = TypeVar("Command", bound=Callable[..., Any])
 
 
 @dataclass(frozen=True, slots=True)
 class DecommissionOptions:
-    """What is to become of a node: `order` it, or only show the plan; without asking; and wait for its end, or not."""
+    """The arguments of `argosy drain` or `argosy decommission`. `operation` is the name of the command."""
 
     node: int
     operation: str
@@ -54,13 +52,11 @@ class DecommissionOptions:
 
 
 def decommission_options(command: Command) -> Command:
-    """The options of the orders by which a node goes, for a while or for ever."""
+    """Add the argument and options that `drain` and `decommission` share."""
     for option in (
-        click.option("--no-wait", is_flag=True, help="Give the order, and do not wait for its end."),
-        click.option("--yes", is_flag=True, help="Go on without asking; needed where there is no terminal."),
-        click.option(
-            "--plan", is_flag=True, help="Show what it would do, and do nothing. Exit code 1 if it cannot be."
-        ),
+        click.option("--no-wait", is_flag=True, help="Start the operation and return without waiting for it."),
+        click.option("--yes", is_flag=True, help="Skip the confirmation. Required when there is no terminal."),
+        click.option("--plan", is_flag=True, help="Only print the plan. The exit status is 1 if it is impossible."),
         click.argument("node", type=ID_TYPE),
     ):
         command = option(command)
@@ -70,34 +66,41 @@ def decommission_options(command: Command) -> Command:
 @click.command("drain")
 @decommission_options
 @cluster_options
-def drain_command(session: AdminSession, **how: Any) -> None:
-    """Let NODE lead nothing and take no new replica, so that it can be stopped for a while without a hitch.
+def drain_command(session: AdminSession, **options: Any) -> None:
+    """Move all leaders off NODE so that it can be stopped for maintenance.
 
-    Its replicas stay. First it is shown what that does, and it is refused if some range would stop with the node.
-    It ends by `argosy undrain`, or when the node has been started again. A node that is away for longer than the
-    grace of dead nodes (five minutes) is replaced all the same.
+    The node keeps its replicas and receives no new ones. The command prints its plan first, and fails if stopping the
+    node would make a range unavailable.
+
+    The drain ends when the node restarts, or with `argosy undrain`. If the node stays down for longer than
+    `argosy rules --dead-seconds` (five minutes by default), its replicas are rebuilt on other nodes.
     """
-    _drain_or_decommission(session, "drain", **how)
+    _drain_or_decommission(session, "drain", **options)
 
 
 @click.command("decommission")
 @decommission_options
 @cluster_options
-def decommission_command(session: AdminSession, **how: Any) -> None:
-    """Move all that NODE holds to other nodes, then remove it from the cluster for ever.
+def decommission_command(session: AdminSession, **options: Any) -> None:
+    """Move all replicas off NODE and remove it from the cluster permanently.
 
-    First it is shown what moves, how many bytes, and how many nodes may die afterwards; it is refused if some range
-    has nowhere to go. A dead NODE goes the same way. When the last replica has gone its process ends by itself.
-    Until then `argosy recommission` takes it back; given again, this command shows how far it is.
+    The command first prints its plan: the replicas and bytes to move, and how many node failures the cluster tolerates
+    afterwards. It fails if a replica has nowhere to go. It also works for a dead node.
+
+    The node's process exits when its last replica has moved. Until then, `argosy recommission` cancels the operation,
+    and running this command again shows the progress.
     """
-    _drain_or_decommission(session, "decommission", **how)
+    _drain_or_decommission(session, "decommission", **options)
 
 
 @click.command("undrain")
 @click.argument("node", type=ID_TYPE)
 @cluster_options
 def undrain_command(session: AdminSession, node: int) -> None:
-    """End the drain of NODE: it may lead and take replicas again. Its next start does the same."""
+    """End the drain of NODE, so that it can hold leaders and receive replicas again.
+
+    Restarting the node has the same effect.
+    """
     reactivate_node(session, node, "undrain")
 
 
@@ -105,7 +108,10 @@ def undrain_command(session: AdminSession, node: int) -> None:
 @click.argument("node", type=ID_TYPE)
 @cluster_options
 def recommission_command(session: AdminSession, node: int) -> None:
-    """Keep NODE, which is being decommissioned and still holds replicas; those that have gone do not come back."""
+    """Cancel the decommissioning of NODE.
+
+    This is possible while the node still holds a replica. Moves that have completed are not undone.
+    """
     reactivate_node(session, node, "recommission")
 
 
@@ -116,7 +122,7 @@ def _drain_or_decommission(
 
 
 def drain_or_decommission(session: AdminSession, options: DecommissionOptions) -> int:
-    """Show, ask, order and wait; the exit code."""
+    """Print the plan, ask for confirmation, start the operation and wait for it. Returns the exit status."""
     plan: NodePlanResponse = session.request(GetNodePlan(options.node, options.operation))
     if options.plan_only or plan.reason or not session.as_json:
         _print_plan(session, plan)
@@ -127,39 +133,42 @@ def drain_or_decommission(session: AdminSession, options: DecommissionOptions) -
     if plan.state != TARGET_STATES[options.operation] and not options.assume_yes and not _confirm():
         if session.as_json:
             _print_plan(session, plan)
-        click.echo("nothing was done: --yes goes on without asking", err=True)
+        click.echo("not confirmed, so nothing was changed; pass --yes to skip the confirmation", err=True)
         return EXIT_NOT_CONFIRMED
     session.request(AdminNodeOperation(options.node, options.operation))
     if not options.wait:
         session.print_done(
-            f"node {options.node} is {TARGET_STATES[options.operation]}: `argosy nodes` shows what is left there"
+            f"node {options.node} is {TARGET_STATES[options.operation]}; run `argosy nodes` to see the progress"
         )
         return 0
     try:
         _wait_with_progress(session, options)
     except KeyboardInterrupt:
-        back = "undrain" if options.operation == "drain" else "recommission"
-        click.echo(f"\nit goes on in the cluster: `argosy {back} {options.node}` takes it back", err=True)
+        undo_command = "undrain" if options.operation == "drain" else "recommission"
+        click.echo(
+            f"\nthe operation continues in the cluster; run `argosy {undo_command} {options.node}` to cancel it",
+            err=True,
+        )
         raise
     session.print_done(
-        f"node {options.node} leads nothing: it may be stopped"
+        f"node {options.node} has no leaders left and can be stopped"
         if options.operation == "drain"
-        else f"node {options.node} is removed: its process ends by itself, and its directory may be deleted"
+        else f"node {options.node} has been removed; its process exits, and you can delete its data directory"
     )
     return 0
 
 
 def reactivate_node(session: AdminSession, node: int, operation: str) -> None:
-    """End a drain, or a decommission that has not come to its end."""
+    """End a drain, or cancel a decommissioning that has not completed."""
     session.request(AdminNodeOperation(node, operation))
     session.print_done(f"node {node} is up")
 
 
 def _confirm() -> bool:
-    return sys.stdin.isatty() and sys.stdout.isatty() and click.confirm("go on?")
+    return sys.stdin.isatty() and sys.stdout.isatty() and click.confirm("Continue?")
 
 
-# -- the plan --------------------------------------------------------------------------------------------------------
+# -- Plan --------------------------------------------------------------------------------------------------------------
 
 
 def _print_plan(session: AdminSession, plan: NodePlanResponse) -> None:
@@ -171,51 +180,41 @@ def _print_plan(session: AdminSession, plan: NodePlanResponse) -> None:
 
 
 def format_plan(plan: NodePlanResponse) -> list[str]:
-    """A plan for people."""
+    """Return the lines that describe a plan to the user."""
     node, is_drain = plan.node, plan.operation == "drain"
     silent = plan.dead or plan.silent_milliseconds > SUSPECT_SECONDS * 1000
-    heard = f", and was last heard {output.format_duration(plan.silent_milliseconds)} ago" if silent else ""
-    lines = [f"{plan.operation} node {node}, which is {'dead' if plan.dead else plan.state}{heard}:"]
+    heartbeat = f", last heartbeat {output.format_duration(plan.silent_milliseconds)} ago" if silent else ""
+    lines = [f"plan to {plan.operation} node {node} ({'dead' if plan.dead else plan.state}{heartbeat}):"]
+    leaders, replicas = format_count(plan.leader_counts, "leader"), format_count(plan.replica_counts, "replica")
     if plan.reason:
-        return [
-            *lines,
-            f"  {format_count(plan.leader_counts, 'leader')} and {format_count(plan.replica_counts, 'replica')} there",
-            *_format_blockers(plan),
-        ]
+        return [*lines, f"  the node holds {leaders} and {replicas}", *_format_blockers(plan)]
     if is_drain:
-        lines.append(f"  {format_count(plan.leader_counts, 'range')} led from there will be led from other nodes")
-        lines.append(f"  {format_count(plan.replica_counts, 'replica')} there will stay")
+        lines.append(f"  {leaders} to transfer to other nodes")
+        lines.append(f"  {replicas} will stay on the node")
     else:
-        lines.append(
-            f"  {format_count(plan.replica_counts, 'replica')} to move, {output.format_size(plan.bytes)} to copy"
-        )
-        lines.append(f"  {format_count(plan.leader_counts, 'range')} led from there will be led from other nodes")
+        lines.append(f"  {replicas} to move, {output.format_size(plan.bytes)} to copy")
+        lines.append(f"  {leaders} to transfer to other nodes")
     if plan.unreported_ranges:
-        lines.append(
-            f"  {format_count(plan.unreported_ranges, 'range')} not counted fully, as nothing is known yet: ask again soon"
-        )
+        unreported = format_count(plan.unreported_ranges, "range")
+        lines.append(f"  these figures are incomplete: no report yet from {unreported}; try again shortly")
     for target, count, size in plan.targets:
-        what = (
-            format_count(count, "range") + " led"
+        share = (
+            format_count(count, "leader")
             if is_drain
             else f"{format_count(count, 'replica')}, {output.format_size(size)}"
         )
-        lines.append(f"  to node {target}: about {what}")
+        lines.append(f"  to node {target}: about {share}")
     if silent and not is_drain:
-        lines.append("  its replicas are made anew from the others'")
-    after = "while it is stopped" if is_drain else "afterwards"
-    lines.append(
-        f"  more nodes that may die before some range stops: {plan.fault_tolerance}, {after} {plan.fault_tolerance_after}"
-    )
+        lines.append("  the node's replicas will be rebuilt from those on other nodes")
+    period = "while the node is stopped" if is_drain else "afterwards"
+    lines.append(f"  node failures tolerated: {plan.fault_tolerance} now, {plan.fault_tolerance_after} {period}")
     if not is_drain:
-        lines.append(
-            f"  until the last replica has gone, `argosy recommission {node}` takes it back; then it is for ever"
-        )
+        lines.append(f"  removal is permanent; until the last replica moves, `argosy recommission {node}` cancels it")
     return lines
 
 
 def _format_blockers(plan: NodePlanResponse) -> list[str]:
-    """What hinders, by reason."""
+    """Return the lines that list the groups that block the plan, grouped by reason."""
     by_reason: dict[str, list[str]] = {}
     for group, reason in plan.blocked:
         by_reason.setdefault(reason, []).append(str(group))
@@ -223,11 +222,11 @@ def _format_blockers(plan: NodePlanResponse) -> list[str]:
         f"  group{'' if len(groups) == 1 else 's'} {', '.join(groups)}: {reason}"
         for reason, groups in by_reason.items()
     ]
-    more = plan.blocked_count - len(plan.blocked)
-    return [*lines, f"  and {more} more"] if more else lines
+    unlisted = plan.blocked_count - len(plan.blocked)
+    return [*lines, f"  and {unlisted} more"] if unlisted else lines
 
 
-# -- how far it is ---------------------------------------------------------------------------------------------------
+# -- Progress ----------------------------------------------------------------------------------------------------------
 
 
 def _wait_with_progress(session: AdminSession, options: DecommissionOptions) -> None:
@@ -239,25 +238,29 @@ def _wait_with_progress(session: AdminSession, options: DecommissionOptions) -> 
         Progress(*columns, console=console, transient=True, disable=quiet) as bar,
     ):
         task = bar.add_task(f"node {options.node}", total=None, left="")
-        most = 0
-        told, told_at = "", float("-inf")
+        peak = 0
+        printed_text, printed_at = "", float("-inf")
 
-        def tell(count: int, text: str) -> None:
-            nonlocal most, told, told_at
-            most = max(most, count)
-            bar.update(task, total=most or 1, completed=most - count, left=text)
+        def report(count: int, text: str) -> None:
+            nonlocal peak, printed_text, printed_at
+            peak = max(peak, count)
+            bar.update(task, total=peak or 1, completed=peak - count, left=text)
             now = connection.clock.now()
-            if quiet and not session.as_json and text != told and now >= told_at + PROGRESS_INTERVAL_SECONDS:
-                told, told_at = text, now
+            if quiet and not session.as_json and text != printed_text and now >= printed_at + PROGRESS_INTERVAL_SECONDS:
+                printed_text, printed_at = text, now
                 click.echo(text)
 
-        driver.run(_poll_until_done(connection, options, tell))
+        driver.run(_poll_until_done(connection, options, report))
 
 
 def _poll_until_done(
     connection: remote.ClusterConnection, options: DecommissionOptions, progress: Callable[[int, str], None]
 ) -> Coro[None]:
-    """Ask until it is over. Raises ClickException if it is over in another way, `Unavailable` after a long silence."""
+    """Poll the placement driver until the operation is complete.
+
+    Raises `ClickException` if the request is refused or another operation replaces this one, and `Unavailable` after
+    too many consecutive timeouts.
+    """
     timeouts = 0
     while True:
         reply = yield from connection.core.router.call_pd(GetDrainProgress(options.node), REQUEST_TIMEOUT_SECONDS)
@@ -274,12 +277,15 @@ def _poll_until_done(
 def is_done(
     options: DecommissionOptions, remaining: DrainProgressResponse, progress: Callable[[int, str], None]
 ) -> bool:
-    """Whether nothing is left to wait for. Raises ClickException if somebody has ordered something else."""
+    """Report the remaining work to `progress`, and return whether the operation is complete.
+
+    Raises `ClickException` if another operation has changed the node's state.
+    """
     if remaining.state not in (TARGET_STATES[options.operation], "removed"):
-        raise click.ClickException(f"node {options.node} was given another order meanwhile: it is {remaining.state}")
+        raise click.ClickException(f"another operation changed the state of node {options.node} to {remaining.state}")
     if options.operation == "drain":
         count = remaining.leaders + remaining.leaderless
-        progress(count, f"{format_count(remaining.leaders, 'range')} led from node {options.node}")
+        progress(count, f"{format_count(remaining.leaders, 'leader')} left on node {options.node}")
         return count == 0
     progress(
         remaining.replicas, f"{format_count(remaining.replicas, 'replica')} left, {output.format_size(remaining.bytes)}"

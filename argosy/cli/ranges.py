@@ -21,33 +21,48 @@ from argosy.ranges.placement.protocol.admin import (
 from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
 
-RANGE_COLUMNS = ("range", "from", "to", "replicas on", "leader", "size", "load/s")
-SPLIT_BYTES_MIN = 64 << 10  # of less, a cluster would make ranges without end
+RANGE_COLUMNS = ("range", "start", "end", "replicas on", "leader", "size", "requests/s")
+SPLIT_BYTES_MIN = 64 << 10  # With a smaller threshold, ranges would split endlessly.
 
 
 @click.command("ranges")
 @cluster_options
 def ranges_command(session: AdminSession) -> None:
-    """Every range: its span, replicas, leader and size."""
+    """List the ranges with their key span, replicas, leader and size."""
     print_ranges(session)
 
 
-def _validate_split_bytes(_: click.Context, __: click.Parameter, given: int | None) -> int | None:
-    if given and given < SPLIT_BYTES_MIN:
-        raise click.BadParameter(f"these are bytes: at least {SPLIT_BYTES_MIN}, or 0 for never")
-    return given
+def _validate_split_bytes(_: click.Context, __: click.Parameter, size: int | None) -> int | None:
+    if size and size < SPLIT_BYTES_MIN:
+        raise click.BadParameter(f"{size} bytes is too small; use at least {SPLIT_BYTES_MIN}, or 0 to disable")
+    return size
 
 
 @click.command("rules")
-@click.option("--replicas", type=int, help="Of each range: 1, 3, 5 or 7.")
-@click.option("--split-bytes", type=COUNT_TYPE, callback=_validate_split_bytes, help="Split larger ranges; 0: never.")
-@click.option("--split-load", type=COUNT_TYPE, help="Split ranges with more requests a second; 0: never.")
-@click.option("--merge-bytes", type=COUNT_TYPE, help="Merge cold neighbours that hold less; 0: never.")
-@click.option("--dead-seconds", type=StrictFloatRange(1.0, 1e9), help="A silent node counts as dead after so long.")
+@click.option("--replicas", type=int, help="Keep this many replicas of each range: 1, 3, 5 or 7.")
+@click.option(
+    "--split-bytes",
+    type=COUNT_TYPE,
+    callback=_validate_split_bytes,
+    help="Split ranges that are larger than this; 0 disables it.",
+)
+@click.option(
+    "--split-load", type=COUNT_TYPE, help="Split ranges with more requests per second than this; 0 disables it."
+)
+@click.option(
+    "--merge-bytes",
+    type=COUNT_TYPE,
+    help="Merge idle adjacent ranges that together are smaller than this; 0 disables it.",
+)
+@click.option(
+    "--dead-seconds",
+    type=StrictFloatRange(1.0, 1e9),
+    help="Treat a node as dead after it has been silent for this long.",
+)
 @cluster_options
-def rules_command(session: AdminSession, dead_seconds: float | None, **given: int | None) -> None:
-    """Show the rules that the cluster places ranges by; each option changes one of them, for all."""
-    changes = {name: value for name, value in given.items() if value is not None}
+def rules_command(session: AdminSession, dead_seconds: float | None, **options: int | None) -> None:
+    """Show the cluster-wide settings. Each option changes one of them."""
+    changes = {name: value for name, value in options.items() if value is not None}
     if dead_seconds is not None:
         changes["dead_milliseconds"] = int(dead_seconds * 1000)
     show_or_set_rules(session, changes)
@@ -57,9 +72,10 @@ def rules_command(session: AdminSession, dead_seconds: float | None, **given: in
 @click.argument("key")
 @cluster_options
 def split_command(session: AdminSession, key: str) -> None:
-    """Split the range that holds KEY, at KEY (UTF-8 text, or 0x… for bytes).
+    """Split the range that holds KEY, at KEY.
 
-    Small neighbours merge again after ten idle minutes. The first range is seldom so idle: the cluster writes to it.
+    KEY is UTF-8 text, or hexadecimal after 0x. Small adjacent ranges merge again after ten idle minutes. The first
+    range is rarely idle for that long, because the cluster itself writes to it.
     """
     split_range(session, key)
 
@@ -68,9 +84,9 @@ def split_command(session: AdminSession, key: str) -> None:
 @click.argument("key")
 @cluster_options
 def merge_command(session: AdminSession, key: str) -> None:
-    """Merge the range that begins at KEY (UTF-8 text, or 0x… for bytes) into its left neighbour, or say why not.
+    """Merge the range that starts at KEY into its left neighbor.
 
-    All nodes that hold a replica of either must be up.
+    KEY is UTF-8 text, or hexadecimal after 0x. All replicas of both ranges must be up.
     """
     merge_range(session, key)
 
@@ -78,13 +94,13 @@ def merge_command(session: AdminSession, key: str) -> None:
 @click.command("move")
 @click.argument("range_", metavar="RANGE", type=ID_TYPE)
 @click.argument("node", type=ID_TYPE)
-@click.option("--from", "source", type=ID_TYPE, help="The node whose replica is to go.")
+@click.option("--from", "source", type=ID_TYPE, help="Move the replica that is on this node.")
 @cluster_options
 def move_command(session: AdminSession, range_: int, node: int, source: int | None) -> None:
-    """Move RANGE (its number in `argosy ranges`) to NODE.
+    """Move the leader or a replica of RANGE to NODE.
 
-    If NODE holds a replica already, it becomes the leader; else a replica moves there, --from a node or from the
-    range's leader.
+    RANGE is an id from `argosy ranges`. If NODE already has a replica, it becomes the leader. Otherwise the leader's
+    replica, or the replica on the node given by --from, moves to NODE.
     """
     move_range(session, range_, node, source)
 
@@ -99,7 +115,7 @@ def print_ranges(session: AdminSession) -> None:
 
 
 def range_cells(status: RangeStatus) -> tuple[object, ...]:
-    """A range as a row of a table."""
+    """Return the table row for a range, in the order of `RANGE_COLUMNS`."""
     descriptor = status.descriptor
     return (
         descriptor.group_id,
@@ -113,7 +129,7 @@ def range_cells(status: RangeStatus) -> tuple[object, ...]:
 
 
 def show_or_set_rules(session: AdminSession, changes: dict[str, int]) -> None:
-    """Print the rules that the cluster follows; with changes, order them first."""
+    """Apply `changes`, if there are any, and print the cluster settings."""
     settings: ClusterSettings = session.request(GetClusterStatus()).settings
     if changes:
         try:
@@ -125,48 +141,40 @@ def show_or_set_rules(session: AdminSession, changes: dict[str, int]) -> None:
     if session.as_json:
         output.print_json(settings_json(settings))
         return
-    never = "never"
+    split_bytes = output.format_size(settings.split_bytes) if settings.split_bytes else "off"
+    split_load = f"{settings.split_load} requests/s" if settings.split_load else "off"
+    merge_bytes = output.format_size(settings.merge_bytes) if settings.merge_bytes else "off"
+    dead_after = output.format_duration(settings.dead_milliseconds)
     rows = (
-        ("replicas", settings.replicas, "of each range, as far as there are nodes"),
-        (
-            "split bytes",
-            output.format_size(settings.split_bytes) if settings.split_bytes else never,
-            "a larger range is split",
-        ),
-        (
-            "split load",
-            f"{settings.split_load} requests/s" if settings.split_load else never,
-            "a busier range is split",
-        ),
-        (
-            "merge bytes",
-            output.format_size(settings.merge_bytes) if settings.merge_bytes else never,
-            "smaller neighbours join",
-        ),
-        ("dead after", output.format_duration(settings.dead_milliseconds), "a silent node's replicas move elsewhere"),
+        ("replicas", settings.replicas, "replicas per range, if there are enough nodes"),
+        ("split bytes", split_bytes, "larger ranges split"),
+        ("split load", split_load, "busier ranges split"),
+        ("merge bytes", merge_bytes, "idle adjacent ranges that together are smaller merge"),
+        ("dead after", dead_after, "a silent node's replicas are rebuilt on other nodes"),
     )
-    output.console().print(output.make_table("", ("rule", "value", "what it does"), rows))
+    output.console().print(output.make_table("", ("setting", "value", "meaning"), rows))
 
 
 def split_range(session: AdminSession, key: str) -> None:
-    """Split the range that holds a key at it."""
+    """Split the range that holds `key`, at `key`."""
     session.request(AdminSplit(_parse_range_key(key)))
     session.print_done(f"split at {escape_control_chars(key)}")
 
 
 def merge_range(session: AdminSession, key: str) -> None:
-    """Merge the range that begins at a key into its left neighbour."""
+    """Merge the range that starts at `key` into its left neighbor."""
     range_key = _parse_range_key(key)
 
-    def begins() -> bool:
+    def is_boundary() -> bool:
         return any(each.descriptor.start == range_key for each in session.request(ListRanges(range_key, 1)).ranges)
 
-    if not begins():
-        raise click.ClickException(f"no range begins at {escape_control_chars(key)}: `argosy ranges` lists them")
+    if not is_boundary():
+        raise click.ClickException(f"no range starts at {escape_control_chars(key)}; run `argosy ranges` to list them")
     try:
         session.request(AdminMerge(range_key))
     except click.ClickException:
-        if begins():  # else it was done by an order whose answer came too late
+        # If the boundary is gone, an earlier attempt did the merge and its response came too late.
+        if is_boundary():
             raise
     session.print_done(f"merged at {escape_control_chars(key)}")
 
@@ -175,10 +183,10 @@ def _parse_range_key(key: str) -> bytes:
     try:
         range_key = USER_SPACE + output.parse_key(key)
     except ValueError as error:
-        form = "hexadecimal after 0x" if key.startswith("0x") else "UTF-8: give its bytes, after 0x"
-        raise click.BadParameter(f"{key} is not {form}", param_hint="KEY") from error
+        problem = "hexadecimal after 0x" if key.startswith("0x") else "UTF-8; write its bytes in hexadecimal after 0x"
+        raise click.BadParameter(f"{key} is not valid {problem}", param_hint="KEY") from error
     if not is_valid_key(range_key):
-        raise click.BadParameter(f"it is longer than the {KEY_BYTES_MAX} bytes that a key may have", param_hint="KEY")
+        raise click.BadParameter(f"the key is longer than the limit of {KEY_BYTES_MAX} bytes", param_hint="KEY")
     return range_key
 
 
@@ -186,16 +194,16 @@ def move_range(session: AdminSession, group_id: int, node: int, source: int | No
     """Move a range's leader or one replica to a node."""
     status = next((each for each in list_ranges(session.request) if each.descriptor.group_id == group_id), None)
     if status is None:
-        raise click.ClickException(f"there is no range {group_id}: `argosy ranges` lists them")
+        raise click.ClickException(f"range {group_id} does not exist; run `argosy ranges` to list the ranges")
     holders = {each.node for each in status.descriptor.replicas}
     if node in holders:
         if source is not None:
             raise click.ClickException(
-                f"node {node} holds range {group_id} already: without --from it becomes its leader"
+                f"node {node} already has a replica of range {group_id}; omit --from to make it the leader"
             )
         session.request(MoveLeader(group_id, node))
-        session.print_done(f"range {group_id} is led from node {node}")
+        session.print_done(f"node {node} is now the leader of range {group_id}")
         return
     source_node = source or status.leader or min(holders)
     session.request(MoveReplica(group_id, source_node, node))
-    session.print_done(f"range {group_id}: its replica on node {source_node} moves to node {node}")
+    session.print_done(f"moving the replica of range {group_id} from node {source_node} to node {node}")

@@ -1,8 +1,8 @@
-"""`argosy recover`: the loud way out when the majority of a range is lost for ever.
+"""The command `argosy recover`, which restarts ranges that have permanently lost their quorum.
 
-Owns what people are told and asked, and the files that travel between machines. Does not own what is decided
-(ranges/placement/recovery/plan.py) nor how a directory is changed (node/storage/recovery.py). Read next:
-ranges/placement/recovery/plan.py.
+This module prints the warnings, asks for confirmation, and reads and writes the files that the operator copies between
+machines. `ranges/placement/recovery/plan.py` makes the plan, and `node/storage/recovery.py` applies it to a data
+directory.
 """
 
 import json
@@ -12,7 +12,7 @@ from typing import Any
 
 import click
 
-import argosy.runtime.wiring  # noqa: F401  (registers what logs hold)
+import argosy.runtime.wiring  # noqa: F401  (registers the message types that Raft logs contain)
 from argosy.node.base.codec import decode, encode
 from argosy.node.base.errors import Malformed, NodeError
 from argosy.node.base.files import write_atomic
@@ -23,115 +23,150 @@ from argosy.ranges.placement.recovery.collect import RecoveryNodeInfo, collect_n
 from argosy.ranges.placement.recovery.plan import RecoveryPlan, make_plan
 from argosy.ranges.placement.recovery.quarantine import affected_groups
 
-PRINTED_RANGES_MAX = 50  # ranges told one by one; a plan's file has all of them
+PRINTED_RANGES_MAX = 50  # Roughly how many ranges are printed. The plan file lists all of them.
 
 DATA_LOSS_WARNING = """\
-This gives up writes that were acknowledged. For every range that begins again:
- - what was written after the entry named here, and is on lost nodes only, is gone; nobody can tell how much;
- - transactions over several ranges may be there in part, and reads that saw what is gone cannot be explained:
-   up to this moment the history is not strictly serializable any more. From the next start on it is;
- - the attempts that were under way end by what is left of them: aborted, unless all of their writes are there.
-The lost nodes are removed for ever. Never start one of them again, on whatever copy of its directory: among
-themselves they would still be the old cluster. This one has a new id, and refuses them."""
+Recovery can lose acknowledged writes. For every range that is restarted:
+ - Writes after the log entry shown above are lost if only the lost nodes had them. Their number cannot be known.
+ - Transactions over several ranges may be partly applied, and earlier reads may have seen data that is now lost.
+   The history before the recovery is therefore not strictly serializable. From the next start on, it is again.
+ - Transactions that were in progress are aborted, unless all of their writes have survived.
+The lost nodes are removed permanently. Never start them again, from any copy of their data directories: together
+they would still form the old cluster. The recovered cluster has a new id and refuses them."""
 
 
 @click.group("recover")
 def recover_command() -> None:
-    """Begin again after a majority of some range's nodes is lost for ever. This loses acknowledged writes.
+    """Recover ranges that have permanently lost a majority of their replicas.
+
+    Recovery can lose acknowledged writes. Use it only if the lost nodes cannot be brought back, and never start them
+    again afterwards.
 
     \b
-    Stop all nodes that are left. Then:
-      argosy recover collect --data DIR --output node3.json     on each machine but one
-      argosy recover plan --data DIR --collected node3.json --lost 1,2 --output plan.json
-      argosy recover apply --data DIR plan.json                 for each node that is left
-    and start them as always. The lost nodes must never be started again.
+    1. Stop all surviving nodes.
+    2. Collect the state of each survivor that is on another machine:
+         argosy recover collect --data DIR --output node3.json
+    3. Make a plan from all survivors:
+         argosy recover plan --data DIR --collected node3.json --lost 1,2 --output plan.json
+    4. Apply the plan to every survivor:
+         argosy recover apply --data DIR plan.json
+    5. Start the survivors as usual.
     """
 
 
 @recover_command.command("collect")
 @click.option(
-    "--data", required=True, type=click.Path(exists=True, file_okay=False), help="A stopped node's directory."
+    "--data",
+    required=True,
+    type=click.Path(exists=True, file_okay=False),
+    help="Read this data directory of a stopped node.",
 )
-@click.option("--output", required=True, type=click.Path(dir_okay=False), help="The file to write.")
+@click.option(
+    "--output", required=True, type=click.Path(dir_okay=False), help="Write the node's state to this new file."
+)
 def collect_command(data: str, output: str) -> None:
-    """Write what a stopped node holds into a file, for `plan` on another machine. Changes nothing."""
+    """Write a stopped node's state to a file.
+
+    `argosy recover plan` can read the file on another machine. This command does not change the node's data.
+    """
     write_collected(data, output)
 
 
 @recover_command.command("plan")
 @click.option(
-    "--data", multiple=True, type=click.Path(exists=True, file_okay=False), help="A stopped node's directory."
+    "--data",
+    multiple=True,
+    type=click.Path(exists=True, file_okay=False),
+    help="Include the stopped node with this data directory. Can be repeated.",
 )
-@click.option("--collected", multiple=True, type=click.Path(exists=True, dir_okay=False), help="What `collect` wrote.")
-@click.option("--lost", required=True, help="NODE[,NODE…]: the nodes that never come back.")
-@click.option("--output", required=True, type=click.Path(dir_okay=False), help="The plan's file.")
+@click.option(
+    "--collected",
+    multiple=True,
+    type=click.Path(exists=True, dir_okay=False),
+    help="Include the node in this file from `argosy recover collect`. Can be repeated.",
+)
+@click.option("--lost", required=True, help="Treat these nodes as permanently lost: ids, separated by commas.")
+@click.option("--output", required=True, type=click.Path(dir_okay=False), help="Write the plan to this new file.")
 def plan_command(data: tuple[str, ...], collected: tuple[str, ...], lost: str, output: str) -> None:
-    """Decide from which replica each range begins again, and show what that costs. Changes nothing."""
+    """Choose the replica from which each range restarts.
+
+    The command lists the ranges that can lose writes. It does not change the nodes' data.
+    """
     write_plan(data, collected, lost, output)
 
 
 @recover_command.command("apply")
 @click.option(
-    "--data", required=True, type=click.Path(exists=True, file_okay=False), help="A stopped node's directory."
+    "--data",
+    required=True,
+    type=click.Path(exists=True, file_okay=False),
+    help="Apply the plan to this data directory of a stopped node.",
 )
-@click.option("--yes-lose-writes", "sure", is_flag=True, help="Do not ask.")
-@click.argument("plan_", metavar="PLAN", type=click.Path(exists=True, dir_okay=False))
-def apply_command(data: str, sure: bool, plan_: str) -> None:
-    """Carry the plan out in one directory; again, if it was cut short."""
-    apply_plan(data, plan_, sure)
+@click.option("--yes-lose-writes", "confirmed", is_flag=True, help="Skip the confirmation.")
+@click.argument("plan_file", metavar="PLAN", type=click.Path(exists=True, dir_okay=False))
+def apply_command(data: str, confirmed: bool, plan_file: str) -> None:
+    """Apply PLAN to one surviving node.
+
+    If the command is interrupted, run it again.
+    """
+    apply_plan(data, plan_file, confirmed)
 
 
 def write_collected(data: str, output: str) -> None:
-    """Write what a stopped node holds into a file."""
+    """Write the recovery information of a stopped node to the file `output`."""
     info = _collect_node_info(data)
-    lines = [f"node {info.node}: {len(info.replicas)} replicas, {'with' if info.catalog else 'without'} group 0"]
+    pd_replica = f"{'with' if info.catalog else 'without'} a replica of the placement driver"
+    lines = [f"node {info.node}: {len(info.replicas)} replicas, {pd_replica}"]
     _write_file(output, "recover collect", encode(info), lines, {"node": info.node, "cluster": info.cluster.hex()})
     click.echo(f"{lines[0]}; written to {output}")
 
 
 def write_plan(data: tuple[str, ...], collected: tuple[str, ...], lost: str, output: str) -> None:
-    """Make a plan of directories and collected files, show it, and write it."""
+    """Make a plan from data directories and collected files, write it to `output`, and print it."""
     nodes = [_collect_node_info(each) for each in data]
     nodes += [_read_file(each, "recover collect", RecoveryNodeInfo) for each in collected]
     plan = make_plan(nodes, _parse_node_ids(lost), os.urandom(CLUSTER_ID_BYTES))
     lines = _format_plan(plan)
-    names = [each.node for each in plan.changes]
-    _write_file(output, "recover plan", encode(plan), lines, {"lost": plan.lost, "nodes": names})
+    node_ids = [each.node for each in plan.changes]
+    _write_file(output, "recover plan", encode(plan), lines, {"lost": plan.lost, "nodes": node_ids})
     for line in _truncate(lines):
         click.echo(line)
+    click.echo(f"\n{DATA_LOSS_WARNING}\n")
     click.echo(
-        f"\n{DATA_LOSS_WARNING}\n\nNothing is changed yet. On each of the nodes {_join_ids(names)}, with all of them stopped:"
+        f"Nothing has been changed yet. With all nodes stopped, run this for each of nodes {_join_ids(node_ids)}:"
     )
     click.echo(f"  argosy recover apply --data DIR {output}")
 
 
 def apply_plan(data: str, file: str, confirmed: bool) -> None:
-    """Carry a plan out in one directory."""
+    """Apply the plan in `file` to one data directory, after asking for confirmation unless `confirmed` is set."""
     plan = _read_file(file, "recover plan", RecoveryPlan)
     directory = open_stopped_data_dir(data)
     identity = directory.identity
     directory.close()
     node_change = next((each for each in plan.changes if identity is not None and each.node == identity.node), None)
     if node_change is None or identity is None:
-        raise NodeError(f"{data} is of a node that this plan says nothing of: make a plan of all surviving nodes")
+        raise NodeError(f"the node in {data} is not part of this plan; make a plan from all surviving nodes")
     for line in _truncate(_format_plan(plan)):
         click.echo(line)
     click.echo(f"\n{DATA_LOSS_WARNING}\n")
     if not confirmed:
-        first = str(plan.lost[0])
-        typed = click.prompt(f"To give up what nodes {_join_ids(plan.lost)} held, type the number of the first of them")
-        if typed.strip() != first:
-            raise NodeError("nothing was changed")
+        expected = str(plan.lost[0])
+        answer = click.prompt(
+            f"To accept losing the writes on nodes {_join_ids(plan.lost)}, type the first of these ids"
+        )
+        if answer.strip() != expected:
+            raise NodeError("not confirmed, so nothing was changed")
     if apply_data_dir_change(data, node_change, lambda logs: _build_audit_record(node_change, logs)):
-        rest = [each.node for each in plan.changes if each.node != node_change.node]
-        click.echo(f"node {node_change.node} is of cluster {plan.new_cluster_id.hex()[:8]} now: start it as always")
-        if rest:
-            click.echo(f"the same plan must be applied on nodes {_join_ids(rest)}, before they start")
+        other_nodes = [each.node for each in plan.changes if each.node != node_change.node]
+        click.echo(f"node {node_change.node} now belongs to cluster {plan.new_cluster_id.hex()[:8]}; start it as usual")
+        if other_nodes:
+            click.echo(f"apply the same plan to nodes {_join_ids(other_nodes)} before you start them")
     else:
-        click.echo(f"this was done before in {data}")
+        click.echo(f"the plan has already been applied to {data}")
 
 
-def _collect_node_info(data: str) -> Any:
+def _collect_node_info(data: str) -> RecoveryNodeInfo:
     with open_stopped_node(data, affected_groups) as stopped:
         return collect_node_info(stopped)
 
@@ -140,43 +175,49 @@ def _parse_node_ids(lost: str) -> list[int]:
     try:
         return [int(each) for each in lost.split(",") if each.strip()]
     except ValueError as error:
-        raise click.BadParameter(f"{lost!r} is not a list of node numbers", param_hint="--lost") from error
+        raise click.BadParameter(
+            f"{lost!r} is not a list of node ids separated by commas", param_hint="--lost"
+        ) from error
 
 
-def _format_plan(plan: Any) -> list[str]:
+def _format_plan(plan: RecoveryPlan) -> list[str]:
     kept = sum(each.outcome == "kept" for each in plan.decisions)
     lines = [
-        f"lost for ever: nodes {_join_ids(plan.lost)}",
-        f"ranges that have their majority and stay as they are: {kept}",
+        f"permanently lost nodes: {_join_ids(plan.lost)}",
+        f"ranges that still have a majority and stay unchanged: {kept}",
     ]
     for each in plan.decisions:
         if each.outcome == "kept":
             continue
-        what = f"range {each.group_id} [{format_range_key(each.start)}, {format_range_key(each.end)})"
+        subject = f"range {each.group_id} [{format_range_key(each.start)}, {format_range_key(each.end)})"
         if each.group_id == 0:
-            what = "group 0 (nodes and ranges)"
+            subject = "the placement driver"
         if each.outcome == "dropped":
-            lines.append(f"{what}: dropped, newer ranges own its keys")
+            lines.append(f"{subject}: dropped, because newer ranges cover its keys")
             continue
-        beside = "".join(f"; node {node} is at {index} of term {term}" for node, index, term in each.others)
+        other_replicas = "".join(f"; node {node} is at index {index}, term {term}" for node, index, term in each.others)
         lines.append(
-            f"{what}: begins again from node {each.node}, which ends at {each.index} of term {each.term}{beside}"
+            f"{subject}: restarts from node {each.node}, whose log ends at index {each.index}, term "
+            f"{each.term}{other_replicas}"
         )
         lines.append(
-            "    nothing of it is lost" if each.has_quorum else "    ACKNOWLEDGED WRITES AFTER THAT MAY BE LOST"
+            "    no writes are lost" if each.has_quorum else "    ACKNOWLEDGED WRITES AFTER THAT ENTRY MAY BE LOST"
         )
         if each.outdated:
-            lines.append("    IT IS OLD: group 0 knows newer ranges over these keys, and nothing of them survives")
+            lines.append(
+                "    OUTDATED: the placement driver knows newer ranges for these keys, but none of their "
+                "replicas survived"
+            )
     return lines
 
 
 def _truncate(lines: list[str]) -> list[str]:
-    most = 3 * PRINTED_RANGES_MAX
-    return lines if len(lines) <= most else [*lines[:most], f"… and {len(lines) - most} lines more, in the plan's file"]
+    limit = 3 * PRINTED_RANGES_MAX
+    return lines if len(lines) <= limit else [*lines[:limit], f"… and {len(lines) - limit} more lines in the plan file"]
 
 
 def _build_audit_record(node_change: Any, logs: Any) -> bytes:
-    """What stood in the logs that are changed, with the entries that go."""
+    """Return a JSON record of the rewritten Raft logs: their previous state and the entries that are removed."""
     groups = {}
     for each in node_change.rewrites:
         log = logs.get(each.group_id)
@@ -203,22 +244,24 @@ def _write_file(output: str, kind: str, payload: bytes, lines: list[str], fields
     path = Path(output)
     try:
         if path.exists():
-            raise NodeError(f"{output} exists already: name another file")
+            raise NodeError(f"{output} already exists; choose another file name")
         write_atomic(path.parent, path.name, json.dumps(content, indent=1, ensure_ascii=False).encode())
     except OSError as error:
-        raise NodeError(f"{output} cannot be written: {error}") from error
+        raise NodeError(f"cannot write {output}: {error}") from error
 
 
 def _read_file(file: str, kind: str, expected_type: type) -> Any:
     try:
         content = json.loads(Path(file).read_bytes())
         if content["argosy"] != kind:
-            raise NodeError(f"{file} is what `argosy {content['argosy']}` wrote, not `argosy {kind}`")
+            raise NodeError(
+                f"{file} was written by `argosy {content['argosy']}`, but a file from `argosy {kind}` is needed"
+            )
         message = decode(bytes.fromhex(content["sealed"]))
     except (OSError, ValueError, KeyError, TypeError, Malformed) as error:
-        raise NodeError(f"{file} cannot be read: {error}") from error
+        raise NodeError(f"cannot read {file}: {error}") from error
     if type(message) is not expected_type:
-        raise NodeError(f"{file} holds something else")
+        raise NodeError(f"{file} does not contain the output of `argosy {kind}`")
     return message
 
 

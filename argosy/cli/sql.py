@@ -1,7 +1,6 @@
-"""`argosy sql`: where statements come from and go to, and the exit status.
+"""The command `argosy sql`, which opens the database and runs the shell in `sql_lite_frontend/shell/`.
 
-Owns how a shell is put together. Does not own what it does (sql_lite_frontend/shell/).
-Read next: sql_lite_frontend/shell/__init__.py.
+The shell is imported late, because it needs the optional `sql` dependencies.
 """
 
 import sys
@@ -13,53 +12,68 @@ import click
 
 import argosy
 from argosy.api.sync import Database
-from argosy.cli.support.options import (
-    DEFAULT_ADDRESS,
-    OrderedOptionsCommand,
-)
+from argosy.cli.support.options import DEFAULT_ADDRESS, OrderedOptionsCommand
 from argosy.node.base.clock import Clock
 
 if TYPE_CHECKING:
     from argosy.sql.shell.shell import Shell
 
-Source = tuple[Iterable[str], str]  # lines, and what to call them in errors
-EXIT_INTERRUPTED = 130  # as a shell says it of SIGINT
+Source = tuple[Iterable[str], str]  # A script's lines, and its name for error messages.
+EXIT_INTERRUPTED = 130  # The conventional exit status after SIGINT.
 
 
 @click.command("sql", cls=OrderedOptionsCommand)
-@click.option("--data", type=click.Path(file_okay=False), help="A stopped node's directory; made if absent.")
-@click.option("--tls-dir", type=click.Path(exists=True, file_okay=False), help="CA, certificate and key.")
 @click.option(
-    "--connect", "address", default=DEFAULT_ADDRESS, show_default=True, envvar="ARGOSY_ADDRESS", show_envvar=True,
-    help="Any nodes of the cluster: HOST:PORT, separated by commas.",
-)  # fmt: skip
-@click.option("-c", "--command", multiple=True, help="Statements, separated by semicolons. Again: more of them.")
-@click.option("-f", "--file", multiple=True, type=click.File(encoding="utf-8"), help="A file of them; - is stdin.")
+    "--data",
+    type=click.Path(file_okay=False),
+    help="Open this data directory, which no other process may have open. It is created if it is missing.",
+)
+@click.option(
+    "--tls-dir", type=click.Path(exists=True, file_okay=False), help="Use the client certificate in this directory."
+)
+@click.option(
+    "--connect",
+    "address",
+    default=DEFAULT_ADDRESS,
+    show_default=True,
+    envvar="ARGOSY_ADDRESS",
+    show_envvar=True,
+    help="Connect to any of these nodes: HOST:PORT, separated by commas.",
+)
+@click.option("-c", "--command", multiple=True, help="Run these statements, separated by semicolons. Can be repeated.")
+@click.option(
+    "-f",
+    "--file",
+    multiple=True,
+    type=click.File(encoding="utf-8"),
+    help="Run this script; - reads standard input. Can be repeated.",
+)
 @click.option(
     "--mode",
     type=click.Choice(["table", "tabs", "csv", "json", "markdown", "line"]),
-    help="The form of results: table on a terminal, else tabs.",
+    help="Print results in this format. The default is table on a terminal, and otherwise tabs.",
 )
-@click.option("--keep-going", is_flag=True, help="Go on after an error.")
+@click.option("--keep-going", is_flag=True, help="Continue a script after an error.")
 def sql_command(**options: Any) -> None:
-    """Carry out SQL statements: what you type, or those of -c and -f in their order, or of a pipe.
+    """Run SQL statements interactively, from -c and -f in the order given, or from a pipe.
 
     \b
     argosy sql --data ./one
     argosy sql --data ./one -c "CREATE TABLE fruit (name TEXT PRIMARY KEY, price REAL)"
     argosy sql --data ./one -c "SELECT * FROM fruit" --mode csv
 
-    Without --keep-going the first error of -c, -f or a pipe ends it. Exit status 0: all was carried out; 1: something
-    was not, and standard error says what and where; 2: wrong usage; 130: Ctrl-C. A transaction that is open at the
-    end is rolled back.
+    A script stops at its first error, unless you pass --keep-going. A transaction that is still open at the end is
+    rolled back. The exit status is 0 on success, 1 if a statement failed, 2 for wrong usage, and 130 after Ctrl-C.
     """
     run(**options)
 
 
 def run(address: str, data: str | None, tls_dir: str | None, **options: Any) -> None:
-    """Carry out commands, files, what a person types, or standard input. Raises SystemExit if something failed."""
+    """Run the scripts, or else the interactive shell or standard input. Raises `SystemExit` if a script fails."""
     if data is not None and not {"address", "tls_dir"}.isdisjoint(options["order"]):
-        raise click.UsageError("--data asks a directory, --connect and --tls-dir a cluster: give one or the other")
+        raise click.UsageError(
+            "--data cannot be combined with --connect or --tls-dir; use either a data directory or a cluster"
+        )
     sources = list(_script_sources(**options))
     target = data if data is not None else address
     with argosy.open(data) if data is not None else argosy.connect(address, tls_dir=tls_dir) as database:
@@ -75,14 +89,14 @@ def run(address: str, data: str | None, tls_dir: str | None, **options: Any) -> 
 
 def _run_interactive(shell: "Shell", target: str) -> None:
     try:
-        from argosy.sql.shell.repl import run as read
+        from argosy.sql.shell.repl import run as run_repl
     except ImportError as error:
         raise click.ClickException(str(error)) from error
-    read(shell, f"{target}: \\? for help, \\q to leave")
+    run_repl(shell, f"{target}: type \\? for help, \\q to quit")
 
 
 def _script_sources(order: Sequence[str], command: Sequence[str], file: Sequence[Any], **_: Any) -> Iterator[Source]:
-    """What -c and -f name, in the order in which they were given."""
+    """Yield the scripts of the -c and -f options, in command-line order."""
     commands, files = iter(command), iter(file)
     for name in order:
         if name == "command":
@@ -93,9 +107,10 @@ def _script_sources(order: Sequence[str], command: Sequence[str], file: Sequence
 
 
 def _reconfigure_utf8(script: Any) -> Any:
-    """A script that is not read yet, as UTF-8 whatever the locale, without the mark that editors put before it."""
+    """Make an unread stream decode UTF-8 regardless of the locale, and skip a byte order mark."""
     if isinstance(script, TextIOWrapper):
-        script.reconfigure(encoding="utf-8-sig", errors="strict", newline="\n")  # a text may have other line breaks
+        # Newline translation is off, because it would change line breaks inside string literals.
+        script.reconfigure(encoding="utf-8-sig", errors="strict", newline="\n")
     return script
 
 
@@ -107,7 +122,7 @@ def _run_scripts(shell: "Shell", sources: Iterable[Source], keep_going: bool) ->
         try:
             ok = script.run_script(shell, lines, name, keep_going) and ok
         except UnicodeDecodeError as error:
-            raise click.ClickException(f"{name or 'standard input'} is not UTF-8: {error}") from error
+            raise click.ClickException(f"{name or 'standard input'} is not valid UTF-8: {error}") from error
         if shell.quit_requested or shell.canceller.interrupts or not (ok or keep_going):
             break
     return ok
@@ -121,5 +136,6 @@ def _make_shell(database: Database, mode: str | None) -> "Shell":
     except ImportError as error:
         raise click.ClickException(str(error)) from error
     if isinstance(sys.stdout, TextIOWrapper) and not sys.stdout.isatty():
-        sys.stdout.reconfigure(encoding="utf-8", errors="strict")  # rows go on as they are, whatever the encoding
+        # Write piped rows as unescaped UTF-8, regardless of the locale.
+        sys.stdout.reconfigure(encoding="utf-8", errors="strict")
     return Shell(SqlEngine(database.router, now=Clock().now), database.runner, Screen(), mode or "")

@@ -1,7 +1,7 @@
-"""`argosy start`: run one node until a signal comes, or until it must stop.
+"""The command `argosy start`, which runs one node until it receives a signal or has to stop.
 
-Owns the signals, the log and the order of the end. Does not own the node (argosy/runtime/local_node.py) nor its turns
-(node/drivers/trio.py). Read next: argosy/runtime/local_node.py.
+This module handles the signals, the log and the shutdown sequence. `argosy/runtime/local_node.py` builds the node, and
+`node/drivers/trio.py` runs its event loop.
 """
 
 import resource
@@ -9,17 +9,14 @@ import signal
 from contextlib import suppress
 from itertools import cycle
 from math import inf
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 import trio
 
 from argosy.cli.support.log import node_log
-from argosy.cli.support.monitors import MONITOR_INTERVAL_SECONDS, HealthMonitor, PeerMonitor
-from argosy.cli.support.options import (
-    DEFAULT_ADDRESS,
-    StrictFloatRange,
-)
+from argosy.cli.support.monitors import MONITOR_INTERVAL_SECONDS, CertificateMonitor, HealthMonitor, PeerMonitor
+from argosy.cli.support.options import DEFAULT_ADDRESS, StrictFloatRange
 from argosy.node.base.config import NodeSettings
 from argosy.node.base.errors import AddressError, NodeError
 from argosy.node.base.interrupts import defer_signals
@@ -31,37 +28,58 @@ from argosy.node.transport.address import is_ip_literal, is_loopback, parse_addr
 from argosy.runtime.local_node import LocalNode, NodeOptions
 from argosy.txn.protocol.config import retention_for
 
-if TYPE_CHECKING:
-    from argosy.cli.support.monitors import CertificateMonitor
-
-DISCOVERY_INTERVAL_SECONDS = 2.0  # between two looks for other nodes
-REPAIRS_MAX = 5  # The node ends if it finds corruption more often than this within the window.
+DISCOVERY_INTERVAL_SECONDS = 2.0  # The time between attempts to reach a --join address.
+REPAIRS_MAX = 5  # The node exits if it finds corruption more often than this within the window.
 REPAIR_WINDOW_SECONDS = 3600.0
-ANY_NODE = 0  # as the node of a dial
+ANY_NODE = 0  # The node id to dial when the peer's id is unknown.
 
 
 @click.command("start")
-@click.option("--data", required=True, type=click.Path(file_okay=False), help="The node's directory; made if absent.")
-@click.option("--listen", default=DEFAULT_ADDRESS, show_default=True, help="HOST:PORT to listen on.")
-@click.option("--advertise", help="HOST:PORT that others reach this node by, if it is not --listen.")
-@click.option("--join", help="HOST:PORT of any node of the cluster to join; later, of one to find it by.")
-@click.option("--label", "labels", multiple=True, help="NAME=VALUE, such as host=a; replicas of a range never share.")
-@click.option("--tls-dir", type=click.Path(exists=True, file_okay=False), help="CA, certificate and key of this node.")
-@click.option("--insecure", is_flag=True, help="Listen beyond loopback without TLS. Anybody can read and write.")
+@click.option(
+    "--data",
+    required=True,
+    type=click.Path(file_okay=False),
+    help="Store the data in this directory. It is created if it is missing.",
+)
+@click.option(
+    "--listen", default=DEFAULT_ADDRESS, show_default=True, help="Listen for clients and nodes on this HOST:PORT."
+)
+@click.option("--advertise", help="Tell others to reach this node at this HOST:PORT, if it differs from --listen.")
+@click.option(
+    "--join",
+    help="Join the cluster of these nodes: HOST:PORT, separated by commas. On later starts, use them to find the "
+    "cluster if its addresses have changed.",
+)
+@click.option(
+    "--label",
+    "labels",
+    multiple=True,
+    help="Attach the label NAME=VALUE; can be repeated. Only the label `host` separates replicas: those of a range "
+    "are kept on nodes with different values of it.",
+)
+@click.option(
+    "--tls-dir", type=click.Path(exists=True, file_okay=False), help="Use the node certificate in this directory."
+)
+@click.option(
+    "--insecure",
+    is_flag=True,
+    help="Allow a non-loopback address without TLS. Anyone who can connect can then read and write.",
+)
 @click.option(
     "--retention-seconds",
     default=3_600.0,
     show_default=True,
     type=StrictFloatRange(min=1.0),
-    help="For so long old versions are kept for transactions and scans; the same for all nodes.",
+    help="Keep old versions for this long, for transactions and snapshots. Use the same value on all nodes.",
 )
-@click.option("--log-json", is_flag=True, help="Log lines as JSON.")
+@click.option("--log-json", is_flag=True, help="Write the log as JSON lines.")
 def start_command(**options: Any) -> None:
-    """Run one node until SIGINT or SIGTERM.
+    """Run a node until SIGINT or SIGTERM.
 
-    On an empty directory without --join this makes a new cluster of one node. With --join it waits until that cluster
-    answers, and logs why it waits. The first signal lets others lead what this node leads, and ends it then; a second
-    one ends it at once.
+    With an empty data directory and no --join, the node creates a new cluster. With --join, it waits until the cluster
+    answers and logs why it is waiting.
+
+    On the first signal, the node transfers its leaderships and exits. A second signal stops it at once.
     """
     run(**options)
 
@@ -77,25 +95,30 @@ def run(
     retention_seconds: float,
     log_json: bool,
 ) -> None:
-    """Start, serve, stop. Raises `NodeError` with one line that says why it cannot."""
+    """Start the node and serve until it stops. Raises `NodeError` if it cannot start or has to stop."""
     host, _ = parse_address(listen)
     if tls_dir is None and not insecure and is_ip_literal(host) and not is_loopback(host):
-        raise AddressError(f"other machines can reach {listen}: give --tls-dir, or say --insecure")
+        raise AddressError(f"other machines can reach {listen}; pass --tls-dir, or --insecure to run without TLS")
     seeds = [] if join is None else parse_address_list(join)
-    named = tuple(map(_parse_label, labels))
+    parsed_labels = tuple(map(_parse_label, labels))
     options = NodeOptions(
-        data, listen, advertise, join, named, tls_dir, insecure, retention_for(retention_seconds), join_seconds=inf
+        data,
+        listen,
+        advertise,
+        join,
+        parsed_labels,
+        tls_dir,
+        insecure,
+        retention_for(retention_seconds),
+        join_seconds=inf,
     )
     with node_log(log_json) as log:
         _run_node(options, seeds, log)
 
 
 def _run_node(options: NodeOptions, seeds: list[str], log: Any) -> None:
-    cert_monitor = None
-    if options.tls_dir is not None:
-        from argosy.cli.support.monitors import CertificateMonitor
-
-        cert_monitor = CertificateMonitor(str(options.tls_dir), log)
+    """Open and run the node. If it finds corruption, reopen it with an inspection of its data directory."""
+    cert_monitor = None if options.tls_dir is None else CertificateMonitor(str(options.tls_dir), log)
     _raise_file_limit()
     peer_monitor = PeerMonitor(log)
     node = _open_node(options, peer_monitor, log)
@@ -119,7 +142,7 @@ def _run_node(options: NodeOptions, seeds: list[str], log: Any) -> None:
 
 
 def _serve_and_close(
-    node: LocalNode, seeds: list[str], log: Any, peer_monitor: PeerMonitor, cert_monitor: "CertificateMonitor | None"
+    node: LocalNode, seeds: list[str], log: Any, peer_monitor: PeerMonitor, cert_monitor: CertificateMonitor | None
 ) -> None:
     gc_tuner = GcTuner(node.event_loop.clock)
     try:
@@ -127,8 +150,8 @@ def _serve_and_close(
         log.info("serving", node=node.identity.node, address=node.address, cluster=node.identity.cluster.hex()[:8])
         if seeds and not node.is_new:
             log.info(
-                f"this directory is a node of cluster {node.identity.cluster.hex()[:8]} already: --join only helps "
-                "it to find the others, if all have moved"
+                f"this node already belongs to cluster {node.identity.cluster.hex()[:8]}; --join is used "
+                "only to find the other nodes if all their addresses have changed"
             )
         trio.run(_serve, node, log, seeds, peer_monitor, cert_monitor)
         if node.store.removed_from_cluster:
@@ -168,38 +191,45 @@ def _open_node(
 
 
 def _raise_file_limit() -> None:
-    """Each link needs one, and many systems let a process have 1,024 unless it asks for more."""
+    """Raise the soft limit on open files. Each connection needs one, and the default is often only 1,024."""
     hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     with suppress(OSError, ValueError):
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
 
 
 def _parse_label(text: str) -> tuple[str, str]:
-    name, found, value = text.partition("=")
-    if not found or not name or not value or not text.isprintable():
-        raise click.BadParameter(f"{text!r} is not NAME=VALUE, in printable text", param_hint="--label")
+    name, separator, value = text.partition("=")
+    if not separator or not name or not value or not text.isprintable():
+        raise click.BadParameter(
+            f"{text!r} is not a valid label; use NAME=VALUE with printable characters", param_hint="--label"
+        )
     return name, value
 
 
 async def _serve(
-    node: LocalNode, log: Any, seeds: list[str], peer_monitor: PeerMonitor, cert_monitor: "CertificateMonitor | None"
+    node: LocalNode, log: Any, seeds: list[str], peer_monitor: PeerMonitor, cert_monitor: CertificateMonitor | None
 ) -> None:
-    """Turn the node until it stops; after a signal, until others lead what it led; after a second one, no longer."""
+    """Run the event loop until the node stops.
+
+    The first signal starts a leader drain and stops the loop when it is complete. A second signal stops the loop at
+    once.
+    """
     driver = TrioDriver(node.event_loop, exclusive=True)
     stopping = False
-    with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:  # raises what it has not given out
+    # On exit, the receiver re-raises the signals that it has not delivered.
+    with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
         async with trio.open_nursery() as nursery:
 
-            async def turn() -> None:
+            async def run_driver() -> None:
                 await driver.run()
                 nursery.cancel_scope.cancel()
 
-            def retired(groups: int, _: BaseException | None) -> None:
+            def on_drained(groups: int, _: BaseException | None) -> None:
                 if groups:
-                    log.info("handed on what this node led", groups=groups)
+                    log.info("transferred leaderships to other nodes", groups=groups)
                 nursery.cancel_scope.cancel()
 
-            nursery.start_soon(turn)
+            nursery.start_soon(run_driver)
             nursery.start_soon(_discover_peers, node, log, seeds)
             nursery.start_soon(_run_monitors, node, log, peer_monitor, cert_monitor)
             async for number in signals:
@@ -207,14 +237,14 @@ async def _serve(
                 if stopping:
                     nursery.cancel_scope.cancel()
                 stopping = True
-                node.store.start_task(drain_leaders_for_shutdown(node.store, node.store.outbox), retired)
+                node.store.start_task(drain_leaders_for_shutdown(node.store, node.store.outbox), on_drained)
                 node.event_loop.transport.wake()
 
 
 async def _run_monitors(
-    node: LocalNode, log: Any, peer_monitor: PeerMonitor, cert_monitor: "CertificateMonitor | None"
+    node: LocalNode, log: Any, peer_monitor: PeerMonitor, cert_monitor: CertificateMonitor | None
 ) -> None:
-    """Log what an operator must know of the node, and when it is over."""
+    """Poll the monitors, which log when a problem starts and when it ends."""
     health_monitor = HealthMonitor(
         log,
         node.store.write_stall_reason,
@@ -230,15 +260,18 @@ async def _run_monitors(
 
 
 async def _discover_peers(node: LocalNode, log: Any, seeds: list[str]) -> None:
-    """Dial those whom --join names until there is a link: all nodes may have other addresses than this one knows."""
-    links, tried, last_error = node.event_loop.transport, "", ""
+    """Dial the --join addresses in turn until a node is connected. All stored addresses may be out of date."""
+    transport, last_address, last_error = node.event_loop.transport, "", ""
     for address in cycle(seeds):
         await trio.sleep(DISCOVERY_INTERVAL_SECONDS)
         if node.store.outbox.connection_by_node:
             return
-        if tried and links.last_error != last_error:
-            last_error = links.last_error
-            log.warning(f"--join {tried} leads to no node of this cluster yet", why=escape_control_chars(last_error))
-        tried = address
-        links.dial(ANY_NODE, address, node.event_loop.clock.now())
-        links.wake()
+        if last_address and transport.last_error != last_error:
+            last_error = transport.last_error
+            log.warning(
+                f"no node of this cluster has been reached at --join {last_address} yet",
+                why=escape_control_chars(last_error),
+            )
+        last_address = address
+        transport.dial(ANY_NODE, address, node.event_loop.clock.now())
+        transport.wake()

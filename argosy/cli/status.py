@@ -9,29 +9,25 @@ import click
 from argosy.cli.support import output
 from argosy.cli.support.admin_client import AdminSession
 from argosy.cli.support.json_output import node_json, status_json
-from argosy.cli.support.options import (
-    cluster_options,
-)
+from argosy.cli.support.options import cluster_options
 from argosy.node.base.terminal import format_groups
-from argosy.ranges.placement.protocol.admin import (
-    ClusterStatusResponse,
-    GetClusterStatus,
-    ListNodes,
-    NodeStatus,
-)
+from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus, ListNodes, NodeStatus
 from argosy.ranges.placement.scheduler.health import format_node_state
 from argosy.txn.protocol.config import RETENTION_SECONDS
 
 if TYPE_CHECKING:
     from argosy.cli.support.cert_expiry import CertificateReport
 
-NODE_COLUMNS = ("node", "address", "state", "last heard", "replicas", "leads", "labels")
+NODE_COLUMNS = ("node", "address", "state", "last heartbeat", "replicas", "leaders", "labels")
 
 
 @click.command("status")
 @cluster_options
 def status_command(session: AdminSession) -> None:
-    """Is all well, and how many more nodes may die? Exit code 1 if not."""
+    """Show whether the cluster is healthy, and how many more node failures it tolerates.
+
+    The exit status is 1 if the cluster is unhealthy.
+    """
     healthy = print_status(session)
     sys.exit(0 if healthy else 1)
 
@@ -39,12 +35,15 @@ def status_command(session: AdminSession) -> None:
 @click.command("nodes")
 @cluster_options
 def nodes_command(session: AdminSession) -> None:
-    """Every node and how it is. It holds replicas of ranges, and may hold one of group 0, which knows all others."""
+    """List the nodes with their state, replica count and leader count.
+
+    A node holds replicas of ranges, and may also hold a replica of the placement driver.
+    """
     print_nodes(session)
 
 
 def print_status(session: AdminSession) -> bool:
-    """Print how the cluster is; True if all is well."""
+    """Print the cluster's status, and return whether it is healthy."""
     status: ClusterStatusResponse = session.request(GetClusterStatus())
     certificates = _fetch_certificates(session, status)
     if session.as_json:
@@ -52,39 +51,40 @@ def print_status(session: AdminSession) -> bool:
             status_json(status) | {"certificates": [] if certificates is None else certificates.to_json()}
         )
         return status.healthy
-    count, groups = output.format_count, f"of {status.ranges + 1} groups (group 0, and one for each range)"
-    how = "healthy" if status.healthy else "NOT HEALTHY"
-    click.echo(f"{how}: {count(status.nodes, 'node')}, {count(status.ranges, 'range')}")
-    click.echo(f"{count(status.fault_tolerance, 'more node')} may die before some range stops")
-    for number, text in (
-        (
-            len(status.suspect_nodes),
-            f"silent nodes: {_join_ids(status.suspect_nodes)}; start them, or see `argosy decommission`",
-        ),
-        *((1, _broken_link_text(one, other)) for one, other in status.broken_links),
-        (
-            len(status.draining),
-            f"draining nodes: {_join_ids(status.draining)}; stopping one that still runs counts as a death",
-        ),
-        *((1, f"node {node} is leaving: {count(left, 'replica')} left there") for node, left in status.decommissioning),
-        *((1, text) for text in status.write_stall_reasons),
-        *((1, text) for text in _corruption_lines(status)),
-        (
-            status.unavailable,
-            f"{status.unavailable} {groups} have no live majority; if it never comes back, see `argosy recover`",
-        ),
-        (status.under_replicated, f"{status.under_replicated} {groups} have fewer live voters than wanted"),
-        (status.leaderless, f"{count(status.leaderless, 'range')} without a known leader"),
-        *((1, text) for text in ([] if certificates is None else certificates.warnings())),
-        *((1, text) for text in _pending_change_lines(status)),
-        (
-            status.retention_seconds != RETENTION_SECONDS,
-            f"snapshots, at any replica, surely reach {output.format_duration(int(status.retention_seconds * 1000))} back",
-        ),
-    ):
-        if number:
-            click.echo(text)
+    for line in _status_lines(status, certificates):
+        click.echo(line)
     return status.healthy
+
+
+def _status_lines(status: ClusterStatusResponse, certificates: "CertificateReport | None") -> Iterator[str]:
+    """Yield the summary, followed by one line for each problem or change in progress."""
+    count = output.format_count
+    health = "healthy" if status.healthy else "NOT HEALTHY"
+    yield f"{health}: {count(status.nodes, 'node')}, {count(status.ranges, 'range')}"
+    yield f"tolerates {count(status.fault_tolerance, 'more node failure')} before a range becomes unavailable"
+    if status.suspect_nodes:
+        yield f"silent nodes: {_join_ids(status.suspect_nodes)}; start them, or remove them with `argosy decommission`"
+    for one, other in status.broken_links:
+        yield _broken_link_text(one, other)
+    if status.draining:
+        yield f"draining nodes: {_join_ids(status.draining)}; stopping one still counts as a node failure"
+    for node, remaining in status.decommissioning:
+        yield f"node {node} is being decommissioned: {count(remaining, 'replica')} left"
+    yield from status.write_stall_reasons
+    yield from _corruption_lines(status)
+    groups = f"of {status.ranges + 1} Raft groups (the ranges and the placement driver)"
+    if status.unavailable:
+        yield f"no live majority: {status.unavailable} {groups}; if the nodes are lost, see `argosy recover`"
+    if status.under_replicated:
+        yield f"under-replicated: {status.under_replicated} {groups}"
+    if status.leaderless:
+        yield f"{count(status.leaderless, 'range')} without a known leader"
+    if certificates is not None:
+        yield from certificates.warnings()
+    yield from _pending_change_lines(status)
+    if status.retention_seconds != RETENTION_SECONDS:
+        retention = output.format_duration(int(status.retention_seconds * 1000))
+        yield f"retention period: snapshots can read at least {retention} into the past at every replica"
 
 
 def _corruption_lines(status: ClusterStatusResponse) -> Iterator[str]:
@@ -95,7 +95,7 @@ def _corruption_lines(status: ClusterStatusResponse) -> Iterator[str]:
             "majority of the replicas has been verified"
         )
     for group in status.inconsistent:
-        yield f"the replicas of {format_groups([group])} differ and no majority agrees; nothing is replaced automatically"
+        yield f"the replicas of {format_groups([group])} differ and no majority agrees; none is replaced automatically"
     for group, node in status.replaced:
         yield f"a corrupt replica of {format_groups([group])} was removed from node {node}; check that node's disk"
 
@@ -108,25 +108,26 @@ def _broken_link_text(one: int, other: int) -> str:
 
 
 def _pending_change_lines(status: ClusterStatusResponse) -> Iterator[str]:
-    """What is under way."""
+    """Describe the moves, splits and merges in progress."""
     if status.active_operators:
-        yield f"{output.format_count(status.active_operators, 'group')} being changed"
-    for by_load, what in ((False, "being split"), (True, "being split by load, if a key divides the requests")):
-        if groups := [group for group, busy in status.splitting if busy == by_load]:
-            yield f"{what}: {output.format_ids('range', groups)}"
+        yield f"changes in progress in {output.format_count(status.active_operators, 'Raft group')}"
+    for by_load, label in ((False, "being split"), (True, "being split by load, if a key divides the requests")):
+        if groups := [group for group, is_by_load in status.splitting if is_by_load == by_load]:
+            yield f"{label}: {output.format_ids('range', groups)}"
     for left, right in status.merging:
-        yield f"range {right} is joining range {left}, and is frozen until that is done or given up"
+        yield f"range {right} is merging into range {left}, and is frozen until the merge completes or is aborted"
 
 
 def _fetch_certificates(session: AdminSession, status: ClusterStatusResponse) -> "CertificateReport | None":
-    """Where there is TLS; silent nodes are not waited for."""
+    """Fetch the certificates of the client and of all nodes that are not silent. Returns None without TLS."""
     if session.tls_dir is None:
         return None
-    from argosy.cli.support.cert_expiry import fetch_certificates  # cryptography takes a tenth of a second to import
+    # The import is late because the cryptography package takes 0.1 s to load.
+    from argosy.cli.support.cert_expiry import fetch_certificates
 
-    there = [each for each in session.request(ListNodes()).nodes if each.state != "removed"]
+    members = [each for each in session.request(ListNodes()).nodes if each.state != "removed"]
     return fetch_certificates(
-        session.tls_dir, {each.node: each.address for each in there if each.node not in status.suspect_nodes}
+        session.tls_dir, {each.node: each.address for each in members if each.node not in status.suspect_nodes}
     )
 
 
@@ -145,5 +146,5 @@ def print_nodes(session: AdminSession) -> None:
 
 def _node_cells(node: NodeStatus) -> tuple[object, ...]:
     labels = " ".join(f"{name}={value}" for name, value in node.labels)
-    heard = "" if node.state == "removed" else f"{output.format_duration(node.silent_milliseconds)} ago"
-    return node.node, node.address, format_node_state(node), heard, node.replicas, node.leaders, labels
+    heartbeat = "" if node.state == "removed" else f"{output.format_duration(node.silent_milliseconds)} ago"
+    return node.node, node.address, format_node_state(node), heartbeat, node.replicas, node.leaders, labels

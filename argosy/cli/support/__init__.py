@@ -1,1 +1,12 @@
-"""The support package."""
+"""Code that the commands share. Nothing here imports a command module.
+
+group.py         the top-level click group: lazy loading and error reporting
+options.py       shared option types and decorators
+admin_client.py  admin requests to the placement driver
+output.py        tables, sizes, durations and keys
+json_output.py   the `--json` serializers
+streams.py       closed or full output streams
+log.py           the log of `argosy start`
+monitors.py      health, peer and certificate warnings of a running node
+cert_expiry.py   certificate expiry warnings
+"""

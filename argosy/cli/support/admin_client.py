@@ -11,31 +11,29 @@ from argosy.cli.support import output
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.keys import MIN_KEY
-from argosy.ranges.placement.protocol.admin import (
-    ListRanges,
-    RangeStatus,
-)
+from argosy.ranges.placement.protocol.admin import ListRanges, RangeStatus
 from argosy.runtime import remote
 
 RANGES_PER_PAGE = 256
-RETRY_TIMEOUT_SECONDS = 60.0  # for an order to come after another change of the same range
+RETRY_TIMEOUT_SECONDS = 60.0  # The longest wait for another change to the same range to finish.
 RETRY_INTERVAL_SECONDS = 0.5
 
-RequestFn = Callable[[Any], Any]  # a message -> group 0's answer
+RequestFn = Callable[[Any], Any]  # Sends a request to the placement driver and returns the response.
 
 
 @dataclass(frozen=True, slots=True)
 class AdminSession:
-    """Where to ask, and how to answer."""
+    """The cluster address, TLS directory and output format of one command."""
 
     address: str
     tls_dir: str | None
     as_json: bool
 
     def request(self, message: Any) -> Any:
-        """Group 0's answer; what is refused only for the moment is asked for again, for up to PATIENCE_SECONDS.
+        """Send a request to the placement driver and return its response.
 
-        Raises `Unavailable` if there is none, ClickException if it refuses.
+        A temporary refusal is retried for up to `RETRY_TIMEOUT_SECONDS`. Raises `Unavailable` if there is no response,
+        and `ClickException` if the request is refused.
         """
         with remote.open_connection(self.address, self.tls_dir) as (connection, driver):
             reply = driver.run(self._request_with_retries(connection, message))
@@ -54,13 +52,13 @@ class AdminSession:
         return reply
 
     def _spinner(self) -> AbstractContextManager[object]:
-        """What moves on a terminal meanwhile."""
+        """Return a context manager that shows a spinner, unless the output is JSON or not a terminal."""
         console = output.console()
         quiet = self.as_json or not console.is_terminal
-        return nullcontext() if quiet else console.status("waiting until another change is over")
+        return nullcontext() if quiet else console.status("waiting for another change to finish")
 
     def print_done(self, text: str) -> None:
-        """Say what has been done."""
+        """Print a success message, as text or JSON."""
         if self.as_json:
             output.print_json({"done": text})
         else:
@@ -72,7 +70,7 @@ def _is_retryable(reply: Any) -> bool:
 
 
 def list_ranges(request: RequestFn) -> list[RangeStatus]:
-    """Every range in key order."""
+    """Fetch all ranges in key order, page by page."""
     statuses: list[RangeStatus] = []
     key: bytes | None = MIN_KEY
     while key is not None:

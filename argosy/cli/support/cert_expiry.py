@@ -1,33 +1,40 @@
-"""The certificates that `argosy status` can see, and which of them end: the asker's own, and those that nodes show.
+"""Certificate expiry warnings, and the collection of certificates for `argosy status`.
 
-Owns the look at them. A node's is seen in the handshake of a link to it, so it is the one that serves, whatever lies in
-its folder; its `ca.crt` is not seen. Does not own when an end is near (argosy/cli/cert.py). Read next: node/transport/tls.py.
+`argosy status` reads the client's certificates from its directory, and takes each node's certificate from a TLS
+handshake. It therefore sees the certificate that the node really uses, whatever is in the node's directory. It cannot
+see a node's `ca.crt`.
 """
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from argosy.cli.support.output import format_ids
 from argosy.node.transport.certificates import CertificateInfo, parse_peer_certificate, read_certificates
 from argosy.runtime import remote
 
-if TYPE_CHECKING:
-    from argosy.node.transport.certificates import CertificateInfo
-
-
-PROBE_TIMEOUT_SECONDS = 2.0  # for all nodes together
+PROBE_TIMEOUT_SECONDS = 2.0  # The timeout for all nodes together.
+EXPIRY_WARNING_DAYS = 30
+RENEW_CERTIFICATE_HINT = "renew it by running `argosy cert node` or `argosy cert client` on the same directory"
+RENEW_CA_HINT = (
+    "create a new CA in another directory, append its ca.crt to the ca.crt of every node and client, then renew their "
+    "certificates with the new CA"
+)
+REMOVE_OLD_CA_HINT = "remove it from every ca.crt once all certificates have been renewed with the new CA"
 
 
 @dataclass(frozen=True, slots=True)
 class CertificateReport:
-    """The asker's certificates, and each node's: None where no link came about, as with one that has ended."""
+    """The certificates of the client and of each node.
+
+    A node's entry is None if the connection failed, for example because its certificate has expired.
+    """
 
     client: list[CertificateInfo]
     nodes: dict[int, CertificateInfo | None]
 
     def warnings(self) -> list[str]:
-        """For people: nothing while all of them last."""
+        """Return warnings about certificates that expire soon or could not be fetched."""
         by_days: dict[int, tuple[CertificateInfo, list[int]]] = {}
         for node, each in self.nodes.items():
             if each is not None:
@@ -37,11 +44,14 @@ class CertificateReport:
         ]
         lines = expiry_warnings([*self.client, *node_certificates])
         if unseen := [node for node, each in self.nodes.items() if each is None]:
-            lines.append(f"no certificate seen of {format_ids('node', unseen)}: `argosy status --at ADDRESS` tells why")
+            lines.append(
+                f"could not fetch the certificate of {format_ids('node', unseen)}; run `argosy status --at "
+                "ADDRESS` with a node's address to see why"
+            )
         return lines
 
     def to_json(self) -> list[dict[str, Any]]:
-        """For programs: all of them; the asker's own have no node."""
+        """Return all certificates for `--json`. The client's own have None as their node."""
         return [
             {"node": node, "file": each.file, "ends": each.expires, "days_left": each.days_left}
             if each is not None
@@ -51,7 +61,7 @@ class CertificateReport:
 
 
 def fetch_certificates(tls_dir: str, addresses: dict[int, str]) -> CertificateReport:
-    """Read a client's folder, and dial these nodes with it."""
+    """Read the client's certificates from `tls_dir`, and connect to the nodes to fetch theirs."""
     client = [each for name in ("ca.crt", "client.crt") for each in read_certificates(tls_dir, name)]
     peers = remote.probe_nodes(addresses, tls_dir, "client", PROBE_TIMEOUT_SECONDS)
     presented = {
@@ -60,22 +70,13 @@ def fetch_certificates(tls_dir: str, addresses: dict[int, str]) -> CertificateRe
     return CertificateReport(client, {node: presented.get(node) for node in addresses})
 
 
-EXPIRY_WARNING_DAYS = 30  # before the end of a certificate `show` says so, with exit code 1
-RENEW_CERTIFICATE_HINT = "make a new one with `argosy cert`, into the same folder"
-RENEW_CA_HINT = (
-    "make a new authority in another folder, add its ca.crt to every ca.crt of nodes and clients, then renew their "
-    "certificates with it"
-)
-REMOVE_OLD_CA_HINT = "take it out of every ca.crt when all certificates are renewed with the newer one"
-
-
-def expiry_warnings(certificates: "Iterable[CertificateInfo]") -> list[str]:
-    """A line for each certificate that has ended, or soon will."""
+def expiry_warnings(certificates: Iterable[CertificateInfo]) -> list[str]:
+    """Return a warning for each certificate that has expired or expires within `EXPIRY_WARNING_DAYS`."""
     certificates = list(certificates)
     has_valid_ca = any(each.purpose == "signing" and each.days_left >= EXPIRY_WARNING_DAYS for each in certificates)
     ca_hint = REMOVE_OLD_CA_HINT if has_valid_ca else RENEW_CA_HINT
     return [
-        f"{each.file} {'has ended' if each.days_left < 0 else f'ends in {each.days_left} days'}: "
+        f"{each.file} {'has expired' if each.days_left < 0 else f'expires in {each.days_left} days'}: "
         f"{ca_hint if each.purpose == 'signing' else RENEW_CERTIFICATE_HINT}"
         for each in certificates
         if each.days_left < EXPIRY_WARNING_DAYS

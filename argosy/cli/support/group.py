@@ -22,13 +22,13 @@ class _LazyCommands(UserDict[str, Any]):
 
 
 class CliGroup(click.Group):
-    """Tells expected failures in one line; a bug keeps its traceback."""
+    """A click group that reports expected errors in one line. Bugs keep their traceback."""
 
-    def __init__(self, *arguments: Any, summaries: Mapping[str, Mapping[str, str]], **named: Any) -> None:
-        """`summaries` maps the name of a module to its commands, and each command to its line in `--help`."""
-        modules = {name: module for module, commands in summaries.items() for name in commands}
-        super().__init__(*arguments, commands=_LazyCommands(modules), **named)
-        self._summaries = {name: text for commands in summaries.values() for name, text in commands.items()}
+    def __init__(self, name: str, summaries: Mapping[str, Mapping[str, str]], **named: Any) -> None:
+        """Register the commands. `summaries` maps module names to command names to their lines in `--help`."""
+        modules = {command: module for module, commands in summaries.items() for command in commands}
+        super().__init__(name, commands=_LazyCommands(modules), **named)
+        self._summaries = {command: text for commands in summaries.values() for command, text in commands.items()}
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """List the commands in `--help` without importing them."""
@@ -36,12 +36,12 @@ class CliGroup(click.Group):
             formatter.write_dl(sorted(self._summaries.items()))
 
     def main(self, *arguments: Any, **named: Any) -> Any:
-        """Run the command line. No command prints an error because the reader of its output has gone."""
+        """Run the command line, without printing an error if the reader of the output has gone away."""
         with flushed_on_exit():
             return super().main(*arguments, **named)
 
     def invoke(self, ctx: click.Context) -> Any:
-        """Run the command; an error that a person can act on becomes one line and exit code 1."""
+        """Run the command, and turn errors that the user can act on into one line and exit status 1."""
         try:
             return super().invoke(ctx)
         except (NodeError, Unavailable) as error:
@@ -52,6 +52,8 @@ class CliGroup(click.Group):
             if error.errno not in DISK_FULL_ERRNOS:
                 raise
             flush(sys.stdout)
-            raise click.ClickException(f"there is no room for what is to be written: {error.strerror}") from error
+            raise click.ClickException(
+                f"write failed because there is not enough disk space: {error.strerror}"
+            ) from error
         except KeyboardInterrupt:
             sys.exit(130)

@@ -1,4 +1,4 @@
-"""The log of `argosy start`: lines on standard error, formatted for people or as JSON."""
+"""The log of `argosy start`: lines on standard error, as text or JSON."""
 
 import logging
 import os

@@ -1,18 +1,7 @@
-"""What a node's log says of how it fares: no room on its disk, groups without a majority, and that this is over;
-and another cluster that takes this node for one of its own.
+"""Monitors that log the problems of a running node: its own health, its peers and its certificates.
 
-Owns when a line is due: one for each change, however many groups it concerns, and none for what is over in a moment.
-Does not own what is found (node/storage/disk/space.py, node/replica/liveness.py). Read next: argosy/cli/start.py.
-
-What a node's log says of the other nodes: which cannot be reached and why, and that they are reached again.
-
-Owns when a line is due: none for what is over in a moment, as when a node starts again. Does not own links
-(node/transport/transport.py). Read next: argosy/cli/support/monitors.py.
-
-Certificates of a running node: it is told what became of changed ones, and every day which ones end.
-
-Does not own what is in the folder (node/transport/certificates.py), nor that changed files are taken (node/transport/tls.py).
-Read next: argosy/cli/cert.py.
+`argosy start` polls each monitor every `MONITOR_INTERVAL_SECONDS`. A monitor logs one line per change, however many
+groups are affected, and ignores brief disruptions such as an election or the restart of a peer.
 """
 
 import errno
@@ -35,13 +24,25 @@ from argosy.node.transport.handshake import foreign_node_message
 from argosy.node.transport.tls import TlsContexts, file_signature
 
 MONITOR_INTERVAL_SECONDS = 1.0
-# in a row without a majority, before it is told: a new leader, or a link made anew, takes less
+# The number of consecutive polls without a quorum before it is logged. An election or a reconnection takes less time.
 QUORUM_LOST_AFTER_POLLS = 3
 GROUPS_LISTED_MAX = 5
+UNREACHABLE_AFTER_POLLS = 3  # The number of polls with a failed dial before a peer is logged as unreachable.
+# The reasons with which a connection closes when the peer has exited or reconnected. They must match the transport's.
+NORMAL_CLOSE_REASONS = {
+    "the other side closed it",
+    "a newer link took its place",
+    os.strerror(errno.ECONNRESET),
+    os.strerror(errno.EPIPE),
+}
+TLS_FILES = ("ca.crt", "node.crt", "node.key")
 
 
 class HealthMonitor:
-    """Looked through every LOOK_SECONDS. `log` has `error` and `info`."""
+    """A monitor for a full disk, groups without a quorum, and another cluster that dials this node's address.
+
+    `log` needs the methods `error` and `info`.
+    """
 
     def __init__(
         self,
@@ -56,16 +57,16 @@ class HealthMonitor:
         self._foreign_peer = foreign_peer
         self._foreign_peer_logged = False
         self._disk_full = False
-        self._polls_without_quorum = 0  # looks in a row
-        self._unreachable_nodes: tuple[int, ...] = ()  # the nodes that were last told of
+        self._polls_without_quorum = 0  # Counts consecutive polls.
+        self._unreachable_nodes: tuple[int, ...] = ()  # The nodes in the last logged loss of quorum.
 
     def poll(self) -> None:
-        """Tell what has changed."""
+        """Log the problems that have started or ended since the last poll."""
         write_stall_reason = self._write_stall_reason()
         if write_stall_reason and not self._disk_full:
             self._log.error(write_stall_reason)
         elif self._disk_full and not write_stall_reason:
-            self._log.info("this node takes writes again")
+            self._log.info("this node accepts writes again")
         self._disk_full = bool(write_stall_reason)
         unavailable = self._unavailable_groups()
         self._polls_without_quorum = self._polls_without_quorum + 1 if unavailable.groups else 0
@@ -74,59 +75,51 @@ class HealthMonitor:
             self._log.error(_quorum_lost_message(unavailable))
         elif self._unreachable_nodes and not self._polls_without_quorum:
             self._unreachable_nodes = ()
-            self._log.info("every group of this node has a majority again")
+            self._log.info("all Raft groups on this node can reach a majority again")
         foreign_peer = self._foreign_peer()
         if foreign_peer is not None and not self._foreign_peer_logged:
             self._foreign_peer_logged = True
             self._log.error(
-                f"{foreign_node_message(foreign_peer)}, where another cluster runs: clients may take one for the other"
+                f"{foreign_node_message(foreign_peer)}, but a different cluster runs here; clients may "
+                "connect to the wrong cluster"
             )
 
 
 def _quorum_lost_message(unavailable: UnavailableGroups) -> str:
-    groups = ", ".join(str(each) if each else "group 0" for each in unavailable.groups[:GROUPS_LISTED_MAX])
-    more, stand = (
-        (", …" if len(unavailable.groups) > GROUPS_LISTED_MAX else ""),
-        "stands" if len(unavailable.groups) == 1 else "stand",
-    )
+    groups = ", ".join(str(each) if each else "the placement driver" for each in unavailable.groups[:GROUPS_LISTED_MAX])
+    ellipsis = ", …" if len(unavailable.groups) > GROUPS_LISTED_MAX else ""
+    verb = "is" if len(unavailable.groups) == 1 else "are"
     return (
-        f"{format_count(len(unavailable.groups), 'group')} of this node ({groups}{more}) cannot reach a majority and {stand} "
-        f"still; out of reach: node{'s' if unavailable.nodes[1:] else ''} {', '.join(map(str, unavailable.nodes))}"
+        f"{format_count(len(unavailable.groups), 'Raft group')} on this node ({groups}{ellipsis}) cannot reach a "
+        f"majority and {verb} unavailable; unreachable: "
+        f"node{'s' if unavailable.nodes[1:] else ''} {', '.join(map(str, unavailable.nodes))}"
     )
-
-
-UNREACHABLE_AFTER_POLLS = 3  # in which a dial has failed, before it is told
-NORMAL_CLOSE_REASONS = {  # of links whose other side has ended, or has made a new one
-    "the other side closed it",
-    "a newer link took its place",
-    os.strerror(errno.ECONNRESET),
-    os.strerror(errno.EPIPE),
-}
 
 
 @dataclass(slots=True)
 class UnreachablePeer:
-    """A node that was dialled in vain since it was last reached."""
+    """A node to which a dial has failed since it was last connected."""
 
     reason: str = ""
-    failed_since_poll: bool = False  # since the last look
+    failed_since_poll: bool = False
     failed_polls: int = 0
     logged_reasons: set[str] = field(default_factory=set)
 
 
 class PeerMonitor:
-    """`note` takes the notes of links, `look` is called every second. `log` has `info` and `warning`.
+    """A monitor for connections to other nodes. `log` needs the methods `info` and `warning`.
 
-    1. Each reason is told once until the node is reached again. Clients are told of their links themselves.
+    Each reason for a failure is logged once until the node is reachable again. Client connections are not logged,
+    because clients report their own errors.
     """
 
     def __init__(self, log: Any) -> None:
         self._log = log
         self._unreachable: dict[int, UnreachablePeer] = {}
-        self._close_reasons: dict[int, str] = {}  # why the last link to a node broke that this side gave up
+        self._close_reasons: dict[int, str] = {}  # The last logged reason for an abnormal close, by node.
 
     def on_transport_event(self, event: str, why: str, node: int = 0, up: bool = False, **_: Any) -> None:
-        """Something happened to a link, or to the port."""
+        """Handle an event of a connection or of the listening socket. `up` is true if the handshake had completed."""
         why = escape_control_chars(why)
         if event != "link closed":
             self._log.warning(event, why=why)
@@ -135,28 +128,28 @@ class PeerMonitor:
             peer.reason, peer.failed_since_poll = why, True
         elif node > 0 and why not in NORMAL_CLOSE_REASONS and why != self._close_reasons.get(node):
             self._close_reasons[node] = why
-            self._log.warning(f"the link to node {node} breaks", why=why)
+            self._log.warning(f"lost the connection to node {node}", why=why)
 
     def poll(self, connected: Container[int]) -> None:
-        """Tell what has lasted, and what is over; `linked` are the nodes to which a link stands."""
+        """Log the nodes that stay unreachable or are reachable again. `connected` holds the connected nodes."""
         for node, peer in list(self._unreachable.items()):
             if node in connected:
                 del self._unreachable[node]
                 if peer.logged_reasons:
-                    self._log.info(f"node {node} is reached again")
+                    self._log.info(f"node {node} is reachable again")
                 continue
             peer.failed_polls += peer.failed_since_poll
             peer.failed_since_poll = False
             if peer.failed_polls >= UNREACHABLE_AFTER_POLLS and peer.reason not in peer.logged_reasons:
                 peer.logged_reasons.add(peer.reason)
-                self._log.warning(f"node {node} cannot be reached", why=peer.reason)
-
-
-TLS_FILES = ("ca.crt", "node.crt", "node.key")
+                self._log.warning(f"node {node} is unreachable", why=peer.reason)
 
 
 class CertificateMonitor:
-    """Looked through often. `log` has `info` and `warning`."""
+    """A monitor for changed and expiring certificates. `log` needs the methods `info` and `warning`.
+
+    It only logs. `node/transport/tls.py` reloads the changed files.
+    """
 
     def __init__(self, directory: str, log: Any) -> None:
         self._directory = Path(directory)
@@ -166,7 +159,7 @@ class CertificateMonitor:
         self._warn_if_expiring()
 
     def poll(self) -> None:
-        """Tell once whether changed files serve for the links that are made from now on; warn once a day."""
+        """Log once whether changed files are usable for new connections, and warn of expiry once a day."""
         if (today := days_from_now(0).date()) != self._warned_on:
             self._warned_on = today
             self._warn_if_expiring()
@@ -176,18 +169,19 @@ class CertificateMonitor:
         self._signature = signature
         try:
             TlsContexts(self._directory, is_node=True)
-        except NodeError as error:  # maybe only some of them are written yet: the others change the stamp
-            self._log.warning(f"the new certificates are not taken: {error}")
+        # If only some files have been written so far, the others will change the signature again.
+        except NodeError as error:
+            self._log.warning(f"cannot load the new certificates: {error}")
             return
-        self._log.info(f"took new certificates from {self._directory}")
+        self._log.info(f"loaded new certificates from {self._directory}")
         self._warn_if_expiring()
 
     def _read_signature(self) -> tuple[tuple[int, int], ...]:
         return file_signature(self._directory / name for name in TLS_FILES)
 
     def _warn_if_expiring(self) -> None:
-        """Without a valid certificate the node runs on with the links that stand, but makes no new one."""
+        """Log expiry warnings. After expiry, the node keeps its open connections but cannot make new ones."""
         for name in ("ca.crt", "node.crt"):
-            with suppress(NodeError):  # what is missing, or senseless, is told when it is needed
+            with suppress(NodeError):  # A missing or invalid file is reported when it is loaded.
                 for text in expiry_warnings(read_certificates(self._directory, name)):
                     self._log.warning(text)

@@ -1,6 +1,6 @@
-"""How values look to a person: tables, keys, sizes. Text that comes from data is made harmless first (traps 39).
+"""Formatting of tables, sizes and durations for the user, and parsing of keys.
 
-Owns the form only. Read next: argosy/cli/admin.py.
+Stored data may contain terminal control sequences, so table cells are escaped before they are printed.
 """
 
 import json
@@ -14,21 +14,21 @@ from rich.text import Text
 
 from argosy.node.base.terminal import escape_control_chars
 
-PIPE_WIDTH = 140  # characters, so that a pipe gets whole rows
+PIPE_WIDTH = 140  # The table width in a pipe, in characters. It is wide enough that rows do not wrap.
 
 
 def console() -> Console:
-    """Where tables go: the terminal at its width, or a pipe without colours."""
+    """Return the console for tables: the terminal at its own width, or a pipe without colors."""
     return Console(width=None if sys.stdout.isatty() else PIPE_WIDTH, highlight=False)
 
 
 def parse_key(text: str) -> bytes:
-    """What a person typed as a key: UTF-8, or bytes after 0x. Raises ValueError."""
+    """Parse a key given as UTF-8 text, or as hexadecimal after `0x`. Raises `ValueError` if it is invalid."""
     return bytes.fromhex(text[2:]) if text.startswith("0x") else text.encode("utf-8")
 
 
 def format_size(size: int) -> str:
-    """Bytes with a unit that fits."""
+    """Format a byte count with a binary unit, as in "1.5 MiB"."""
     value = float(size)
     for unit in ("B", "KiB", "MiB", "GiB"):
         if value < 1024:
@@ -38,17 +38,17 @@ def format_size(size: int) -> str:
 
 
 def format_count(count: int, noun: str) -> str:
-    """So many of a thing."""
+    """Format a count with its noun, as in "1 range" or "3 ranges"."""
     return f"{count} {noun}{'' if count == 1 else 's'}"
 
 
 def format_ids(noun: str, ids: Sequence[int]) -> str:
-    """Some of a thing, by their numbers."""
+    """Format ids with their noun, as in "node 1" or "nodes 1, 2"."""
     return f"{noun}{'' if len(ids) == 1 else 's'} {', '.join(map(str, ids))}"
 
 
 def format_duration(milliseconds: int) -> str:
-    """A length of time, roughly."""
+    """Format a duration approximately, in seconds or minutes."""
     if milliseconds < 10_000:
         return f"{milliseconds / 1000:.1f} s"
     seconds = milliseconds // 1000
@@ -56,17 +56,17 @@ def format_duration(milliseconds: int) -> str:
 
 
 def make_table(title: str, columns: Sequence[str], rows: Iterable[Sequence[object]]) -> Table:
-    """A table; numbers stand to the right. No cell is read as markup, and none is cut off where it is narrow."""
-    result = Table(title=title, title_justify="left")
+    """Build a table with right-aligned numbers. Cells are never read as markup, and wrap instead of being cut."""
+    table = Table(title=title, title_justify="left")
     body = [list(row) for row in rows]
     for index, column in enumerate(columns):
         numeric = bool(body) and all(isinstance(row[index], int) for row in body)
-        result.add_column(column, justify="right" if numeric else "left", overflow="fold")
+        table.add_column(column, justify="right" if numeric else "left", overflow="fold")
     for row in body:
-        result.add_row(*(Text(escape_control_chars(str(cell))) for cell in row))
-    return result
+        table.add_row(*(Text(escape_control_chars(str(cell))) for cell in row))
+    return table
 
 
 def print_json(value: Any) -> None:
-    """One JSON document, indented, keys in the order given."""
+    """Print one indented JSON document, keeping the order of the keys."""
     print(json.dumps(value, indent=2, ensure_ascii=console().options.ascii_only))

@@ -1,21 +1,16 @@
-"""The shell: SQL statements and commands typed by a person, or read from a script, and what comes of them.
+"""The SQL shell, which runs statements and meta-commands interactively or from scripts.
 
-    loop.py          a person types: prompt, history, keys
-    script.py        a file, a pipe or an option: stops at the first error
-      scanning.py    where a statement ends
-     shell.py        carries one statement or command out, tells errors
-      cancelling.py  Ctrl-C ends the statement
-      commands.py    \\d and its kin; describing.py and exporting.py do the work of larger ones
-       importing.py  a file's rows into a table; taking.py carries the batches out
-        records.py   what a row is; guessing.py and converting.py: its types and values
-      forms.py       how results look
-      screen.py      where they go: terminal, pager, pipe
-      progress.py    how far a long command is
-     catalog.py      the tables that are known, for completion.py and \\d
+    repl.py           the interactive loop: prompt, history and key bindings
+    completion.py     tab completion
+    script.py         statements from a file, a pipe or an option
+    shell.py          `Shell`, which runs one statement or command and prints its result or error
+    meta_commands.py  the commands that start with a backslash or a dot
+    describe.py       the commands that list tables, indexes and functions
+    cancellation.py   Ctrl-C handling
+    catalog_cache.py  cached table descriptors
+    transfer/         `.import` and `.export`; imports none of the modules above
+    console/          text input and output; imports nothing else from the shell
 
-Left out: compressed files; CSV with other delimiters than comma, semicolon and tab, if no line `sep=|` tells them.
-
-It takes an engine (sql_lite_frontend/session/session.py) and what runs flows, and knows nothing of how they came to be:
-argosy/cli/sql.py puts them together. Importing this package's modules needs `pip install 'argosy[sql]'`.
-Read next: sql_lite_frontend/shell/shell.py.
+The shell receives a `SqlEngine` and a coroutine runner from `argosy/cli/sql.py`, and does not know how the database was
+opened. It needs the optional dependencies that `pip install '.[sql]'` installs in a clone of Argosy.
 """

@@ -1,10 +1,11 @@
-"""Ctrl-C ends the statement that runs, not the shell.
+"""Ctrl-C handling that cancels the running statement instead of exiting the shell.
 
-An interrupt that is raised anywhere could leave a node or a connection in the middle of a step. So it is only noted,
-and the statement's flow ends where it waits next. A statement that computes without waiting is ended where it
-computes, if that is in code of SQL. A commit under way is not given up at the first Ctrl-C: it ends soon, and then its
-outcome is known. The third Ctrl-C is an ordinary interrupt. Owns the signal's handler while a statement runs.
-Read next: sql_lite_frontend/shell/shell.py.
+A `KeyboardInterrupt` at an arbitrary point could leave a node or a connection in the middle of a step. The signal
+handler therefore only records the interrupt, and the statement's coroutine is cancelled at its next yield. A statement
+that computes without yielding is cancelled immediately, provided that it is executing SQL-layer code.
+
+The first Ctrl-C does not abandon a commit in progress, because the commit finishes soon and its outcome is then known.
+The third Ctrl-C raises an ordinary `KeyboardInterrupt`.
 """
 
 import os
@@ -22,28 +23,31 @@ from argosy.sql.base.errors import SqlError
 from argosy.txn.client.database import KvDatabase
 
 T = TypeVar("T")
-COMMIT_IN_PROGRESS_MESSAGE = b"\nThe commit is under way and will be known in some seconds; Ctrl-C again gives it up.\n"
-FORCE_INTERRUPT_COUNT = 3  # interrupts, until one is raised wherever it comes
+COMMIT_IN_PROGRESS_MESSAGE = b"\nWaiting a few seconds for the outcome of the commit. Press Ctrl-C again to stop.\n"
+FORCE_INTERRUPT_COUNT = 3  # This many interrupts raise KeyboardInterrupt, wherever the code is.
 
 
 class Runner(Protocol):
-    """Carries flows to their end in the calling thread."""
+    """An object that runs coroutines to completion in the calling thread."""
 
     def run(self, coroutine: Coro[T]) -> T:
-        """The flow's result, or its exception."""
+        """Run the coroutine and return its result, or raise its exception."""
         ...
 
 
 class Canceller:
-    """Runs flows that Ctrl-C ends.
+    """A coroutine runner whose coroutines Ctrl-C can cancel.
 
-    1. `asked` counts the interrupts since the outermost block of `listening` began; outside of it nothing is caught.
-    2. `_committing`: this flow has waited for a commit. What it computes behind that is not given up: it has happened.
+    `interrupts` counts the interrupts since the outermost `catch_interrupts` block began. Outside such a block, Ctrl-C
+    is not intercepted.
+
+    `_committing` is set once the current coroutine has waited for a commit. Computation after that point is not
+    interrupted, because the commit has already taken effect.
     """
 
     def __init__(self, runner: Runner, database: KvDatabase) -> None:
         self._runner = runner
-        self._database = database  # whose commits are looked for
+        self._database = database  # Consulted to detect a commit in progress.
         self._running = False
         self._installed = False
         self._committing = False
@@ -51,12 +55,12 @@ class Canceller:
 
     @contextmanager
     def catch_interrupts(self) -> Iterator[None]:
-        """In this block Ctrl-C is for the flows; in other threads than the main one it comes to nobody."""
+        """Make Ctrl-C cancel coroutines within the block. This has no effect outside the main thread."""
         if self._installed or threading.current_thread() is not threading.main_thread():
             yield
             return
         self.interrupts, self._installed = 0, True
-        # A partial is called where the interrupt comes, and so ends what computes (node/base/interrupts.py).
+        # A `partial` handler is not deferred (see node/base/interrupts.py), so it can interrupt a computation.
         previous_handler = signal.signal(signal.SIGINT, partial(self._on_interrupt))
         try:
             yield
@@ -65,11 +69,14 @@ class Canceller:
             self._installed = False
 
     def run(self, coroutine: Coro[T]) -> T:
-        """The flow's result. Raises 57014 if it was cancelled, 40003 if that was in the middle of a commit."""
+        """Run the coroutine and return its result.
+
+        Raises SQLSTATE 57014 if it is cancelled, or 40003 if it is cancelled during a commit.
+        """
         return self._runner.run(self._cancellable(coroutine))
 
     def raise_if_cancelled(self) -> None:
-        """Raises 57014 if Ctrl-C was pressed: for work between flows."""
+        """Raise SQLSTATE 57014 if Ctrl-C was pressed. Long work outside a coroutine calls this regularly."""
         if self.interrupts:
             raise cancelled_error()
 
@@ -101,7 +108,11 @@ class Canceller:
         if not self._database.is_committing:
             raise cancelled_error()
         if self.interrupts > 1:
-            raise SqlError("40003", "given up in the middle of its commit", hint="look before you try again")
+            raise SqlError(
+                "40003",
+                "cancelled during the commit, so its outcome is unknown",
+                hint="check whether the writes were applied before retrying",
+            )
 
     def _on_interrupt(self, _: int, frame: FrameType | None) -> None:
         self.interrupts += 1
@@ -117,12 +128,12 @@ class Canceller:
 
 
 def cancelled_error() -> SqlError:
-    """What a statement fails with that was given up."""
-    return SqlError("57014", "cancelled, as you asked")
+    """Return the error of a cancelled statement."""
+    return SqlError("57014", "cancelled by the user")
 
 
 def _is_in_sql_code(frame: FrameType | None) -> bool:
-    """Is this within code of SQL, and in nothing that it calls in the floors below?"""
+    """Return whether the innermost Argosy frame is SQL-layer code, as opposed to a lower layer or this runner."""
     while frame is not None:
         module = str(frame.f_globals.get("__name__", ""))
         if module.startswith("argosy."):

@@ -1,8 +1,4 @@
-"""The tables as they are now: for completion, and for commands that describe them.
-
-Owns a copy of all descriptors, fetched anew when the catalog's version is another one. Does not own descriptors
-(sql_lite_frontend/storage/catalog.py). Read next: sql_lite_frontend/storage/catalog.py.
-"""
+"""A cache of all table descriptors, for completion and for the commands that describe tables."""
 
 from collections.abc import Callable
 from typing import Any
@@ -16,13 +12,13 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import ArgosyError
 
-REFRESH_TIMEOUT_SECONDS = 1.0  # for what only helps to type
+REFRESH_TIMEOUT_SECONDS = 1.0  # Short, because `refresh` only serves completion.
 
 
 class CatalogCache:
-    """All tables by name.
+    """All tables by name, reloaded when the catalog version changes.
 
-    1. `version` is that of `tables`; a version is never written twice, so the same version is the same catalog.
+    `_version` is the catalog version of `tables`. A version is never reused, so equal versions mean equal catalogs.
     """
 
     def __init__(self, engine: SqlEngine, run: Callable[[Coro[Any]], Any]) -> None:
@@ -33,14 +29,14 @@ class CatalogCache:
         self.tables: dict[str, Table] = {}
 
     def refresh(self) -> None:
-        """Look for a new version; whoever types is not kept waiting for long where nobody answers."""
+        """Try to update the cache. If the cluster does not respond quickly, keep the old tables."""
         try:
             self._run(self._reload(self._database.begin()))
         except ArgosyError:
             pass
 
     def current_tables(self, transaction: KvTransaction | None) -> dict[str, Table]:
-        """The tables, surely as they are, or as an open transaction sees them. Raises ArgosyError."""
+        """Return the tables as `transaction` sees them, or as a new one does if it is None. Raises `ArgosyError`."""
         self._run(self._reload(transaction or self._engine.database.begin()))
         return self.tables
 

@@ -1,8 +1,7 @@
-"""What a word may become: keywords of SQL, tables, columns, commands, files.
+"""Tab completion of SQL keywords, tables, columns, commands and file names.
 
-After a table's name or alias and a point only its columns are offered; columns of tables that the text names come
-before those of others. Owns which words there are and in which order. Does not own the catalog
-(sql_lite_frontend/shell/catalog_cache.py). Read next: sql_lite_frontend/shell/catalog_cache.py.
+After a table name or alias and a dot, only that table's columns are offered. Elsewhere, the columns of tables that the
+statement mentions come before those of other tables.
 """
 
 import re
@@ -36,14 +35,14 @@ KEYWORDS = re.findall(
 
 
 class SqlCompleter(Completer):
-    """Completes what is typed in the shell."""
+    """The shell's completer for prompt_toolkit."""
 
     def __init__(self, catalog: CatalogCache) -> None:
         self._catalog = catalog
         self._files = PathCompleter(expanduser=True)
 
     def get_completions(self, document: Document, event: CompleteEvent) -> Iterable[Completion]:
-        """What the word at the cursor may become."""
+        """Yield the completions of the word at the cursor."""
         before = document.text_before_cursor.lstrip()
         if not is_command(before) and before not in ("\\", "."):
             yield from self._complete_statement(document)
@@ -64,30 +63,30 @@ class SqlCompleter(Completer):
 
     def _complete_statement(self, document: Document) -> Iterator[Completion]:
         match = WORD.search(document.text_before_cursor)
-        assert match is not None, "the pattern fits nothing, too"
+        assert match is not None, "WORD matches the empty string, so the search cannot fail"
         table, prefix = match[1], match[2] or ""
         tables = self._catalog.tables
         if table is not None:
-            found = tables.get(table.lower()) or self._resolve_alias(table.lower(), document.text.lower())
-            yield from _complete_prefix(prefix, [each.name for each in found.columns] if found else [])
+            descriptor = tables.get(table.lower()) or self._resolve_alias(table.lower(), document.text.lower())
+            yield from _complete_prefix(prefix, [each.name for each in descriptor.columns] if descriptor else [])
         elif prefix:
             yield from _complete_prefix(prefix, self._candidates(document.text.lower(), prefix.isupper()))
 
     def _resolve_alias(self, alias: str, text: str) -> Table | None:
-        """The table that a text calls so."""
-        named = re.findall(rf"(\w+)\s+(?:as\s+)?{re.escape(alias)}\b", text)
-        return next((self._catalog.tables[each] for each in named if each in self._catalog.tables), None)
+        """Return the table that has this alias in `text`, if any."""
+        names = re.findall(rf"(\w+)\s+(?:as\s+)?{re.escape(alias)}\b", text)
+        return next((self._catalog.tables[each] for each in names if each in self._catalog.tables), None)
 
     def _candidates(self, text: str, upper: bool) -> Iterator[str]:
-        """Columns of the tables that are named, tables, keywords, functions; then the columns of other tables."""
-        named = set(re.findall(r"\w+", text))
+        """Yield the columns of mentioned tables, then tables, keywords and functions, then all other columns."""
+        mentioned = set(re.findall(r"\w+", text))
         tables = self._catalog.tables.values()
-        words = [each if upper else each.lower() for each in KEYWORDS]
-        yield from (column.name for each in tables if each.name in named for column in each.columns)
+        keywords = [each if upper else each.lower() for each in KEYWORDS]
+        yield from (column.name for each in tables if each.name in mentioned for column in each.columns)
         yield from (each.name for each in tables)
-        yield from words
+        yield from keywords
         yield from sorted((*AGGREGATES, *FUNCTIONS))
-        yield from (column.name for each in tables if each.name not in named for column in each.columns)
+        yield from (column.name for each in tables if each.name not in mentioned for column in each.columns)
 
 
 def _complete_prefix(prefix: str, words: Iterable[str]) -> Iterator[Completion]:

@@ -1,7 +1,4 @@
-"""`\\d`, `\\dt` and `\\di`: what the catalog says, as rows; `\\df`: which functions there are.
-
-Does not own what a descriptor holds (sql_lite_frontend/storage/catalog.py). Read next: sql_lite_frontend/shell/catalog_cache.py.
-"""
+"""The commands `\\d`, `\\dt`, `\\di` and `\\df`, which list tables, indexes and functions as result rows."""
 
 from typing import TYPE_CHECKING, Any
 
@@ -20,61 +17,60 @@ if TYPE_CHECKING:
 
 COLUMN_HEADERS = ("column", "type", "null", "default", "key")
 CHECK_HEADERS = ("check", "condition")
-NON_FUNCTION_FORMS = ("||", "in", "case")  # forms that are written otherwise
+NON_FUNCTION_FORMS = ("||", "in", "case")  # Special forms that are not written as function calls.
 INDEX_HEADERS = ("table", "index", "columns", "unique", "state")
 
 
 def describe(shell: "Shell", argument: str) -> None:
-    """All tables, or the columns of one and what its rows are held to."""
+    """Show a table's columns, indexes and constraints, or list all tables if there is no argument."""
     if not argument:
         list_tables(shell, "")
         return
     table_name = parse_name(argument)
     tables = shell.catalog.current_tables(shell.session.transaction)
-    found = tables.get(table_name)
-    if found is None:
-        raise ShellError(
-            f"there is no table {table_name}", f"there are: {', '.join(tables)}" if tables else "there are none"
-        )
-    shell.show(COLUMN_HEADERS, iter([[_column_row(found, position) for position in range(len(found.columns))]]))
-    if found.indexes:
-        shell.show(INDEX_HEADERS[1:], iter([[row[1:] for row in _index_rows(found)[1:]]]))
-    if found.checks:
-        shell.show(CHECK_HEADERS, iter([[(each.name, each.text) for each in found.checks]]))
+    table = tables.get(table_name)
+    if table is None:
+        hint = f"existing tables: {', '.join(tables)}" if tables else "the database has no tables"
+        raise ShellError(f"table {table_name} does not exist", hint)
+    shell.show(COLUMN_HEADERS, iter([[_column_row(table, position) for position in range(len(table.columns))]]))
+    if table.indexes:
+        shell.show(INDEX_HEADERS[1:], iter([[row[1:] for row in _index_rows(table)[1:]]]))
+    if table.checks:
+        shell.show(CHECK_HEADERS, iter([[(each.name, each.text) for each in table.checks]]))
 
 
 def list_tables(shell: "Shell", _: str) -> None:
-    """All tables."""
-    found = shell.catalog.current_tables(shell.session.transaction).values()
+    """List all tables."""
+    tables = shell.catalog.current_tables(shell.session.transaction).values()
     rows: list[tuple[Any, ...]] = [
-        (each.name, len(each.columns), each.column_names(each.primary_key)) for each in found
+        (each.name, len(each.columns), each.column_names(each.primary_key)) for each in tables
     ]
     shell.show(("table", "columns", "primary key"), iter([rows]))
 
 
 def list_indexes(shell: "Shell", _: str) -> None:
-    """All indexes."""
-    found = shell.catalog.current_tables(shell.session.transaction).values()
-    shell.show(INDEX_HEADERS, iter([[row for each in found for row in _index_rows(each)]]))
+    """List all indexes, including primary keys."""
+    tables = shell.catalog.current_tables(shell.session.transaction).values()
+    shell.show(INDEX_HEADERS, iter([[row for each in tables for row in _index_rows(each)]]))
 
 
 def list_functions(shell: "Shell", _: str) -> None:
-    """All functions: a row for each way to call one, and one for those that take what fits together."""
+    """List all functions, with a row per overload. Aggregates and special forms get one row without types."""
     overloads = [
         (each, ", ".join(map(str, overload.argument_types)), str(overload.return_type))
         for each in FUNCTIONS
         for overload in FUNCTIONS[each]
     ]
-    rest = {*AGGREGATES, *SPECIAL_FORMS}.difference(OPERATOR_NAMES, NON_FUNCTION_FORMS)
-    shell.show(("function", "takes", "gives"), iter([sorted([*overloads, *((each, "…", "") for each in rest)])]))
+    generic = {*AGGREGATES, *SPECIAL_FORMS}.difference(OPERATOR_NAMES, NON_FUNCTION_FORMS)
+    shell.show(("function", "takes", "gives"), iter([sorted([*overloads, *((each, "…", "") for each in generic)])]))
 
 
 def _index_rows(table: Table) -> list[tuple[Any, ...]]:
-    found: list[tuple[Any, ...]] = [(table.name, "primary key", table.column_names(table.primary_key), True, "ready")]
+    rows: list[tuple[Any, ...]] = [(table.name, "primary key", table.column_names(table.primary_key), True, "ready")]
     for each in table.indexes:
         state = "building" if each.building else "ready"
-        found.append((table.name, each.name, table.column_names(each.columns), each.unique, state))
-    return found
+        rows.append((table.name, each.name, table.column_names(each.columns), each.unique, state))
+    return rows
 
 
 def _column_row(table: Table, position: int) -> tuple[Any, ...]:

@@ -1,7 +1,7 @@
-"""The shell's own commands: each is one line that begins with `\\` or `.`.
+"""The shell's meta-commands, each of which is one line that starts with `\\` or `.`.
 
-Owns their names, their help and the small ones. Does not own the larger ones (sql_lite_frontend/shell/describe.py,
-importing.py, exporting.py). Read next: sql_lite_frontend/shell/transfer/importer.py.
+This module holds the command table, the help and the small commands. The larger ones are in
+`sql_lite_frontend/shell/describe.py` and `sql_lite_frontend/shell/transfer/`.
 """
 
 from collections.abc import Callable
@@ -21,8 +21,9 @@ from argosy.sql.shell.transfer import exporter, importer
 if TYPE_CHECKING:
     from argosy.sql.shell.shell import Shell
 
-SCRIPT_DEPTH_MAX = 8  # files that are carried out within each other
+SCRIPT_DEPTH_MAX = 8  # The maximum nesting of included scripts.
 USAGE_WIDTH = 42
+# Commands of psql and sqlite3, and their equivalents here.
 FOREIGN_COMMANDS = {
     ".tables": "\\dt",
     ".indexes": "\\di",
@@ -36,13 +37,13 @@ FOREIGN_COMMANDS = {
     "\\dt+": "\\dt",
     "\\d+": "\\d",
     "\\l": "\\dt",
-}  # what other shells call it -> what it is here
+}
 TOGGLE_VALUES = {"": None, "on": True, "off": False}
 
 
 @dataclass(frozen=True, slots=True)
 class MetaCommand:
-    """A command: what may follow its name, what it does in a line, and how."""
+    """A meta-command's argument syntax, one-line help and handler."""
 
     usage: str
     help: str
@@ -50,20 +51,21 @@ class MetaCommand:
 
 
 def run_command(shell: "Shell", line: str) -> None:
-    """Carry one out. Raises ShellError, ArgosyError or OSError."""
+    """Run the command in `line`. Raises `ShellError`, `ArgosyError` or `OSError` if it fails."""
     name, _, rest = line.rstrip("; \t").partition(" ")
     command = COMMANDS.get(name)
     if command is None:
-        raise ShellError(f"there is no command {name}", _suggest_command(name))
+        raise ShellError(f"unknown command {name}", _suggest_command(name))
     if not command.usage and rest.strip():
-        raise ShellError(f"nothing follows {name}", "a command is a line of its own")
+        raise ShellError(f"{name} takes no arguments", "put each command on its own line")
     command.handler(shell, rest.strip())
 
 
 def _suggest_command(name: str) -> str:
-    """A hint at the command that was meant."""
-    near = get_close_matches("\\" + name[1:], COMMANDS, 1) or get_close_matches("." + name[1:], COMMANDS, 1)
-    return FOREIGN_COMMANDS.get(name, near[0] if near else "\\? lists all commands")
+    """Return a hint that names the command the user probably meant."""
+    matches = get_close_matches("\\" + name[1:], COMMANDS, 1) or get_close_matches("." + name[1:], COMMANDS, 1)
+    suggestion = FOREIGN_COMMANDS.get(name, matches[0] if matches else "")
+    return f"try {suggestion}" if suggestion else "type \\? to list the commands"
 
 
 def _quit(shell: "Shell", _: str) -> None:
@@ -72,7 +74,7 @@ def _quit(shell: "Shell", _: str) -> None:
 
 def _help(shell: "Shell", _: str) -> None:
     lines = [f"  {f'{name} {each.usage}':<{USAGE_WIDTH}}  {each.help}" for name, each in COMMANDS.items()]
-    width = get_terminal_size().columns  # a pager cuts what is longer
+    width = get_terminal_size().columns  # The pager does not wrap long lines.
     shell.screen.show(
         f"{part}\n"
         for line in (HELP_HEADER, *lines, *HELP_FOOTER.splitlines())
@@ -82,27 +84,27 @@ def _help(shell: "Shell", _: str) -> None:
 
 def _timing(shell: "Shell", argument: str) -> None:
     shell.timing = _parse_toggle(argument, shell.timing)
-    shell.screen.print_status(f"time is {'told' if shell.timing else 'not told'}")
+    shell.screen.print_status(f"timing is {'on' if shell.timing else 'off'}")
 
 
 def _expanded(shell: "Shell", argument: str) -> None:
     on = _parse_toggle(argument, shell.mode == "line")
     shell.set_mode("line" if on else shell.unexpanded_mode)
-    shell.screen.print_status(f"results are in the form {shell.mode}")
+    shell.screen.print_status(f"output format is {shell.mode}")
 
 
 def _parse_toggle(argument: str, current: bool) -> bool:
     if argument not in TOGGLE_VALUES:
-        raise ShellError(f"{argument} is neither on nor off")
+        raise ShellError(f"expected on or off, got {argument}")
     value = TOGGLE_VALUES[argument]
     return not current if value is None else value
 
 
 def _mode(shell: "Shell", argument: str) -> None:
     if argument and argument not in FORMATTERS:
-        raise ShellError(f"there is no form {argument}", f"there are: {', '.join(FORMATTERS)}")
+        raise ShellError(f"unknown output format {argument}", f"use one of: {', '.join(FORMATTERS)}")
     shell.set_mode(argument or shell.mode)
-    shell.screen.print_status(f"results are in the form {shell.mode}")
+    shell.screen.print_status(f"output format is {shell.mode}")
 
 
 def _nodes(shell: "Shell", _: str) -> None:
@@ -124,46 +126,47 @@ def _export(shell: "Shell", argument: str) -> None:
 def _include(shell: "Shell", argument: str) -> None:
     name, rest = split_word(argument)
     if not name or rest:
-        raise ShellError("\\i takes one file")
+        raise ShellError("\\i takes exactly one file name")
     if shell.script_depth >= SCRIPT_DEPTH_MAX:
-        raise ShellError(f"more than {SCRIPT_DEPTH_MAX} files within each other")
+        raise ShellError(f"scripts are nested more than {SCRIPT_DEPTH_MAX} levels deep")
     shell.script_depth += 1
     try:
         with Path(name).expanduser().open(encoding="utf-8-sig", newline="\n") as lines:
             succeeded = script.run_script(shell, lines, name)
     except UnicodeDecodeError as error:
-        raise ShellError(f"{name} is not UTF-8: {error}") from None
+        raise ShellError(f"{name} is not valid UTF-8: {error}") from None
     finally:
         shell.script_depth -= 1
     if not succeeded:
         raise ShellError("")
 
 
-HELP_HEADER = "A statement ends with ; and may have many lines. A command is one line:"
+HELP_HEADER = "A statement ends with ; and can span lines. A command takes one line:"
 HELP_FOOTER = f"""\
-.import takes .csv and .tsv, and .jsonl, .ndjson or .json with an object a line; .export the same and .md.
+.import reads .csv, .tsv, and .jsonl, .ndjson or .json with one object per line. .export also writes .md.
   OPTIONS are {importer.OPTIONS}, in this order.
-  The first line of .csv and .tsv names columns, or is a row if it names none of a table that is there; it is told.
-  A table that is not there is made: types are guessed, and the key is the first column whose values differ, or line.
-  An empty field is NULL and "" is empty text; with NULL 'NA' also NA is NULL. Each batch of rows is a transaction.
-  A row that cannot be taken is refused alone, with its line and why, and then the exit status is 1.
-The prompt is => between statements, -> within one, *=> in an open transaction, !=> in one that has failed.
-Ctrl-C ends a statement, Ctrl-D the shell. FILE and TABLE may stand in quotes.
+  For an existing table, the first line of a .csv or .tsv file is a header if it names any of the table's columns.
+  A missing table is created with inferred types. Its key is the first unique column, or else the line number.
+  An empty field is NULL, and "" is empty text. With NULL 'NA', the field NA is NULL too.
+  Each batch of rows is its own transaction.
+  A bad row is skipped and reported with its line and reason. The exit status is then 1.
+The prompt is => when ready, -> inside a statement, *=> in a transaction, and !=> in a failed transaction.
+Ctrl-C cancels a statement, and Ctrl-D exits. FILE and TABLE can be quoted.
 """
 
 COMMANDS: dict[str, MetaCommand] = {
-    "\\d": MetaCommand("[TABLE]", "all tables; or a table's columns, key and indexes", describe.describe),
-    "\\dt": MetaCommand("", "all tables", describe.list_tables),
-    "\\di": MetaCommand("", "all indexes", describe.list_indexes),
-    "\\df": MetaCommand("", "all functions", describe.list_functions),
-    ".import": MetaCommand(importer.USAGE, "rows of a file into a table", _import),
-    ".export": MetaCommand(exporter.USAGE, "rows of a table or query into a file", _export),
-    "\\nodes": MetaCommand("", "the cluster's nodes", _nodes),
-    "\\ranges": MetaCommand("[TABLE]", "the ranges of the cluster, or of a table", _ranges),
-    ".mode": MetaCommand(f"[{'|'.join(FORMATTERS)}]", "the form of results", _mode),
-    "\\x": MetaCommand("[on|off]", "a line for each value, or not", _expanded),
-    "\\timing": MetaCommand("[on|off]", "tell how long each statement takes, or not", _timing),
-    "\\i": MetaCommand("FILE", "carry out a file of statements; its first error ends it", _include),
-    "\\?": MetaCommand("", "this help", _help),
-    "\\q": MetaCommand("", "leave", _quit),
+    "\\d": MetaCommand("[TABLE]", "list the tables, or describe one table", describe.describe),
+    "\\dt": MetaCommand("", "list the tables", describe.list_tables),
+    "\\di": MetaCommand("", "list the indexes", describe.list_indexes),
+    "\\df": MetaCommand("", "list the functions", describe.list_functions),
+    ".import": MetaCommand(importer.USAGE, "load a file into a table", _import),
+    ".export": MetaCommand(exporter.USAGE, "write a table or a query's result to a file", _export),
+    "\\nodes": MetaCommand("", "list the nodes", _nodes),
+    "\\ranges": MetaCommand("[TABLE]", "list the ranges of the cluster or of a table", _ranges),
+    ".mode": MetaCommand(f"[{'|'.join(FORMATTERS)}]", "show or set the output format", _mode),
+    "\\x": MetaCommand("[on|off]", "toggle one line per value", _expanded),
+    "\\timing": MetaCommand("[on|off]", "toggle the display of each statement's duration", _timing),
+    "\\i": MetaCommand("FILE", "run a script up to its first error", _include),
+    "\\?": MetaCommand("", "show this help", _help),
+    "\\q": MetaCommand("", "quit", _quit),
 }

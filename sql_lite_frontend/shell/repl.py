@@ -1,9 +1,7 @@
-"""A person types: the prompt, history, keys, and one statement or command after another.
+"""The interactive loop, with its prompt, history and key bindings.
 
-Enter ends the input where a statement has its end or a line is a command; else it begins another line. Ctrl-C gives up
-what is typed, Ctrl-D on an empty line leaves. Owns the prompt and where the history is kept. Does not own completion
-(sql_lite_frontend/shell/completion.py) nor what a statement does (sql_lite_frontend/shell/shell.py).
-Read next: sql_lite_frontend/shell/completion.py.
+Enter submits the input if it is a terminated statement or a command, and otherwise starts a new line. Ctrl-C discards
+the input, and Ctrl-D on an empty line exits.
 """
 
 import os
@@ -26,15 +24,17 @@ try:
 
     from argosy.sql.shell.completion import SqlCompleter
 except ImportError as error:
-    raise ImportError("the shell needs prompt_toolkit and pygments: pip install 'argosy[sql]'") from error
+    raise ImportError(
+        "the interactive shell needs prompt_toolkit and pygments; run pip install '.[sql]' in a clone of Argosy"
+    ) from error
 
-HISTORY_PATH = "argosy/sql-history"  # below the user's folder of state
+HISTORY_PATH = "argosy/sql-history"  # Relative to $XDG_STATE_HOME.
 HISTORY_MODE = 0o600
-COMMAND_ALIASES = {"quit": "\\q", "exit": "\\q", "help": "\\?"}  # without a sign, as every shell knows them
+COMMAND_ALIASES = {"quit": "\\q", "exit": "\\q", "help": "\\?"}  # Plain words that other shells accept too.
 
 
 def run(shell: Shell, welcome: str, **prompt_options: Any) -> None:
-    """Read and carry out, until the person leaves. `ports`: another input and output than the terminal."""
+    """Read and run input until the user quits. `prompt_options` go to `PromptSession`, to replace the terminal."""
     shell.screen.print_status(welcome)
     session: PromptSession[str] = PromptSession(
         history=_open_history(shell),
@@ -62,38 +62,38 @@ def run(shell: Shell, welcome: str, **prompt_options: Any) -> None:
 
 
 def _run_statements(shell: Shell, batch: Sequence[Statement]) -> None:
-    """One after another, up to the first that fails."""
+    """Run the statements in order, stopping at the first failure."""
     for number, statement in enumerate(batch, 1):
         if not shell.try_execute(statement):
             if number < len(batch):
-                shell.screen.write_error("What stands behind it is not carried out.\n")
+                shell.screen.write_error("The remaining statements were not run.\n")
             break
         if shell.quit_requested:
             break
 
 
 def split_input(text: str) -> Sequence[Statement]:
-    """What was typed or pasted: statements, the last of which needs no end, and commands between them."""
+    """Split typed or pasted text into statements and commands. The last statement needs no terminator."""
     return list(split_statements(StringIO(_resolve_alias(text) or text)))
 
 
 def _resolve_alias(text: str) -> str:
-    """The command that a word stands for; empty if it is none of those."""
+    """Return the command for which `text` is an alias, or an empty string."""
     return COMMAND_ALIASES.get(text.strip().rstrip("; ").lower(), "")
 
 
 def _transaction_marker(shell: Shell) -> str:
-    """Before the prompt: `*` in an open transaction, `!` in one that has failed."""
+    """Return the prompt prefix: `*` in a transaction, `!` in a failed one, and otherwise nothing."""
     if shell.session.transaction is None:
         return ""
     return "!" if shell.session.failed else "*"
 
 
 class BestEffortHistory(FileHistory):
-    """What was typed, in a file; a disk that is full by now ends nothing."""
+    """A history file that ignores write errors, so that a full disk does not end the shell."""
 
     def store_string(self, string: str) -> None:
-        """Add a text."""
+        """Append an entry if possible."""
         try:
             super().store_string(string)
         except OSError:
@@ -101,14 +101,14 @@ class BestEffortHistory(FileHistory):
 
 
 def _open_history(shell: Shell) -> History:
-    """Kept for the next time, for this user only; where that cannot be, until the end."""
+    """Open the history file, which only this user can read. Falls back to an in-memory history."""
     state = os.environ.get("XDG_STATE_HOME")
     path = (Path(state) if state else Path.home() / ".local/state") / HISTORY_PATH
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         os.close(os.open(path, os.O_RDWR | os.O_CREAT, HISTORY_MODE))
     except OSError as error:
-        shell.screen.write_error(f"What you type is not kept: {error}\n")
+        shell.screen.write_error(f"The history will not be saved: {error}\n")
         return InMemoryHistory()
     return BestEffortHistory(path)
 

@@ -1,7 +1,4 @@
-"""Statements and commands of a text: a file, a pipe or an option. The first that fails ends it, if nobody says not to.
-
-Read next: sql_lite_frontend/shell/console/splitter.py.
-"""
+"""Execution of scripts from a file, a pipe or a command-line option."""
 
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
@@ -13,7 +10,11 @@ if TYPE_CHECKING:
 
 
 def run_script(shell: "Shell", lines: Iterable[str], source: str = "", keep_going: bool = False) -> bool:
-    """Lines with their line breaks; True if all was carried out. A command is a line of its own. Ctrl-C ends it."""
+    """Run the statements and commands in `lines`, and return whether all of them succeeded.
+
+    The lines must include their line breaks. The script stops at the first failure unless `keep_going` is set, and
+    always stops after Ctrl-C. `source` names the script in error messages.
+    """
     succeeded = True
     for statement in split_statements(lines):
         if not shell.try_execute(statement, source):

@@ -1,9 +1,4 @@
-"""The shell at work: one statement or command after another, with its result shown or its error told.
-
-Owns what a user has set (form, timing) and how statements are answered. Does not own where input comes from
-(sql_lite_frontend/shell/repl.py, script.py) nor the commands (commands.py). Read next:
-sql_lite_frontend/shell/meta_commands.py.
-"""
+"""The core of the shell, which runs one statement or command at a time and prints its result or error."""
 
 import re
 from collections.abc import Iterator, Sequence
@@ -27,21 +22,21 @@ from argosy.sql.shell.console.splitter import Statement, is_command
 from argosy.sql.shell.transfer.context import TransferContext
 from argosy.txn.protocol.errors import ArgosyError
 
-MODES_WITH_ROW_COUNT = ("table", "line", "markdown")  # forms for a person, who is told how many rows there are
+MODES_WITH_ROW_COUNT = ("table", "line", "markdown")  # On a terminal, these formats are followed by a row count.
 CANCELLED_STATES = ("57014", "40003")
+# These statements run as several transactions, so cancelling one can leave it partly done.
 CANCELLED_DDL_HINTS = {
-    "CREATE INDEX": "where \\di says that it is building, the same statement goes on, and DROP INDEX takes it away",
-    "DROP INDEX": "where \\di does not show it any more, its entries go at the next DROP",
-    "DROP TABLE": "where \\dt does not show it any more, its rows go at the next DROP",
-}  # statements that take several transactions, and what is left when they are cancelled
+    "CREATE INDEX": "if \\di shows the index as building, repeat the statement to resume, or remove it with DROP INDEX",
+    "DROP INDEX": "if \\di does not show the index, the next DROP deletes its remaining entries",
+    "DROP TABLE": "if \\dt does not show the table, the next DROP deletes its remaining rows",
+}
 
 
 class Shell:
-    """A session with what surrounds it.
+    """A SQL session together with the user's settings and output streams.
 
-    1. `over`: no more is to be carried out.
-    2. A statement that was cancelled leaves an open transaction failed: only ROLLBACK ends it.
-    3. `rows_mode`: the last form that was set and is not `line`, which `\\x` goes back to.
+    Cancelling a statement marks the open transaction as failed, so that only ROLLBACK ends it. `unexpanded_mode` is the
+    last output format other than `line`, which `\\x` returns to.
     """
 
     def __init__(self, engine: SqlEngine, runner: Runner, screen: Screen, mode: str = "") -> None:
@@ -58,7 +53,7 @@ class Shell:
         self.quit_requested = False
 
     def run(self, coroutine: Coro[Any]) -> Any:
-        """The flow's result. Raises what it raises, and 57014 after Ctrl-C."""
+        """Run a coroutine and return its result. Raises its exception, or SQLSTATE 57014 after Ctrl-C."""
         return self.canceller.run(coroutine)
 
     def transfer_context(self) -> TransferContext:
@@ -75,18 +70,21 @@ class Shell:
         )
 
     def set_mode(self, mode: str) -> None:
-        """Results are in this form from now on."""
+        """Set the output format."""
         self.mode = mode
         if mode != "line":
             self.unexpanded_mode = mode
 
     def close(self) -> None:
-        """The end: what was not committed is rolled back."""
+        """Warn if a transaction is still open. Its writes are discarded with the session."""
         if self.session.transaction is not None:
-            self.screen.write_error("The open transaction is rolled back: there was no COMMIT.\n")
+            self.screen.write_error("The open transaction was rolled back because it was not committed.\n")
 
     def try_execute(self, statement: Statement, source: str = "") -> bool:
-        """Carry a statement or command out, or tell why not; True if it was. Raises NodeError and BrokenPipeError."""
+        """Run a statement or command, print any error, and return whether it succeeded.
+
+        `NodeError` and `BrokenPipeError` are raised instead of printed.
+        """
         started = self.clock.now()
         try:
             with self.canceller.catch_interrupts():
@@ -98,7 +96,7 @@ class Shell:
             raise
         except (ArgosyError, ShellError, OSError) as error:
             self._fail_if_cancelled(error)
-            # where the terminal has shown ^C
+            # Start a new line after the ^C that the terminal has echoed.
             prefix = "\n" if self.canceller.interrupts and self.screen.interactive else ""
             self.screen.write_error(prefix + format_error(error, source, statement.line))
             return False
@@ -112,7 +110,7 @@ class Shell:
             self.session.failed = True
 
     def execute(self, text: str) -> None:
-        """Carry a statement out and show what it gives. Raises SqlError."""
+        """Run a SQL statement and print its rows or its status line. Raises `SqlError`."""
         name = command_tag(self.engine.parse(text).statement)
         try:
             with lazy_progress(self.screen, name) as self.session.progress:
@@ -127,13 +125,13 @@ class Shell:
         self.screen.print_status(name if result.count < 0 else f"{name}: {format_row_count(result.count)}")
 
     def batches(self, result: Result) -> Iterator[Rows]:
-        """The rows of a result, as they come."""
+        """Yield the rows of a result in batches, as they are fetched."""
         while not result.exhausted:
             rows = self.run(result.next())
             yield rows or []
 
     def show(self, columns: Sequence[str], batches: Iterator[Rows]) -> None:
-        """Rows in the form that is set."""
+        """Print rows in the current output format."""
         count = 0
 
         def counted() -> Iterator[Rows]:
@@ -142,16 +140,16 @@ class Shell:
                 count += len(rows)
                 yield rows
 
-        def told() -> Iterator[str]:
+        def chunks() -> Iterator[str]:
             yield from FORMATTERS[self.mode](columns, counted(), self.screen.is_terminal)
             if self.mode in MODES_WITH_ROW_COUNT and self.screen.is_terminal:
                 yield f"({format_row_count(count)})\n"
 
-        self.screen.show(told())
+        self.screen.show(chunks())
 
 
 def command_tag(statement: Any) -> str:
-    """What kind of statement it is: `CREATE TABLE`."""
+    """Return the statement's name for the status line, such as `CREATE TABLE`. It derives from the AST class name."""
     if isinstance(statement, ast.TransactionStmt):
         return statement.action.upper()
     return re.sub(r"(?<!^)(?=[A-Z])", " ", type(statement).__name__).upper()

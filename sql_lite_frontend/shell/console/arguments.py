@@ -1,7 +1,4 @@
-"""What follows a command's name: words, names of tables, lists of columns.
-
-Owns how they are read; names as SQL reads them. Read next: sql_lite_frontend/shell/meta_commands.py.
-"""
+"""Parsing of meta-command arguments: words, table names and column lists. Names follow the rules of SQL."""
 
 import re
 
@@ -12,32 +9,34 @@ NAME_PATTERN = re.compile(r'\s*(?:"((?:[^"]|"")+)"|([^\W\d]\w*))\s*')
 
 
 def split_word(text: str) -> tuple[str, str]:
-    """The first word, which may stand in quotes, and what follows it; nothing of nothing."""
+    """Split off the first word, which may be quoted, and return it and the rest. Both are empty for empty text."""
     match = WORD_PATTERN.match(text)
     if match is None:
         return "", ""
     if match[1] is not None:
-        found = match[1].replace("''", "'")
+        word = match[1].replace("''", "'")
     elif match[2] is not None:
-        found = match[2].replace('""', '"')
+        word = match[2].replace('""', '"')
     else:
-        found = match[3]
-    return found, text[match.end() :].strip()
+        word = match[3]
+    return word, text[match.end() :].strip()
 
 
 def parse_name(text: str) -> str:
-    """A name as SQL reads it. Raises ShellError."""
+    """Parse a SQL identifier, folding it to lower case unless it is quoted. Raises `ShellError` if it is invalid."""
     match = NAME_PATTERN.fullmatch(text)
     if match is None:
-        raise ShellError(f"{text.strip()[:80]} is no name", 'a name with other signs than letters stands in "quotes"')
+        raise ShellError(
+            f"{text.strip()[:80]} is not a valid name", 'put a name with special characters in "double quotes"'
+        )
     return match[1].replace('""', '"') if match[1] is not None else match[2].lower()
 
 
 def quote_name(text: str) -> str:
-    """A name as a statement may hold it."""
+    """Quote an identifier for use in a statement."""
     return '"' + text.replace('"', '""') + '"'
 
 
 def parse_names(text: str) -> list[str]:
-    """Names with commas between them. Raises ShellError."""
+    """Parse a comma-separated list of identifiers. Raises `ShellError` if one is invalid."""
     return [parse_name(each) for each in text.split(",")]

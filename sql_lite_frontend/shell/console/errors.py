@@ -1,7 +1,6 @@
-"""How errors are told: state and message, the line of the text with a caret under the place, the hint.
+"""The shell's error type, and the formatting of errors.
 
-Owns `ShellError`, what a command of the shell fails with. Does not own SQL's errors (sql_lite_frontend/base/errors.py).
-Read next: sql_lite_frontend/shell/shell.py.
+A SQL error is printed as its SQLSTATE and message, the source line with a caret under the position, and a hint.
 """
 
 from rich.cells import cell_len
@@ -10,11 +9,14 @@ from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.base.errors import SQLSTATE_NAMES, SqlError
 from argosy.sql.shell.console.splitter import is_command
 
-CONTEXT_CHARS_MAX = 100  # characters of the line with the place
+CONTEXT_CHARS_MAX = 100  # The maximum number of characters shown of the source line.
 
 
 class ShellError(Exception):
-    """A command of the shell was not carried out; `hint` says what would be. Without a message: why has been told."""
+    """The failure of a meta-command, with an optional hint.
+
+    An empty message means that the cause has already been printed.
+    """
 
     def __init__(self, message: str, hint: str = "") -> None:
         super().__init__(message)
@@ -22,28 +24,30 @@ class ShellError(Exception):
 
 
 def format_error(error: Exception, source: str = "", first_line: int = 1) -> str:
-    """The lines that tell of an error. `source`: the script; `first_line`: where in it the text begins."""
+    """Format an error. `source` names the script, and `first_line` is the line where the statement starts in it."""
     if not isinstance(error, SqlError):
-        where = f"{source}:{first_line}: " if source else ""
+        location = f"{source}:{first_line}: " if source else ""
         hint = error.hint if isinstance(error, ShellError) else ""
         if not str(error):
             return _format_hint(hint)
-        return escape_control_chars(f"{where}ERROR: {_error_message(error)}") + "\n" + _format_hint(hint)
+        return escape_control_chars(f"{location}ERROR: {_error_message(error)}") + "\n" + _format_hint(hint)
     position = error.position
     line = first_line + (position[0] - 1 if position else 0)
-    where = f"{source}:{line}: " if source else ""
-    output = escape_control_chars(f"{where}ERROR {error.state} {SQLSTATE_NAMES[error.state]}: {error.message}") + "\n"
+    location = f"{source}:{line}: " if source else ""
+    output = (
+        escape_control_chars(f"{location}ERROR {error.state} {SQLSTATE_NAMES[error.state]}: {error.message}") + "\n"
+    )
     hint = error.hint
     if position is not None:
         text = error.text.split("\n")[position[0] - 1]
         output += _format_caret(text, position[1] - 1, f"LINE {line}: ")
         if error.state == "42601" and is_command(text.strip()):
-            hint = "a command stands between statements: Ctrl-C gives up one that is begun, ; ends it"
+            hint = "a command cannot be inside a statement; end the statement with ; or discard it with Ctrl-C"
     return output + _format_hint(hint)
 
 
 def _error_message(error: Exception) -> str:
-    """An error of the system without its number."""
+    """Return the error's message, without the errno prefix of an `OSError`."""
     if not isinstance(error, OSError) or not error.strerror:
         return str(error)
     return f"{error.filename}: {error.strerror}" if error.filename else error.strerror
@@ -54,9 +58,9 @@ def _format_hint(hint: str) -> str:
 
 
 def _format_caret(line: str, column: int, prefix: str) -> str:
-    """The line, or of a long one what is near the place, and the caret."""
+    """Return the line and a caret under `column`. A long line is cut to the part around that column."""
     start = max(0, column - CONTEXT_CHARS_MAX // 2) if len(line) > CONTEXT_CHARS_MAX else 0
-    cut = line[start : start + CONTEXT_CHARS_MAX].rstrip()
+    excerpt = line[start : start + CONTEXT_CHARS_MAX].rstrip()
     before = prefix + ("…" if start else "") + escape_control_chars(line[start:column])
-    rest = escape_control_chars(cut[column - start :]) + ("…" if len(line) > start + CONTEXT_CHARS_MAX else "")
+    rest = escape_control_chars(excerpt[column - start :]) + ("…" if len(line) > start + CONTEXT_CHARS_MAX else "")
     return f"{before}{rest}\n{' ' * cell_len(before)}^\n"

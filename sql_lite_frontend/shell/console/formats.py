@@ -1,8 +1,7 @@
-"""How results look: tables for a person, and forms for programs.
+"""The output formats of query results.
 
-Each form is a generator of text from columns and batches of rows, so that rows stream. What a terminal might obey is
-written out where the text is for a terminal or a person. Owns the forms and how a value is written in each. Does not
-own where text goes (sql_lite_frontend/shell/console/pager.py). Read next: sql_lite_frontend/shell/console/pager.py.
+Each formatter takes the column names, an iterator of row batches, and whether the output is a terminal. It yields text,
+so that results stream. Control characters are escaped in all formats, except in CSV that goes to a file or a pipe.
 """
 
 import base64
@@ -21,9 +20,9 @@ from rich.text import Text
 from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.base.values import to_text
 
-TABLE_ROWS = 500  # of one table; more rows begin another one
-CELL_CHARS_MAX = 1_000  # of a value in a table; the other forms show all
-CONSOLE_WIDTH = 1_000_000  # nothing is wrapped or cut to a width: a pager moves sideways
+TABLE_ROWS = 500  # The rows per table. A longer result is printed as several tables.
+CELL_CHARS_MAX = 1_000  # The table format cuts longer values. The other formats do not.
+CONSOLE_WIDTH = 1_000_000  # Effectively unlimited, because the pager scrolls sideways.
 NUMBERS = (int, float, Decimal)
 NULL = "NULL"
 NEEDS_QUOTES = re.compile(r'[",;\t\r\n]|^\s|\s$|^$')
@@ -33,19 +32,19 @@ Formatter = Callable[[Sequence[str], Iterator[Rows], bool], Iterator[str]]
 
 
 def format_row_count(count: int) -> str:
-    """How many rows there are."""
+    """Format a row count, as in "1,000 rows"."""
     return f"{count:,} row{'' if count == 1 else 's'}"
 
 
 def format_value(value: Any) -> str:
-    """A value for a person; NULL is a word."""
+    """Format a value for display. None becomes the word NULL."""
     if value is None:
         return NULL
     return f"x'{value.hex()}'" if isinstance(value, bytes) else to_text(value)
 
 
 def format_table(columns: Sequence[str], batches: Iterator[Rows], terminal: bool) -> Iterator[str]:
-    """Tables with lines; numbers stand to the right."""
+    """Format rows as bordered tables, with numbers aligned to the right."""
     rows: Rows = []
     first = True
     for batch in batches:
@@ -60,10 +59,10 @@ def format_table(columns: Sequence[str], batches: Iterator[Rows], terminal: bool
 def _render_table(columns: Sequence[str], rows: Rows, terminal: bool) -> str:
     table = Table()
     for name, values in zip(columns, zip(*rows, strict=True) if rows else [()] * len(columns), strict=True):
-        right = any(type(each) in NUMBERS for each in values) and all(
+        is_numeric = any(type(each) in NUMBERS for each in values) and all(
             each is None or type(each) in NUMBERS for each in values
         )
-        table.add_column(Text(escape_control_chars(name)), justify="right" if right else "left", no_wrap=True)
+        table.add_column(Text(escape_control_chars(name)), justify="right" if is_numeric else "left", no_wrap=True)
     for row in rows:
         table.add_row(*map(_cell, row))
     console = Console(file=StringIO(), width=CONSOLE_WIDTH, force_terminal=terminal, highlight=False)
@@ -82,7 +81,7 @@ def _cell(value: Any) -> Text:
 
 
 def format_expanded(columns: Sequence[str], batches: Iterator[Rows], _: bool) -> Iterator[str]:
-    """A line for each value, rows one below another: for wide rows and long values."""
+    """Format rows with one line per value, which suits wide rows and long values."""
     names = [escape_control_chars(each) for each in columns]
     width = max(map(len, names), default=0)
     number = 0
@@ -97,13 +96,13 @@ def format_expanded(columns: Sequence[str], batches: Iterator[Rows], _: bool) ->
 
 
 def format_tabs(_: Sequence[str], batches: Iterator[Rows], __: bool) -> Iterator[str]:
-    """Values between tabs, no names: for `cut` and `awk`."""
+    """Format rows as tab-separated values without a header, for tools such as `cut` and `awk`."""
     for batch in batches:
         yield "".join("\t".join(escape_control_chars(format_value(each)) for each in row) + "\n" for row in batch)
 
 
 def format_markdown(columns: Sequence[str], batches: Iterator[Rows], _: bool) -> Iterator[str]:
-    """A table as Markdown."""
+    """Format rows as a Markdown table."""
     yield f"| {' | '.join(map(_escape_markdown, columns))} |\n|{' --- |' * len(columns)}\n"
     for batch in batches:
         yield "".join(f"| {' | '.join(_escape_markdown(format_value(each)) for each in row)} |\n" for row in batch)
@@ -114,7 +113,10 @@ def _escape_markdown(text: str) -> str:
 
 
 def format_csv(columns: Sequence[str], batches: Iterator[Rows], terminal: bool, delimiter: str = ",") -> Iterator[str]:
-    """CSV with names: NULL is an empty field, and empty text an empty field in quotes, which no library tells apart."""
+    """Format rows as CSV with a header.
+
+    NULL is an empty field, and empty text is `""`. The `csv` module cannot make this distinction, so it is not used.
+    """
     yield _csv_line(delimiter.join(map(_csv_field, columns)), terminal)
     for batch in batches:
         yield "".join(_csv_line(delimiter.join(map(_csv_field, row)), terminal) for row in batch)
@@ -132,7 +134,7 @@ def _csv_line(line: str, terminal: bool) -> str:
 
 
 def format_json_lines(columns: Sequence[str], batches: Iterator[Rows], terminal: bool) -> Iterator[str]:
-    """One object a line. Of two columns with one name it holds both, as in the shell of sqlite3."""
+    """Format each row as a JSON object on one line. Duplicate column names are kept, as in the sqlite3 shell."""
     encode = json.JSONEncoder(ensure_ascii=terminal).encode
     names = [encode(each) + ": " for each in columns]
     for batch in batches:

@@ -1,8 +1,4 @@
-"""Where text goes: a terminal, through a pager when it does not fit, or a pipe as it is.
-
-Owns the pager and what the shell knows of its terminal. Does not own how results look
-(sql_lite_frontend/shell/console/formats.py). Read next: sql_lite_frontend/shell/console/formats.py.
-"""
+"""The shell's output streams, with paging of results that do not fit the terminal."""
 
 import os
 import re
@@ -17,13 +13,14 @@ from rich.cells import cell_len
 
 ANSI_STYLE = re.compile(r"\x1b\[[0-9;]*m")
 DEFAULT_PAGER = "less"
-LESS_OPTIONS = "-SR"  # long lines are cut, not folded; colours are shown
+LESS_OPTIONS = "-SR"  # Scroll long lines instead of wrapping them, and show colors.
 
 
 class Screen:
-    """Standard output and standard error.
+    """The shell's standard output and standard error.
 
-    1. `terminal`: somebody looks at the output. `person`: somebody also types. Only then are there pages.
+    `is_terminal` is true if the output is a terminal, and `interactive` if the input is one too. Only interactive
+    output is paged.
     """
 
     def __init__(self, out: TextIO | None = None, err: TextIO | None = None, interactive: bool | None = None) -> None:
@@ -33,18 +30,18 @@ class Screen:
         self.interactive = self.is_terminal and sys.stdin.isatty() if interactive is None else interactive
 
     def print_status(self, text: str) -> None:
-        """A line for a person on standard output; nothing in a pipe."""
+        """Print a status line on standard output, unless that is a pipe or a file."""
         if self.is_terminal or self.interactive:
             print(text, file=self.out, flush=True)
 
     def write_error(self, text: str) -> None:
-        """Text for standard error, with its line breaks."""
+        """Write text to standard error, after flushing standard output. No newline is added."""
         self.out.flush()
         self.err.write(text)
         self.err.flush()
 
     def show(self, chunks: Iterable[str]) -> None:
-        """Text to the output; once it is larger than the terminal, to a pager, for as long as somebody reads there."""
+        """Write text to the output, switching to a pager if it outgrows the terminal. Stops when the pager exits."""
         if not (self.is_terminal and self.interactive):
             for chunk in chunks:
                 self.out.write(chunk)
@@ -67,12 +64,12 @@ class Screen:
                         self.out.write(chunk)
                         buffered.clear()
                         continue
-                assert pager.stdin is not None, "a pager reads from a pipe"
+                assert pager.stdin is not None, "the pager's stdin must be a pipe"
                 pager.stdin.write(chunk)
             if pager is None:
                 self.out.write("".join(buffered))
         except BrokenPipeError:
-            pass  # whoever read has seen enough
+            pass  # The user has quit the pager.
         finally:
             self.out.flush()
             if pager is not None:
@@ -84,7 +81,7 @@ def _display_width(text: str) -> int:
 
 
 def _start_pager() -> "subprocess.Popen[str] | None":
-    """The pager of PAGER; None where that is empty or cannot be started."""
+    """Start `$PAGER`. Returns None if the variable is empty or the program cannot be started."""
     try:
         words = shlex.split(os.environ.get("PAGER", DEFAULT_PAGER))
         return subprocess.Popen(
@@ -95,7 +92,7 @@ def _start_pager() -> "subprocess.Popen[str] | None":
 
 
 def _close_pager(pager: "subprocess.Popen[str]") -> None:
-    assert pager.stdin is not None, "a pager reads from a pipe"
+    assert pager.stdin is not None, "the pager's stdin must be a pipe"
     try:
         pager.stdin.close()
     except BrokenPipeError:

@@ -1,7 +1,4 @@
-"""How far a long command is: a bar on a terminal, and lines that stand above it.
-
-Owns the bar. Elsewhere than on a terminal there is none. Read next: sql_lite_frontend/shell/console/pager.py.
-"""
+"""Progress bars for long commands. A bar is shown only if standard error is a terminal."""
 
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
@@ -16,7 +13,7 @@ from argosy.sql.shell.console.pager import Screen
 
 
 class ProgressBar:
-    """What is said while a command goes on, all of it on standard error."""
+    """The progress bar and messages of a running command, both on standard error."""
 
     def __init__(self, screen: Screen, progress: Progress | None, task: TaskID) -> None:
         self._screen = screen
@@ -24,12 +21,12 @@ class ProgressBar:
         self._task = task
 
     def update(self, done: int, label: str) -> None:
-        """So much of the whole is done."""
+        """Set the amount of completed work, and the label beside the bar."""
         if self._progress is not None:
             self._progress.update(self._task, completed=done, what=label)
 
     def log(self, line: str) -> None:
-        """A line that stays."""
+        """Print a permanent line above the bar."""
         if self._progress is None:
             self._screen.write_error(escape_control_chars(line) + "\n")
         else:
@@ -38,26 +35,26 @@ class ProgressBar:
 
 @contextmanager
 def progress_bar(screen: Screen, title: str, total: int | None) -> Iterator[ProgressBar]:
-    """A bar while the block goes on; `whole` None: nobody knows how much there is."""
+    """Show a progress bar for the duration of the block. `total` is None if the amount of work is unknown."""
     if not screen.err.isatty():
         yield ProgressBar(screen, None, TaskID(0))
         return
-    ends = (TaskProgressColumn(), TimeRemainingColumn()) if total else ()
-    columns = (TextColumn("{task.description}"), BarColumn(), TextColumn("{task.fields[what]}"), *ends)
+    estimates = (TaskProgressColumn(), TimeRemainingColumn()) if total else ()
+    columns = (TextColumn("{task.description}"), BarColumn(), TextColumn("{task.fields[what]}"), *estimates)
     with Progress(*columns, console=Console(file=screen.err, highlight=False), transient=True) as progress:
         yield ProgressBar(screen, progress, progress.add_task(title, total=total, what=""))
 
 
 @contextmanager
 def lazy_progress(screen: Screen, title: str) -> Iterator[Callable[[int, int | None], None]]:
-    """What a session tells how many rows are done; from the first time on there is a bar until the block ends."""
+    """Yield a progress callback for a session. A bar appears at its first call and stays until the block ends."""
     with ExitStack() as stack:
         active_bar: ProgressBar | None = None
 
-        def follow(done: int, total: int | None) -> None:
+        def on_progress(done: int, total: int | None) -> None:
             nonlocal active_bar
             if active_bar is None:
                 active_bar = stack.enter_context(progress_bar(screen, title, total))
             active_bar.update(done, format_row_count(done))
 
-        yield follow
+        yield on_progress

@@ -1,8 +1,8 @@
-"""Where statements end: text comes in lines, statements go out, each with the line that it begins in.
+"""Splitting of input lines into statements and meta-commands.
 
-A statement ends with `;` or `\\g`, outside of quotes and comments. Looks at each character once, so a script of any
-length and a statement of many lines cost no more than their letters. Owns what quotes and comments are, as the parser
-reads them (sql_lite_frontend/parser/parser.py). Read next: sql_lite_frontend/shell/shell.py.
+A statement ends with `;` or `\\g` outside quotes and comments. The rules for quotes and comments must match those of
+`sql_lite_frontend/parser/parser.py`. Each character is scanned once, so the cost is linear even for a statement of many
+lines.
 """
 
 import re
@@ -17,17 +17,18 @@ COMMENT_DELIMITER = re.compile(r"/\*|\*/")
 
 @dataclass(frozen=True, slots=True)
 class Statement:
-    """A statement without its end, and the number of its first line."""
+    """A statement without its terminator, or a command, and the number of its first line."""
 
     text: str
     line: int
 
 
 class StatementSplitter:
-    """Takes lines, each with its line break.
+    """An incremental splitter that is fed one line at a time, including the line break.
 
-    1. `_inside` is the quote that is open, `*` in a comment, else empty; `_depth` counts comments in each other.
-    2. `_filled`: there is more than space and comments since the last statement.
+    `_open_delimiter` is the open quote character, `*` inside a block comment, and otherwise empty. `_comment_depth`
+    counts nested block comments. `_has_content` is true if there has been anything but whitespace and comments since
+    the last statement.
     """
 
     def __init__(self) -> None:
@@ -39,11 +40,11 @@ class StatementSplitter:
 
     @property
     def is_idle(self) -> bool:
-        """Is nothing begun?"""
+        """Whether no statement or block comment is in progress."""
         return not self._has_content and not self._open_delimiter
 
     def feed(self, line: str) -> list[Statement]:
-        """The statements that end in this line; or, where none is begun, the command that it is."""
+        """Return the statements that end in this line, or the line itself if it is a command between statements."""
         if self.is_idle and is_command(line.strip()):
             self._parts.clear()
             self._line += 1
@@ -75,7 +76,7 @@ class StatementSplitter:
         return statements
 
     def flush(self) -> list[Statement]:
-        """The statement that has no end."""
+        """Return the unterminated last statement, if there is one."""
         return self._end_statement()
 
     def _mark_content(self) -> None:
@@ -83,7 +84,7 @@ class StatementSplitter:
             self._has_content, self._first_line = True, self._line - "".join(self._parts).lstrip().count("\n")
 
     def _skip_delimited(self, line: str, position: int) -> int:
-        """Where what is open ends, or the line."""
+        """Return the position after the open quote's end or the next comment delimiter, or else the line's end."""
         if self._open_delimiter != "*":
             end = line.find(self._open_delimiter, position)
             if end < 0:
@@ -106,7 +107,7 @@ class StatementSplitter:
 
 
 def split_statements(lines: Iterable[str]) -> Iterator[Statement]:
-    """All statements and commands of some lines, the last one maybe without its end."""
+    """Yield the statements and commands in `lines`. The last statement needs no terminator."""
     splitter = StatementSplitter()
     for line in lines:
         yield from splitter.feed(line)
@@ -114,7 +115,7 @@ def split_statements(lines: Iterable[str]) -> Iterator[Statement]:
 
 
 def is_complete(text: str) -> bool:
-    """Does the last statement in a text have its end?"""
+    """Return whether the last statement in `text` is terminated."""
     splitter = StatementSplitter()
     for line in StringIO(text):
         splitter.feed(line)
@@ -122,5 +123,5 @@ def is_complete(text: str) -> bool:
 
 
 def is_command(text: str) -> bool:
-    """Does a text begin as the shell's own commands do?"""
+    """Return whether `text` starts like a meta-command."""
     return COMMAND_PATTERN.match(text) is not None

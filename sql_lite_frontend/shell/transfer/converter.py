@@ -1,9 +1,10 @@
-"""From what a file holds to values of a table's columns: a column of a batch at once, and where that fails row by row.
+"""Conversion of a file's raw fields to the SQL values of a table's columns.
 
-An empty field of CSV is NULL; empty text is NULL where it can be nothing else. A time with a zone becomes UTC. What
-does not fit refuses its row, and nothing is rounded or cut but what CAST cuts, too: digits of a NUMERIC behind the 38th
-and of a time behind microseconds. Owns these rules. Does not own casts (sql_lite_frontend/base/values.py). Read next:
-sql_lite_frontend/shell/transfer/importer.py.
+A batch is converted column by column, which is fast. If that fails, it is converted row by row to find the bad rows.
+
+An empty CSV field is NULL. Empty text is NULL too, except in TEXT and BLOB columns. A timestamp with a time zone is
+converted to UTC. A value that does not fit rejects its row. Nothing is rounded or truncated except as CAST does it:
+NUMERIC digits after the 38th, and fractions of a microsecond.
 """
 
 import base64
@@ -29,18 +30,21 @@ from argosy.sql.base.values import (
 from argosy.sql.shell.transfer.file_readers import EMPTY_TEXT, RowBatch
 from argosy.sql.storage.catalog import Column
 
-# x'00ff', as here; \x00ff in PostgreSQL
+# Matches Argosy's x'00ff' and PostgreSQL's \x00ff.
 BLOB_PATTERN = re.compile(r"[xX]'((?:[0-9a-fA-F]{2})*)'|\\x((?:[0-9a-fA-F]{2})*)")
-# pandas writes 1.0 for 1 where other rows have none; 1.000 may be 1000
+# In a column with missing values, pandas writes 1 as 1.0. Three zeros do not match, because 1.000 may mean 1000.
 ZERO_FRACTION = re.compile(r"(?<=[0-9])\.00?(?=\s*\Z)")
 BOOLEAN_LITERALS = {"true": True, "false": False, "True": True, "False": False, "TRUE": True, "FALSE": False}
-SHOWN_CHARS_MAX = 40  # letters of a value
+SHOWN_CHARS_MAX = 40  # The maximum length of a value in an error message.
 RejectCallback = Callable[[int, str], None]
 Rows = list[tuple[Any, ...]]
 
 
 class RowConverter:
-    """Makes rows for some columns of a table. `typed`: the file's values have types; `null`: a text that is NULL."""
+    """A converter for the given columns of a table.
+
+    `typed` is true if the file's values have types, as in JSON. `null` is an additional text that stands for NULL.
+    """
 
     def __init__(self, columns: Sequence[Column], typed: bool, null: str) -> None:
         self._columns = columns
@@ -48,7 +52,7 @@ class RowConverter:
         self._nulls = {"", null}
 
     def convert(self, batch: RowBatch, reject: RejectCallback) -> tuple[list[int], Rows]:
-        """The rows and their lines; those that are none are refused by line and reason."""
+        """Return the line numbers and values of the valid rows. Calls `reject(line, reason)` for the others."""
         if not batch.rows:
             return [], []
         try:
@@ -60,25 +64,25 @@ class RowConverter:
         return batch.lines, list(zip(*columns, strict=True))
 
     def _convert_column(self, column: Column, raw: Sequence[Any]) -> Sequence[Any]:
-        """The values of a column. Raises ValueError or SqlError where one of them wants a closer look."""
+        """Convert one column of a batch. Raises `ValueError` or `SqlError` if a value needs the row-by-row path."""
         values = self._map_nulls(column.type, raw)
         non_null = [each for each in values if each is not None] if None in values else values
         if len(non_null) < len(values) and column.not_null:
             raise ValueError
-        kinds = set(map(type, non_null))
-        if kinds == {str} and not (self._typed and column.type is Type.BLOB):
+        python_types = set(map(type, non_null))
+        if python_types == {str} and not (self._typed and column.type is Type.BLOB):
             converted = COLUMN_PARSERS[column.type](non_null)
-        elif len(kinds) == 1 and SQL_TYPES.get(*kinds) is column.type:
+        elif len(python_types) == 1 and SQL_TYPES.get(*python_types) is column.type:
             converted = list(map(check_parameter, non_null))
         else:
             converted = [_convert_value(column.type, each, self._typed) for each in non_null]
         if len(non_null) == len(values):
             return converted
-        following = iter(converted)
-        return [None if each is None else next(following) for each in values]
+        remaining = iter(converted)
+        return [None if each is None else next(remaining) for each in values]
 
     def _map_nulls(self, sql_type: Type, raw: Sequence[Any]) -> Sequence[Any]:
-        """The file's values, with None for NULL."""
+        """Return the raw values with every representation of NULL replaced by None."""
         if self._typed:
             return raw
         if EMPTY_TEXT in raw:
@@ -102,11 +106,11 @@ class RowConverter:
         return lines, rows
 
     def _convert_cell(self, column: Column, raw: Any) -> Any:
-        """Raises SqlError, which names the column."""
+        """Convert one field. Raises a `SqlError` that names the column."""
         value = self._map_nulls(column.type, (raw,))[0]
         if value is None:
             if column.not_null:
-                raise SqlError("23502", f"column {column.name} is NOT NULL")
+                raise SqlError("23502", f"column {column.name} cannot be NULL")
             return None
         try:
             return _convert_value(column.type, value, self._typed)
@@ -132,7 +136,7 @@ def _convert_value(sql_type: Type, value: Any, typed: bool) -> Any:
             return converted
     elif source_type is sql_type:
         return value
-    raise SqlError("22P02", f"{str(value)[:SHOWN_CHARS_MAX]} is not a value of {sql_type}")
+    raise SqlError("22P02", f"{str(value)[:SHOWN_CHARS_MAX]} is not a valid {sql_type} value")
 
 
 def _parse_text(sql_type: Type, text: str, typed: bool) -> Any:
@@ -143,9 +147,9 @@ def _parse_text(sql_type: Type, text: str, typed: bool) -> Any:
         if sql_type is Type.BLOB and typed:
             return base64.b64decode(text, validate=True)
     except UnicodeEncodeError:
-        raise SqlError("22P02", "these bytes are not UTF-8") from None
+        raise SqlError("22P02", "the text is not valid UTF-8") from None
     except ValueError:
-        raise SqlError("22P02", f"{text[:SHOWN_CHARS_MAX]!r} is not a value of {sql_type}") from None
+        raise SqlError("22P02", f"{text[:SHOWN_CHARS_MAX]!r} is not a valid {sql_type} value") from None
     if sql_type is Type.INTEGER:
         text = ZERO_FRACTION.sub("", text)
     match = BLOB_PATTERN.fullmatch(text) if sql_type is Type.BLOB else None
@@ -153,7 +157,7 @@ def _parse_text(sql_type: Type, text: str, typed: bool) -> Any:
 
 
 def _to_utc(timestamp: datetime) -> datetime:
-    """Raises ValueError where UTC has another year than 1 to 9999, as for the first and last times in some zones."""
+    """Convert a timestamp with a time zone to naive UTC. Raises `ValueError` if the year leaves 1 to 9999."""
     try:
         return timestamp if timestamp.tzinfo is None else timestamp.astimezone(UTC).replace(tzinfo=None)
     except OverflowError:
@@ -161,7 +165,7 @@ def _to_utc(timestamp: datetime) -> datetime:
 
 
 def _check_number_syntax(values: Sequence[str]) -> Sequence[str]:
-    """The values. Raises ValueError for letters that Python takes in numbers, and SQL does not."""
+    """Return `values`. Raises `ValueError` for characters that Python accepts in numbers but SQL does not."""
     joined = "".join(values)
     if "_" in joined or not joined.isascii():
         raise ValueError

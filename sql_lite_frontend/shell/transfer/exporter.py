@@ -1,8 +1,7 @@
-"""`.export`: the rows of a query or a table into a file, in the form that its ending says.
+"""The command `.export`, which writes a table or a query's result to a file in the format of its extension.
 
-The rows go to a file beside it, which takes its name when all are there: there is never half a file under that name,
-and one that was there stays if anything fails. Does not own the forms (sql_lite_frontend/shell/console/formats.py).
-Read next: sql_lite_frontend/shell/console/formats.py.
+The rows go to a temporary file in the same directory, which is renamed when it is complete. A partial file therefore
+never appears under the target name, and an existing file survives any failure.
 """
 
 import os
@@ -43,30 +42,30 @@ FORMATTERS_BY_SUFFIX: dict[str, Formatter] = {
 
 
 def export_rows(context: TransferContext, argument: str) -> None:
-    """Carry the command out. Raises ShellError, ArgosyError or OSError; then there is no new file."""
+    """Run `.export`. On `ShellError`, `ArgosyError` or `OSError`, no file is created."""
     overwrite = OVERWRITE.match(argument)
     file, source = split_word(argument[overwrite.end() :] if overwrite else argument)
     if not source:
-        raise ShellError("what is to be exported, and where to?", f".export {USAGE}")
+        raise ShellError(".export needs a file, and a table or query", f"usage: .export {USAGE}")
     path = Path(file).expanduser()
     formatter = FORMATTERS_BY_SUFFIX.get(path.suffix.lower())
     if formatter is None:
-        raise ShellError(f"{path} ends with none of {', '.join(FORMATTERS_BY_SUFFIX)}")
+        raise ShellError(f"{path} has an unsupported extension; use one of {', '.join(FORMATTERS_BY_SUFFIX)}")
     if not path.parent.is_dir():
-        raise ShellError(f"there is no directory {path.parent}")
+        raise ShellError(f"directory {path.parent} does not exist")
     if path.exists() and not path.is_file():
-        raise ShellError(f"{path} is {'a directory' if path.is_dir() else 'no file'}")
+        raise ShellError(f"{path} is {'a directory' if path.is_dir() else 'not a regular file'}")
     if path.exists() and not overwrite:
-        raise ShellError(f"{path} is there already", f".export OVERWRITE {argument[:60]}")
+        raise ShellError(f"{path} already exists", f"to replace it, run .export OVERWRITE {argument[:60]}")
     text = f"SELECT * FROM {quote_name(parse_name(source))}" if NAME_PATTERN.fullmatch(source) else source
     if not isinstance(context.engine.parse(text).statement, ast.Query):
         raise ShellError("only the rows of a table or a query can be exported")
     result = context.run(context.session.execute(text))
     if duplicates := [each for each in result.columns if result.columns.count(each) > 1]:
-        raise ShellError(f"two columns are called {duplicates[0]}", "SELECT … AS … names them apart")
+        raise ShellError(f"two columns are named {duplicates[0]}", "give them different names with SELECT … AS …")
     with _atomic_write(path) as output:
         count = _write(context, output, formatter, result)
-    context.screen.print_status(f"{format_row_count(count)} in {path}")
+    context.screen.print_status(f"exported {format_row_count(count)} to {path}")
 
 
 def _write(context: TransferContext, output: TextIO, formatter: Formatter, result: Result) -> int:
@@ -86,7 +85,7 @@ def _write(context: TransferContext, output: TextIO, formatter: Formatter, resul
 
 @contextmanager
 def _atomic_write(path: Path) -> Iterator[TextIO]:
-    """A file that takes this name once all is written; without that nothing is left of it."""
+    """Yield a temporary file that replaces `path` if the block succeeds, and is deleted otherwise."""
     target = path.resolve()
     temporary = target.with_name(f".{target.name}.{os.getpid()}")
     try:

@@ -1,10 +1,10 @@
-"""Files of rows: CSV or TSV, and JSON with an object a line. They are read in batches, by line numbers.
+"""Readers for CSV, TSV and JSON lines, which yield batches of raw rows with their line numbers.
 
-An empty field of CSV is NULL, and `""` is empty text. Python's reader gives the same for both, so `""` is marked before
-the reader sees its line. Bytes that are no UTF-8 are read as halves of surrogate pairs, which no value may have, and so
-are found with their row. Owns what a row is before it has types, and what is wrong with it as such: its number of
-fields, its syntax. Does not own types (sql_lite_frontend/shell/transfer/schema_inference.py, converting.py).
-Read next: sql_lite_frontend/shell/transfer/schema_inference.py.
+The readers reject rows with bad syntax or the wrong number of fields. They know nothing of column types.
+
+In CSV, an empty field is NULL and `""` is empty text. The `csv` module returns the same for both, so `""` is replaced
+by a marker before the line is parsed. Invalid UTF-8 is decoded to lone surrogates. No SQL value may contain those, so
+the error is found later and reported with its row.
 """
 
 import csv
@@ -23,22 +23,22 @@ from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.sql.base.values import NUMERIC_PLACES_MAX
 from argosy.sql.shell.console.errors import ShellError
 
-BATCH_ROWS = 4_000  # a batch is written in one transaction
+BATCH_ROWS = 4_000  # Each batch is written in one transaction.
 BATCH_BYTES = 8 << 20
 READ_CHUNK_ROWS = 100
-LINE_CHARACTERS_MAX = 16 << 20  # a row holds much less
-EMPTY_TEXT = "\ud800"  # stands for `""`; no file is read as this
+LINE_CHARACTERS_MAX = 16 << 20  # Far above the size limit of a row.
+EMPTY_TEXT = "\ud800"  # The marker for `""`. Decoding a file never produces this surrogate.
 CSV_SUFFIXES = (".csv", ".tsv")
 JSON_SUFFIXES = (".jsonl", ".ndjson", ".json")
 EXCEL_SEP_LINE = re.compile(r"sep=([^\w\s\"]|\t)\s*", re.IGNORECASE)
-QUOTED_REMAINDER = re.compile(r'(?:[^"]|"")*"?')  # what closes quotes that were open before
+QUOTED_REMAINDER = re.compile(r'(?:[^"]|"")*"?')  # The rest of a quoted field that began on an earlier line.
 
-RawRow = tuple[int, Any, str]  # its first line, what it holds, or without that why it is none
+RawRow = tuple[int, Any, str]  # A row's first line, its values (None if it is malformed), and the reason if it is.
 
 
 @dataclass(slots=True)
 class RowBatch:
-    """Some rows and the lines that they begin in, those that are none with the reason, and how far the file is read."""
+    """A batch of rows with their first lines, the malformed rows as (line, reason), and the file position."""
 
     lines: list[int] = field(default_factory=list)
     rows: list[Any] = field(default_factory=list)
@@ -47,11 +47,12 @@ class RowBatch:
 
 
 class CsvReader:
-    """Rows are lists of text. A blank line is a row of a file with one column, and no row of others; nor is `,,,`, as
-    spreadsheets write it.
+    """A reader for CSV and TSV, whose rows are lists of strings.
 
-    The first line is a header, which names the columns, until `without_header` says that it is a row. `grouped`: 1.234
-    may be 1234, as spreadsheets write it where their numbers have a decimal comma.
+    A blank line is a row if the file has one column, and is skipped otherwise. Lines such as `,,,`, which spreadsheets
+    write, are skipped too. The first line is the header, unless `set_headerless` is called.
+
+    `dot_groups_digits` is true if 1.234 may mean 1234, as in spreadsheets that use a decimal comma.
     """
 
     typed = False
@@ -64,19 +65,19 @@ class CsvReader:
         self._has_header = True
         csv.field_size_limit(VALUE_BYTES_MAX)
         with _open_text(path) as file:
-            _, header, reason = next(self._read_rows(file, 0), (0, None, "it is empty"))
+            _, header, reason = next(self._read_rows(file, 0), (0, None, "the file is empty"))
         if not header:
-            raise ShellError(f"{path} has no first line with columns: {reason or 'it is blank'}")
+            raise ShellError(f"cannot read the columns from the first line of {path}: {reason or 'the line is blank'}")
         self.columns = ["" if each == EMPTY_TEXT else each for each in header]
         check_names(self.columns, path)
 
     def set_headerless(self, columns: list[str]) -> None:
-        """The first line is a row, and the columns have these names."""
-        assert len(columns) == len(self.columns), "a name for each field of the first line"
+        """Treat the first line as a row, and use these column names."""
+        assert len(columns) == len(self.columns), "there must be one name for each field of the first line"
         self.columns, self._has_header = columns, False
 
     def batches(self, first_line: int = 0, _: bool = False) -> Iterator[RowBatch]:
-        """All rows that do not begin before this line. Raises ShellError for an endless line."""
+        """Yield the rows that start at or after `first_line`. Raises `ShellError` if a line is too long."""
         with _open_text(self._path) as file:
             rows = self._read_rows(file, len(self.columns))
             if self._has_header:
@@ -84,7 +85,7 @@ class CsvReader:
             yield from _batches(rows, file, first_line)
 
     def _read_rows(self, file: TextIO, width: int) -> Iterator[RawRow]:
-        """The first line, and rows of so many fields."""
+        """Yield the first line and then the rows. A row that does not have `width` fields is malformed."""
         lines, skipped_lines = self._marked_lines(file), self._skipped_lines
         if skipped_lines:
             next(lines)
@@ -103,18 +104,18 @@ class CsvReader:
             if len(row) == width or first == skipped_lines + 1:
                 yield first, row, ""
             elif row:
-                yield first, None, f"it has {len(row)} fields, the first line {width}"
+                yield first, None, f"the row has {len(row)} fields, but the first line has {width}"
             else:
                 yield first, [""], ""
 
     def _marked_lines(self, file: TextIO) -> Iterator[str]:
-        """Lines in which a field of two quotes holds a mark. `_within`: quotes are open where the line begins."""
+        """Yield the lines with each `""` field replaced by the marker. `_in_quotes` tracks fields that span lines."""
         delimiter = re.escape(self._delimiter)
         fields = re.compile(rf'(?<![^{delimiter}])""(?=[{delimiter}\r\n]|$)|(?<![^{delimiter}])"(?:[^"]|"")*(?:"|$)')
         for line in _read_lines(file):
             if '"' in line:
-                closed = QUOTED_REMAINDER.match(line) if self._in_quotes else None
-                start = closed.end() if closed else 0
+                remainder = QUOTED_REMAINDER.match(line) if self._in_quotes else None
+                start = remainder.end() if remainder else 0
                 if '""' in line:
                     line = line[:start] + fields.sub(_mark_empty_text, line[start:])
                 self._in_quotes ^= line.count('"') % 2 == 1
@@ -122,10 +123,11 @@ class CsvReader:
 
 
 def _detect_delimiter(path: Path) -> tuple[str, int]:
-    """What stands between fields, and how many lines stand before the header: one, if it tells Excel the same.
+    """Return the delimiter and the number of lines before the header, which is 1 if there is Excel's `sep=` line.
 
-    In CSV it is what the header has most of, as spreadsheets write `;` where 1,5 is 1.5; or rather, if there is such a
-    one, of what the next line has as often: in `id,colour (red;green;blue)` two semicolons stand between no fields.
+    Spreadsheets that use a decimal comma separate fields with `;`, so the CSV delimiter is the candidate that is most
+    frequent in the header. A candidate that occurs equally often in the next line takes precedence: the semicolons in
+    the header `id,color (red;green;blue)` do not separate fields.
     """
     if path.suffix.lower() == ".tsv":
         return "\t", 0
@@ -135,7 +137,9 @@ def _detect_delimiter(path: Path) -> tuple[str, int]:
     if declared := EXCEL_SEP_LINE.fullmatch(header):
         return declared[1], 1
     header, row = (re.sub(r'"[^"]*"?', "", each) for each in (header, row))
-    return max(",;\t", key=lambda sign: (0 < header.count(sign) == row.count(sign), header.count(sign))), 0
+    return max(
+        ",;\t", key=lambda candidate: (0 < header.count(candidate) == row.count(candidate), header.count(candidate))
+    ), 0
 
 
 def _mark_empty_text(match: "re.Match[str]") -> str:
@@ -143,32 +147,37 @@ def _mark_empty_text(match: "re.Match[str]") -> str:
 
 
 def _describe_csv_error(reason: str, first: int, last: int) -> str:
-    """What the reader of CSV says, and how far it went."""
+    """Return the message for an error of the `csv` module, with the last line read if the row spans lines."""
     if "field larger" in reason:
         reason = f"a field has more than {VALUE_BYTES_MAX:,} characters"
-    return f"{reason} (up to line {last:,}: is a quote open?)" if last > first else reason
+    return f"{reason} (read up to line {last:,}; check for an unclosed quote)" if last > first else reason
 
 
 class JsonLinesReader:
-    """Rows are values of JSON in the order of the columns; which columns there are shows when all has been read."""
+    """A reader for files with one JSON object per line, whose rows are lists of JSON values in column order.
+
+    The columns are the keys of all objects, so the constructor reads the whole file.
+    """
 
     typed = True
     dot_groups_digits = False
 
     def __init__(self, path: Path) -> None:
         self._path = path
-        found: dict[str, None] = {}
+        keys: dict[str, None] = {}
         with _open_text(path) as file:
             for _, value, _ in _read_objects(file, exact=False):
                 if value is not None:
-                    found.update(dict.fromkeys(value))
-        self.columns = list(found)
-        if not found:
-            raise ShellError(f"{path} has no object in a line", "jq -c '.[]' makes lines of an array")
+                    keys.update(dict.fromkeys(value))
+        self.columns = list(keys)
+        if not keys:
+            raise ShellError(
+                f"{path} has no line with a JSON object", "convert a JSON array to one object per line with jq -c '.[]'"
+            )
         check_names(self.columns, path)
 
     def batches(self, first_line: int = 0, exact: bool = False) -> Iterator[RowBatch]:
-        """All rows; what a line lacks is NULL. `exact`: numbers with a point are Decimal."""
+        """Yield the rows from `first_line` on. A missing key is NULL. With `exact`, fractions are `Decimal`."""
         with _open_text(self._path) as file:
             objects = _read_objects(file, exact)
             rows = (
@@ -182,26 +191,28 @@ RowReader = CsvReader | JsonLinesReader
 
 
 def open_reader(path: Path) -> RowReader:
-    """The file, by its ending. Raises ShellError or OSError."""
+    """Return the reader for the file's extension. Raises `ShellError` or `OSError`."""
     suffix = path.suffix.lower()
     if suffix not in (*CSV_SUFFIXES, *JSON_SUFFIXES):
-        raise ShellError(f"{path} ends with none of {', '.join((*CSV_SUFFIXES, *JSON_SUFFIXES))}")
-    path.stat()  # whether it is there
+        raise ShellError(
+            f"{path} has an unsupported extension; use one of {', '.join((*CSV_SUFFIXES, *JSON_SUFFIXES))}"
+        )
+    path.stat()  # Raises OSError if the file is missing.
     if not path.is_file():
-        raise ShellError(f"{path} is {'a directory' if path.is_dir() else 'no file'}")
+        raise ShellError(f"{path} is {'a directory' if path.is_dir() else 'not a regular file'}")
     return CsvReader(path) if suffix in CSV_SUFFIXES else JsonLinesReader(path)
 
 
 def check_names(names: list[str], path: Path) -> None:
-    """Raises ShellError if a header is not UTF-8."""
+    """Raise `ShellError` if a column name is not valid UTF-8."""
     try:
         "".join(names).encode()
     except UnicodeEncodeError:
-        raise ShellError(f"{path} is not UTF-8", "iconv -f ENCODING -t UTF-8 makes it so") from None
+        raise ShellError(f"{path} is not valid UTF-8", "convert it with iconv -f ENCODING -t UTF-8") from None
 
 
 def _open_text(path: Path) -> TextIO:
-    """The file as UTF-8, or as UTF-16 if it has that mark, as Windows writes it."""
+    """Open the file as UTF-8, or as UTF-16 if it starts with that byte order mark, as Windows files often do."""
     with path.open("rb") as file:
         encoding = "utf-16" if file.read(2) in (BOM_UTF16_LE, BOM_UTF16_BE) else "utf-8-sig"
     return path.open(encoding=encoding, errors="surrogateescape", newline="")
@@ -214,7 +225,7 @@ def _read_lines(file: TextIO) -> Iterator[str]:
                 raise ShellError(f"line {number:,} has more than {LINE_CHARACTERS_MAX:,} characters")
             yield line
     except UnicodeDecodeError:
-        raise ShellError(f"{file.name} begins as UTF-16 does, and then has bytes that are none") from None
+        raise ShellError(f"{file.name} starts with a UTF-16 byte order mark but is not valid UTF-16") from None
 
 
 def _batches(rows: Iterator[RawRow], file: TextIO, first_line: int) -> Iterator[RowBatch]:
@@ -232,18 +243,18 @@ def _batches(rows: Iterator[RawRow], file: TextIO, first_line: int) -> Iterator[
 
 
 def _next_rows(rows: Iterator[RawRow], file: TextIO) -> list[RawRow]:
-    """The next rows, as many as a batch may have."""
+    """Read rows until the batch reaches its row or byte limit."""
     start, raw_rows = _bytes_read(file), list[RawRow]()
     while len(raw_rows) < BATCH_ROWS and _bytes_read(file) - start < BATCH_BYTES:
-        part = list(islice(rows, READ_CHUNK_ROWS))
-        if not part:
+        chunk = list(islice(rows, READ_CHUNK_ROWS))
+        if not chunk:
             break
-        raw_rows += part
+        raw_rows += chunk
     return raw_rows
 
 
 def _bytes_read(file: TextIO) -> int:
-    """How many bytes of a file are read."""
+    """Return the number of bytes read from the file so far."""
     binary: Any = file.buffer
     return int(binary.tell())
 
@@ -261,32 +272,32 @@ def _read_objects(file: TextIO, exact: bool) -> Iterator[RawRow]:
         try:
             value, end = decoder.raw_decode(text)
         except (ValueError, RecursionError) as error:
-            yield number, None, f"it is no JSON: {str(error)[:80]}"
+            yield number, None, f"invalid JSON: {str(error)[:80]}"
             continue
         if isinstance(value, dict) and end == len(text):
             yield number, value, ""
         else:
-            yield number, None, "it is not one object of JSON"
+            yield number, None, "the line is not a single JSON object"
 
 
 def _parse_decimal(text: str) -> Decimal:
-    """A number with a point, in all its digits. Raises ValueError for one that would have too many of them."""
+    """Parse a JSON fraction exactly. Raises `ValueError` if its exponent is out of range for NUMERIC."""
     try:
-        if abs((made := Decimal(text)).adjusted()) <= NUMERIC_PLACES_MAX:
-            return made
+        if abs((number := Decimal(text)).adjusted()) <= NUMERIC_PLACES_MAX:
+            return number
     except InvalidOperation:
         pass
     raise ValueError(f"{text} is too large or too small")
 
 
 def _reject_duplicate_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    """The object. Raises ValueError where a name stands twice in it: one of its values would be lost."""
-    found = dict(pairs)
-    if len(found) < len(pairs):
+    """Build a JSON object. Raises `ValueError` for a duplicate key, because one of its values would be lost."""
+    members = dict(pairs)
+    if len(members) < len(pairs):
         names = [name for name, _ in pairs]
-        raise ValueError(f"two values are called {next(each for each in found if names.count(each) > 1)}")
-    return found
+        raise ValueError(f"duplicate key {next(each for each in members if names.count(each) > 1)}")
+    return members
 
 
 def _reject_constant(text: str) -> Any:
-    raise ValueError(f"{text} is no number")
+    raise ValueError(f"{text} is not a valid JSON number")

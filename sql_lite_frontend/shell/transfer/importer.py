@@ -1,9 +1,7 @@
-"""`.import`: a file's rows into a table, in batches that are a transaction each.
+"""The command `.import`, which loads a file into a table with one transaction per batch.
 
-A table that is not there is made after all of the file has been looked at, and what was guessed is told. Rows go in in
-the file's order, so whatever ends an import in the middle, one line says how far it came and where to go on. Owns the
-command and the table that is made. Does not own the batches (sql_lite_frontend/shell/transfer/loader.py), what a row is
-(records.py) nor its types (guessing.py, converting.py). Read next: sql_lite_frontend/shell/transfer/loader.py.
+If the table does not exist, the whole file is read first to infer its schema, and the CREATE TABLE statement is
+printed. Rows are inserted in file order, so a single line number tells where to resume an interrupted import.
 """
 
 import re
@@ -37,13 +35,15 @@ ARGUMENTS_PATTERN = re.compile(
 
 
 def import_rows(context: TransferContext, argument: str) -> None:
-    """Carry the command out. Raises ShellError also if rows were refused, after that has been told."""
+    """Run `.import`. Raises `ShellError` on failure, and also after loading if any rows were rejected."""
     file, rest = split_word(argument)
     match = ARGUMENTS_PATTERN.fullmatch(rest)
     if match is None:
-        raise ShellError("what is to be imported, and where to?", f".import FILE TABLE {OPTIONS}")
+        raise ShellError("missing or invalid arguments for .import", f"usage: .import FILE TABLE {OPTIONS}")
     if context.session.transaction is not None:
-        raise ShellError("an import commits batch by batch, and a transaction is open", "COMMIT or ROLLBACK first")
+        raise ShellError(
+            ".import cannot run inside a transaction, because it commits each batch", "run COMMIT or ROLLBACK first"
+        )
     path, null = Path(file).expanduser(), (match["null"] or "").replace("''", "'")
     table_name, key = parse_name(match["table"]), None if match["key"] is None else parse_names(match["key"])
     reader = open_reader(path)
@@ -51,12 +51,15 @@ def import_rows(context: TransferContext, argument: str) -> None:
     if isinstance(reader, CsvReader):
         _detect_header(context, path, reader, table, (match["header"] or "").upper())
     elif match["null"] or match["header"]:
-        raise ShellError("NULL 'TEXT' and HEADER are for CSV and TSV", "JSON has null, and names in each line")
+        raise ShellError(
+            "NULL 'TEXT' and HEADER apply only to CSV and TSV",
+            "omit them; JSON has its own null and names the columns in each line",
+        )
     if table is None:
         table = _create_table(context, path, reader, table_name, key, null)
     elif key is not None and key != [table.columns[position].name for position in table.primary_key]:
         raise ShellError(
-            f"table {table_name} is there and has the primary key ({table.column_names(table.primary_key)})"
+            f"table {table_name} already exists with a different primary key ({table.column_names(table.primary_key)})"
         )
     with progress_bar(context.screen, f"{path.name} → {table_name}", path.stat().st_size) as progress:
         Loader(context, path, reader, table, null, progress).run(int(match["line"] or 0))
@@ -65,80 +68,86 @@ def import_rows(context: TransferContext, argument: str) -> None:
 def _detect_header(
     context: TransferContext, path: Path, reader: CsvReader, table: Table | None, header_option: str
 ) -> None:
-    """Is it a header or a row? What is not `said` is told. Raises ShellError where either would be a guess."""
-    first, has_header = reader.columns, header_option == "HEADER"
+    """Decide whether the first line is a header or a row, and configure the reader.
+
+    Without `header_option`, the decision for an existing table is printed. For a new table, an ambiguous first line
+    raises `ShellError`.
+    """
+    first_fields, has_header = reader.columns, header_option == "HEADER"
     if not header_option and table is None:
-        if value := next(filter(looks_like_value, first), ""):
-            hint = "HEADER behind TABLE says that it names the columns, NO HEADER that it is a row"
-            raise ShellError(f"the first line of {path} may be a row: {value} is hardly a column's name", hint)
-        if len(first) > 2 and len(list(filter(str.strip, first))) == 1:
-            hint = "take it out of the file; or HEADER behind TABLE says that it names the columns"
-            raise ShellError(f"the first line of {path} may be a title: it names one of {len(first)} columns", hint)
+        if value := next(filter(looks_like_value, first_fields), ""):
+            hint = "add HEADER after the table name if the line names the columns, or NO HEADER if it is a row"
+            raise ShellError(f"the first line of {path} may be a row: {value} does not look like a column name", hint)
+        if len(first_fields) > 2 and len(list(filter(str.strip, first_fields))) == 1:
+            hint = "remove the line from the file, or add HEADER after the table name if it names the columns"
+            raise ShellError(
+                f"the first line of {path} may be a title: only one of its {len(first_fields)} fields has text", hint
+            )
         has_header = True
     elif not header_option and table is not None:
-        known = {each.name for each in table.columns}
-        has_header = any(each in known or normalize_name(each) in known for each in first)
-        what = "columns of {}" if has_header else "no column of {}, so it is a row"
+        column_names = {each.name for each in table.columns}
+        has_header = any(each in column_names or normalize_name(each) in column_names for each in first_fields)
+        decision = "columns of {}, so it is a header" if has_header else "no column of {}, so it is a row"
         context.screen.write_error(
-            escape_control_chars(f"{path.name}: the first line names {what.format(table.name)}.") + "\n"
+            escape_control_chars(f"{path.name}: the first line names {decision.format(table.name)}.") + "\n"
         )
     if not has_header:
-        reader.set_headerless(_positional_columns(path, len(first), table))
+        reader.set_headerless(_positional_columns(path, len(first_fields), table))
 
 
 def _positional_columns(path: Path, count: int, table: Table | None) -> list[str]:
-    """The names of so many columns without a header: those of the table, but for a key that is the line."""
+    """Return the column names for a headerless file with `count` fields.
+
+    For an existing table these are its columns, except for a line number key that the file lacks.
+    """
     if table is None:
         return [f"column{number}" for number in range(1, count + 1)]
     names = [each.name for each in table.columns]
     if count == len(names) - 1 and is_line_column(table, names[0]):
         return names[1:]
     if count != len(names):
-        message = f"{path} has {count} fields in its first line, and table {table.name} {len(names)} columns"
-        raise ShellError(message, f"a header would name some of: {', '.join(names)}")
+        message = f"{path} has {count} fields in its first line, but table {table.name} has {len(names)} columns"
+        raise ShellError(message, f"add a header line that names some of these columns: {', '.join(names)}")
     return names
 
 
 def _create_table(
     context: TransferContext, path: Path, reader: RowReader, table: str, key: Sequence[str] | None, null: str
 ) -> Table:
-    """Make a table as the file demands it, and say what it is."""
+    """Create a table with the schema inferred from the file, and print its definition."""
     inference = _infer_schema(context, path, reader, null)
     columns = dict(zip(inference.names, map(str, inference.types()), strict=True))
     note = ""
     if key is None:
         position = inference.key_column()
         if position is None:
-            key, note = (
-                [_unused_name(LINE_COLUMN, columns)],
-                "No column differs in each row, so the key is the line in the file.",
-            )
+            key = [_unused_name(LINE_COLUMN, columns)]
+            note = "No column is suitable as a primary key, so the line number is used."
             columns = {key[0]: "INTEGER"} | columns
         else:
-            key, note = [inference.names[position]], "The primary key is a guess."
+            key, note = [inference.names[position]], "The primary key was inferred."
     if unknown := [each for each in key if each not in columns]:
-        raise ShellError(f"{path} has no column {', '.join(unknown)}", f"it has: {', '.join(columns)}")
-    listed = "".join(f"  {quote_name(each)} {kind},\n" for each, kind in columns.items())
-    text = f"CREATE TABLE {quote_name(table)} (\n{listed}  PRIMARY KEY ({', '.join(map(quote_name, key))})\n)"
+        raise ShellError(f"{path} has no column {', '.join(unknown)}", f"the file's columns are: {', '.join(columns)}")
+    definitions = "".join(f"  {quote_name(each)} {sql_type},\n" for each, sql_type in columns.items())
+    text = f"CREATE TABLE {quote_name(table)} (\n{definitions}  PRIMARY KEY ({', '.join(map(quote_name, key))})\n)"
     context.run(context.session.execute(text))
     context.screen.write_error("\n".join(map(escape_control_chars, text.split("\n"))) + ";\n")
     if note:
-        context.screen.write_error(f"{note} PRIMARY KEY (COLUMN, …) behind TABLE names another one.\n")
-    if missing := inference.null_marker_columns():
-        message = f"TEXT for words like NA beside other values: {', '.join(missing)}."
+        context.screen.write_error(f"{note} To choose another, add PRIMARY KEY (COLUMN, …) after the table name.\n")
+    if marker_columns := inference.null_marker_columns():
+        message = f"These columns are TEXT only because they contain markers such as NA: {', '.join(marker_columns)}."
         context.screen.write_error(
-            escape_control_chars(message) + " If these are NULL: DROP TABLE, and import with NULL 'NA'.\n"
+            escape_control_chars(message)
+            + " If the markers mean NULL, drop the table and import again with NULL 'NA'.\n"
         )
     return context.committed_tables()[table]
 
 
 def _infer_schema(context: TransferContext, path: Path, reader: RowReader, null: str) -> SchemaInference:
-    """What all rows of the file say of its columns."""
-    inference, count, rejected = (
-        SchemaInference(reader.columns, reader.typed, null, reader.dot_groups_digits),
-        0,
-        list[tuple[int, str]](),
-    )
+    """Read the whole file and infer its schema. Raises `ShellError` if it has no valid row."""
+    inference = SchemaInference(reader.columns, reader.typed, null, reader.dot_groups_digits)
+    count = 0
+    rejected: list[tuple[int, str]] = []
     with progress_bar(context.screen, f"reading {path.name}", path.stat().st_size) as progress:
         for batch in reader.batches():
             context.raise_if_cancelled()
@@ -148,7 +157,7 @@ def _infer_schema(context: TransferContext, path: Path, reader: RowReader, null:
             progress.update(batch.bytes_read, format_row_count(count))
     if not count:
         hint = "line {:,}: {}".format(*rejected[0]) if rejected else ""
-        raise ShellError(f"{path} has no row to guess the columns of a table from", hint)
+        raise ShellError(f"cannot infer the column types, because {path} has no valid rows", hint)
     return inference
 
 

@@ -1,8 +1,7 @@
-"""Rows on their way into a table: each batch a transaction, what is refused, and how far it came.
+"""Insertion of imported rows, with one transaction per batch.
 
-A row that the table cannot take is refused alone, by its line and the reason: a batch that fails is carried out in
-halves, until it is one row. Owns which rows are to blame, and what is said of an import that ends in the middle. Does
-not own how values are made (sql_lite_frontend/shell/transfer/converter.py). Read next: sql_lite_frontend/shell/transfer/converter.py.
+A bad row is rejected on its own and reported with its line and reason. To find it, a failed batch is split in half
+repeatedly until a single row fails.
 """
 
 from collections import Counter
@@ -25,20 +24,21 @@ from argosy.sql.storage.index_entries import format_key, is_key_too_long
 from argosy.sql.storage.key_encoding import encode_tuple
 from argosy.txn.protocol.errors import ArgosyError
 
-ROW_ERROR_CLASSES = ("21", "22", "23", "54")  # classes of errors that a row is to blame for
-REPORTED_REJECTS_MAX = 20  # refused rows; more are counted
+ROW_ERROR_CLASSES = ("21", "22", "23", "54")  # The SQLSTATE classes of errors that a single row can cause.
+REPORTED_REJECTS_MAX = 20  # Further rejected rows are only counted.
 
 
 class Loader:
-    """One import at work.
+    """The state of one running import.
 
-    1. All rows that begin in line `last` or before are in, or were refused. Those of `doubtful` are perhaps in.
+    Every row that starts at or before `last_line` has been inserted or rejected. `ambiguous_lines` holds the first and
+    last line of a batch whose commit outcome is unknown.
     """
 
     def __init__(
         self, context: TransferContext, path: Path, reader: RowReader, table: Table, null: str, progress: ProgressBar
     ) -> None:
-        """Raises ShellError if the file's columns are not those of the table."""
+        """Prepare the INSERT statement. Raises `ShellError` if the file's columns do not match the table."""
         self._context = context
         self._path = path
         self._reader = reader
@@ -46,22 +46,25 @@ class Loader:
         self._progress = progress
         columns, self._line_columns = _match_columns(reader.columns, table)
         self._converter = RowConverter(columns, reader.typed, null)
-        listed = [*self._line_columns, *(each.name for each in columns)]
+        insert_columns = [*self._line_columns, *(each.name for each in columns)]
         column_names = [each.name for each in table.columns]
         self._key_positions = [
-            listed.index(column_names[position]) if column_names[position] in listed else -1
+            insert_columns.index(column_names[position]) if column_names[position] in insert_columns else -1
             for position in table.primary_key
         ]
-        marks = ", ".join("?" * len(listed))
-        self._insert_sql = (
-            f"INSERT INTO {quote_name(table.name)} ({', '.join(map(quote_name, listed))}) VALUES ({marks})"
-        )
+        placeholders = ", ".join("?" * len(insert_columns))
+        quoted_columns = ", ".join(map(quote_name, insert_columns))
+        self._insert_sql = f"INSERT INTO {quote_name(table.name)} ({quoted_columns}) VALUES ({placeholders})"
         self.imported = self.last_line = 0
         self.ambiguous_lines: tuple[int, int] | None = None
         self.rejected: Counter[str] = Counter()
 
     def run(self, first_line: int) -> None:
-        """All of the file from a line on. Raises ShellError if rows were refused, and whatever ends it before."""
+        """Load the file from `first_line` on.
+
+        Raises `ShellError` at the end if rows were rejected. An error that interrupts the import is re-raised after the
+        progress has been reported.
+        """
         clock = self._context.clock
         started = clock.now()
         self.last_line = max(first_line - 1, 0)
@@ -76,42 +79,45 @@ class Loader:
         seconds = max(clock.now() - started, 1e-9)
         if self._context.screen.err.isatty() or self.rejected:
             self._progress.log(
-                f"{format_row_count(self.imported)} taken in {seconds:.1f} s ({self.imported / seconds:,.0f} rows/s)"
+                f"imported {format_row_count(self.imported)} in {seconds:.1f} s ({self.imported / seconds:,.0f} rows/s)"
             )
         if self.rejected:
             reasons = ", ".join(f"{count:,} {category}" for category, count in self.rejected.most_common())
-            raise ShellError(f"{self._path}: {format_row_count(self.rejected.total())} refused: {reasons}")
+            raise ShellError(f"{self._path}: {format_row_count(self.rejected.total())} rejected: {reasons}")
 
     def _report_interruption(self) -> None:
-        """How far it came, and how to go on."""
+        """Print how far the import got and how to resume it."""
         self._progress.log(
-            f"{self._path}: not all was read. {format_row_count(self.imported)} came in, up to line {self.last_line:,}."
+            f"{self._path}: the import stopped early. Imported {format_row_count(self.imported)}, up to line "
+            f"{self.last_line:,}."
         )
         if self.rejected:
-            self._progress.log(f"{format_row_count(self.rejected.total())} up to there: refused.")
+            self._progress.log(f"Rejected {format_row_count(self.rejected.total())} up to that line.")
         if self.ambiguous_lines is not None:
             first, last = self.ambiguous_lines
-            self._progress.log(f"The rows of the lines {first:,} to {last:,} may be in, too: those are refused then.")
-        self._progress.log(f"The same command with FROM LINE {self.last_line + 1} goes on.")
+            self._progress.log(
+                f"Lines {first:,} to {last:,} may have been imported too. If so, resuming rejects them as duplicates."
+            )
+        self._progress.log(f"To resume, repeat the command with FROM LINE {self.last_line + 1}.")
 
-    def _reject(self, line: int, reason: str, category: str = "not a value of its column") -> None:
+    def _reject(self, line: int, reason: str, category: str = "invalid value") -> None:
         self.rejected[category] += 1
         count = self.rejected.total()
         if count <= REPORTED_REJECTS_MAX:
-            self._progress.log(f"{self._path}:{line}: refused: {reason}")
+            self._progress.log(f"{self._path}:{line}: rejected: {reason}")
         elif count == REPORTED_REJECTS_MAX + 1:
-            self._progress.log("More refused rows are only counted.")
+            self._progress.log("Further rejected rows are counted but not listed.")
 
     def _load_batch(self, batch: RowBatch) -> None:
         for line, reason in batch.rejected:
-            self._reject(line, reason, "not a row of the file")
+            self._reject(line, reason, "malformed row")
         lines, rows = self._converter.convert(batch, self._reject)
         if self._line_columns:
             rows = [(line, *row) for line, row in zip(lines, rows, strict=True)]
         self._write(lines, rows)
 
     def _write(self, lines: Sequence[int], rows: Rows) -> None:
-        """In the order of the lines. Raises what is no row's fault."""
+        """Insert the rows in line order, rejecting bad ones. Raises errors that no row caused."""
         if not rows:
             return
         self.ambiguous_lines = lines[0], lines[-1]
@@ -127,7 +133,7 @@ class Loader:
             self.last_line, self.ambiguous_lines = lines[-1], None
 
     def _isolate_bad_rows(self, lines: Sequence[int], rows: Rows, error: SqlError) -> None:
-        """Rows of which one at least is to blame: the others go in."""
+        """Reject the bad rows of a batch that failed with `error`, and insert the others."""
         if error.state == "23505":
             remaining = self._reject_duplicates(lines, rows)
             if len(remaining) < len(rows):
@@ -143,20 +149,20 @@ class Loader:
         self._write(lines[half:], rows[half:])
 
     def _reject_duplicates(self, lines: Sequence[int], rows: Rows) -> list[int]:
-        """The places of rows whose primary key is new; the others are refused."""
+        """Reject the rows with a duplicate primary key, and return the positions of the others."""
         if min(self._key_positions) < 0:
             return list(range(len(rows)))
         keys = [self._table.prefix + encode_tuple([row[each] for each in self._key_positions]) for row in rows]
-        asked = [each for each in dict.fromkeys(keys) if not is_key_too_long(each)]
-        values = self._context.run(self._context.engine.database.begin().get_many(asked))
-        existing = {key for key, value in zip(asked, values, strict=True) if value is not None}
+        lookup_keys = [each for each in dict.fromkeys(keys) if not is_key_too_long(each)]
+        values = self._context.run(self._context.engine.database.begin().get_many(lookup_keys))
+        existing = {key for key, value in zip(lookup_keys, values, strict=True) if value is not None}
         remaining = []
         for position, key in enumerate(keys):
             if key in existing:
                 key_text = format_key(
                     self._table, self._table.primary_key, tuple(rows[position][each] for each in self._key_positions)
                 )
-                self._reject(lines[position], f"there is a row with {key_text}", SQLSTATE_NAMES["23505"])
+                self._reject(lines[position], f"a row with {key_text} already exists", SQLSTATE_NAMES["23505"])
             else:
                 remaining.append(position)
                 existing.add(key)
@@ -164,24 +170,28 @@ class Loader:
 
 
 def _match_columns(header: Sequence[str], table: Table) -> tuple[list[Column], list[str]]:
-    """The table's columns that a file has, in its order; and the one, if any, that the line's number is for.
+    """Match the file's columns to the table's. Raises `ShellError` if they do not fit.
 
-    Raises ShellError.
+    Returns the matched columns in file order, and a list with the name of the line number column, if there is one to
+    fill.
     """
-    known = {each.name: each for each in table.columns}
-    found: list[Column] = []
-    for number, own in enumerate(header, 1):
-        plain = normalize_name(own) or f"column{number}"
-        column = known.get(own) or known.get(plain)
+    by_name = {each.name: each for each in table.columns}
+    columns: list[Column] = []
+    for number, field_name in enumerate(header, 1):
+        normalized = normalize_name(field_name) or f"column{number}"
+        column = by_name.get(field_name) or by_name.get(normalized)
         if column is None:
-            hint = f"it has: {', '.join(known)}; NO HEADER behind TABLE takes the first line of CSV for a row"
-            raise ShellError(f"table {table.name} has no column {plain}", hint)
-        found.append(column)
-    if len(set(map(id, found))) < len(found):
-        raise ShellError(f"two columns of the file are the same one of table {table.name}")
-    missing = [each.name for each in table.columns if each not in found and each.not_null and not each.default]
+            hint = (
+                f"the table's columns are: {', '.join(by_name)}; if the first line of a CSV file is a row, add NO "
+                "HEADER after the table name"
+            )
+            raise ShellError(f"table {table.name} has no column {normalized}", hint)
+        columns.append(column)
+    if len(set(map(id, columns))) < len(columns):
+        raise ShellError(f"two columns of the file map to the same column of table {table.name}")
+    missing = [each.name for each in table.columns if each not in columns and each.not_null and not each.default]
     if len(missing) == 1 and is_line_column(table, missing[0]):
-        return found, missing
+        return columns, missing
     if missing:
-        raise ShellError(f"column {missing[0]} is NOT NULL, and the file has no such column")
-    return found, []
+        raise ShellError(f"column {missing[0]} is NOT NULL and has no default, but the file does not have it")
+    return columns, []

@@ -1,9 +1,8 @@
-"""What a file's columns are, where there is no table yet: names, types, and which one is a key.
+"""Inference of the column names, types and primary key of a new table from a file.
 
-All rows are looked at, so that no later one is refused for a type that was guessed from the first ones; and no guess
-changes a value: leading zeros, whole numbers that REAL would round and times of other zones than UTC stay TEXT. Owns
-the guesses. Does not own how values are made (sql_lite_frontend/shell/transfer/converter.py).
-Read next: sql_lite_frontend/shell/transfer/converter.py.
+All rows are examined, so that no late row is rejected because of a type inferred from the first ones. Inference never
+changes a value: numbers with leading zeros, integers that REAL would round, and timestamps in zones other than UTC stay
+TEXT.
 """
 
 import re
@@ -19,17 +18,18 @@ from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.transfer.file_readers import EMPTY_TEXT, RowBatch
 from argosy.sql.storage.catalog import Table
 
-SEEN_MAX = 2_000_000  # values that are kept to see whether one comes again
-KEY_CHARS_MAX = 100  # of a value of a column that is taken for a key
-NULL_MARKERS = ("NA", "N/A", "NULL", "null", "\\N", "-")  # what files write for NULL beside numbers
-LINE_COLUMN = "line"  # the key's column where no other one is a key
-EXACT_MAX = 10**15  # whole numbers below this are the same as REAL
+SEEN_MAX = 2_000_000  # The maximum number of value hashes kept to detect duplicates.
+KEY_CHARS_MAX = 100  # A column with a longer value is not chosen as the key.
+NULL_MARKERS = ("NA", "N/A", "NULL", "null", "\\N", "-")  # Common spellings of a missing value.
+LINE_COLUMN = "line"  # The key column that is added if no column of the file qualifies.
+EXACT_MAX = 10**15  # REAL represents integers below this exactly.
 SHORT_INTEGER_PATTERN = r"0|-?[1-9][0-9]{0,14}"
 REAL_PATTERN = r"-?(?:0|[1-9][0-9]{0,17})?\.[0-9]{1,17}(?:[eE][+-]?[0-9]{1,2})?"
 COLUMN_PATTERNS = {
     Type.INTEGER: re.compile(rf"(?:(?:{SHORT_INTEGER_PATTERN})(?:\n|\Z))*"),
     Type.REAL: re.compile(rf"(?:{REAL_PATTERN}(?:\n|\Z))*"),
 }
+# 12E4 is treated as a code and not as a REAL, because programs write that number as 12E+4, 1.2E5 or 12e4.
 VALUE_PATTERN = re.compile(
     rf"(?P<INTEGER>{SHORT_INTEGER_PATTERN})|(?P<NUMERIC>-?[1-9][0-9]{{15,18}})"
     r"|(?P<REAL>-?(?:0|[1-9][0-9]*)?(?:\.[0-9]+(?:[eE][+-]?[0-9]+)?|e[+-]?[0-9]+|E[+-][0-9]+))"
@@ -37,10 +37,10 @@ VALUE_PATTERN = re.compile(
     r"|(?P<DATE>[0-9]{4}-[0-9]{2}-[0-9]{2})"
     r"|(?P<TIMESTAMP>[0-9]{4}-[0-9]{2}-[0-9]{2}[ T][0-9]{2}:[0-9]{2}(?::[0-9]{2}(?:\.[0-9]{1,6})?)?(?:Z|\+00:00)?)"
 )
-# 12E4 is a code, and no REAL: programs write that number as 12E+4, 1.2E5 or 12e4.
 DOT_GROUPED_NUMBER = re.compile(r"-?[1-9][0-9]{0,2}\.[0-9]{3}")
-# NUMERIC stands for a whole number that has more digits than REAL keeps, NULL for one that may be 1.234 or 1234: other
-# numbers with a point tell what it is.
+# The column type for each combination of value types; any other mix is TEXT. Two types serve as markers here. NUMERIC
+# is an integer with more digits than REAL keeps. NULL is a number that may mean 1.234 or 1234, which is taken for a
+# REAL only if the column has other numbers with a decimal point.
 COMMON_TYPES = {
     frozenset({Type.NUMERIC}): Type.INTEGER,
     frozenset({Type.INTEGER, Type.NUMERIC}): Type.INTEGER,
@@ -52,11 +52,13 @@ COMMON_TYPES = {
 
 
 class SchemaInference:
-    """What the rows so far say.
+    """The schema inferred from the rows seen so far.
 
-    1. `kinds` has the types of a column's values, NULL apart, and `besides` the same without those in MISSING.
-    2. `unique` has what was seen of each column that may be a key still, at most SEEN_MAX in all: then the last column
-       is given up, and of the only one left no more is looked at.
+    `seen_types` holds the types of each column's non-NULL values. `non_marker_types` is the same without the values in
+    `NULL_MARKERS`.
+
+    `key_candidates` holds the value hashes of each column that can still be the key. When they exceed `SEEN_MAX` in
+    total, the last candidate is dropped. If a single candidate exceeds the limit, its remaining values are not checked.
     """
 
     def __init__(self, columns: Sequence[str], typed: bool, null: str, dot_groups_digits: bool = False) -> None:
@@ -69,7 +71,7 @@ class SchemaInference:
         self.key_candidates: dict[int, set[int]] = {position: set() for position in range(len(columns))}
 
     def observe(self, batch: RowBatch) -> None:
-        """More rows."""
+        """Update the inference with a batch of rows."""
         for position, values in enumerate(zip(*batch.rows, strict=True)):
             if self._typed:
                 if Type.TEXT not in self.seen_types[position]:
@@ -85,7 +87,7 @@ class SchemaInference:
     def _observe_texts(self, position: int, texts: set[str]) -> None:
         seen_types, non_marker_types = self.seen_types[position], self.non_marker_types[position]
         if Type.TEXT in non_marker_types:
-            return  # it stays TEXT, whatever else comes
+            return  # No further value can change the type from TEXT.
         pattern = COLUMN_PATTERNS.get(next(iter(seen_types))) if len(seen_types) == 1 else None
         if pattern is not None and pattern.fullmatch("\n".join(texts)):
             return
@@ -108,54 +110,57 @@ class SchemaInference:
             del self.key_candidates[position]
 
     def types(self) -> list[Type]:
-        """The type of each column."""
+        """Return the inferred type of each column."""
         return [_common_type(seen_types) for seen_types in self.seen_types]
 
     def key_column(self) -> int | None:
-        """The first column whose values never repeat; no REAL, which only measures something."""
+        """Return the position of the first unique column, or None. REAL columns are measurements, not keys."""
         types = self.types()
         return next((position for position in self.key_candidates if types[position] is not Type.REAL), None)
 
     def null_marker_columns(self) -> list[str]:
-        """Columns that would be no TEXT if a word for what is missing were NULL."""
-        both = zip(self.names, self.seen_types, self.non_marker_types, strict=True)
+        """Return the columns that are TEXT only because they contain one of `NULL_MARKERS`."""
+        columns = zip(self.names, self.seen_types, self.non_marker_types, strict=True)
         return [
             name
-            for name, seen_types, non_marker_types in both
+            for name, seen_types, non_marker_types in columns
             if non_marker_types and _common_type(seen_types) is not _common_type(non_marker_types)
         ]
 
 
 def is_line_column(table: Table, column: str) -> bool:
-    """Is this the key of a table that was made for a file without one?"""
+    """Return whether `column` is the line number key that is added for a file without a unique column."""
     return column.rstrip("_") == LINE_COLUMN and table.column_names(table.primary_key) == column
 
 
 def column_names(columns: Iterable[str]) -> list[str]:
-    """Names that need no quotes, as far as a word of SQL is none of them. Raises ShellError where two are one."""
-    made: list[str] = []
+    """Return the normalized column names. Raises `ShellError` if two of them collide.
+
+    The names need no quotes, unless they are SQL keywords.
+    """
+    names: list[str] = []
     for number, column in enumerate(columns, 1):
         name = normalize_name(column) or f"column{number}"
-        if name in made:
-            message = f"two columns of the file have the name {name}: {made.index(name) + 1} and {number}"
+        if name in names:
+            message = f"columns {names.index(name) + 1} and {number} of the file are both named {name}"
             raise ShellError(message, "rename one of them in the file")
-        made.append(name)
-    return made
+        names.append(name)
+    return names
 
 
 def normalize_name(column: str) -> str:
-    """The name of one column; empty if the file has none for it.
+    """Turn a header field into a SQL identifier. Returns an empty string if the field has no usable characters.
 
-    Of a long one it is the beginning and the end: questions of one survey may differ in either.
+    A long name keeps its start and its end, because long headers such as survey questions may differ in either.
     """
     name = re.sub(r"\W+", "_", column.strip().lower()).strip("_")
-    whole = (f"_{name}" if name[:1].isdigit() else name).encode()
+    encoded = (f"_{name}" if name[:1].isdigit() else name).encode()
     half = NAME_BYTES_MAX // 2
-    return (whole if len(whole) <= NAME_BYTES_MAX else whole[:half] + whole[-half:]).decode(errors="ignore")
+    return (encoded if len(encoded) <= NAME_BYTES_MAX else encoded[:half] + encoded[-half:]).decode(errors="ignore")
 
 
 def looks_like_value(text: str) -> bool:
-    """Is it a number, a time or a truth, and so hardly a name?"""
+    """Return whether `text` is a number, date, timestamp or boolean, and so probably not a column name."""
     return _infer_text_type(text) is not Type.TEXT
 
 

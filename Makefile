@@ -1,5 +1,5 @@
-# The commands of this project. `check` writes nothing into the tree; `fix` may.
-# Every target works from a fresh clone: the environment is made once, from the ranges in pyproject.toml.
+# Development commands; `make help` lists them. `check` never modifies the source tree, but `fix` may.
+# Every target works in a fresh clone. The first one creates .venv from the version ranges in pyproject.toml.
 
 PYTHON ?= python3
 VENV ?= .venv
@@ -7,21 +7,22 @@ BIN := $(VENV)/bin
 READY := $(VENV)/.ready
 SOURCES := argosy bench sql_lite_frontend txn ranges node
 
-.PHONY: help demo test soak fuzz chaos compiled test-compiled check check-format check-lint check-types check-floors check-tidy fix bench mutants clean
+.PHONY: help demo test soak fuzz chaos compiled test-compiled check check-format check-lint check-types check-layers check-tidy fix bench mutants clean
 .DEFAULT_GOAL := help
 
 help:
-	@echo "make demo    three nodes, a loaded table, a killed node, a joined one: under two minutes"
-	@echo "make test    all tests; warnings are errors"
-	@echo "make soak    fresh seeds of the simulator, all cores, MINUTES=10; SEED= repeats them"
-	@echo "make fuzz    feeds damaged input to the decoders for two minutes; SEED= repeats a run"
-	@echo "make chaos   runs real processes under faults for five minutes; SEED=, FAULTS=, DURATION="
-	@echo "make check   format, lint, types, floors, dead code, tidiness; changes nothing"
-	@echo "make mutants planted bugs, each found by the simulated world; half an hour, or PART=raft in less"
-	@echo "make fix     what of it can be mended by itself"
-	@echo "make compiled  build/compiled: the same, half as many more writes a second, also for make bench; needs a C compiler"
-	@echo "make test-compiled  builds it, and has clusters of it tested"
-	@echo "make bench   ten minutes of measurements, beside the peers that are installed; one report: bench-report/report.html"
+	@echo "make demo           Load three nodes, kill one, replace it and verify the data (under 2 minutes)."
+	@echo "make test           Run all tests, with warnings as errors. TESTS=path runs a subset."
+	@echo "make check          Check formatting, lint, types, import layers and tidiness. Changes nothing."
+	@echo "make fix            Format the code and apply automatic lint fixes."
+	@echo "make soak           Run the simulator with new seeds on all cores. Options: MINUTES=10, SEED=."
+	@echo "make fuzz           Feed damaged input to the decoders for 2 minutes. SEED= repeats a run."
+	@echo "make chaos          Run real nodes under faults for 5 minutes. Options: SEED=, FAULTS=, DURATION=."
+	@echo "make mutants        Check that the simulator finds injected bugs (30 minutes; PART=raft for less)."
+	@echo "make bench          Run the benchmarks for 10 minutes and write bench-report/report.html."
+	@echo "make compiled       Build a faster, compiled Argosy in build/compiled. Needs a C compiler."
+	@echo "make test-compiled  Build the compiled version and run the real-process tests on it."
+	@echo "make clean          Remove the virtual environment, the build output and the caches."
 
 $(READY): pyproject.toml
 	@test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
@@ -31,7 +32,7 @@ $(READY): pyproject.toml
 demo: $(READY)
 	$(BIN)/python -m argosy.bench.demo
 
-# Three processes for two cores: some tests wait for nodes, while others simulate them. TESTS=tests/raft runs a part.
+# Three workers suit two cores, because some tests mostly wait for node processes while others are CPU-bound.
 test: $(READY)
 	$(BIN)/python -m pytest --numprocesses 3 --dist worksteal $(TESTS)
 
@@ -46,8 +47,8 @@ chaos: $(READY)
 	$(BIN)/python -m tests.chaos $(if $(SEED),--seed $(SEED)) $(if $(FAULTS),--faults $(FAULTS)) \
 		$(if $(DURATION),--seconds $(DURATION))
 
-# `make -k check` goes on after the first finding.
-CHECKS := format lint types floors tidy
+# `make -k check` continues after a check fails.
+CHECKS := format lint types layers tidy
 check: $(CHECKS:%=check-%)
 
 check-format: $(READY)
@@ -56,7 +57,7 @@ check-lint: $(READY)
 	$(BIN)/ruff check --no-cache $(SOURCES) tests
 check-types: $(READY)
 	$(BIN)/mypy --strict --cache-dir $(VENV)/mypy
-check-floors: $(READY)
+check-layers: $(READY)
 	$(BIN)/lint-imports --no-cache
 check-tidy: $(READY)
 	$(BIN)/python -B -m tests.tidy
@@ -65,23 +66,23 @@ fix: $(READY)
 	$(BIN)/ruff format --no-cache $(SOURCES) tests
 	$(BIN)/ruff check --no-cache --fix $(SOURCES) tests
 
-# Ends with one file to read, bench-report/report.html (OUTPUT=folder). Ctrl-C reports what was measured by then.
+# OUTPUT=directory replaces bench-report. After Ctrl-C, the report covers the finished measurements.
 bench: $(READY)
 	$(BIN)/python -m argosy.bench suite $(if $(OUTPUT),--output $(OUTPUT))
 
-# `make bench` and `python -m bench` then measure this form. What lay in build/ before would get into it.
+# `make bench` and `argosy bench` then measure this build. build/ is removed first, or stale files would be included.
 compiled: $(READY)
 	rm -rf build
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --target build/compiled \
 		--config-settings compile=yes .
 
-# What only the compiled form does wrong shows in real processes; other tests put parts of their own into a node.
+# Only the real-process tests run here. The others inject their own components into a node, which compiled classes refuse.
 test-compiled: compiled
 	cp -r pyproject.toml tests build/compiled
 	cd build/compiled && PYTHONPATH=$$PWD $(abspath $(BIN))/python -m pytest --numprocesses 3 --dist worksteal \
 		tests/live tests/bench
 
-# Each planted bug must be found by the simulated world. PART=raft, leases, node, link, disk, ranges, txn or sql runs a part.
+# The simulator must find every injected bug. PART is one of raft, leases, node, link, disk, ranges, txn and sql.
 mutants: $(READY)
 	$(BIN)/python -m tests.mutants $(if $(PART),--part $(PART))
 

@@ -1,7 +1,7 @@
-"""`python -m bench` (also `argosy bench`): the command line of the bench.
+"""The `argosy bench` command line.
 
-Owns the options and the exit codes: 0 done, 1 a measurement cannot be trusted (one line says why), 130 interrupted.
-Imports are late, so that `--help` is quick. Read next: bench/__init__.py.
+The exit code is 0 on success, 1 if a measurement is invalid (with a one-line reason), and 130 after an interrupt.
+Commands import their scenarios lazily to keep `--help` fast.
 """
 
 import os
@@ -39,7 +39,7 @@ MeasureFn = Callable[[Callable[[str], None]], Iterable[ResultRow]]
 
 
 def run_and_print(as_json: bool, measure: MeasureFn) -> None:
-    """Measure while telling of it, and print; JSON begins with a line on versions, machine, parameters and seed."""
+    """Run `measure` with progress output, and print its rows. JSON output starts with the environment row."""
     from argosy.bench.results.console import print_rows, progress_reporter
     from argosy.bench.results.environment import environment_row
 
@@ -51,14 +51,14 @@ def run_and_print(as_json: bool, measure: MeasureFn) -> None:
 
 
 class BenchGroup(click.Group):
-    """Tells why a measurement cannot be trusted in one line; lists its commands as they stand below."""
+    """A command group that reports a failed measurement in one line and lists commands in definition order."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        """The suite first, what it is made of next, tools last."""
+        """Return the commands in definition order: the suite, the single benchmarks, then the tools."""
         return list(self.commands)
 
     def invoke(self, ctx: click.Context) -> Any:
-        """Run the command."""
+        """Run the command, and turn failed measurements and interrupts into exit codes."""
         signal.signal(signal.SIGTERM, _on_sigterm)
         failure: BaseExceptionGroup[BaseException] | None = None
         try:
@@ -71,52 +71,61 @@ class BenchGroup(click.Group):
 
 
 def _on_sigterm(_: int, frame: FrameType | None) -> None:
-    """Whoever takes Ctrl-C just now takes this: trio and open databases must not be left in the middle of a step."""
+    """Forward SIGTERM to the current SIGINT handler, so that trio and open databases are not interrupted mid-step."""
     handler = signal.getsignal(signal.SIGINT)
     (handler if callable(handler) else signal.default_int_handler)(signal.SIGINT, frame)
 
 
 def _first_leaf_error(error: BaseException) -> BaseException:
-    """What stands innermost, of groups of groups."""
+    """Return the first exception that is not itself an exception group."""
     return _first_leaf_error(error.exceptions[0]) if isinstance(error, BaseExceptionGroup) else error
 
 
 def _prepare_output_dir(output: Path) -> None:
-    """Before anything is measured for a report: its folder is there. Raises ClickException."""
+    """Check for matplotlib and create the report directory, before any measurement. Raises ClickException."""
     if find_spec("matplotlib") is None:
-        text = "the report needs matplotlib for its pictures: pip install 'argosy[bench]'"
-        raise click.ClickException(f"{text}. All other commands do without.")
+        raise click.ClickException("the report needs matplotlib; run pip install '.[bench]' in a clone of Argosy")
     try:
         output.mkdir(parents=True, exist_ok=True)
     except OSError as error:
-        raise click.ClickException(f"{output} cannot be made: {error.strerror}") from error
+        raise click.ClickException(f"cannot create the directory {output}: {error.strerror}") from error
 
 
 @click.group(cls=BenchGroup, context_settings={"help_option_names": ["-h", "--help"], "show_default": True})
 def main() -> None:
-    """Measure Argosy on this machine: real processes over loopback, every commit synced, every read verified.
+    """Benchmark Argosy on this machine, with real processes over loopback.
 
-    Directories go to $ARGOSY_BENCH_DIR, else to /tmp, and are gone at the end. Ctrl-C ends all that was started.
+    Every commit is synced to disk and every read is verified. Data directories are created in $ARGOSY_BENCH_DIR
+    (default: /tmp) and removed at the end. Ctrl-C stops all processes that the benchmark started.
 
     \b
-    python -m bench suite --minutes 5                      as much as fits; then open bench-report/report.html
-    python -m bench kv --write --peer etcd --json          every run, with versions, machine and seed
-    python -m bench compare old.json new.json --fail       for a check of a change
+    Examples:
+      argosy bench suite --minutes 5
+      argosy bench kv --write --peer etcd --json > new.json
+      argosy bench compare old.json new.json --fail
     """
     if not Path(os.environ.get("ARGOSY_BENCH_DIR") or ".").is_dir():
-        raise click.ClickException(f"ARGOSY_BENCH_DIR is no folder: {os.environ['ARGOSY_BENCH_DIR']}")
+        raise click.ClickException(f"ARGOSY_BENCH_DIR is not a directory: {os.environ['ARGOSY_BENCH_DIR']}")
 
 
-@main.command(short_help="Everything in ten minutes, and one report to read: begin here.")
-@click.option("--output", default="bench-report", type=click.Path(file_okay=False, path_type=Path), help="A folder.")
-@click.option("--minutes", default=10.0, type=StrictFloatRange(0.1), help="No part begins that would take longer.")
-@click.option("--only", multiple=True, type=click.Choice(SECTION_NAMES), help="This part; may be repeated. Else all.")
+@main.command(short_help="Run the main benchmarks and write a report. Start here.")
+@click.option(
+    "--output",
+    default="bench-report",
+    type=click.Path(file_okay=False, path_type=Path),
+    help="Write the report to this directory.",
+)
+@click.option(
+    "--minutes", default=10.0, type=StrictFloatRange(0.1), help="Skip sections that would exceed this time limit."
+)
+@click.option("--only", multiple=True, type=click.Choice(SECTION_NAMES), help="Run only this section. May be repeated.")
 @seed_option
 def suite(output: Path, minutes: float, only: tuple[str, ...], seed: int) -> None:
-    """All parts in turn, with the peers that are installed, and one report: report.html, with its pictures inside.
+    """Run the main benchmarks and write the report to report.html.
 
-    The folder also gets the pictures as PNG files and results.json, the rows that `compare` and `report` read. Ctrl-C
-    stops cleanly: what was measured by then is reported, and the exit code is 130.
+    Argosy is compared with etcd if etcd is installed. The output directory also receives the plots as PNG files, and
+    results.json for the `compare` and `report` commands. After Ctrl-C, the report covers the finished measurements and
+    the exit code is 130.
     """
     _prepare_output_dir(output)
     from argosy.bench.results.console import progress_reporter
@@ -132,50 +141,68 @@ def suite(output: Path, minutes: float, only: tuple[str, ...], seed: int) -> Non
         sys.exit(EXIT_INTERRUPTED)
 
 
-@main.command(short_help="Make the report anew from the results of a suite.")
+@main.command(short_help="Rebuild the report from the results of a suite.")
 @click.argument("results", type=click.Path(exists=True, dir_okay=False, path_type=Path))
-@click.option("--output", default="bench-report", type=click.Path(file_okay=False, path_type=Path), help="A folder.")
+@click.option(
+    "--output",
+    default="bench-report",
+    type=click.Path(file_okay=False, path_type=Path),
+    help="Write the report to this directory.",
+)
 def report(results: Path, output: Path) -> None:
-    """Make the report anew from the results.json of `suite`, without measuring."""
+    """Rebuild the report from the results.json file of `argosy bench suite`, without measuring again."""
     _prepare_output_dir(output)
     from argosy.bench.results.compare import read_results
     from argosy.bench.suite import html
 
     rows = read_results(results)
     if not any("part" in row for row in rows):
-        raise click.ClickException(f"{results} has no results of `suite`")
+        raise click.ClickException(
+            f"{results} contains no suite results; pass a results.json from `argosy bench suite`"
+        )
     click.echo(html.write_report(output, rows))
 
 
-@main.command(short_help="Puts, gets, and YCSB's mixes A to F; puts and gets beside etcd.")
-@click.option("--nodes", default=3, type=click.IntRange(1, NODES_MAX), help="Node processes.")
-@click.option("--connections", default=64, type=click.IntRange(1, 4096), help="TCP connections.")
-@click.option("--inflight", default=1, type=click.IntRange(1, 1024), help="Requests in flight on each.")
-@click.option("--ranges", default=1, type=click.IntRange(1, 1024), help="Ranges that the keys are spread over.")
-@click.option("--read", "operation", flag_value="get", help="Linearizable gets.")
-@click.option("--write", "operation", flag_value="put", default="put", help="Puts of 100 bytes.")
-@click.option("--ycsb", "mixes", multiple=True, type=click.Choice("ABCDEF"), help="This YCSB mix; may be repeated.")
+@main.command(short_help="Measure puts, gets or the YCSB workloads A to F.")
+@click.option("--nodes", default=3, type=click.IntRange(1, NODES_MAX), help="Start this many nodes.")
+@click.option("--connections", default=64, type=click.IntRange(1, 4096), help="Open this many TCP connections.")
 @click.option(
-    "--keys", type=click.Choice(["uniform", "zipfian", "latest"]), help="YCSB: which; else as the mix has it."
+    "--inflight", default=1, type=click.IntRange(1, 1024), help="Keep this many requests in flight per connection."
 )
-@click.option("--records", default=10_000, type=click.IntRange(100, 10_000_000), help="YCSB: records at first.")
-@click.option("--value-bytes", default=1_000, type=click.IntRange(100, 1 << 20), help="YCSB: size of a record.")
-@click.option("--seconds", default=5.0, type=SECONDS_TYPE, help="Length of each run.")
-@click.option("--runs", default=3, type=click.IntRange(1), help="Runs; the medians are printed.")
-@click.option("--peer", type=click.Choice(["etcd"]), help="Take turns with etcd, and print the ratios. Not for YCSB.")
+@click.option("--ranges", default=1, type=click.IntRange(1, 1024), help="Spread the keys over this many ranges.")
+@click.option("--read", "operation", flag_value="get", help="Measure linearizable gets.")
+@click.option("--write", "operation", flag_value="put", default="put", help="Measure puts of 100 bytes.")
+@click.option(
+    "--ycsb", "mixes", multiple=True, type=click.Choice("ABCDEF"), help="Run this YCSB workload. May be repeated."
+)
+@click.option(
+    "--keys",
+    type=click.Choice(["uniform", "zipfian", "latest"]),
+    help="Override the key distribution of the YCSB workload.",
+)
+@click.option(
+    "--records", default=10_000, type=click.IntRange(100, 10_000_000), help="Load this many YCSB records first."
+)
+@click.option("--value-bytes", default=1_000, type=click.IntRange(100, 1 << 20), help="Use YCSB records of this size.")
+@click.option("--seconds", default=5.0, type=SECONDS_TYPE, help="Make each run this long.")
+@click.option("--runs", default=3, type=click.IntRange(1), help="Report the median of this many runs.")
+@click.option("--peer", type=click.Choice(["etcd"]), help="Alternate with etcd and print the ratios. Not for --ycsb.")
 @seed_option
 @json_option
 def kv(as_json: bool, peer: str | None, operation: str, mixes: tuple[str, ...], keys: str | None, **shape: Any) -> None:
-    """One-shot operations, every commit synced: puts or gets over the wire, or YCSB's mixes.
+    """Measure single puts or gets, or the YCSB workloads.
 
     \b
-    A  50 % reads, 50 % updates, zipfian          D  95 % reads of new records, 5 % inserts, latest
-    B  95 % reads, 5 % updates, zipfian           E  95 % scans of up to 100 records, 5 % inserts, zipfian
-    C  reads only, zipfian                        F  50 % reads, 50 % read-modify-writes, zipfian
+    A  50% reads, 50% updates (zipfian)
+    B  95% reads, 5% updates (zipfian)
+    C  reads only (zipfian)
+    D  95% reads of new records, 5% inserts (latest)
+    E  95% scans of up to 100 records, 5% inserts (zipfian)
+    F  50% reads, 50% read-modify-writes (zipfian)
 
-    Puts and gets come from a lean process that speaks the wire protocol, to keys chosen uniformly; the value of each
-    get is checked. YCSB goes through the client library, in this process; every value read must have been written for
-    its key, scans miss nothing, and at the end all is read back. Several mixes follow each other on one cluster.
+    Puts and gets come from a lightweight process that speaks the wire protocol. It picks keys uniformly and checks the
+    value of every get. YCSB uses the client library. It checks that every value read was written for its key and that
+    scans miss nothing, and it reads all records back at the end. Several workloads run in sequence on one cluster.
     """
     reject_ignored_options(
         ("operation", "peer") if mixes else ("keys", "records", "value_bytes"), "with" if mixes else "without"
@@ -187,16 +214,16 @@ def kv(as_json: bool, peer: str | None, operation: str, mixes: tuple[str, ...], 
         return
     from argosy.bench.scenarios.kv import KvParams, run
 
-    plain = {name: value for name, value in shape.items() if name not in ("records", "value_bytes")}
-    run_and_print(as_json, lambda progress: run(KvParams(operation=operation, **plain), peer, progress))
+    kv_options = {name: value for name, value in shape.items() if name not in ("records", "value_bytes")}
+    run_and_print(as_json, lambda progress: run(KvParams(operation=operation, **kv_options), peer, progress))
 
 
 @main.command(short_help="Measure goodput at 2 and 10 times the sustainable load.")
-@click.option("--nodes", default=3, type=click.IntRange(1, NODES_MAX), help="Node processes.")
-@click.option("--read", "operation", flag_value="get", help="Linearizable gets.")
-@click.option("--write", "operation", flag_value="put", default="put", help="Puts of 100 bytes.")
-@click.option("--seconds", default=4.0, type=SECONDS_TYPE, help="Length of each run.")
-@click.option("--runs", default=3, type=click.IntRange(1), help="Rounds; the medians are printed.")
+@click.option("--nodes", default=3, type=click.IntRange(1, NODES_MAX), help="Start this many nodes.")
+@click.option("--read", "operation", flag_value="get", help="Measure linearizable gets.")
+@click.option("--write", "operation", flag_value="put", default="put", help="Measure puts of 100 bytes.")
+@click.option("--seconds", default=4.0, type=SECONDS_TYPE, help="Make each run this long.")
+@click.option("--runs", default=3, type=click.IntRange(1), help="Report the median of this many rounds.")
 @json_option
 def overload(nodes: int, operation: str, seconds: float, runs: int, as_json: bool) -> None:
     """Offer 1, 2 and 10 times the sustainable load in an open loop, and compare the goodput with the peak.
@@ -209,183 +236,208 @@ def overload(nodes: int, operation: str, seconds: float, runs: int, as_json: boo
     run_and_print(as_json, lambda progress: run(nodes, operation, seconds, runs, progress))
 
 
-@main.command(short_help="One node in this process, beside SQLite and bare LMDB.")
-@click.option("--seconds", default=2.0, type=SECONDS_TYPE, help="Length of each run.")
-@click.option("--runs", default=3, type=click.IntRange(1), help="Runs of each store, in turns.")
+@main.command(short_help="Compare an embedded database with SQLite and LMDB.")
+@click.option("--seconds", default=2.0, type=SECONDS_TYPE, help="Make each run this long.")
+@click.option("--runs", default=3, type=click.IntRange(1), help="Measure each store this many times.")
 @seed_option
 @json_option
 def embedded(seconds: float, runs: int, seed: int, as_json: bool) -> None:
-    """One node in this process beside sqlite3 and bare LMDB on files: point gets and durable puts, in turns."""
+    """Compare point gets and durable puts of an embedded database with SQLite and LMDB, in alternating runs."""
     from argosy.bench.scenarios.embedded import run
 
     run_and_print(as_json, lambda progress: run(seconds, runs, seed, progress))
 
 
-@main.command(short_help="SQL in this process through argosy.dbapi, beside SQLite.")
-@click.option("--seconds", default=1.0, type=SECONDS_TYPE, help="Length of each run.")
-@click.option("--runs", default=3, type=click.IntRange(1), help="Runs of each store, in turns.")
+@main.command(short_help="Compare embedded SQL with SQLite.")
+@click.option("--seconds", default=1.0, type=SECONDS_TYPE, help="Make each run this long.")
+@click.option("--runs", default=3, type=click.IntRange(1), help="Measure each store this many times.")
 @seed_option
 @json_option
 def sql(seconds: float, runs: int, seed: int, as_json: bool) -> None:
-    """SQL through the driver on a node in this process, beside sqlite3 on a file, in turns.
+    """Compare embedded SQL through argosy.dbapi with SQLite, in alternating runs.
 
-    A SELECT and an UPDATE by primary key, a join of ten rows, an aggregate over 100,000 rows, and rows loaded by
-    executemany. sqlite3 runs in WAL mode with synchronous=FULL; every row that is read is verified.
+    The statements are a SELECT and an UPDATE by primary key, a join of ten rows, an aggregate over 100,000 rows, and a
+    bulk load with executemany. SQLite uses a file in WAL mode with synchronous=FULL. Every row read is verified.
     """
     from argosy.bench.scenarios.sql import run
 
     run_and_print(as_json, lambda progress: chain.from_iterable(run(seconds, runs, seed, progress)))
 
 
-@main.command(short_help="Transactions over several ranges; beside etcd's on one key.")
-@click.option("--nodes", default=3, type=click.IntRange(1, NODES_MAX), help="Node processes.")
-@click.option("--clients", default=64, type=click.IntRange(1, 1024), help="Clients, each with one transfer at a time.")
-@click.option("--connections", default=1, type=click.IntRange(1, 1024), help="Connections that our clients share.")
-@click.option("--ranges", default=2, type=click.IntRange(2, 64), help="Ranges that the accounts lie in.")
-@click.option("--accounts", default=10_000, type=click.IntRange(10, 1_000_000), help="Accounts in each range.")
-@click.option("--seconds", default=5.0, type=SECONDS_TYPE, help="Length of each run.")
-@click.option("--runs", default=3, type=click.IntRange(1), help="Runs; the medians are printed.")
-@click.option("--peer", type=click.Choice(["etcd"]), help="Take turns with etcd, and print the ratios.")
+@main.command(short_help="Measure transactions that span two ranges.")
+@click.option("--nodes", default=3, type=click.IntRange(1, NODES_MAX), help="Start this many nodes.")
+@click.option("--clients", default=64, type=click.IntRange(1, 1024), help="Run this many concurrent clients.")
+@click.option(
+    "--connections",
+    default=1,
+    type=click.IntRange(1, 1024),
+    help="Share this many connections among the Argosy clients.",
+)
+@click.option("--ranges", default=2, type=click.IntRange(2, 64), help="Spread the accounts over this many ranges.")
+@click.option(
+    "--accounts", default=10_000, type=click.IntRange(10, 1_000_000), help="Create this many accounts per range."
+)
+@click.option("--seconds", default=5.0, type=SECONDS_TYPE, help="Make each run this long.")
+@click.option("--runs", default=3, type=click.IntRange(1), help="Report the median of this many runs.")
+@click.option("--peer", type=click.Choice(["etcd"]), help="Alternate with etcd and print the ratios.")
 @seed_option
 @json_option
 def bank(as_json: bool, peer: str | None, **shape: Any) -> None:
-    """Transactions over two ranges that are led from different nodes: money moves between accounts.
+    """Measure bank transfers between ranges whose leaders are on different nodes.
 
-    Each transfer reads two keys in two ranges and writes both, strictly serializable. At the end all accounts are
-    added up, as they are and as they were when some of the transfers were committed: the sum must be that of the
-    beginning. With --peer etcd, etcd's compare-and-put transaction on one key is measured between our runs, from as
-    many clients.
+    Each transfer is a strictly serializable transaction that reads and writes two keys in two ranges. At the end, the
+    total balance must equal the initial total, both in the latest state and at the commit timestamps of some transfers.
+    With --peer etcd, the runs alternate with etcd's compare-and-put transaction on one key, from the same number of
+    clients.
     """
     from argosy.bench.scenarios.bank import BankParams, run
 
     if shape["clients"] % shape["connections"]:
-        raise click.UsageError("--clients must be a multiple of --connections, which share them evenly")
+        raise click.UsageError("--clients must be a multiple of --connections")
     run_and_print(as_json, lambda progress: run(BankParams(**shape), peer, progress))
 
 
-@main.command(short_help="What a request costs with 1, 3, 5, 7 and 9 nodes.")
-@click.option("--nodes", "sizes", default="1,3,5,7,9", callback=parse_cluster_sizes, help="Sizes, in this order.")
-@click.option("--connections", default=16, type=click.IntRange(1, 512), help="TCP connections for each node.")
-@click.option("--inflight", default=16, type=click.IntRange(1, 1024), help="Requests in flight on each.")
-@click.option("--ranges", default=2, type=click.IntRange(1, 64), help="Ranges for each node, spread over all.")
-@click.option("--read", "operation", flag_value="get", help="Linearizable gets.")
-@click.option("--write", "operation", flag_value="put", default="put", help="Puts of 100 bytes.")
-@click.option("--seconds", default=3.0, type=SECONDS_TYPE, help="Length of each run.")
-@click.option("--runs", default=3, type=click.IntRange(1), help="Runs of each size; the medians are printed.")
+@main.command(short_help="Measure the cost of a request with 1 to 9 nodes.")
+@click.option(
+    "--nodes",
+    "sizes",
+    default="1,3,5,7,9",
+    callback=parse_cluster_sizes,
+    help="Measure these cluster sizes, in this order.",
+)
+@click.option("--connections", default=16, type=click.IntRange(1, 512), help="Open this many TCP connections per node.")
+@click.option(
+    "--inflight", default=16, type=click.IntRange(1, 1024), help="Keep this many requests in flight per connection."
+)
+@click.option("--ranges", default=2, type=click.IntRange(1, 64), help="Create this many ranges per node.")
+@click.option("--read", "operation", flag_value="get", help="Measure linearizable gets.")
+@click.option("--write", "operation", flag_value="put", default="put", help="Measure puts of 100 bytes.")
+@click.option("--seconds", default=3.0, type=SECONDS_TYPE, help="Make each run this long.")
+@click.option("--runs", default=3, type=click.IntRange(1), help="Report the median of this many runs per size.")
 @seed_option
 @json_option
 def scale(as_json: bool, **shape: Any) -> None:
-    """Throughput, latency and CPU against the number of nodes.
+    """Measure throughput, latency and CPU time for several cluster sizes.
 
-    All nodes and the load run on this machine and share its cores, so throughput cannot grow with the nodes. What
-    can be seen is whether a request costs more where there are more nodes: `per_cpu_second` is how many requests are
-    answered for each CPU second of all nodes together. `cores_of_nodes`, `cores_of_load` (the generator) and
-    `cores_of_others` say who used the cores; `limit` is "cores" where these were full with nodes and load, "others"
-    where somebody else took a good part of them, else "waiting": for disk and rounds.
+    All nodes and the load share this machine's cores, so throughput cannot grow with the cluster. The benchmark shows
+    whether a request costs more in a larger cluster: `per_cpu_second` is the number of requests per CPU second of all
+    nodes together.
+
+    `cores_of_nodes`, `cores_of_load` and `cores_of_others` give the cores used by the nodes, the load generator and
+    other programs. `limit` names the bottleneck: "cores" if the nodes and the load saturate the cores, "others" if
+    other programs take more than a fifth of the saturated cores, and "waiting" if requests wait for the disk and the
+    network.
     """
     from argosy.bench.scenarios.scale import ScaleParams, run
 
     run_and_print(as_json, lambda progress: run(ScaleParams(**shape), progress))
 
 
-@main.command(short_help="Latency through a split, a move, a leader's death, a join.")
-@click.option("--per-second", default=300.0, type=StrictFloatRange(10), help="Requests a second.")
-@click.option("--ranges", default=4, type=click.IntRange(1, 64), help="Ranges at first.")
-@click.option("--calm", default=3.0, type=StrictFloatRange(0.5), help="Seconds after each event before the next.")
+@main.command(short_help="Measure latency during a split, move, crash and join.")
+@click.option("--per-second", default=300.0, type=StrictFloatRange(10), help="Send requests at this rate.")
+@click.option("--ranges", default=4, type=click.IntRange(1, 64), help="Start with this many ranges.")
+@click.option("--calm", default=3.0, type=StrictFloatRange(0.5), help="Wait this many seconds after each event.")
 @seed_option
 @json_option
 def events(as_json: bool, **shape: Any) -> None:
-    """Latency over time: a range splits, a replica moves, a leader is killed with SIGKILL, a node joins.
+    """Measure latency while a range splits, a replica moves, a leader is killed and a node joins.
 
-    Reads and updates come at a steady pace whatever becomes of those before, so that a pause is seen by all who ask in
-    it; every value read is verified. A line for each event tells how long it took to be complete, and the latencies
-    until the next one. With --json a last line has the timeline: p50, p99 and max of every 100 ms.
+    Reads and updates arrive at a fixed rate, whether or not earlier requests have finished, so an outage affects every
+    request that is due during it. Every value read is verified. The output has one line per event, with its duration
+    and the latencies until the next event. With --json, the last line has the p50, p99 and maximum latency for every
+    100 ms.
     """
     from argosy.bench.scenarios.events import EventsParams, run
 
     run_and_print(as_json, lambda progress: run(EventsParams(**shape), progress))
 
 
-@main.command(short_help="What ranges cost that nobody asks for anything.")
-@click.option("--ranges", default=10_000, type=click.IntRange(10, 100_000), help="Idle ranges.")
-@click.option("--seconds", default=10.0, type=SECONDS_TYPE, help="How long to watch them do nothing.")
+@main.command(short_help="Measure the CPU and memory cost of idle ranges.")
+@click.option("--ranges", default=10_000, type=click.IntRange(10, 100_000), help="Create this many ranges.")
+@click.option("--seconds", default=10.0, type=SECONDS_TYPE, help="Observe the idle cluster for this long.")
 @json_option
 def idle(ranges: int, seconds: float, as_json: bool) -> None:
-    """What many ranges cost that nobody asks for anything."""
+    """Measure the CPU and memory cost of ranges that receive no requests."""
     from argosy.bench.scenarios.idle import run
 
     run_and_print(as_json, lambda progress: run(ranges, seconds, progress))
 
 
-@main.command(short_help="From a leader's death to the next acknowledged write.")
-@click.option("--trials", default=10, type=click.IntRange(1, 100), help="Leaders killed.")
+@main.command(short_help="Measure the write outage after a leader is killed.")
+@click.option("--trials", default=10, type=click.IntRange(1, 100), help="Kill the leader this many times.")
 @json_option
 def failover(trials: int, as_json: bool) -> None:
-    """From the SIGKILL of a range's leader to the next acknowledged write."""
+    """Measure the time from the SIGKILL of a range's leader to the next acknowledged write."""
     from argosy.bench.scenarios.failover import run
 
     run_and_print(as_json, lambda progress: run(trials, progress))
 
 
-@main.command(short_help="How fast simulated time passes.")
-@click.option("--seconds", default=60.0, type=StrictFloatRange(1), help="Simulated seconds of faults.")
-@click.option("--runs", default=3, type=click.IntRange(1), help="Seeds, each a run of its own.")
-@click.option("--profile", is_flag=True, help="Print where the time goes.")
+@main.command(short_help="Measure the speed of the simulator.")
+@click.option(
+    "--seconds", default=60.0, type=StrictFloatRange(1), help="Inject faults for this many simulated seconds."
+)
+@click.option("--runs", default=3, type=click.IntRange(1), help="Run this many seeds.")
+@click.option("--profile", is_flag=True, help="Print a CPU profile of each run.")
 @json_option
 def simulator(seconds: float, runs: int, profile: bool, as_json: bool) -> None:
-    """How fast simulated time passes: three nodes, ten ranges, a hundred writes a second, under faults."""
+    """Measure the speed of the simulator with three nodes, ten ranges, 100 writes per second and injected faults."""
     from argosy.bench.scenarios.simulator import run
 
     run_and_print(as_json, lambda progress: run(seconds, runs, profile, progress))
 
 
-@main.command(short_help="The placement policy alone, with a hundred thousand ranges.")
-@click.option("--nodes", default=100, type=click.IntRange(6, 1_000), help="Nodes, of which one dies.")
-@click.option("--ranges", default=100_000, type=click.IntRange(10, 1_000_000), help="Ranges.")
-@click.option("--mixed", is_flag=True, help="Replicas anywhere, so that each range has a placement of its own.")
+@main.command(short_help="Measure replica scheduling for a large cluster.")
+@click.option("--nodes", default=100, type=click.IntRange(6, 1_000), help="Model this many nodes, of which one dies.")
+@click.option("--ranges", default=100_000, type=click.IntRange(10, 1_000_000), help="Model this many ranges.")
+@click.option("--mixed", is_flag=True, help="Place replicas at random, so that few ranges share the same nodes.")
 @json_option
 def policy(nodes: int, ranges: int, mixed: bool, as_json: bool) -> None:
-    """The placement policy alone: a node dies; rounds and moves until all is well, and what a round costs."""
+    """Measure the scheduling of the placement driver on a model of a large cluster, without running any nodes.
+
+    One node dies. The output gives the rounds and moves needed to recover, and the CPU time per round.
+    """
     from argosy.bench.scenarios.policy import run
 
     run_and_print(as_json, lambda progress: run(nodes, ranges, mixed))
 
 
-@main.command(short_help="Do clients see what they were promised, also after a kill?")
-@click.option("--workload", default="bank", type=click.Choice(sorted(WORKLOADS)), help="What the clients do.")
-@click.option("--nodes", default=3, type=click.IntRange(1, NODES_MAX), help="Node processes.")
-@click.option("--clients", default=8, type=click.IntRange(1, 256), help="Clients, each with a connection.")
-@click.option("--seconds", default=10.0, type=SECONDS_TYPE, help="Length of the run.")
-@click.option("--operations", default=0, type=click.IntRange(0), help="End after so many operations; 0: by time.")
-@click.option("--kill", is_flag=True, help="SIGKILL a leading node in the middle, and start it again.")
-@click.option("--seed", default=0, help="Of what the clients choose.")
+@main.command(short_help="Check consistency on real nodes, optionally with a crash.")
+@click.option("--workload", default="bank", type=click.Choice(sorted(WORKLOADS)), help="Run this workload.")
+@click.option("--nodes", default=3, type=click.IntRange(1, NODES_MAX), help="Start this many nodes.")
+@click.option("--clients", default=8, type=click.IntRange(1, 256), help="Run this many clients, one per connection.")
+@click.option("--seconds", default=10.0, type=SECONDS_TYPE, help="Run for this long.")
+@click.option(
+    "--operations", default=0, type=click.IntRange(0), help="Stop after this many operations; 0 uses --seconds."
+)
+@click.option("--kill", is_flag=True, help="Kill the node with the most leaders during the run, and restart it.")
+@click.option("--seed", default=0, help="Seed the random choices of the clients.")
 @json_option
 def check(as_json: bool, **shape: Any) -> None:
-    """A workload that checks itself: does what the clients saw keep the promises?"""
+    """Run a workload on real nodes, and check what the clients observed against the consistency guarantees."""
     from argosy.bench.scenarios.check import CheckParams, run
 
     run_and_print(as_json, lambda progress: [run(CheckParams(**shape))])
 
 
-@main.command(short_help="What changed beyond noise between two files of results.")
+@main.command(short_help="Compare two result files.")
 @click.argument("old", type=click.Path(exists=True, dir_okay=False, path_type=Path))
 @click.argument("new", type=click.Path(exists=True, dir_okay=False, path_type=Path))
-@click.option("--fail", is_flag=True, help="Exit code 1 if something got worse.")
-@click.option("--all", "everything", is_flag=True, help="Print what did not change, too.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON lines, of all figures.")
+@click.option("--fail", is_flag=True, help="Exit with code 1 if a metric got worse.")
+@click.option("--all", "everything", is_flag=True, help="Also print the metrics that did not change.")
+@click.option("--json", "as_json", is_flag=True, help="Print all metrics as JSON lines.")
 def compare(old: Path, new: Path, fail: bool, everything: bool, as_json: bool) -> None:
-    """What changed beyond noise between two files of --json lines, or of `suite`.
+    """Compare two result files from --json or `argosy bench suite`, and print the changes that exceed noise.
 
-    Rows of the same peer, operation and shape are compared; several of them in one file count as more runs. A figure
-    has changed if the ranges of its runs do not overlap and the medians are 5 % apart or more; with fewer than three
-    runs in either file it is not judged.
+    Rows are matched by system, operation and parameters. Matching rows within one file count as additional runs. A
+    metric has changed if the ranges of its runs do not overlap and the medians differ by at least 5%. Metrics with
+    fewer than three runs in either file are not judged.
     """
-    from argosy.bench.results.compare import compare_results as changed
-    from argosy.bench.results.compare import machine_mismatch_warning, read_results
+    from argosy.bench.results.compare import compare_results, machine_mismatch_warning, read_results
     from argosy.bench.results.console import print_changes
 
     before, after = read_results(old), read_results(new)
-    changes, unmatched = changed(before, after)
+    changes, unmatched = compare_results(before, after)
     print_changes(changes, as_json, everything)
     for text in (*unmatched, machine_mismatch_warning(before, after)):
         if text:

@@ -1,7 +1,4 @@
-"""What several commands of the bench take: kinds of options, and the refusal of what would be ignored.
-
-Owns no command. Read next: bench/cli.py.
-"""
+"""Options and option checks that several benchmark commands share."""
 
 from collections.abc import Callable, Sequence
 from typing import Any, TypeVar
@@ -16,30 +13,33 @@ Command = TypeVar("Command", bound=Callable[..., Any])
 
 
 def json_option(command: Command) -> Command:
-    """Of every command that measures."""
-    text = "Print JSON lines: first versions, machine, parameters and seed, then the results with every single run."
+    """Add the --json option to a command."""
+    text = "Print JSON lines: the versions, machine and parameters, then the results with every run."
     return click.option("--json", "as_json", is_flag=True, help=text)(command)
 
 
 def seed_option(command: Command) -> Command:
-    """Of every command whose load is chosen by chance."""
-    return click.option("--seed", default=1, help="Of what the clients choose.")(command)
+    """Add the --seed option to a command."""
+    return click.option("--seed", default=1, help="Seed the random choices of the clients.")(command)
 
 
-SECONDS_TYPE = StrictFloatRange(0.01)  # of a run
+SECONDS_TYPE = StrictFloatRange(0.01)  # The duration of one run.
 
 
 def parse_cluster_sizes(command: click.Context, option: click.Parameter, text: str) -> tuple[int, ...]:
-    """Numbers between commas."""
+    """Parse a comma-separated list of node counts."""
     node_counts = tuple(int(part) if part.isdecimal() else 0 for part in text.split(","))
     if not all(1 <= size <= NODES_MAX for size in node_counts):
-        raise click.BadParameter(f"{text!r} is not numbers from 1 to {NODES_MAX}, separated by commas")
+        raise click.BadParameter(f"expected comma-separated numbers from 1 to {NODES_MAX}, got {text!r}")
     return node_counts
 
 
 def reject_ignored_options(names: Sequence[str], condition: str) -> None:
-    """Raises UsageError if one of these options was given, which would be ignored with --ycsb, or without."""
+    """Raise UsageError if the command line sets one of the options in `names`, which would have no effect.
+
+    `condition` is "with" if --ycsb is set, and "without" otherwise.
+    """
     command = click.get_current_context()
     for option in command.command.params:
         if option.name in names and command.get_parameter_source(option.name) is ParameterSource.COMMANDLINE:
-            raise click.UsageError(f"{' and '.join(option.opts)} says nothing {condition} --ycsb")
+            raise click.UsageError(f"{' or '.join(option.opts)} cannot be used {condition} --ycsb")

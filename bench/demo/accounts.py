@@ -1,8 +1,7 @@
-"""Money that moves between accounts in different ranges, from several clients at once.
+"""Concurrent clients that transfer money between accounts in different ranges.
 
-Owns the accounts (one per country, next to its airports) and the clients. The sum never changes, whatever becomes
-of a transfer: done, certainly not done (`Aborted`, `Unavailable`), or not known (`OutcomeUnknown`).
-Read next: bench/demo/__main__.py.
+There is one account per country, stored next to that country's airports. The total balance never changes, whether a
+transfer commits, definitely fails (`Aborted`, `Unavailable`) or has an unknown outcome (`OutcomeUnknown`).
 """
 
 import random
@@ -15,11 +14,11 @@ from argosy import Database, Transaction
 
 OPENING_BALANCE = 1_000
 CLIENTS = 4
-ACCOUNT_SUFFIX = "/~account"  # sorts after the country's airports
+ACCOUNT_SUFFIX = "/~account"  # Sorts after the country's airports.
 
 
 def account_key(country: str) -> bytes:
-    """The key of a country's account."""
+    """Return the key of a country's account."""
     return (country + ACCOUNT_SUFFIX).encode()
 
 
@@ -29,7 +28,7 @@ def open_accounts(db: Database, countries: list[str]) -> None:
 
 
 def total_balance(db: Database, countries: list[str]) -> int:
-    """The sum over all accounts, in one snapshot."""
+    """Return the sum of all accounts, read in one transaction."""
 
     def add_up(transaction: Transaction) -> int:
         return sum(int(each or 0) for each in transaction.get_many(map(account_key, countries)))
@@ -38,7 +37,7 @@ def total_balance(db: Database, countries: list[str]) -> int:
 
 
 def transfer(transaction: Transaction, source: str, target: str, amount: int) -> bool:
-    """Move an amount, unless the source has less; whether it moved."""
+    """Move `amount` between two accounts unless the source has less. Returns whether the money was moved."""
     source_balance, target_balance = (
         int(each or 0) for each in transaction.get_many([account_key(source), account_key(target)])
     )
@@ -51,7 +50,7 @@ def transfer(transaction: Transaction, source: str, target: str, amount: int) ->
 
 @dataclass(slots=True)
 class TransferStats:
-    """What the clients have done so far. `longest` is the longest time without any transfer done, in seconds."""
+    """Transfer counts by outcome. `longest_pause` is the longest time without a commit, in seconds."""
 
     committed: int = 0
     aborted: int = 0
@@ -63,7 +62,7 @@ class TransferStats:
     failure: BaseException | None = None
 
     def record_commit(self) -> None:
-        """One more is done."""
+        """Count a committed transfer and end the current pause."""
         with self.lock:
             now = time.monotonic()
             self.committed += 1
@@ -71,7 +70,7 @@ class TransferStats:
             self.last_commit_at = now
 
     def take_longest_pause(self) -> float:
-        """The longest pause since the last call, a running one included."""
+        """Return the longest pause since the previous call, including a pause that is still going on."""
         with self.lock:
             longest = max(self.longest_pause, time.monotonic() - self.last_commit_at)
             self.longest_pause = 0.0
@@ -79,7 +78,7 @@ class TransferStats:
 
 
 class TransferClients:
-    """Threads, each with a connection of its own, that transfer until told to stop."""
+    """Threads that run transfers until they are stopped, each on its own connection."""
 
     def __init__(self, address: str, countries: list[str]) -> None:
         self._address, self._countries = address, countries
@@ -88,13 +87,13 @@ class TransferClients:
         self._threads = [threading.Thread(target=self._run, args=(seed,), daemon=True) for seed in range(CLIENTS)]
 
     def start(self) -> None:
-        """Begin."""
+        """Start the threads."""
         self.stats.last_commit_at = time.monotonic()
         for each in self._threads:
             each.start()
 
     def stop(self) -> None:
-        """Finish what is under way, and end. Raises what a client failed by, if one did."""
+        """Wait for the running transfers and stop the threads. Re-raises the exception of a failed client."""
         self._stop.set()
         for each in self._threads:
             each.join()
@@ -107,7 +106,7 @@ class TransferClients:
                 rng = random.Random(seed)
                 while not self._stop.is_set():
                     self._transfer(db, rng)
-        except BaseException as error:  # told by `stop`, in the thread that can act on it
+        except BaseException as error:  # `stop` re-raises it in the main thread.
             self.stats.failure = error
 
     def _transfer(self, db: Database, rng: random.Random) -> None:

@@ -1,7 +1,4 @@
-"""The airports of the world as rows: key `country/code`, value JSON.
-
-Owns the form of the rows. Read next: bench/demo/__main__.py.
-"""
+"""The demo's data set: the world's airports, with the key `country/code` and a JSON value."""
 
 import json
 
@@ -9,7 +6,7 @@ import airportsdata
 
 
 def rows() -> dict[bytes, bytes]:
-    """Some 28,000 rows, in no order."""
+    """Return about 28,000 unsorted rows."""
     return {
         f"{each['country']}/{each['icao']}".encode(): json.dumps(each, ensure_ascii=False).encode()
         for each in airportsdata.load().values()
@@ -17,5 +14,5 @@ def rows() -> dict[bytes, bytes]:
 
 
 def countries() -> list[str]:
-    """The codes of all countries with an airport, ascending."""
+    """Return the sorted codes of all countries that have an airport."""
     return sorted({each["country"] for each in airportsdata.load().values()})

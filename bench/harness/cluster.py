@@ -1,8 +1,4 @@
-"""A cluster of real node processes on loopback, in directories of its own.
-
-Owns the processes and their directories, both gone at the end. Does not own load (bench/harness/load_generator.py).
-Read next: bench/harness/processes.py.
-"""
+"""A cluster of node processes on loopback. The processes and their temporary data directories are removed on exit."""
 
 import os
 import signal
@@ -27,23 +23,27 @@ from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettin
 from argosy.runtime import remote
 from argosy.txn.protocol.errors import Unavailable
 
-START_SECONDS_MAX = 90.0  # nine nodes need thirty where a processor is slow
+START_SECONDS_MAX = 90.0  # Nine nodes need 30 s on a slow processor.
 POLL_SECONDS = 0.05
-BACKOFF_SECONDS_MAX = 2.0  # between two orders of the same split
+BACKOFF_SECONDS_MAX = 2.0  # The longest delay between attempts at the same split.
 REQUEST_TIMEOUT_SECONDS = 10.0
-LOG_TAIL_LINES = 40  # of each node, shown when a measurement fails
+LOG_TAIL_LINES = 40  # Log lines printed per node when a measurement fails.
 CONCURRENT_SPLITS = 64
 SETTLE_POLL_SECONDS = 0.25
-STABLE_SECONDS = 5.0  # longer than a range rests between two moves
+STABLE_SECONDS = 5.0  # Longer than a range's cooldown between two moves.
 SETTLE_SECONDS_MAX = 90.0
-RULES = ClusterSettings(replicas=3, split_bytes=1 << 40)  # the ranges of a measurement are those asked for, and stay so
+# The split threshold is out of reach, so a benchmark keeps exactly the ranges that it creates.
+RULES = ClusterSettings(replicas=3, split_bytes=1 << 40)
 T = TypeVar("T")
 
 
 def wait_for(description: str, probe: Callable[[], T | None], timeout: float = START_SECONDS_MAX) -> T:
-    """Ask until there is an answer that is true; what is refused or out of reach counts as no answer."""
+    """Poll `probe` until it returns a truthy value, and return that value. Raises BenchFailed on timeout.
+
+    `NodeError` and `Unavailable` count as a falsy result.
+    """
     deadline = time.monotonic() + timeout
-    last: object = "no answer"
+    last: object = "no response"
     while time.monotonic() < deadline:
         try:
             result = probe()
@@ -53,11 +53,11 @@ def wait_for(description: str, probe: Callable[[], T | None], timeout: float = S
         except (NodeError, Unavailable) as error:
             last = error
         time.sleep(POLL_SECONDS)
-    raise BenchFailed(f"{description}: not within {timeout:.0f} s; last: {last}")
+    raise BenchFailed(f"timed out after {timeout:.0f} s waiting for {description} (last result: {last})")
 
 
 class ProcessCluster:
-    """Node processes 1 … n, of which node k is `processes[k - 1]`; `addresses` likewise."""
+    """Node processes in slots 1 to n. Slot k has the process `processes[k - 1]` and the address `addresses[k - 1]`."""
 
     def __init__(self, directory: str | None = None) -> None:
         base = directory or os.environ.get("ARGOSY_BENCH_DIR")
@@ -69,14 +69,14 @@ class ProcessCluster:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, _: TracebackType | None) -> None:
-        if isinstance(error, Exception):  # not Ctrl-C
+        if isinstance(error, Exception):  # Ctrl-C does not print the logs.
             self._print_logs()
         kill_and_clean_up(self.processes, self.directory)
 
     def start(self, count: int, rules: ClusterSettings | None = None) -> None:
-        """Bring up that many nodes, and wait until group 0 knows all of them and all ranges are healthy."""
+        """Start `count` nodes, and wait until the placement driver knows all of them and all ranges are healthy."""
         self.add_node()
-        wait_for("the first node answers", lambda: self.request(GetClusterStatus()))
+        wait_for("the first node to respond", lambda: self.request(GetClusterStatus()))
         if rules is not None:
             self.request(SetSettings(rules))
         for _ in range(count - 1):
@@ -84,37 +84,37 @@ class ProcessCluster:
         self.wait_healthy(count)
 
     def start_settled(self, count: int, keys: Sequence[bytes] = (), rules: ClusterSettings = RULES) -> None:
-        """Bring up that many nodes with ranges that begin at these keys, and wait until leaders move no more."""
+        """Start `count` nodes, split at `keys`, and wait until leaders and replicas stop moving."""
         self.start(count, rules)
         self.split_at(keys, SETTLE_SECONDS_MAX)
         self.wait_settled(len(keys) + 1)
         self.wait_healthy(count)
 
     def wait_settled(self, ranges: int) -> None:
-        """Wait until so many ranges of user keys have leaders, and neither these nor replicas move any more."""
+        """Wait until there are `ranges` user ranges, all have leaders, and no leader or replica moves any more."""
 
-        def placed() -> list[tuple[int, object]]:
-            return [(found.leader, found.descriptor) for found in self.ranges() if found.descriptor.end > USER_SPACE]
+        def placements() -> list[tuple[int, object]]:
+            return [(each.leader, each.descriptor) for each in self.ranges() if each.descriptor.end > USER_SPACE]
 
-        last, since = placed(), time.monotonic()
+        last, since = placements(), time.monotonic()
 
         def settled() -> bool:
             nonlocal last, since
             time.sleep(SETTLE_POLL_SECONDS)
-            found = placed()
-            if found != last:
-                last, since = found, time.monotonic()
+            current = placements()
+            if current != last:
+                last, since = current, time.monotonic()
             stable = ranges == 1 or time.monotonic() - since >= STABLE_SECONDS
-            return len(found) == ranges and all(leader for leader, _ in found) and stable
+            return len(current) == ranges and all(leader for leader, _ in current) and stable
 
-        wait_for("ranges that stay where they are", settled, SETTLE_SECONDS_MAX)
+        wait_for("the ranges to stop moving", settled, SETTLE_SECONDS_MAX)
 
     def leaders(self) -> list[int]:
-        """The node that leads each range of user keys, in key order; 0 where nobody has said so."""
-        return [found.leader for found in self.ranges() if found.descriptor.end > USER_SPACE]
+        """Return the leader's node id for each user range in key order, or 0 where the leader is unknown."""
+        return [status.leader for status in self.ranges() if status.descriptor.end > USER_SPACE]
 
     def add_node(self) -> int:
-        """Start one more node process, which joins the first node's cluster; returns its place, from 1."""
+        """Start another node process that joins the cluster, and return its slot."""
         address = f"127.0.0.1:{free_ports(1)[0]}"
         join = ["--join", ",".join(self.live_addresses())] if self.addresses else []
         self.addresses.append(address)
@@ -128,62 +128,65 @@ class ProcessCluster:
             return subprocess.Popen(command, stdout=log, stderr=log, stdin=subprocess.DEVNULL)
 
     def restart(self, slot: int, *extra_args: str) -> None:
-        """Start a node that was killed again, on its directory; `extra` are options of `argosy start`."""
+        """Restart a killed node on its data directory. `extra_args` are options of `argosy start`."""
         self.processes[slot - 1] = self._spawn(slot, list(extra_args))
 
     def kill(self, slot: int) -> None:
-        """SIGKILL a node, as a power cut would end it."""
+        """Kill a node with SIGKILL, and wait for its process to exit."""
         process = self.processes[slot - 1]
         process.send_signal(signal.SIGKILL)
         process.wait()
 
     def live_addresses(self) -> list[str]:
-        """Addresses of the nodes whose processes run."""
+        """Return the addresses of the nodes whose processes are running."""
         running = zip(self.addresses, self.processes, strict=False)
         return [address for address, process in running if process.poll() is None]
 
     def address(self) -> str:
-        """All living nodes' addresses, as a client takes them. Raises BenchFailed if there are none."""
-        living = self.live_addresses()
-        if not living:
-            raise BenchFailed("every node's process has ended")
-        return ",".join(living)
+        """Return the comma-separated addresses of all running nodes. Raises BenchFailed if there are none."""
+        addresses = self.live_addresses()
+        if not addresses:
+            raise BenchFailed("all node processes have exited")
+        return ",".join(addresses)
 
     def request(self, message: Any) -> Any:
-        """Group 0's answer to a message. Raises `Unavailable`, or BenchFailed if it was refused."""
-        with remote.admin_client(self.address(), None) as control:
-            reply = control(message)
+        """Return the placement driver's reply to a request. Raises `Unavailable`, or BenchFailed if refused."""
+        with remote.admin_client(self.address(), None) as send:
+            reply = send(message)
         if isinstance(reply, Refused):
             raise BenchFailed(f"{message}: {reply.reason}")
         return reply
 
     def wait_healthy(self, nodes: int, timeout: float = START_SECONDS_MAX) -> None:
-        """Wait until so many nodes are known and every range has its replicas, alive."""
+        """Wait until the cluster has `nodes` nodes and every range is fully replicated on live nodes."""
 
         def healthy() -> bool:
             if len(self.live_addresses()) < nodes:
                 raise BenchFailed(
-                    f"{nodes} nodes are to be healthy, but only {len(self.live_addresses())} processes run"
+                    f"expected {nodes} healthy nodes, but only {len(self.live_addresses())} processes are running"
                 )
             status = self.request(GetClusterStatus())
-            voters = (min(nodes, status.settings.replicas) - 1) // 2 * 2 + 1  # an odd number, as groups have it
-            whole = all(sum(each.is_voter for each in found.descriptor.replicas) >= voters for found in self.ranges())
-            safe = status.healthy and status.fault_tolerance >= (voters - 1) // 2  # group 0 counts too
-            return bool(whole and safe and status.nodes >= nodes and not status.active_operators)
+            voters = (min(nodes, status.settings.replicas) - 1) // 2 * 2 + 1  # Groups have an odd number of voters.
+            replicated = all(
+                sum(replica.is_voter for replica in each.descriptor.replicas) >= voters for each in self.ranges()
+            )
+            # The fault tolerance also covers the placement driver's own group.
+            safe = status.healthy and status.fault_tolerance >= (voters - 1) // 2
+            return bool(replicated and safe and status.nodes >= nodes and not status.active_operators)
 
         wait_for(f"{nodes} healthy nodes", healthy, timeout)
 
     def nodes(self) -> tuple[NodeStatus, ...]:
-        """Every node as group 0 sees it."""
-        found: tuple[NodeStatus, ...] = self.request(ListNodes()).nodes
-        return found
+        """Return the status of every node, as the placement driver sees it."""
+        statuses: tuple[NodeStatus, ...] = self.request(ListNodes()).nodes
+        return statuses
 
     def ranges(self) -> list[RangeStatus]:
-        """Every range in key order."""
+        """Return the status of every range, in key order."""
         return list_ranges(AdminSession(self.address(), None, as_json=False).request)
 
     def slot_of(self, node: int) -> int:
-        """Which process a node id is."""
+        """Return the slot of the process that runs the node with this id."""
         address = next(each.address for each in self.nodes() if each.node == node)
         return self.addresses.index(address) + 1
 
@@ -194,14 +197,17 @@ class ProcessCluster:
         progress: Callable[[int], None] = lambda done: None,
         key_space: bytes = USER_SPACE,
     ) -> None:
-        """Split so that a range begins at each of these keys of a space, in rounds that halve: all splits of a round
-        meet different ranges, and go on at once. `tell` hears how many are done."""
+        """Split so that a range starts at each of the sorted `keys` in `key_space`.
+
+        The splits run in rounds of bisection. Those of one round affect different ranges, so they run concurrently.
+        `progress` receives the number of finished splits.
+        """
         done = 0
         with remote.open_connection(self.address(), None) as (connection, driver):
 
-            def split_all(left: Iterator[bytes]) -> Coro[None]:
+            def split_all(remaining: Iterator[bytes]) -> Coro[None]:
                 nonlocal done
-                for key in left:
+                for key in remaining:
                     yield from split(key)
                     done += 1
                     progress(done)
@@ -211,21 +217,21 @@ class ProcessCluster:
                 pause = POLL_SECONDS
                 while not isinstance(reply, Done):
                     if connection.clock.now() > deadline:
-                        raise BenchFailed(f"no split at {key!r} within {timeout:.0f} s; last: {reply}")
+                        raise BenchFailed(f"could not split at {key!r} within {timeout:.0f} s (last reply: {reply})")
                     reply = yield from connection.core.router.call_pd(
                         AdminSplit(key_space + key), REQUEST_TIMEOUT_SECONDS
                     )
                     if not isinstance(reply, Done):
-                        yield Sleep(pause)  # the range rests from another change, or the nodes are busy
+                        yield Sleep(pause)  # The range is in its cooldown, or the nodes are busy.
                         pause = min(2 * pause, BACKOFF_SECONDS_MAX)
 
-            def everything() -> Coro[None]:
+            def split_by_level() -> Coro[None]:
                 for level in _bisection_levels(keys):
-                    left = iter(level)
-                    yield from Gather(tuple(split_all(left) for _ in range(min(len(level), CONCURRENT_SPLITS))))
+                    remaining = iter(level)
+                    yield from Gather(tuple(split_all(remaining) for _ in range(min(len(level), CONCURRENT_SPLITS))))
 
             deadline = connection.clock.now() + timeout
-            driver.run(everything())
+            driver.run(split_by_level())
 
     def _print_logs(self) -> None:
         for path in sorted(self.directory.glob("*.log")):
@@ -235,7 +241,7 @@ class ProcessCluster:
 
 
 def _bisection_levels(keys: Sequence[bytes]) -> list[list[bytes]]:
-    """The keys so that halves come first, each level between those before it."""
+    """Group sorted keys into levels: the middle key, then the middle keys of both halves, and so on."""
     levels, spans = [], [(0, len(keys))]
     while spans:
         level, deeper = [], []

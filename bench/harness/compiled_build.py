@@ -1,7 +1,6 @@
-"""Which form of Argosy a clone measures: the compiled one, once `make compiled` has made it of the same sources.
+"""Switches the benchmark to the compiled build if `make compiled` has built one from the clone's current sources.
 
-Owns that choice, and the way there: the command begins anew, with the modules of that form before its own. Does not own
-how they are built (argosy/building/backend.py). Read next: bench/cli.py.
+`argosy/building/backend.py` produces that build.
 """
 
 import os
@@ -12,13 +11,13 @@ from pathlib import Path
 from argosy.node.base.child_process import child_environment
 
 COMPILED_BUILD_DIR = "build/compiled"
-INTERPRETED_ENV_VAR = "ARGOSY_BENCH_PLAIN"  # where it is set, plain Python is measured in any case
+INTERPRETED_ENV_VAR = "ARGOSY_BENCH_PLAIN"  # Set this variable to measure interpreted Python in any case.
 
 
 def exec_compiled_build(root: Path) -> None:
-    """Begin this command anew in the compiled form of the clone at `home`, if it has one for this Python.
+    """Re-execute this command with the compiled build of the clone at `root`, if there is one for this Python.
 
-    One of other sources is left alone, and a line says so.
+    An outdated build is ignored with a warning.
     """
     build_dir = root / COMPILED_BUILD_DIR
     if os.environ.get(INTERPRETED_ENV_VAR) or not any(
@@ -27,7 +26,7 @@ def exec_compiled_build(root: Path) -> None:
         return
     if not _is_up_to_date(root, build_dir):
         print(
-            f"plain Python is measured: {COMPILED_BUILD_DIR} is of other sources; `make compiled` renews it",
+            f"measuring interpreted Python: {COMPILED_BUILD_DIR} is out of date; run `make compiled` to rebuild it",
             file=sys.stderr,
         )
         return
@@ -35,7 +34,7 @@ def exec_compiled_build(root: Path) -> None:
 
 
 def _is_up_to_date(root: Path, build_dir: Path) -> bool:
-    """Were these modules made of those that lie in the clone now?"""
+    """Return whether the build contains an identical copy of every source file in the clone."""
     # In a clone, most sub-packages of `argosy` are links.
     directories = os.walk(root / "argosy", followlinks=True)
     sources = [

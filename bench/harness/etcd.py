@@ -1,8 +1,7 @@
-"""etcd beside Argosy: three fresh members on loopback, synced disks, h2load as the load generator.
+"""The etcd baseline: three new members on loopback that sync to disk, with h2load as the load generator.
 
-Owns etcd's processes and how it is asked. h2load sends one fixed body, so every request has the same key, which
-costs etcd little; ours are spread over many keys. Needs `etcd` and `h2load` on the PATH (Debian: etcd-server,
-nghttp2-client). Read next: bench/results/console.py.
+h2load sends one fixed body, so every request uses the same key. That is cheap for etcd; Argosy's requests are spread
+over many keys. `etcd` and `h2load` must be on the PATH (Debian packages: etcd-server, nghttp2-client).
 """
 
 import os
@@ -22,38 +21,39 @@ KEY = b"key-000000000001"
 VALUE = b"v" * 100
 START_SECONDS_MAX = 30.0
 REQUESTS_MIN = 1000
-PROBE_REQUESTS = 200  # to each member, to find the leader
+PROBE_REQUESTS = 200  # Requests sent to each member to find the leader.
 LOAD_TIMEOUT_SECONDS = 300.0
 
-# Protobuf by hand: (field number << 3 | 2), length, bytes. All lengths here are below 128.
+# These protobuf messages are encoded directly as (field number << 3 | 2), length, bytes. All lengths are below 128.
 _RANGE_BODY = b"\x0a" + bytes([len(KEY)]) + KEY
 _PUT_BODY = _RANGE_BODY + b"\x12" + bytes([len(VALUE)]) + VALUE
 _PUT_IN_TXN = b"\x12" + bytes([len(_PUT_BODY)]) + _PUT_BODY
-_COMPARE = b"\x10\x03\x1a" + bytes([len(KEY)]) + KEY + b"\x3a" + bytes([len(VALUE)]) + VALUE  # 3: by value
+# The compare target 3 is the value.
+_COMPARE = b"\x10\x03\x1a" + bytes([len(KEY)]) + KEY + b"\x3a" + bytes([len(VALUE)]) + VALUE
 _TXN_BODY = b"\x0a" + bytes([len(_COMPARE)]) + _COMPARE + b"\x12" + bytes([len(_PUT_IN_TXN)]) + _PUT_IN_TXN
 METHODS = {
     "put": ("Put", _PUT_BODY),
-    "get": ("Range", _RANGE_BODY),  # without flags it reads linearizably
-    "txn": ("Txn", _TXN_BODY),  # compare a key's value, and put the same key
+    "get": ("Range", _RANGE_BODY),  # A Range request without flags is linearizable.
+    "txn": ("Txn", _TXN_BODY),  # Compares a key's value and puts the same key.
 }
-assert max(map(len, (_PUT_IN_TXN, _COMPARE))) < 128, "a length has one byte"
+assert max(map(len, (_PUT_IN_TXN, _COMPARE))) < 128, "each protobuf length must fit in one byte"
 
 
 def missing_tools() -> list[str]:
-    """What has to be installed first."""
+    """Return the names of the required programs that are not installed."""
     return [tool for tool in ("etcd", "h2load") if shutil.which(tool) is None]
 
 
 def require_etcd() -> None:
-    """Raises BenchFailed if it is not installed."""
+    """Raise BenchFailed unless etcd and h2load are installed."""
     if missing := missing_tools():
-        raise BenchFailed(f"not installed: {', '.join(missing)} (Debian: etcd-server, nghttp2-client)")
+        raise BenchFailed(f"not installed: {', '.join(missing)}; on Debian, install etcd-server and nghttp2-client")
 
 
 class EtcdCluster:
-    """A running cluster of etcd; `leader` is the member that answers writes fastest.
+    """A running etcd cluster. `leader` is the index of the member with the lowest write latency.
 
-    1. `_rates` has how many requests a second were last done of each operation, connections and inflight.
+    `_rates` maps (operation, connections, inflight) to the requests per second of the latest such run.
     """
 
     def __init__(self) -> None:
@@ -67,7 +67,7 @@ class EtcdCluster:
     def __enter__(self) -> "EtcdCluster":
         try:
             self._start_cluster()
-        except BaseException:  # Ctrl-C too: nothing is left behind
+        except BaseException:  # Clean up after Ctrl-C as well.
             self._stop_cluster()
             raise
         return self
@@ -85,7 +85,7 @@ class EtcdCluster:
             if all(trials):
                 break
             if time.monotonic() > deadline:
-                raise BenchFailed(f"etcd did not serve within {START_SECONDS_MAX:.0f} s")
+                raise BenchFailed(f"etcd was not ready within {START_SECONDS_MAX:.0f} s")
             time.sleep(0.2)
         self.leader = min(range(MEMBERS), key=lambda index: _median_latency(trials[index]))
 
@@ -95,7 +95,7 @@ class EtcdCluster:
     def _start_member(self, index: int) -> "subprocess.Popen[bytes]":
         client = f"http://127.0.0.1:{self._client_ports[index]}"
         member = f"http://127.0.0.1:{self._peer_ports[index]}"
-        initial_cluster = ",".join(f"m{at}=http://127.0.0.1:{port}" for at, port in enumerate(self._peer_ports))
+        initial_cluster = ",".join(f"m{peer}=http://127.0.0.1:{port}" for peer, port in enumerate(self._peer_ports))
         options = {
             "name": f"m{index}",
             "data-dir": str(self._directory / f"m{index}"),
@@ -113,27 +113,27 @@ class EtcdCluster:
         return subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
     def warm_up(self, operation: str, connections: int, inflight: int) -> None:
-        """A first run that nobody counts, and that tells how many requests a second there will be."""
+        """Do an unreported run, which also gives `run_for` its first estimate of the request rate."""
         self._run(operation, connections, inflight, REQUESTS_MIN)
 
     def run_for(self, operation: str, connections: int, inflight: int, seconds: float) -> RunResult:
-        """As many requests as will take about so long, by the run of the same before."""
+        """Send as many requests as will take about `seconds`, judging by the previous run with the same parameters."""
         rate = self._rates[operation, connections, inflight]
         return self._run(operation, connections, inflight, max(REQUESTS_MIN, int(rate * seconds)))
 
     def _run(self, operation: str, connections: int, inflight: int, requests: int) -> RunResult:
-        """Send so many requests to the leader. Raises BenchFailed unless every one of them succeeds."""
+        """Send `requests` requests to the leader. Raises BenchFailed unless all of them succeed."""
         before = [cpu_seconds(process.pid) for process in self._processes]
         started = time.monotonic()
         latencies = self._run_h2load(self.leader, operation, requests, connections, inflight)
         seconds = time.monotonic() - started
         if latencies is None:
             raise BenchFailed(f"etcd: some of {requests} {operation} requests failed")
-        used = [cpu_seconds(each.pid) - start for each, start in zip(self._processes, before, strict=True)]
-        span = (latencies[-1][0] - latencies[0][0]) / 1e6  # h2load's own clock, without its start-up
+        cpu_used = [cpu_seconds(each.pid) - start for each, start in zip(self._processes, before, strict=True)]
+        span = (latencies[-1][0] - latencies[0][0]) / 1e6  # Uses h2load's clock, which excludes its startup.
         sorted_latencies = sorted(each[1] for each in latencies)
         result = RunResult(
-            requests, span if span > 0 else seconds, sorted_latencies, [each * 1e6 / requests for each in used]
+            requests, span if span > 0 else seconds, sorted_latencies, [each * 1e6 / requests for each in cpu_used]
         )
         self._rates[operation, connections, inflight] = result.per_second
         return result
@@ -141,10 +141,11 @@ class EtcdCluster:
     def _run_h2load(
         self, index: int, operation: str, requests: int, connections: int, inflight: int
     ) -> list[tuple[int, int]] | None:
-        """(start, latency) in microseconds of each request, in order; None if any failed."""
+        """Return the (start time, latency) of each request in microseconds, sorted, or None if any request failed."""
         method, message = METHODS[operation]
         body, log = self._directory / "body", self._directory / "load.log"
-        body.write_bytes(b"\0" + len(message).to_bytes(4, "big") + message)  # gRPC: not compressed, length, message
+        # The gRPC framing is a compression flag, the length and the message.
+        body.write_bytes(b"\0" + len(message).to_bytes(4, "big") + message)
         log.unlink(missing_ok=True)
         command = [
             "h2load",
@@ -159,8 +160,12 @@ class EtcdCluster:
         ]
         command += ["-d", str(body), "--log-file", str(log), "-H", "content-type: application/grpc"]
         command += ["-H", "te: trailers", f"http://127.0.0.1:{self._client_ports[index]}/etcdserverpb.KV/{method}"]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=LOAD_TIMEOUT_SECONDS, check=False)
-        if done.returncode or f"{max(requests, connections * inflight)} 2xx" not in done.stdout or not log.exists():
+        process = subprocess.run(command, capture_output=True, text=True, timeout=LOAD_TIMEOUT_SECONDS, check=False)
+        if (
+            process.returncode
+            or f"{max(requests, connections * inflight)} 2xx" not in process.stdout
+            or not log.exists()
+        ):
             return None
         rows = [tuple(map(int, line.split("\t"))) for line in log.read_text().splitlines()]
         return sorted((row[0], row[2]) for row in rows)

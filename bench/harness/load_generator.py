@@ -1,8 +1,8 @@
-"""The load: one lean process that keeps so many requests in flight on so many connections, and checks each reply.
+"""A lightweight closed-loop load generator that runs as its own process and verifies every reply.
 
-Speaks the public wire protocol with bodies encoded ahead: an encoded request is cut once where its id, key and
-value stand, and put together again for each request. Reads its order as one JSON line from standard input, then
-one number of seconds per line; answers each with one JSON line. Owns no cluster. Read next: bench/scenarios/kv.py.
+It keeps a fixed number of requests in flight on each connection, and speaks the wire protocol with pre-encoded request
+templates. Standard input carries the configuration as one JSON line, and then one line per run with its duration in
+seconds. The generator answers each line with one JSON line.
 """
 
 import json
@@ -31,13 +31,13 @@ WRITES_PER_FRAME = 256
 
 
 def expected_value(key: bytes) -> bytes:
-    """The value that belongs to a key, so that a reader can check what it gets."""
+    """Return the value for a key. Deriving it from the key lets a reader verify it."""
     return (key * 7)[:VALUE_BYTES]
 
 
 @dataclass(slots=True)
 class GeneratorConfig:
-    """An order: what to send, and how much of it at once. Keys are numbers from each route's `first` to `last`."""
+    """The operation and concurrency of a load. `keys` is the number of keys per route."""
 
     operation: str
     connections: int
@@ -49,7 +49,7 @@ class GeneratorConfig:
 
 
 class LoadGenerator:
-    """Runs loads over its connections. `latencies` are microseconds of the present run."""
+    """A set of connections that runs the load. `latencies` holds those of the current run, in microseconds."""
 
     def __init__(self, config: GeneratorConfig) -> None:
         self._config = config
@@ -59,18 +59,21 @@ class LoadGenerator:
         self._stopping = False
         self._is_put = config.operation == "put"
         self._template = RequestTemplate.put(VALUE_BYTES) if self._is_put else RequestTemplate.get(VALUE_BYTES)
-        self._last_commit_ts = encode(config.created_ts)  # the last timestamp that came back: a put's born
+        # The latest commit timestamp received, which becomes the `created_ts` of the next put.
+        self._last_commit_ts = encode(config.created_ts)
         self.latencies: list[float] = []
         self.refused = 0
         self._poller = select.epoll()
-        self._connections = [WireConnection(config.routes[at % len(config.routes)]) for at in range(config.connections)]
+        self._connections = [
+            WireConnection(config.routes[index % len(config.routes)]) for index in range(config.connections)
+        ]
         for each in self._connections:
             each.socket.setblocking(False)
             self._poller.register(each.socket, select.EPOLLIN)
         self._by_fd = {each.socket.fileno(): each for each in self._connections}
 
     def run(self, seconds: float) -> dict[str, Any]:
-        """Keep the load up for so long, then let it drain; the figures of the run."""
+        """Send load for `seconds`, wait for the outstanding replies, and return the results of the run."""
         self.latencies, self.refused, self._stopping = [], 0, False
         cpu = time.process_time()
         started = time.perf_counter()
@@ -84,9 +87,7 @@ class LoadGenerator:
             self._stopping = now >= stop
             running = not self._stopping or any(each.in_flight for each in self._connections)
             if now > stop + DRAIN_SECONDS_MAX:
-                raise SystemExit(
-                    f"{sum(len(each.in_flight) for each in self._connections)} requests were never answered"
-                )
+                raise SystemExit(f"{sum(len(each.in_flight) for each in self._connections)} requests received no reply")
         elapsed = time.perf_counter() - started
         return {
             "requests": len(self.latencies),
@@ -97,8 +98,8 @@ class LoadGenerator:
         }
 
     def preload(self) -> int:
-        """Write every key of every route once (before reads); how many."""
-        put, filled = RequestTemplate.put(VALUE_BYTES), 0
+        """Write every key of every route once, so that gets find a value. Returns the number of keys written."""
+        put, key_count = RequestTemplate.put(VALUE_BYTES), 0
         for route in self._config.routes:
             connection = WireConnection(route)
             numbers = key_numbers(route, self._config.keys)
@@ -109,10 +110,10 @@ class LoadGenerator:
                 ]
                 for _, body in connection.exchange(list(enumerate(bodies))):
                     if not put.is_expected_reply(body, b""):
-                        raise SystemExit(f"a wrong reply while filling: {decode(body)}")
-                    filled += 1
+                        raise SystemExit(f"unexpected reply while loading the keys: {decode(body)}")
+                    key_count += 1
             connection.socket.close()
-        return filled
+        return key_count
 
     def _poll(self) -> None:
         for fd, mask in self._poller.poll(1.0):
@@ -121,7 +122,7 @@ class LoadGenerator:
                 connection.flush()
                 if not connection.unsent:
                     self._poller.modify(connection.socket, select.EPOLLIN)
-            if mask & ~select.EPOLLOUT:  # an error, too
+            if mask & ~select.EPOLLOUT:  # Readable, or in an error state.
                 self._receive(connection)
 
     def _receive(self, connection: WireConnection) -> None:
@@ -137,18 +138,18 @@ class LoadGenerator:
             self._submit(connection, len(replies), now)
 
     def _check_reply(self, body: bytes, number: int) -> bool:
-        """Is this the right reply? A refusal is counted; anything else ends the run."""
+        """Return whether this is the expected reply. Counts a retryable refusal, and exits on a wrong reply."""
         if self._template.is_expected_reply(body, b"" if self._is_put else expected_value(numeric_key(number))):
             return True
-        if body == OVERLOADED_BODY:  # more is in flight than the node admits; the next request takes its place
+        if body == OVERLOADED_BODY:  # The node's admission limit is exceeded; the next request replaces this one.
             return False
         self.refused += 1
         if not is_retryable_reply(body):
-            raise SystemExit(f"a wrong reply to the request for key {number}: {decode(body)}")
+            raise SystemExit(f"unexpected reply to the request for key {number}: {decode(body)}")
         return False
 
     def _submit(self, connection: WireConnection, count: int, now: float) -> None:
-        """Send so many fresh requests in one frame."""
+        """Send `count` new requests in one frame."""
         route, rng, keys = connection.route, self._rng.random, self._config.keys
         step = _key_stride(route, keys)
         rows = []
@@ -179,17 +180,17 @@ class LoadGenerator:
 
 
 def _key_stride(route: LoadRoute, keys: int) -> int:
-    """The distance of one key's number from the next."""
+    """Return the distance between the numbers of two consecutive keys."""
     return (route.last - route.first) // keys or 1
 
 
 def key_numbers(route: LoadRoute, keys: int) -> list[int]:
-    """Return the numbers of so many keys, spread evenly over a route."""
+    """Return the numbers of `keys` keys that are spread evenly over a route."""
     return [route.first + index * _key_stride(route, keys) for index in range(keys)]
 
 
 def main() -> None:
-    """Take the order, then run once for each line. Ctrl-C is for the bench, which then ends its generator."""
+    """Read the configuration, then do one run per input line. Ignores Ctrl-C, since the parent stops this process."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     options = json.loads(sys.stdin.readline())
     routes = [LoadRoute(**each) for each in options.pop("routes")]

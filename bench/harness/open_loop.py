@@ -37,10 +37,10 @@ class OpenLoopResult:
 
 
 class OpenLoopGenerator:
-    """One run of puts or gets. A request's copy number determines when it is due, its connection and its key."""
+    """One run of puts or gets. A request's id determines its due time, its connection and its key."""
 
     def __init__(self, routes: Sequence[LoadRoute], keys: int, operation: str, created_ts: int, rate: float) -> None:
-        """Open one connection for each of the `routes`. `born` is a recent timestamp, and `rate` is per second."""
+        """Open one connection for each of the `routes`. `created_ts` is a recent timestamp; `rate` is per second."""
         self._is_put, self._rate = operation == "put", rate
         self._template = RequestTemplate.put(VALUE_BYTES) if self._is_put else RequestTemplate.get(VALUE_BYTES)
         self._created_ts = encode(created_ts)
@@ -94,25 +94,25 @@ class OpenLoopGenerator:
             if not request_ids or len(connection.unsent) > UNSENT_BYTES_MAX:
                 connection.flush()
                 continue
-            group, span, suffixes = connection.route.group_id, connection.route.range_version, self._suffixes[index]
+            group_id, version = connection.route.group_id, connection.route.range_version
+            suffixes = self._suffixes[index]
             keys = len(suffixes)
             if self._is_put:
                 join = b"".join
-                rows = [(n, group, span, join((head, n.to_bytes(8), middle, suffixes[n % keys]))) for n in request_ids]
+                rows = [
+                    (n, group_id, version, join((head, n.to_bytes(8), middle, suffixes[n % keys]))) for n in request_ids
+                ]
             else:
-                rows = [(n, group, span, suffixes[n % keys]) for n in request_ids]
+                rows = [(n, group_id, version, suffixes[n % keys]) for n in request_ids]
             connection.send(rows)
             self._result.offered += len(rows)
 
     def _receive(self, index: int, deadline: float) -> None:
-        replies, result, keys = (
-            self._connections[index].read_replies(include_returned=False),
-            self._result,
-            self._keys[index],
-        )
+        replies = self._connections[index].read_replies(include_returned=False)
+        result, keys = self._result, self._keys[index]
         elapsed = time.perf_counter() - self._started
-        answered = [row for row in replies if row[1] != OVERLOADED_BODY]
-        for request_id, body in answered:
+        admitted = [row for row in replies if row[1] != OVERLOADED_BODY]
+        for request_id, body in admitted:
             if self._template.is_expected_reply(
                 body, b"" if self._is_put else expected_value(keys[request_id % len(keys)])
             ):
@@ -123,5 +123,5 @@ class OpenLoopGenerator:
                     self._created_ts = self._template.commit_ts_bytes(body)
             elif not is_retryable_reply(body):
                 raise BenchFailed(
-                    f"a wrong reply to the request for key {keys[request_id % len(keys)]!r}: {decode(body)}"
+                    f"unexpected reply to the request for key {keys[request_id % len(keys)]!r}: {decode(body)}"
                 )

@@ -1,7 +1,4 @@
-"""What the kernel says of processes: CPU time of a process and its children, from /proc (Linux).
-
-And the end of processes. Owns nothing that runs. Read next: bench/harness/cluster.py.
-"""
+"""Process utilities: CPU and memory usage from Linux's /proc, free ports, and cleanup."""
 
 import os
 import shutil
@@ -15,7 +12,7 @@ TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 
 
 def child_pids(pid: int) -> list[int]:
-    """The ids of the living children of a process."""
+    """Return the ids of a process's live children."""
     pids: list[int] = []
     for thread in Path(f"/proc/{pid}/task").glob("*/children"):
         pids += map(int, thread.read_text().split())
@@ -23,39 +20,39 @@ def child_pids(pid: int) -> list[int]:
 
 
 def cpu_seconds(pid: int) -> float:
-    """User and system time of a process, its living children, and those it has waited for."""
+    """Return the user and system time of a process, including its live children and those it has waited for."""
     stat = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
     own = sum(map(int, stat[11:15])) / TICKS_PER_SECOND  # utime, stime, cutime, cstime
     return own + sum(cpu_seconds(child) for child in child_pids(pid))
 
 
 def resident_bytes(pid: int) -> int:
-    """Memory that a process holds."""
+    """Return the resident memory of a process."""
     pages = int(Path(f"/proc/{pid}/statm").read_text().split()[1])
     return pages * os.sysconf("SC_PAGE_SIZE")
 
 
 def anonymous_bytes(pid: int) -> int:
-    """Memory that a process holds of its own: without pages of files, which the kernel may take back."""
+    """Return the resident memory of a process without file-backed pages, which the kernel can reclaim."""
     status = Path(f"/proc/{pid}/status").read_text().splitlines()
     return next(int(line.split()[1]) for line in status if line.startswith("RssAnon")) * 1024
 
 
 def kill_and_clean_up(processes: Iterable["subprocess.Popen[bytes]"], directory: Path) -> None:
-    """End processes and take their folder away. Who presses Ctrl-C once more meanwhile does not cut that short."""
-    before = [(each, signal.signal(each, signal.SIG_IGN)) for each in (signal.SIGINT, signal.SIGTERM)]
+    """Kill the processes and remove the directory. Ignores SIGINT and SIGTERM meanwhile, so that cleanup completes."""
+    previous_handlers = [(each, signal.signal(each, signal.SIG_IGN)) for each in (signal.SIGINT, signal.SIGTERM)]
     try:
         for process in processes:
             process.kill()
             process.wait()
         shutil.rmtree(directory, ignore_errors=True)
     finally:
-        for number, handler in before:
+        for number, handler in previous_handlers:
             signal.signal(number, handler)
 
 
 def free_ports(count: int) -> list[int]:
-    """Ports of the loopback that nobody listens on now."""
+    """Return `count` loopback ports that are currently unused."""
     sockets = [socket.socket() for _ in range(count)]
     try:
         for each in sockets:
@@ -67,6 +64,6 @@ def free_ports(count: int) -> list[int]:
 
 
 def system_busy_seconds() -> float:
-    """For how long all cores of the machine have been busy, with whatever it was."""
+    """Return the total busy time of all cores since boot."""
     user, nice, system, _, _, interrupts, soft = map(int, Path("/proc/stat").read_text().split()[1:8])
     return (user + nice + system + interrupts + soft) / TICKS_PER_SECOND

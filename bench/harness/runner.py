@@ -1,9 +1,8 @@
-"""Runs a workload's steps against a cluster, from connections of this process in one trio loop, and takes the times.
+"""Runs a workload against a cluster through the client library, in one trio loop, and records its latencies.
 
-Owns `connected`, a connection that runs flows, and two kinds of loops. In a closed one (`measure`) each client has one
-step under way, and begins the next when it has ended; in an open one (`paced`) steps begin at a steady pace, whatever
-becomes of those before. The client is Python too, and its share of a core is part of the result.
-Does not own the steps (bench/workloads), nor the cluster. Read next: bench/results/statistics.py.
+`measure` is a closed loop: each client starts its next step when the previous one has finished. `run_paced` is an open
+loop: steps start at a fixed rate, whether or not earlier ones have finished. The client is written in Python too, so
+the result of `measure` includes its CPU usage.
 """
 
 import time
@@ -30,7 +29,7 @@ from argosy.runtime.trio_wait import background_tasks
 from argosy.testing.workloads import Workload
 from argosy.txn.client.database import KvDatabase
 
-WARMUP_SECONDS = 0.5  # of each run, before the clock starts: routes are learned
+WARMUP_SECONDS = 0.5  # Unmeasured time at the start of each run, which fills the range cache.
 PROGRESS_INTERVAL_SECONDS = 1.0
 FINISH_SECONDS_MAX = 60.0
 
@@ -41,7 +40,7 @@ ExecuteFn = Callable[[Operation], Awaitable[Any]]
 @asynccontextmanager
 @enable_ki_protection
 async def connect_client(address: str) -> AsyncIterator[ExecuteFn]:
-    """A connection: what runs flows on it. Ctrl-C comes between its steps."""
+    """Connect to the cluster and yield a function that runs operations. Ctrl-C is delivered only between steps."""
     connection = remote.ClusterConnection(address, None)
     runner = RemoteTrioRunner(connection)
     try:
@@ -53,12 +52,12 @@ async def connect_client(address: str) -> AsyncIterator[ExecuteFn]:
 
 
 def prepare(cluster: ProcessCluster, workload: Workload) -> None:
-    """What the workload's steps start from."""
+    """Load the workload's initial data."""
     trio.run(_run_once, cluster.address(), workload.prepare)
 
 
 def finish(cluster: ProcessCluster, workload: Workload) -> None:
-    """The workload's last look."""
+    """Run the workload's final reads."""
     trio.run(_run_once, cluster.address(), workload.finish)
 
 
@@ -70,7 +69,7 @@ async def _run_once(address: str, operation: Operation) -> None:
 
 @dataclass(slots=True)
 class LatencyRecorder:
-    """Latencies of one run in microseconds, by operation; they count from when `open` holds."""
+    """The latencies of one run in microseconds, by operation. Clients record them only while `recording` is set."""
 
     current_operations: Mapping[int, str]
     latencies: dict[str, list[float]] = field(default_factory=dict)
@@ -79,14 +78,17 @@ class LatencyRecorder:
     stopped: bool = False
 
     def record(self, client: int, seconds: float) -> None:
-        """One more is done."""
+        """Record a finished step under the client's current operation."""
         self.completed += 1
         self.latencies.setdefault(self.current_operations.get(client, ""), []).append(seconds * 1e6)
 
 
 @dataclass(frozen=True, slots=True)
 class LoadConfig:
-    """How much there is to do at once, and for how long. `doing` tells what each client does just now, of a mix."""
+    """The concurrency and duration of a run.
+
+    For a mixed workload, `current_operations` maps each client to the operation that it is running.
+    """
 
     connections: int
     inflight: int
@@ -95,8 +97,9 @@ class LoadConfig:
 
 
 def measure(cluster: ProcessCluster, workload: Workload, load: LoadConfig, progress: ProgressFn) -> RunResult:
-    """One run. Raises BenchFailed if a step failed, which it does not where nothing is broken."""
-    gc_tuner = GcTuner(Clock())  # as nodes have it: else it takes a tenth of the client's time
+    """Measure one closed-loop run. Raises BenchFailed if a step fails, which must not happen in a healthy cluster."""
+    # Tune the garbage collector as nodes do; otherwise it takes a tenth of the client's time.
+    gc_tuner = GcTuner(Clock())
     gc_tuner.install()
     try:
         return trio.run(_measure, cluster, workload, load, progress)
@@ -115,21 +118,27 @@ async def _measure(cluster: ProcessCluster, workload: Workload, load: LoadConfig
                 nursery.start_soon(_client_loop, executors[number % load.connections], workload, number + 1, recorder)
             await trio.sleep(WARMUP_SECONDS)
             before, busy = _node_cpu_seconds(cluster), system_busy_seconds()
-            own, started = time.process_time(), time.perf_counter()
+            client_cpu_before, started = time.process_time(), time.perf_counter()
             recorder.recording = True
             while (elapsed := time.perf_counter() - started) < load.seconds or not recorder.completed:
-                progress(f"{workload.name}: {elapsed:.1f} s of {load.seconds:g}, {recorder.completed:,} done")
+                progress(f"{workload.name}: {elapsed:.1f} of {load.seconds:g} s, {recorder.completed:,} operations")
                 await trio.sleep(min(PROGRESS_INTERVAL_SECONDS, max(0.01, load.seconds - elapsed)))
             recorder.stopped = True
-        took = time.perf_counter() - started
-        share = (time.process_time() - own) / took
+        duration = time.perf_counter() - started
+        client_cores = (time.process_time() - client_cpu_before) / duration
         after, busy = _node_cpu_seconds(cluster), system_busy_seconds() - busy
     _require_success(workload)
-    used = [(end - start) * 1e6 / recorder.completed for start, end in zip(before, after, strict=True)]
-    everything = sorted(each for latencies in recorder.latencies.values() for each in latencies)
-    others = max(0.0, (busy - sum(after) + sum(before)) / took - share)
+    cpu_per_request = [(end - start) * 1e6 / recorder.completed for start, end in zip(before, after, strict=True)]
+    all_latencies = sorted(each for latencies in recorder.latencies.values() for each in latencies)
+    other_cores = max(0.0, (busy - sum(after) + sum(before)) / duration - client_cores)
     return RunResult(
-        recorder.completed, took, everything, used, share, others, recorder.latencies if load.current_operations else {}
+        recorder.completed,
+        duration,
+        all_latencies,
+        cpu_per_request,
+        client_cores,
+        other_cores,
+        recorder.latencies if load.current_operations else {},
     )
 
 
@@ -142,16 +151,16 @@ async def _client_loop(execute: ExecuteFn, workload: Workload, number: int, reco
             recorder.record(number, time.perf_counter() - started)
 
 
-Sample = tuple[float, float]  # when a request was due, and for how long it took from then, in seconds
+Sample = tuple[float, float]  # A request's due time and its latency from that time, in seconds.
 IN_FLIGHT_MAX = 20_000
 
 
 def run_paced(
     cluster: ProcessCluster, workload: Workload, connections: int, per_second: float, scenario: Callable[[], None]
 ) -> list[Sample]:
-    """Steps at a steady pace, however long they take, while the story runs in a thread of its own.
+    """Start steps at a fixed rate while `scenario` runs in another thread, and return the samples by due time.
 
-    Nobody waits for an answer before asking again, so a pause is seen by all who ask in it. Times are of
+    Steps do not wait for earlier ones, so an outage affects every request that is due during it. Times come from
     `time.perf_counter`.
     """
     return trio.run(_run_paced, cluster, workload, connections, per_second, scenario)
@@ -163,27 +172,27 @@ async def _run_paced(
     samples: list[Sample] = []
     sent = 0
 
-    async def one(execute: ExecuteFn, client: int, due: float) -> None:
+    async def run_step(execute: ExecuteFn, client: int, due: float) -> None:
         await execute(partial(workload.step, client))
         samples.append((due, time.perf_counter() - due))
 
-    async def keep_asking(executors: Sequence[ExecuteFn], requests: trio.Nursery) -> None:
+    async def start_steps(executors: Sequence[ExecuteFn], requests: trio.Nursery) -> None:
         nonlocal sent
         started = time.perf_counter()
         while True:
             while (due := started + sent / per_second) <= time.perf_counter():
                 if sent - len(samples) > IN_FLIGHT_MAX:
-                    raise BenchFailed(f"{IN_FLIGHT_MAX} requests wait for their answers: the pace is too high")
-                requests.start_soon(one, executors[sent % len(executors)], sent, due)
+                    raise BenchFailed(f"more than {IN_FLIGHT_MAX} requests are in flight; lower the request rate")
+                requests.start_soon(run_step, executors[sent % len(executors)], sent, due)
                 sent += 1
             await trio.sleep(max(0.0, due - time.perf_counter()))
 
     async with AsyncExitStack() as stack:
         executors = [await stack.enter_async_context(connect_client(cluster.address())) for _ in range(connections)]
-        async with trio.open_nursery() as requests, trio.open_nursery() as asking:
-            asking.start_soon(keep_asking, executors, requests)
+        async with trio.open_nursery() as requests, trio.open_nursery() as pacer:
+            pacer.start_soon(start_steps, executors, requests)
             await trio.to_thread.run_sync(scenario, abandon_on_cancel=True)
-            asking.cancel_scope.cancel()
+            pacer.cancel_scope.cancel()
     return sorted(samples)
 
 
@@ -194,4 +203,4 @@ def _node_cpu_seconds(cluster: ProcessCluster) -> Sequence[float]:
 def _require_success(workload: Workload) -> None:
     failed = {name: count for name, count in workload.outcomes.items() if name != "committed"}
     if failed:
-        raise BenchFailed(f"{workload.name}: some steps failed, and nothing was broken: {failed}")
+        raise BenchFailed(f"{workload.name}: some operations failed although no fault was injected: {failed}")

@@ -1,7 +1,7 @@
-"""The wire protocol as the load generator speaks it: bodies encoded once and cut where they differ.
+"""A minimal wire protocol client for the load generators.
 
-Owns `Cut` and the few frames that a load needs. The form of frames is node/transport/frame.py's, that of bodies
-node/base/codec.py's; nothing here knows more of them than where the varying bytes stand. Read next: bench/harness/load_generator.py.
+A request is encoded once with placeholders, and split at them into a template. `node/transport/frame.py` defines the
+frame format and `node/base/codec.py` the body format; this module only knows where the variable bytes are.
 """
 
 import socket
@@ -35,7 +35,7 @@ _view = memoryview(_buffer)
 
 @dataclass(frozen=True, slots=True)
 class LoadRoute:
-    """One range and its leader's address; the load's keys for it are numbers from `first` to below `last`."""
+    """A range and its leader's address. The load uses key numbers from `first` up to, but excluding, `last`."""
 
     address: str
     group_id: int
@@ -46,7 +46,7 @@ class LoadRoute:
 
 @dataclass(frozen=True, slots=True)
 class RequestTemplate:
-    """An encoded request cut at its id, born, key and value, and the two ends of the reply that is hoped for."""
+    """An encoded request split at its transaction id, `created_ts`, key and value, and both ends of its reply."""
 
     fragments: tuple[bytes, bytes, bytes, bytes, bytes]
     reply_prefix: bytes
@@ -54,7 +54,7 @@ class RequestTemplate:
 
     @classmethod
     def put(cls, value_bytes: int) -> "RequestTemplate":
-        """A one-shot put."""
+        """Build the template of an autocommit put."""
         value = b"\xa4" * value_bytes
         body = encode(Put(ID_PLACEHOLDER, TIMESTAMP_PLACEHOLDER, USER_SPACE + KEY_PLACEHOLDER, value))
         one, two, three, four, five = _split(body, ID_PLACEHOLDER, TIMESTAMP_BYTES, KEY_PLACEHOLDER, value)
@@ -62,45 +62,45 @@ class RequestTemplate:
 
     @classmethod
     def get(cls, value_bytes: int) -> "RequestTemplate":
-        """A one-shot get."""
+        """Build the template of an autocommit get."""
         value = b"\xa4" * value_bytes
         before, after = _split(encode(ReadRequest((USER_SPACE + KEY_PLACEHOLDER,), 0)), KEY_PLACEHOLDER)
         first, rest = _split(encode(ReadResponse(TIMESTAMP_PLACEHOLDER, (value,))), TIMESTAMP_BYTES)
         head, tail = _split(rest, value)
-        return cls((before, b"", b"", after, b""), first, lambda wanted: head + wanted + tail)
+        return cls((before, b"", b"", after, b""), first, lambda expected: head + expected + tail)
 
     def render(self, txn_id: bytes, created_ts: bytes, key: bytes, value: bytes) -> bytes:
-        """The request for this id, born (encoded), key and value, as `encode` would make it."""
+        """Return the bytes that `encode` would produce for this request. `created_ts` is already encoded."""
         one, two, three, four, five = self.fragments
         return b"".join((one, txn_id, two, created_ts, three, key, four, value, five))
 
     def commit_ts_bytes(self, body: bytes) -> bytes:
-        """The timestamp, encoded, in the reply to a put."""
+        """Return the encoded commit timestamp from the reply to a put."""
         return body[len(self.reply_prefix) :]
 
     def is_expected_reply(self, body: bytes, value: bytes) -> bool:
-        """Is this the reply that was hoped for, with this value and any timestamp?"""
+        """Return whether `body` is a successful reply with this value and any timestamp."""
         return body.startswith(self.reply_prefix) and body.endswith(self.reply_suffix(value))
 
 
 def _split(body: bytes, *placeholders: bytes) -> tuple[bytes, ...]:
     fragments = []
     for placeholder in placeholders:
-        before, found, body = body.partition(placeholder)
-        assert found, f"the encoding has no {len(placeholder)} bytes of {placeholder[:1]!r} in the order expected"
+        before, separator, body = body.partition(placeholder)
+        assert separator, f"the {placeholder[:1]!r} placeholder of {len(placeholder)} bytes is missing or out of order"
         fragments.append(before)
     return (*fragments, body)
 
 
 def is_retryable_reply(body: bytes) -> bool:
-    """Does the reply only say that the request must go elsewhere, or come again?"""
+    """Return whether the reply only asks the client to retry, on this node or another."""
     return isinstance(decode(body), RETRYABLE_REPLIES)
 
 
 class WireConnection:
-    """A socket to the leader of one range, with the handshake done.
+    """A connection to the leader of one range, after the handshake.
 
-    1. `sent` maps a copy number to when it left and the number of its key, for what is not answered yet.
+    `in_flight` maps the id of each unanswered request to its send time and key number.
     """
 
     def __init__(self, route: LoadRoute) -> None:
@@ -119,48 +119,52 @@ class WireConnection:
         self._decoder = FrameDecoder((FrameKind.REPLIES, FrameKind.HEARTBEAT, FrameKind.RETURNED))
 
     def _read_frames(self) -> list[tuple[int, object]]:
-        """At least one frame."""
+        """Block until at least one frame has arrived, and return the frames."""
         frames: list[tuple[int, object]] = []
         while not frames:
             frames = self._decoder.feed(self._receive())
         return frames
 
     def _receive(self) -> memoryview:
-        count = self.socket.recv_into(_buffer)  # a fresh buffer for each receive would cost more than all the rest
+        # Allocating a buffer for each receive would cost more than all other work.
+        count = self.socket.recv_into(_buffer)
         if not count:
             raise SystemExit(f"the node at {self.route.address} closed the connection")
         return _view[:count]
 
     def send(self, rows: Sequence[tuple[int, int, int, bytes]]) -> None:
-        """Send requests (copy, group, span, body) in one frame, as far as the kernel takes it; `flush` goes on."""
+        """Send (request id, group id, range version, body) rows in one frame. `flush` sends what does not fit yet."""
         self.unsent += encode_frame(REQUESTS, rows)
         self.flush()
 
     def flush(self) -> None:
-        """Send what is left over."""
+        """Send as many of the unsent bytes as the kernel accepts."""
         try:
             self.unsent = self.unsent[self.socket.send(self.unsent) :]
         except BlockingIOError:
             pass
 
     def read_replies(self, include_returned: bool = True) -> list[tuple[int, bytes]]:
-        """Return the received (copy, body) pairs. Without `returned`, frames that the node sent back are skipped."""
+        """Return the received (request id, body) pairs.
+
+        Requests that an overloaded node sent back get `OVERLOADED_BODY`, or are skipped without `include_returned`.
+        """
         try:
             frames = self._decoder.feed(self._receive())
         except BlockingIOError:
             return []
-        found: list[tuple[int, bytes]] = []
+        replies: list[tuple[int, bytes]] = []
         for kind, rows in frames:
             if kind == REPLIES:
-                found += rows
+                replies += rows
             elif kind == FrameKind.RETURNED and include_returned:
-                found += [(row[0], OVERLOADED_BODY) for row in decode_payload(REQUESTS, rows)]
-        return found
+                replies += [(row[0], OVERLOADED_BODY) for row in decode_payload(REQUESTS, rows)]
+        return replies
 
     def exchange(self, rows: Sequence[tuple[int, bytes]]) -> list[tuple[int, bytes]]:
-        """Send requests and wait for as many replies."""
+        """Send requests and wait for all their replies."""
         self.send([(request_id, self.route.group_id, self.route.range_version, body) for request_id, body in rows])
-        found: list[tuple[int, bytes]] = []
-        while len(found) < len(rows):
-            found += self.read_replies()
-        return found
+        replies: list[tuple[int, bytes]] = []
+        while len(replies) < len(rows):
+            replies += self.read_replies()
+        return replies

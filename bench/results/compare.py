@@ -1,9 +1,8 @@
-"""`bench compare`: what changed between two files of results, beyond noise.
+"""`argosy bench compare`: finds the changes between two result files that exceed noise.
 
-Owns the rule. Rows of one identity (peer, operation, shape) belong together; a file may hold several of the same, whose
-runs are then taken together. A figure is judged if both files have RUNS_LEAST runs of it. It has changed if no run of
-the one lies within the range of the other's runs, and the medians are CHANGE_LEAST of the old one apart. Then it is
-better or worse, by whether more is better. Read next: bench/results/statistics.py.
+Rows with the same `row_key` are compared, and the runs of several such rows in one file are pooled. A metric is judged
+if both files have at least `RUNS_MIN` runs of it. It has changed if the ranges of the old and new runs do not overlap
+and the medians differ by at least `RELATIVE_CHANGE_MIN` of the old median.
 """
 
 import json
@@ -17,13 +16,14 @@ from argosy.bench.results.statistics import ResultRow, row_key
 
 RUNS_MIN = 3
 RELATIVE_CHANGE_MIN = 0.05
-HIGHER_IS_BETTER = ("per_second", "per_cpu_second", "simulated_per_cpu_second")  # of all other figures less is
-RunsByMetric = dict[tuple[str, str], list[float]]  # of (identity, figure)
+# For all other metrics, lower is better.
+HIGHER_IS_BETTER = ("per_second", "per_cpu_second", "simulated_per_cpu_second")
+RunsByMetric = dict[tuple[str, str], list[float]]  # Keyed by (row key, metric).
 
 
 @dataclass(frozen=True, slots=True)
 class MetricChange:
-    """One figure in both files. `verdict`: better, worse, same, or few (too few runs to say)."""
+    """The runs of one metric (`figure`) of one row (`what`) in both files. The field names are JSON keys."""
 
     what: str
     figure: str
@@ -32,13 +32,13 @@ class MetricChange:
 
     @property
     def relative_change(self) -> float:
-        """How much the median rose, in parts of the old one."""
+        """The increase of the median, as a fraction of the old median."""
         before = median(self.old)
         return (median(self.new) - before) / before if before else 0.0
 
     @property
     def verdict(self) -> str:
-        """The rule."""
+        """One of "better", "worse", "same", or "few" if there are too few runs to judge."""
         if min(len(self.old), len(self.new)) < RUNS_MIN:
             return "few"
         overlap = min(self.new) <= max(self.old) and min(self.old) <= max(self.new)
@@ -48,7 +48,7 @@ class MetricChange:
 
 
 def read_results(path: Path) -> list[ResultRow]:
-    """The rows of a file: one JSON value, or one in each line. Raises BenchFailed."""
+    """Read the rows of a JSON or JSON Lines file. Raises BenchFailed if it is malformed."""
     try:
         text = path.read_text(encoding="utf-8")
         try:
@@ -57,33 +57,37 @@ def read_results(path: Path) -> list[ResultRow]:
         except json.JSONDecodeError:
             rows = [json.loads(line) for line in text.splitlines() if line.strip()]
     except ValueError as error:
-        raise BenchFailed(f"{path} is neither JSON nor lines of JSON: {error}") from error
+        raise BenchFailed(f"{path} is neither JSON nor JSON Lines: {error}") from error
     if not all(isinstance(row, dict) for row in rows):
-        raise BenchFailed(f"{path} has something else than rows")
+        raise BenchFailed(f"{path} is not a result file: every row must be a JSON object")
     return rows
 
 
 def collect_runs(rows: Iterable[ResultRow]) -> RunsByMetric:
-    """All runs of each figure."""
-    found: RunsByMetric = {}
+    """Return the values of all runs, by row key and metric."""
+    runs: RunsByMetric = {}
     for row in rows:
-        for figure, values in row.get("runs", {}).items():
-            found.setdefault((row_key(row), figure), []).extend(values)
-    return found
+        for metric, values in row.get("runs", {}).items():
+            runs.setdefault((row_key(row), metric), []).extend(values)
+    return runs
 
 
 def compare_results(old: Iterable[ResultRow], new: Iterable[ResultRow]) -> tuple[list[MetricChange], list[str]]:
-    """What both have, and the identities that only one has (with which)."""
+    """Return the metrics that both files have, and a message for each row key that only one file has."""
     before, after = collect_runs(old), collect_runs(new)
     changes = [MetricChange(*key, before[key], after[key]) for key in before if key in after]
-    left, right = ({what for what, _ in found} for found in (before, after))
-    unmatched = [f"only in the old file: {what}" for what in sorted(left - right)]
-    return changes, unmatched + [f"only in the new file: {what}" for what in sorted(right - left)]
+    old_keys, new_keys = ({name for name, _ in runs} for runs in (before, after))
+    unmatched = [f"only in the old file: {name}" for name in sorted(old_keys - new_keys)]
+    return changes, unmatched + [f"only in the new file: {name}" for name in sorted(new_keys - old_keys)]
 
 
 def machine_mismatch_warning(old: Iterable[ResultRow], new: Iterable[ResultRow]) -> str:
-    """A warning if the files come from machines that differ; empty if they do not, or do not say."""
+    """Return a warning if the files come from different machines, or "" if they match or one names no machine."""
     first, second = (
         {json.dumps(row["about"]["machine"], sort_keys=True) for row in rows if "about" in row} for rows in (old, new)
     )
-    return "the machines differ: figures say little" if first and second and first != second else ""
+    return (
+        "warning: the results come from different machines and may not be comparable"
+        if first and second and first != second
+        else ""
+    )

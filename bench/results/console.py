@@ -1,7 +1,4 @@
-"""How the bench prints: results on standard output, what is going on just now on standard error.
-
-Owns the form only. Read next: bench/results/statistics.py.
-"""
+"""Prints results to standard output and progress to standard error."""
 
 import json
 import re
@@ -26,7 +23,7 @@ NUMBER_PATTERN = re.compile(r"[\d,.]+")
 
 
 def print_rows(rows: Iterable[ResultRow], as_json: bool) -> None:
-    """Print results: JSON lines with all there is, or name and value without the single runs."""
+    """Print rows as complete JSON lines, or as name=value pairs without the individual runs."""
     for row in rows:
         if as_json:
             print(json.dumps(row), flush=True)
@@ -35,11 +32,11 @@ def print_rows(rows: Iterable[ResultRow], as_json: bool) -> None:
 
 
 def flatten_row(row: ResultRow) -> ResultRow:
-    """A row as people read it: the shape beside the figures, no single runs and no timeline."""
-    left = {name: value for name, value in row.items() if name not in ("shape", "runs", "timeline")}
-    first: ResultRow = {name: left.pop(name) for name in ("peer", "ratio", "operation") if name in left}
+    """Return a row for display, with its parameters inlined and without the individual runs and the timeline."""
+    fields = {name: value for name, value in row.items() if name not in ("shape", "runs", "timeline")}
+    identity: ResultRow = {name: fields.pop(name) for name in ("peer", "ratio", "operation") if name in fields}
     shape: ResultRow = row.get("shape", {})
-    return first | shape | left
+    return identity | shape | fields
 
 
 def _format_value(value: Any) -> str:
@@ -47,7 +44,7 @@ def _format_value(value: Any) -> str:
 
 
 def print_changes(changes: Sequence[MetricChange], as_json: bool, include_unchanged: bool) -> None:
-    """Print what changed between two files, and how many figures did not; or all figures."""
+    """Print the changed metrics and the count of each verdict. JSON and `include_unchanged` print all metrics."""
     if as_json:
         for each in changes:
             print(
@@ -67,12 +64,12 @@ def print_changes(changes: Sequence[MetricChange], as_json: bool, include_unchan
         if include_unchanged or each.verdict in ("better", "worse")
     ]
     if rows:
-        columns = ("verdict", "of", "figure", "old median (range)", "new median (range)", "change")
+        columns = ("verdict", "benchmark", "metric", "old median (range)", "new median (range)", "change")
         output.console().print(output.make_table("", columns, rows))
     counts = Counter(each.verdict for each in changes)
     print(
-        f"{counts['better']} better, {counts['worse']} worse, {counts['same']} the same within noise, "
-        f"{counts['few']} with too few runs to say"
+        f"{counts['better']} better, {counts['worse']} worse, {counts['same']} unchanged within noise, "
+        f"{counts['few']} with too few runs to judge"
     )
 
 
@@ -82,24 +79,24 @@ def _format_spread(values: Sequence[float]) -> str:
 
 @contextmanager
 def progress_reporter() -> Iterator[ProgressFn]:
-    """Tell what is going on: one moving line at a terminal, elsewhere lines with their seconds.
+    """Yield a function that reports progress: on one updating line in a terminal, and as timed lines elsewhere.
 
-    Of those that differ in numbers only there is one a second.
+    Outside a terminal, consecutive lines that differ only in their numbers are limited to one per second.
     """
     console = Console(stderr=True, highlight=False)
     if not console.is_terminal:
-        began, last, due = time.monotonic(), "", 0.0
+        started, last_pattern, due = time.monotonic(), "", 0.0
 
-        def tell(text: str) -> None:
-            nonlocal last, due
-            passed, form = time.monotonic() - began, NUMBER_PATTERN.sub("", text)
-            if form != last or passed >= due:
-                last, due = form, passed + 1.0
-                console.print(Text(f"{passed:6.1f} s  {text}"), soft_wrap=True)
+        def report(text: str) -> None:
+            nonlocal last_pattern, due
+            elapsed, pattern = time.monotonic() - started, NUMBER_PATTERN.sub("", text)
+            if pattern != last_pattern or elapsed >= due:
+                last_pattern, due = pattern, elapsed + 1.0
+                console.print(Text(f"{elapsed:6.1f} s  {text}"), soft_wrap=True)
 
-        yield tell
+        yield report
         return
     columns = (SpinnerColumn(), TextColumn("{task.description}", markup=False), TimeElapsedColumn())
     with Progress(*columns, console=console, transient=True) as bar:
-        task = bar.add_task("begins", total=None)
+        task = bar.add_task("starting", total=None)
         yield lambda text: bar.update(task, description=text)

@@ -1,7 +1,4 @@
-"""What a reader must know beside the figures: versions, machine, parameters, seed, and the time.
-
-Owns that one row, which stands before all others in JSON. Read next: bench/results/console.py.
-"""
+"""The first row of JSON output, which records the versions, machine, parameters, seed and time of a benchmark."""
 
 import os
 import platform
@@ -21,7 +18,7 @@ COMMAND_TIMEOUT_SECONDS = 10.0
 
 
 def environment_row(command: str, parameters: Mapping[str, Any]) -> dict[str, Any]:
-    """The row of one invocation; a seed is one of its parameters."""
+    """Return the environment row of one invocation. The seed, if any, is among the `parameters`."""
     return {
         "about": {
             "command": command,
@@ -34,23 +31,23 @@ def environment_row(command: str, parameters: Mapping[str, Any]) -> dict[str, An
 
 
 def software_versions() -> dict[str, str]:
-    """Of Python, of what Argosy stands on, of the peers that are here, and the commit if this is a clone."""
-    found = {"python": platform.python_version()}
+    """Return the versions of Python, Argosy, its dependencies and the installed baselines, and a clone's commit."""
+    versions = {"python": platform.python_version()}
     for name in PACKAGES:
         try:
-            found[name] = version(name)
+            versions[name] = version(name)
         except PackageNotFoundError:
             continue
     if not str(argosy.node.raftstore.store.__file__).endswith(".py"):
-        found["argosy"] = f"{found.get('argosy', '')} compiled".strip()
-    found["sqlite3"] = sqlite3.sqlite_version
+        versions["argosy"] = f"{versions.get('argosy', '')} compiled".strip()
+    versions["sqlite3"] = sqlite3.sqlite_version
     commit = _first_output_line("git", "-C", str(Path(__file__).parent), "rev-parse", "--short", "HEAD")
     etcd = _first_output_line("etcd", "--version")
-    return found | {name: text for name, text in (("commit", commit), ("etcd", etcd.rpartition(" ")[2])) if text}
+    return versions | {name: text for name, text in (("commit", commit), ("etcd", etcd.rpartition(" ")[2])) if text}
 
 
 def machine_info() -> dict[str, Any]:
-    """Processor, cores that this process may use, memory, system."""
+    """Return the processor, the number of cores available to this process, the memory and the operating system."""
     return {
         "processor": _read_proc_field("/proc/cpuinfo", "model name") or platform.machine(),
         "cores": len(os.sched_getaffinity(0)),
@@ -68,8 +65,8 @@ def _read_proc_field(path: str, name: str) -> str:
 
 
 def _first_output_line(*command: str) -> str:
-    """What a program says first; empty if it is not there or fails."""
+    """Return the first line of a command's output, or "" if the program is missing or fails."""
     if shutil.which(command[0]) is None:
         return ""
-    done = subprocess.run(command, capture_output=True, text=True, timeout=COMMAND_TIMEOUT_SECONDS, check=False)
-    return done.stdout.split("\n")[0].strip() if done.returncode == 0 else ""
+    process = subprocess.run(command, capture_output=True, text=True, timeout=COMMAND_TIMEOUT_SECONDS, check=False)
+    return process.stdout.split("\n")[0].strip() if process.returncode == 0 else ""

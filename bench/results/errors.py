@@ -1,5 +1,5 @@
-"""Split from bench/harness/cluster.py: BenchFailed."""
+"""The exception that benchmarks raise."""
 
 
 class BenchFailed(Exception):
-    """A measurement cannot be trusted; the text says why."""
+    """A measurement failed or cannot be trusted. The message gives the reason."""

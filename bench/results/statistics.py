@@ -1,8 +1,7 @@
-"""Runs put together: one row for each peer and operation, and the ratio of two peers.
+"""Summarizes runs into one row per system and operation, and computes the ratios between two systems.
 
-Owns the fields: medians over runs, and under `runs` each run's own; latencies in microseconds; CPU microseconds per
-request of each server with its children, and in all. Two rows are of the same thing if `identity` says so.
-Read next: bench/results/console.py.
+A row holds the medians over its runs, and each run's values under `runs`. Latencies are in microseconds. CPU time is in
+microseconds per request, both for each server (including its child processes) and in total.
 """
 
 from collections.abc import Mapping, Sequence
@@ -11,16 +10,17 @@ from statistics import median
 from typing import Any
 
 ResultRow = dict[str, Any]
-SMALL_RATIO = 0.1  # of a ratio: below, a hundredth is too coarse
-COMPARED_METRICS = ("per_second", "p50_us", "p99_us", "cpu_us_per_request_all")  # of each run, and between peers
+SMALL_RATIO = 0.1  # Smaller ratios need a third decimal place.
+# These metrics are recorded per run and compared between systems.
+COMPARED_METRICS = ("per_second", "p50_us", "p99_us", "cpu_us_per_request_all")
 
 
 @dataclass(frozen=True, slots=True)
 class RunResult:
-    """One measured run. `latencies` are ascending, in microseconds; `cpu` is per request, for each server.
+    """One measured run. `latencies` are sorted, and `cpu_per_server` is per request; both are in microseconds.
 
-    `generator_share` is how much of one core the load generator itself used, and `others` how many cores were busy with
-    neither it nor the servers; 0 if not known.
+    `generator_share` is the fraction of a core that the load generator used. `other_cores` is the number of cores that
+    other programs used. Both are 0 if unknown.
     """
 
     requests: int
@@ -29,37 +29,37 @@ class RunResult:
     cpu_per_server: Sequence[float]
     generator_share: float = 0.0
     other_cores: float = 0.0
-    by_operation: Mapping[str, Sequence[float]] = field(default_factory=dict)  # the latencies, apart
+    by_operation: Mapping[str, Sequence[float]] = field(default_factory=dict)  # The latencies of each operation.
 
     @property
     def server_cores(self) -> float:
-        """How many cores the servers used."""
+        """The average number of cores that the servers used."""
         return self.cpu_total * self.per_second / 1e6
 
     @property
     def per_second(self) -> float:
-        """Throughput."""
+        """The throughput in requests per second."""
         return self.requests / self.seconds
 
     @property
     def cpu_total(self) -> float:
-        """CPU microseconds per request of all servers."""
+        """The CPU microseconds per request, summed over all servers."""
         return sum(self.cpu_per_server)
 
     def percentile(self, fraction: float) -> float:
-        """The latency below which this part (0 to 1) of the requests stayed."""
+        """Return the latency at the given quantile (0 to 1)."""
         return percentile(self.latencies, fraction)
 
 
 def percentile(sorted_values: Sequence[float], fraction: float) -> float:
-    """The value below which this part (0 to 1) of the values lies."""
+    """Return the value at the given quantile (0 to 1)."""
     return sorted_values[min(len(sorted_values) - 1, int(len(sorted_values) * fraction))]
 
 
 def summary_row(
     peer: str, operation: str, shape: Mapping[str, Any], runs: Sequence[RunResult], **extra: Any
 ) -> ResultRow:
-    """The fields of several runs of one operation. `shape` is what was asked for, `more` what else was seen."""
+    """Summarize several runs of one operation. `shape` holds the parameters, and `extra` any further results."""
     per_run: dict[str, list[float]] = {
         "per_second": [round(run.per_second) for run in runs],
         "p50_us": [round(run.percentile(0.50)) for run in runs],
@@ -88,26 +88,26 @@ def summary_row(
 
 
 def _latencies_by_operation(runs: Sequence[RunResult]) -> ResultRow:
-    """Count and latencies of each operation of a mix, over all runs."""
-    found = {}
+    """Return the count and latencies of each operation of a mixed workload, over all runs."""
+    summaries = {}
     for name in sorted({name for run in runs for name in run.by_operation}):
         sorted_values = sorted(each for run in runs for each in run.by_operation.get(name, ()))
-        median_us, p99_us = (round(percentile(sorted_values, part)) for part in (0.50, 0.99))
-        found[name] = {"count": len(sorted_values), "p50_us": median_us, "p99_us": p99_us}
-    return found
+        median_us, p99_us = (round(percentile(sorted_values, fraction)) for fraction in (0.50, 0.99))
+        summaries[name] = {"count": len(sorted_values), "p50_us": median_us, "p99_us": p99_us}
+    return summaries
 
 
 def ratio_row(ours: ResultRow, theirs: ResultRow) -> ResultRow:
-    """Ours over theirs: throughput above 1 is faster; CPU and latency below 1 are cheaper.
+    """Return the row of ratios `ours` / `theirs`. Above 1 is better for throughput, and below 1 for CPU and latency.
 
-    Runs that were taken in turns are divided pair by pair, so that the machine's moods meet both; the row has their
-    medians, and of the throughput the least and the largest.
+    Alternating runs are divided pair by pair, so that changes in the machine's speed affect both sides alike. The row
+    holds the median of each ratio, and the minimum and maximum of the throughput ratio.
     """
     pairs = {
         name: [
-            round(mine / other, 3)
-            for mine, other in zip(ours["runs"][name], theirs["runs"][name], strict=True)
-            if other
+            round(our_value / their_value, 3)
+            for our_value, their_value in zip(ours["runs"][name], theirs["runs"][name], strict=True)
+            if their_value
         ]
         for name in COMPARED_METRICS
         if name in ours["runs"] and name in theirs["runs"]
@@ -120,11 +120,11 @@ def ratio_row(ours: ResultRow, theirs: ResultRow) -> ResultRow:
 
 
 def _round_ratio(ratio: float) -> float:
-    """Two digits that matter, or two behind the point."""
+    """Round to two decimal places, or three for a small ratio."""
     return round(ratio, 2 if ratio >= SMALL_RATIO else 3)
 
 
 def row_key(row: ResultRow) -> str:
-    """What a row is of, in one line: the peer or ratio, the operation, and the shape."""
+    """Return the string that identifies a row across files: its system or ratio, operation and parameters."""
     shape = " ".join(f"{name}={value}" for name, value in row.get("shape", {}).items())
     return " ".join(part for part in (row.get("peer") or row.get("ratio", ""), row.get("operation", ""), shape) if part)

@@ -1,1 +1,16 @@
-"""The scenarios package."""
+"""The benchmarks. Each module has a `run` function that produces result rows.
+
+- `kv`: single puts and gets, optionally compared with etcd.
+- `ycsb`: the YCSB workloads A to F.
+- `bank`: transactions over two ranges, optionally compared with etcd.
+- `overload`: goodput at multiples of the sustainable load.
+- `scale`: the cost of a request by cluster size.
+- `events`: latency during a split, a replica move, a crash and a join.
+- `failover`: the write outage after a leader is killed.
+- `idle`: the CPU and memory cost of idle ranges.
+- `embedded`: an embedded database compared with SQLite and LMDB.
+- `sql`: embedded SQL compared with SQLite.
+- `policy`: the scheduler on a model of a large cluster.
+- `simulator`: the speed of the simulator.
+- `check`: consistency checks on real nodes.
+"""

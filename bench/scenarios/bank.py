@@ -1,8 +1,7 @@
-"""`bench bank`: money between ranges that are led from several nodes, alone or beside etcd's transactions in turns.
+"""`argosy bench bank`: transfers between ranges with leaders on different nodes, optionally compared with etcd.
 
-Owns the run. A transfer reads two keys in two ranges and writes both; etcd's transaction compares the value of one key
-and puts the same key, which is less. Our clients share `connections`, h2load has one for each client.
-Read next: bench/workloads/transfers.py.
+A transfer reads and writes two keys in two ranges. etcd's transaction does less: it compares the value of one key and
+puts the same key. Argosy's clients share `connections` connections, while h2load opens one per client.
 """
 
 import random
@@ -12,8 +11,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import asdict, dataclass
 
-from argosy.bench.harness import etcd as peers
-from argosy.bench.harness import runner
+from argosy.bench.harness import etcd, runner
 from argosy.bench.harness.cluster import RULES, ProcessCluster, wait_for
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
@@ -25,7 +23,7 @@ from argosy.ranges.placement.protocol.admin import MoveLeader, MoveReplica
 
 @dataclass(frozen=True, slots=True)
 class BankParams:
-    """What to measure. `accounts` are in each range."""
+    """Parameters of the bank benchmark. `accounts` is per range."""
 
     nodes: int = 3
     clients: int = 64
@@ -37,7 +35,7 @@ class BankParams:
     seed: int = 1
 
     def to_json(self) -> dict[str, int]:
-        """As a row has it: what makes two rows comparable."""
+        """Return the parameters that must match for two rows to be comparable."""
         shape = asdict(self)
         for name in ("seconds", "runs", "seed"):
             del shape[name]
@@ -45,32 +43,32 @@ class BankParams:
 
 
 def run(params: BankParams, baseline: str | None, progress: ProgressFn) -> list[ResultRow]:
-    """All rows of one measurement."""
+    """Run the benchmark and return Argosy's row. With the etcd baseline, add etcd's row and the ratios."""
     if baseline != "etcd":
-        progress(f"{params.nodes} nodes start")
-        ours, leaders = _measure(params, progress, lambda: None)
-        return [summary_row("argosy", "transfer", params.to_json(), ours, leaders=leaders)]
-    peers.require_etcd()
-    theirs: list[RunResult] = []
-    progress(f"{params.nodes} nodes and {peers.MEMBERS} members of etcd start")
-    with peers.EtcdCluster() as etcd:
-        etcd.warm_up("txn", params.clients, 1)
+        progress(f"starting {params.nodes} nodes")
+        argosy_runs, leaders = _measure(params, progress, lambda: None)
+        return [summary_row("argosy", "transfer", params.to_json(), argosy_runs, leaders=leaders)]
+    etcd.require_etcd()
+    etcd_runs: list[RunResult] = []
+    progress(f"starting {params.nodes} nodes and {etcd.MEMBERS} etcd members")
+    with etcd.EtcdCluster() as etcd_cluster:
+        etcd_cluster.warm_up("txn", params.clients, 1)
 
-        def turn() -> None:
-            progress("bank: etcd compares and puts")
-            theirs.append(etcd.run_for("txn", params.clients, 1, params.seconds))
+        def run_etcd() -> None:
+            progress("bank: measuring etcd's compare-and-put")
+            etcd_runs.append(etcd_cluster.run_for("txn", params.clients, 1, params.seconds))
 
-        ours, leaders = _measure(params, progress, turn)
-    first = summary_row("argosy", "transfer", params.to_json(), ours, leaders=leaders)
-    widths = {"clients": params.clients, "connections": params.clients}
-    second = summary_row("etcd", "compare-and-put", widths, theirs, leader=etcd.leader)
-    return [first, second, ratio_row(first, second)]
+        argosy_runs, leaders = _measure(params, progress, run_etcd)
+    argosy_row = summary_row("argosy", "transfer", params.to_json(), argosy_runs, leaders=leaders)
+    etcd_shape = {"clients": params.clients, "connections": params.clients}
+    etcd_row = summary_row("etcd", "compare-and-put", etcd_shape, etcd_runs, leader=etcd_cluster.leader)
+    return [argosy_row, etcd_row, ratio_row(argosy_row, etcd_row)]
 
 
 def _measure(
     params: BankParams, progress: ProgressFn, after_run: Callable[[], None]
 ) -> tuple[list[RunResult], list[int]]:
-    """The runs, after each of which `between` is called; and the places of the ranges' leaders, from 0."""
+    """Measure the runs, calling `after_run` after each. Returns them and the result of `spread_leaders`."""
     workload = TransferWorkload(random.Random(params.seed), time.perf_counter, params.ranges, params.accounts)
     runs = []
     with ProcessCluster() as cluster:
@@ -83,28 +81,34 @@ def _measure(
         for _ in range(params.runs):
             runs.append(runner.measure(cluster, workload, load, progress))
             after_run()
-        progress("bank: the accounts are added up, now and in the past")
+        progress("bank: verifying the current and past total balances")
         runner.finish(cluster, workload)
     workload.check()
     return runs, leaders
 
 
 def spread_leaders(cluster: ProcessCluster, node_count: int) -> list[int]:
-    """Let the ranges be led from so many nodes; the places of their leaders, from 0."""
+    """Spread the range leaders over `node_count` nodes. Returns the zero-based process index of each range's leader."""
 
-    def apart() -> list[int]:
+    def try_spread() -> list[int]:
         leaders = cluster.leaders()
         if not all(leaders):
             return []
         if len(set(leaders)) >= node_count:
             return leaders
-        crowded, _ = Counter(leaders).most_common(1)[0]
-        found = next(each for each in cluster.ranges() if each.leader == crowded and each.descriptor.end > USER_SPACE)
-        group, idle = found.descriptor.group_id, {each.node for each in cluster.nodes()} - set(leaders)
-        holders = idle.intersection(each.node for each in found.descriptor.replicas)
-        order = MoveLeader(group, min(holders)) if holders else MoveReplica(group, crowded, min(idle))
-        with suppress(BenchFailed):  # the range may have been changed a moment ago
-            cluster.request(order)
+        busiest_node, _ = Counter(leaders).most_common(1)[0]
+        status = next(
+            each for each in cluster.ranges() if each.leader == busiest_node and each.descriptor.end > USER_SPACE
+        )
+        group_id, idle_nodes = status.descriptor.group_id, {each.node for each in cluster.nodes()} - set(leaders)
+        candidates = idle_nodes.intersection(each.node for each in status.descriptor.replicas)
+        move = (
+            MoveLeader(group_id, min(candidates))
+            if candidates
+            else MoveReplica(group_id, busiest_node, min(idle_nodes))
+        )
+        with suppress(BenchFailed):  # The range may be in its cooldown after another change.
+            cluster.request(move)
         return []
 
-    return [cluster.slot_of(node) - 1 for node in wait_for(f"ranges led from {node_count} nodes", apart)]
+    return [cluster.slot_of(node) - 1 for node in wait_for(f"range leaders on {node_count} nodes", try_spread)]

@@ -1,8 +1,7 @@
-"""`bench check`: a workload that checks itself, on real nodes, one of which may be killed in the middle.
+"""`argosy bench check`: runs a self-checking workload on real nodes, and optionally kills and restarts one of them.
 
-Owns the run: clients with a connection each in one trio loop, the kill and the restart, the last look, the verdict.
-The workloads are those of the simulator (argosy/testing/workloads); their clock is this process's, so that real time
-is one for all clients. Read next: argosy/testing/workloads/__init__.py.
+The workloads are those of the simulator (`argosy/testing/workloads`). All clients run in one trio loop and read this
+process's clock, so their histories share one real-time order.
 """
 
 import random
@@ -18,14 +17,14 @@ from argosy.bench.harness.cluster import ProcessCluster
 from argosy.bench.harness.runner import connect_client, finish, prepare
 from argosy.testing.workloads import WORKLOADS, Workload
 
-SPLITS = 3  # of the workload's keys, spread over them
-KILL_AT_FRACTION = 1 / 3  # of the run
+SPLITS = 3  # Splits, spread evenly over the workload's keys.
+KILL_AT_FRACTION = 1 / 3  # Fraction of the run.
 RESTART_AT_FRACTION = 2 / 3
 
 
 @dataclass(frozen=True, slots=True)
 class CheckParams:
-    """What to run. It ends after `seconds`, or after `operations` if they are not 0."""
+    """Parameters of a check. The run ends after `operations` operations, or after `seconds` if `operations` is 0."""
 
     workload: str
     nodes: int = 3
@@ -37,7 +36,7 @@ class CheckParams:
 
 
 class RunProgress:
-    """How much of the run is over, from 0 to 1, and what is to be done when."""
+    """The progress of a run from 0 to 1, with actions that are scheduled at fractions of it."""
 
     def __init__(self, params: CheckParams, scheduled: list[tuple[float, Callable[[], None]]]) -> None:
         self._params = params
@@ -47,11 +46,11 @@ class RunProgress:
 
     @property
     def elapsed(self) -> float:
-        """Since it began."""
+        """The seconds since the run started."""
         return time.monotonic() - self._started
 
     def next_step(self) -> bool:
-        """Is there one more step to take? Before it, what is due is done."""
+        """Run the scheduled actions that are due, and return whether the caller should take another step."""
         params = self._params
         fraction = self.steps / params.operations if params.operations else self.elapsed / params.seconds
         while self._scheduled and fraction >= self._scheduled[0][0]:
@@ -61,7 +60,7 @@ class RunProgress:
 
 
 def run(params: CheckParams) -> dict[str, Any]:
-    """One row of figures. Raises `Violation` if a promise was broken."""
+    """Run the check and return its result row. Raises `Violation` if a guarantee was broken."""
     workload = WORKLOADS[params.workload](random.Random(params.seed), time.monotonic)
     with ProcessCluster() as cluster:
         cluster.start(params.nodes)
@@ -88,7 +87,7 @@ def run(params: CheckParams) -> dict[str, Any]:
 
 
 async def _run_clients(cluster: ProcessCluster, workload: Workload, params: CheckParams) -> tuple[int, float]:
-    """All clients at once; how many steps they took, and in what time."""
+    """Run all clients concurrently. Returns the number of steps and the elapsed seconds."""
     progress = RunProgress(params, _kill_and_restart(cluster) if params.kill else [])
     async with trio.open_nursery() as nursery:
         for number in range(1, params.clients + 1):
@@ -97,8 +96,8 @@ async def _run_clients(cluster: ProcessCluster, workload: Workload, params: Chec
 
 
 def _kill_and_restart(cluster: ProcessCluster) -> list[tuple[float, Callable[[], None]]]:
-    """SIGKILL the node that leads the most, and start it again on its directory."""
-    leaders = [found.leader for found in cluster.ranges()]
+    """Return the scheduled actions that kill and later restart the node with the most leaders."""
+    leaders = [status.leader for status in cluster.ranges()]
     slot = cluster.slot_of(max(leaders, key=leaders.count))
     return [(KILL_AT_FRACTION, lambda: cluster.kill(slot)), (RESTART_AT_FRACTION, lambda: cluster.restart(slot))]
 

@@ -1,8 +1,8 @@
-"""`bench embedded`: one node in this process beside sqlite3 and bare LMDB on files in the same directory.
+"""`argosy bench embedded`: an embedded database compared with SQLite and LMDB, all in the same directory.
 
-Owns the loads: point gets of present keys, and single durable puts, one after the other in one thread. sqlite3 runs in
-WAL mode with synchronous=FULL, and LMDB syncs each transaction: each commit is on disk, as ours is. LMDB is what our
-state stands on, so it shows what versions, a log and a loop cost on top of it. Read next: argosy/runtime/embedded.py.
+One thread runs point gets of existing keys, and then single durable puts. SQLite runs in WAL mode with synchronous=FULL
+and LMDB syncs each transaction, so all three sync every commit. Argosy's state store is built on LMDB, so that baseline
+shows the added cost of MVCC, the Raft log and the event loop.
 """
 
 import os
@@ -24,30 +24,30 @@ from argosy.bench.results.statistics import ResultRow, ratio_row
 from argosy.bench.workloads.keys import numeric_key
 
 KEYS = 10_000
-OPS_PER_CLOCK_CHECK = 64  # operations between two looks at the clock
+OPS_PER_CLOCK_CHECK = 64
 MAP_BYTES = 1 << 30
-ROUNDING_THRESHOLD = 100  # operations a second; below, parts of one matter
+ROUNDING_THRESHOLD = 100  # Rates below this many operations per second keep their decimals.
 VALUE = b"v" * 100
 
 
 class KvBackend(Protocol):
-    """What is measured."""
+    """A key-value store under test."""
 
     def get(self, number: int) -> None:
-        """One point get, verified."""
+        """Read one key and verify its value."""
         ...
 
     def put(self, number: int) -> None:
-        """One durable put."""
+        """Write one key durably."""
         ...
 
     def close(self) -> None:
-        """End."""
+        """Close the store."""
         ...
 
 
 def measure_rate(operation: Callable[[int], None], seconds: float, seed: int) -> float:
-    """How often a second."""
+    """Call `operation` with random key numbers for `seconds`, and return the calls per second."""
     rng = random.Random(seed)
     numbers = [rng.randrange(KEYS) for _ in range(64 * OPS_PER_CLOCK_CHECK)]
     done, started = 0, time.perf_counter()
@@ -60,11 +60,11 @@ def measure_rate(operation: Callable[[int], None], seconds: float, seed: int) ->
 
 
 def _check_value(value: object) -> None:
-    assert value == VALUE, "a wrong value was read"
+    assert value == VALUE, "a get returned the wrong value"
 
 
 class ArgosyBackend:
-    """Argosy, embedded."""
+    """An embedded Argosy database."""
 
     def __init__(self, directory: Path) -> None:
         self._context = argosy.open(directory / "argosy")
@@ -72,20 +72,20 @@ class ArgosyBackend:
         self._db.batch((numeric_key(number), VALUE) for number in range(KEYS))
 
     def get(self, number: int) -> None:
-        """One point get."""
+        """Read one key and verify its value."""
         _check_value(self._db.get(numeric_key(number)))
 
     def put(self, number: int) -> None:
-        """One durable put."""
+        """Write one key durably."""
         self._db.put(numeric_key(number), VALUE)
 
     def close(self) -> None:
-        """End."""
+        """Close the database."""
         self._context.__exit__(None, None, None)
 
 
 class SqliteBackend:
-    """sqlite3, one table."""
+    """A SQLite database with one table."""
 
     def __init__(self, directory: Path) -> None:
         self._connection = sqlite3.connect(directory / "peer.sqlite3", isolation_level=None)
@@ -98,21 +98,21 @@ class SqliteBackend:
         self._connection.execute("commit")
 
     def get(self, number: int) -> None:
-        """One point get."""
+        """Read one key and verify its value."""
         row = self._connection.execute("select value from rows where key = ?", (numeric_key(number),)).fetchone()
         _check_value(row[0])
 
     def put(self, number: int) -> None:
-        """One durable put."""
+        """Write one key durably."""
         self._connection.execute("insert or replace into rows values (?, ?)", (numeric_key(number), VALUE))
 
     def close(self) -> None:
-        """End."""
+        """Close the connection."""
         self._connection.close()
 
 
 class LmdbBackend:
-    """LMDB through py-lmdb, one transaction for each operation."""
+    """LMDB through py-lmdb, with one transaction per operation."""
 
     def __init__(self, directory: Path) -> None:
         self._environment = lmdb.open(str(directory / "lmdb"), map_size=MAP_BYTES)
@@ -121,17 +121,17 @@ class LmdbBackend:
                 transaction.put(numeric_key(number), VALUE)
 
     def get(self, number: int) -> None:
-        """One point get."""
+        """Read one key and verify its value."""
         with self._environment.begin() as transaction:
             _check_value(transaction.get(numeric_key(number)))
 
     def put(self, number: int) -> None:
-        """One durable put."""
+        """Write one key durably."""
         with self._environment.begin(write=True) as transaction:
             transaction.put(numeric_key(number), VALUE)
 
     def close(self) -> None:
-        """End."""
+        """Close the environment."""
         self._environment.close()
 
 
@@ -143,7 +143,7 @@ BACKENDS: dict[str, Callable[[Path], KvBackend]] = {
 
 
 def run(seconds: float, runs: int, seed: int, progress: ProgressFn) -> list[ResultRow]:
-    """Each store's rate, all in turns, and the ratios of the first to the others."""
+    """Measure the stores in alternating runs. Returns their rows and the ratios of Argosy to each baseline."""
     rows: list[ResultRow] = []
     with ExitStack() as stack:
         base = os.environ.get("ARGOSY_BENCH_DIR")
@@ -158,17 +158,17 @@ def run(seconds: float, runs: int, seed: int, progress: ProgressFn) -> list[Resu
                     progress(f"embedded: {operation}, run {number + 1} of {runs}: {name}")
                     rates[name].append(measure_rate(getattr(backend, operation), seconds, seed))
             shape = {"keys": KEYS}
-            ours, *theirs = (rate_row(name, f"embedded-{operation}", shape, found) for name, found in rates.items())
+            ours, *theirs = (rate_row(name, f"embedded-{operation}", shape, values) for name, values in rates.items())
             rows += [ours, *theirs, *(ratio_row(ours, other) for other in theirs)]
     return rows
 
 
 def rate_row(name: str, operation: str, shape: ResultRow, rates: list[float]) -> ResultRow:
-    """What one store did, each of the rates in a run of its own."""
-    middle, rounded = _round_rate(median(rates)), list(map(_round_rate, rates))
-    found = {"peer": name, "operation": operation, "shape": shape, "per_second": middle}
-    found |= {"per_second_min": min(rounded), "per_second_max": max(rounded)}
-    return found | {"us": round(1e6 / middle, 1), "runs": {"per_second": rounded}}
+    """Return the result row of one store, given the rate of each run."""
+    median_rate, rounded = _round_rate(median(rates)), list(map(_round_rate, rates))
+    row = {"peer": name, "operation": operation, "shape": shape, "per_second": median_rate}
+    row |= {"per_second_min": min(rounded), "per_second_max": max(rounded)}
+    return row | {"us": round(1e6 / median_rate, 1), "runs": {"per_second": rounded}}
 
 
 def _round_rate(rate: float) -> float:

@@ -1,11 +1,7 @@
-"""`bench events`: latency over time while a range splits, a replica moves, a leader is killed, and a node joins.
+"""`argosy bench events`: latency over time while a range splits, a replica moves, a leader dies and a node joins.
 
-Owns the story and its rows. Reads and writes go on at a steady pace all the while, each verified as YCSB's are.
-Read next: bench/scenarios/events.py.
-
-Latency over time: samples put into buckets by when they were due, and what became of each event's span.
-
-Owns the arithmetic. Read next: bench/scenarios/events.py.
+Reads and updates arrive at a fixed rate throughout, and are verified as in YCSB. Latency samples are grouped by due
+time, both per event and into a timeline.
 """
 
 import random
@@ -31,12 +27,19 @@ from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.testing.checkers.history import Outcome
 from argosy.testing.workloads.base import OperationFields
 
+NODES = 4  # One more than the replication factor, so that a replica can move.
+RECORDS = 2_000
+VALUE_BYTES = 100
+CONNECTIONS = 4
+RULES = ClusterSettings(replicas=3, split_bytes=1 << 40, dead_milliseconds=3_000)
+EVENT_SECONDS_MAX = 60.0
 BUCKET_SECONDS = 0.1
+T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
 class ClusterEvent:
-    """Something that was done to the cluster, and the seconds from when it was ordered until it was complete."""
+    """A change to the cluster, with the times at which it was requested and completed."""
 
     name: str
     begin: float
@@ -44,15 +47,15 @@ class ClusterEvent:
 
 
 def latency_timeline(samples: Sequence[Sample], origin: float) -> list[dict[str, Any]]:
-    """For each tenth of a second with a request due in it: count, p50, p99 and max, in microseconds."""
-    found: dict[int, list[float]] = {}
+    """Return the latency statistics of each `BUCKET_SECONDS` interval in which a request was due."""
+    buckets: dict[int, list[float]] = {}
     for due, latency in samples:
-        found.setdefault(int((due - origin) / BUCKET_SECONDS), []).append(latency * 1e6)
-    return [{"at": round(index * BUCKET_SECONDS, 1), **latency_stats(found[index])} for index in sorted(found)]
+        buckets.setdefault(int((due - origin) / BUCKET_SECONDS), []).append(latency * 1e6)
+    return [{"at": round(index * BUCKET_SECONDS, 1), **latency_stats(buckets[index])} for index in sorted(buckets)]
 
 
 def latency_stats(latencies: Sequence[float]) -> dict[str, int]:
-    """Count, p50, p99 and max."""
+    """Return the count, p50, p99 and maximum of latencies in microseconds."""
     ascending = sorted(latencies)
     if not ascending:
         return {"count": 0, "p50_us": 0, "p99_us": 0, "max_us": 0}
@@ -63,7 +66,7 @@ def latency_stats(latencies: Sequence[float]) -> dict[str, int]:
 def latencies_by_event(
     samples: Sequence[Sample], events: Sequence[ClusterEvent]
 ) -> list[tuple[ClusterEvent, dict[str, int]]]:
-    """Each event and the latencies of what was due from its beginning to that of the next one."""
+    """Return each event with the latency statistics of the requests due between its start and the next event's."""
     ends = [each.begin for each in events[1:]] + [float("inf")]
     return [
         (each, latency_stats([latency * 1e6 for due, latency in samples if each.begin <= due < end]))
@@ -71,18 +74,9 @@ def latencies_by_event(
     ]
 
 
-NODES = 4  # of which three hold each range, so that a replica can move
-RECORDS = 2_000
-VALUE_BYTES = 100
-CONNECTIONS = 4
-RULES = ClusterSettings(replicas=3, split_bytes=1 << 40, dead_milliseconds=3_000)
-EVENT_SECONDS_MAX = 60.0
-T = TypeVar("T")
-
-
 @dataclass(frozen=True, slots=True)
 class EventsParams:
-    """What to measure: so many requests a second, and so many seconds of calm after each event."""
+    """Parameters of the events benchmark. `calm` is the pause after each event, in seconds."""
 
     per_second: float = 300.0
     ranges: int = 4
@@ -91,7 +85,7 @@ class EventsParams:
 
 
 class SteadyWorkload(YcsbWorkload):
-    """Half reads, half updates, of all records alike. `failed` has when a request ended badly, and how."""
+    """Half reads and half updates of uniformly chosen records. `failed` lists the time and outcome of each failure."""
 
     def __init__(self, rng: random.Random) -> None:
         records = RecordTracker(RECORDS, VALUE_BYTES)
@@ -99,22 +93,22 @@ class SteadyWorkload(YcsbWorkload):
         self.failed: list[tuple[float, str]] = []
 
     def run_operation(self, client: int, coroutine: Coro[T]) -> Generator[Any, Any, tuple[OperationFields, T | None]]:
-        """As always, and take down what failed."""
-        told, result = yield from super().run_operation(client, coroutine)
-        if told[2] is not Outcome.OK:
-            self.failed.append((told[1], told[2].value))
-        return told, result
+        """Run the operation, and record it if it fails."""
+        fields, result = yield from super().run_operation(client, coroutine)
+        if fields[2] is not Outcome.OK:
+            self.failed.append((fields[1], fields[2].value))
+        return fields, result
 
 
 class EventScenario:
-    """What is done to the cluster, one event after the other, each followed by some calm."""
+    """The sequence of cluster events, each followed by a pause."""
 
     def __init__(self, cluster: ProcessCluster, params: EventsParams, progress: ProgressFn) -> None:
         self._cluster, self._params, self._progress = cluster, params, progress
         self.events: list[ClusterEvent] = []
 
     def run(self) -> None:
-        """All of it."""
+        """Run all events in order."""
         steps: tuple[tuple[str, Callable[[], object]], ...] = (
             ("calm", lambda: None),
             ("split", self._split),
@@ -130,14 +124,14 @@ class EventScenario:
             time.sleep(self._params.calm)
 
     def _first_range(self) -> RangeStatus:
-        """The range with the smallest user keys."""
+        """Return the first range whose end key is above `numeric_key(0)`."""
         return next(each for each in self._cluster.ranges() if each.descriptor.end > numeric_key(0))
 
     def _split(self) -> None:
         self._cluster.split_at([numeric_key(KEY_SPACE_SIZE // self._params.ranges // 2)], EVENT_SECONDS_MAX)
 
     def _move(self) -> None:
-        """A replica of the first range, not its leader, to the node that has none."""
+        """Move a follower replica of `_first_range` to the node that has no replica of it."""
 
         def choose() -> tuple[int, int] | None:
             """Return the source and target. While another move is under way, every node may hold a replica."""
@@ -146,47 +140,49 @@ class EventScenario:
             free = [each.node for each in self._cluster.nodes() if each.node not in holders]
             return (max(holders - {first.leader}), free[0]) if first.leader and free else None
 
-        source, target = wait_for("a known leader, and a node without a replica", choose)
+        source, target = wait_for("a known leader and a node without a replica", choose)
 
         def moved() -> bool:
-            holding = {each.node for each in self._first_range().descriptor.replicas if each.is_voter}
-            if target not in holding:
-                with suppress(BenchFailed):  # the range may have been changed a moment ago
+            voters = {each.node for each in self._first_range().descriptor.replicas if each.is_voter}
+            if target not in voters:
+                with suppress(BenchFailed):  # The range may be in its cooldown after another change.
                     self._cluster.request(MoveReplica(self._first_range().descriptor.group_id, source, target))
-            return target in holding and source not in holding
+            return target in voters and source not in voters
 
-        wait_for("a replica that has moved", moved, EVENT_SECONDS_MAX)
+        wait_for("the replica to move", moved, EVENT_SECONDS_MAX)
 
     def _kill(self) -> None:
-        """The node that leads most ranges of the load, which is complete when others lead all of them."""
+        """Kill the node that leads the most user ranges, and wait until all of them have new leaders."""
         cluster = self._cluster
         leader, _ = Counter(filter(None, cluster.leaders())).most_common(1)[0]
         cluster.kill(cluster.slot_of(leader))
-        wait_for("other leaders", lambda: leader not in (found := cluster.leaders()) and all(found), EVENT_SECONDS_MAX)
+        wait_for(
+            "new leaders", lambda: leader not in (leaders := cluster.leaders()) and all(leaders), EVENT_SECONDS_MAX
+        )
 
     def _join(self) -> None:
-        """A node comes instead; complete when each range has three living replicas."""
+        """Add a replacement node, and wait until every range has three live replicas."""
         self._cluster.add_node()
 
-        def whole() -> bool:
+        def recovered() -> bool:
             status = self._cluster.request(GetClusterStatus())
-            silent = set(status.suspect_nodes)
-            held = (each.node for found in self._cluster.ranges() for each in found.descriptor.replicas)
-            return not status.under_replicated and not status.active_operators and silent.isdisjoint(held)
+            suspect_nodes = set(status.suspect_nodes)
+            holders = (replica.node for each in self._cluster.ranges() for replica in each.descriptor.replicas)
+            return not status.under_replicated and not status.active_operators and suspect_nodes.isdisjoint(holders)
 
-        wait_for("three living replicas of each range", whole, EVENT_SECONDS_MAX)
+        wait_for("three live replicas of every range", recovered, EVENT_SECONDS_MAX)
 
 
 def run(params: EventsParams, progress: ProgressFn) -> list[ResultRow]:
-    """A row for each event, and one with the whole timeline. Raises `Violation`."""
+    """Return one row per event and a final row with the timeline. Raises `Violation` if a read was wrong."""
     workload = SteadyWorkload(random.Random(params.seed))
     with ProcessCluster() as cluster:
-        progress(f"events: {NODES} nodes start, {params.ranges} ranges")
+        progress(f"events: starting {NODES} nodes with {params.ranges} ranges")
         cluster.start_settled(NODES, split_keys(params.ranges), RULES)
         runner.prepare(cluster, workload)
         scenario = EventScenario(cluster, params, progress)
         samples = runner.run_paced(cluster, workload, CONNECTIONS, params.per_second, scenario.run)
-        progress("events: all records are read back")
+        progress("events: reading back all records")
         runner.finish(cluster, workload)
     workload.check()
     return _result_rows(params, samples, scenario.events, workload.failed)
@@ -199,15 +195,15 @@ def _result_rows(
     origin = events[0].begin
     rows: list[ResultRow] = []
     for event, stats in latencies_by_event(samples, events):
-        figures: ResultRow = {"seconds": round(event.end - event.begin, 2), **stats}
-        per_run = {name: [figures[name]] for name in ("seconds", "p50_us", "p99_us", "max_us")}
+        metrics: ResultRow = {"seconds": round(event.end - event.begin, 2), **stats}
+        per_run = {name: [metrics[name]] for name in ("seconds", "p50_us", "p99_us", "max_us")}
         rows.append(
-            {"peer": "argosy", "operation": f"event-{event.name}", "shape": shape_json, **figures, "runs": per_run}
+            {"peer": "argosy", "operation": f"event-{event.name}", "shape": shape_json, **metrics, "runs": per_run}
         )
-    marks = [
+    event_spans = [
         {"name": each.name, "begin": round(each.begin - origin, 2), "end": round(each.end - origin, 2)}
         for each in events
     ]
-    whole: ResultRow = {"peer": "argosy", "operation": "events", "shape": shape_json, "count": len(samples)}
-    whole |= {"failed": [{"at": round(at - origin, 2), "outcome": outcome} for at, outcome in failed]}
-    return [*rows, whole | {"events": marks, "timeline": latency_timeline(samples, origin)}]
+    overall: ResultRow = {"peer": "argosy", "operation": "events", "shape": shape_json, "count": len(samples)}
+    overall |= {"failed": [{"at": round(at - origin, 2), "outcome": outcome} for at, outcome in failed]}
+    return [*rows, overall | {"events": event_spans, "timeline": latency_timeline(samples, origin)}]

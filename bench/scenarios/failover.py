@@ -1,7 +1,6 @@
-"""`bench failover`: how long a range takes no writes when its leader is killed.
+"""`argosy bench failover`: the time for which a range accepts no writes after its leader is killed.
 
-Owns the trial: writes go on at a steady pace; the leader gets SIGKILL; the time runs from there to the next
-acknowledged write that was sent after. Read next: bench/harness/cluster.py.
+A trial writes once, kills the leader with SIGKILL, and retries another write until it is acknowledged.
 """
 
 import time
@@ -15,21 +14,21 @@ from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import ListRanges
 
 NODES = 3
-SETTLE_SECONDS = 1.0  # between trials, so that promises run and leases stand
+SETTLE_SECONDS = 1.0  # The pause between trials, in which support and leases are established again.
 
 
 def leader_slot(cluster: ProcessCluster) -> int:
-    """The place of the process that leads the range of the user keys."""
+    """Return the slot of the process that leads the user range."""
 
-    def known() -> int:
+    def find_slot() -> int:
         leader = cluster.request(ListRanges(USER_SPACE, 1)).ranges[0].leader
         return cluster.slot_of(leader) if leader else 0
 
-    return wait_for("a known leader", known)
+    return wait_for("a known leader", find_slot)
 
 
 def run_trial(cluster: ProcessCluster, db: argosy.Database, number: int) -> float:
-    """Kill the leader once; the seconds without a write. The node is back afterwards."""
+    """Kill the leader, return the seconds until a write succeeds, and restart the node."""
     slot = leader_slot(cluster)
     db.put(b"before", b"%d" % number)
     cluster.kill(slot)
@@ -48,14 +47,14 @@ def run_trial(cluster: ProcessCluster, db: argosy.Database, number: int) -> floa
 
 
 def run(trials: int, progress: ProgressFn) -> list[ResultRow]:
-    """The JSON line."""
+    """Run the trials and return their result row."""
     with ProcessCluster() as cluster:
-        progress(f"{NODES} nodes start")
+        progress(f"starting {NODES} nodes")
         cluster.start(NODES, RULES)
         with argosy.connect(cluster.address()) as db:
             durations = []
             for number in range(trials):
-                progress(f"failover: leader {number + 1} of {trials} is killed")
+                progress(f"failover: trial {number + 1} of {trials}")
                 durations.append(run_trial(cluster, db, number))
     return [
         {

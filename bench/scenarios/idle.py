@@ -1,7 +1,7 @@
-"""`bench idle`: what many ranges cost while nobody asks for anything, and whether they all still answer.
+"""`argosy bench idle`: the cost of many idle ranges, and a check that they still serve requests.
 
-Owns the measurement: split to so many ranges, wait until they sleep, watch CPU and memory of each node, then wake one
-range, then a hundred, with a write each that is read back. Read next: bench/harness/cluster.py.
+The benchmark creates the ranges, waits for them to quiesce, and measures each node's CPU and memory. It then wakes one
+range with a write, and a hundred ranges with a write and a read each.
 """
 
 import time
@@ -22,27 +22,28 @@ RANGES_WOKEN = 100
 
 
 def run(ranges: int, seconds: float, progress: ProgressFn) -> list[ResultRow]:
-    """The JSON line."""
+    """Run the benchmark and return its result row."""
     with ProcessCluster() as cluster:
-        progress(f"{NODES} nodes start")
+        progress(f"starting {NODES} nodes")
         cluster.start(NODES, RULES)
         time.sleep(SETTLE_SECONDS)
-        empty = _memory_usage(cluster)
+        memory_before = _memory_usage(cluster)
         keys = split_keys(ranges)
         started = time.monotonic()
         cluster.split_at(keys, SPLIT_SECONDS_MAX, lambda done: progress(f"idle: {done:,} of {len(keys):,} splits"))
         split_seconds = time.monotonic() - started
         cluster.wait_healthy(NODES, HEALTHY_SECONDS_MAX)
         time.sleep(SETTLE_SECONDS)
-        full = _memory_usage(cluster)
-        progress(f"idle: nothing happens for {seconds:g} s")
+        memory_after = _memory_usage(cluster)
+        progress(f"idle: measuring the idle cluster for {seconds:g} s")
         before = [cpu_seconds(process.pid) for process in cluster.processes]
         time.sleep(seconds)
         after = [cpu_seconds(process.pid) for process in cluster.processes]
         with argosy.connect(cluster.address()) as db:
-            first, woken = _measure_wakeup(db, keys)
+            first_write_seconds, wakeup_seconds = _measure_wakeup(db, keys)
     growth = [
-        [round((new - old) / ranges) for new, old in zip(*pair, strict=True)] for pair in zip(full, empty, strict=True)
+        [round((new - old) / ranges) for new, old in zip(*pair, strict=True)]
+        for pair in zip(memory_after, memory_before, strict=True)
     ]
     return [
         {
@@ -54,34 +55,34 @@ def run(ranges: int, seconds: float, progress: ProgressFn) -> list[ResultRow]:
             "cpu_share_per_node": [round((end - start) / seconds, 4) for start, end in zip(before, after, strict=True)],
             "bytes_per_range": growth[0],
             "anonymous_bytes_per_range": growth[1],
-            "first_write_ms": round(first * 1e3, 1),
+            "first_write_ms": round(first_write_seconds * 1e3, 1),
             "ranges_woken": min(RANGES_WOKEN, len(keys)),
-            "woken_seconds": round(woken, 2),
+            "woken_seconds": round(wakeup_seconds, 2),
         }
     ]
 
 
 def _memory_usage(cluster: ProcessCluster) -> tuple[list[int], list[int]]:
-    """What each node's process holds: in all, and of its own, without pages of its files."""
+    """Return the resident memory and the anonymous memory of each node process."""
     processes = [process.pid for process in cluster.processes]
     return [resident_bytes(each) for each in processes], [anonymous_bytes(each) for each in processes]
 
 
 def _measure_wakeup(db: argosy.Database, keys: list[bytes]) -> tuple[float, float]:
-    """Seconds of the first write of all, and of one write and one read in each of so many ranges after it.
+    """Return the seconds for the first write, and then for a write and a read in up to `RANGES_WOKEN` ranges.
 
-    Raises BenchFailed if a read does not give what was written.
+    Raises BenchFailed if a read does not return the value written.
     """
     step = max(1, len(keys) // RANGES_WOKEN)
-    chosen = keys[step // 2 :: step][:RANGES_WOKEN]
+    sample_keys = keys[step // 2 :: step][:RANGES_WOKEN]
     db.get(keys[0])
     started = time.monotonic()
     db.put(keys[-1], b"awake")
-    first = time.monotonic() - started
+    first_write_seconds = time.monotonic() - started
     started = time.monotonic()
-    for key in chosen:
+    for key in sample_keys:
         db.put(key, b"awake " + key)
-    for key in chosen:
+    for key in sample_keys:
         if db.get(key) != b"awake " + key:
-            raise BenchFailed(f"{key!r} was written in a range that slept, and reads as {db.get(key)!r}")
-    return first, time.monotonic() - started
+            raise BenchFailed(f"key {key!r} was written to an idle range, but a read returned {db.get(key)!r}")
+    return first_write_seconds, time.monotonic() - started

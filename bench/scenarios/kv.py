@@ -1,7 +1,7 @@
-"""`bench kv`: one-shot puts or gets to a cluster of local nodes, alone or beside etcd in turns.
+"""`argosy bench kv`: autocommit puts or gets against a local cluster, optionally compared with etcd.
 
-Owns one measured run: routes, the generator's process, CPU of the nodes before and after.
-Does not own the load itself (bench/harness/load_generator.py) nor the fields (bench/results/statistics.py). Read next: bench/harness/load_generator.py.
+This module looks up the routes, controls the process of `bench/harness/load_generator.py`, and samples the CPU time of
+the nodes before and after each run.
 """
 
 import json
@@ -11,7 +11,7 @@ from collections.abc import Callable
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from argosy.bench.harness import etcd as peers
+from argosy.bench.harness import etcd
 from argosy.bench.harness.cluster import ProcessCluster, wait_for
 from argosy.bench.harness.processes import cpu_seconds, system_busy_seconds
 from argosy.bench.harness.wire_client import LoadRoute
@@ -28,7 +28,7 @@ WARMUP_SECONDS = 1.0
 
 @dataclass(frozen=True, slots=True)
 class KvParams:
-    """What to measure."""
+    """Parameters of the key-value benchmark."""
 
     nodes: int
     connections: int
@@ -40,13 +40,13 @@ class KvParams:
     seed: int = 1
 
     def to_json(self) -> dict[str, int]:
-        """As a row has it: what makes two rows comparable."""
+        """Return the parameters that must match for two rows to be comparable."""
         names = ("nodes", "connections", "inflight", "ranges")
         return {name: getattr(self, name) for name in names}
 
 
 class GeneratorProcess:
-    """The load generator's process."""
+    """A context manager that runs the load generator as a child process."""
 
     def __init__(self, cluster: ProcessCluster, params: KvParams) -> None:
         self._config = {
@@ -64,7 +64,7 @@ class GeneratorProcess:
     def __enter__(self) -> "GeneratorProcess":
         try:
             self._exchange(json.dumps(self._config))
-        except BaseException:  # Ctrl-C too: nothing is left behind
+        except BaseException:  # Clean up after Ctrl-C as well.
             self._stop()
             raise
         return self
@@ -80,10 +80,13 @@ class GeneratorProcess:
                 pipe.close()
 
     def run(self, seconds: float) -> dict[str, Any]:
-        """Keep the load up for so long. Raises BenchFailed if a reply was wrong, or refused."""
+        """Send load for `seconds` and return the results. Raises BenchFailed if a reply was wrong or a refusal."""
         row = self._exchange(str(seconds))
         if row["refused"]:
-            raise BenchFailed(f"{row['refused']} of {row['requests']} requests were refused: a leader moved in the run")
+            raise BenchFailed(
+                f"{row['refused']} of {row['requests']} requests were refused because a leader moved during the "
+                "run; run the benchmark again"
+            )
         return row
 
     def _exchange(self, line: str) -> dict[str, Any]:
@@ -91,20 +94,20 @@ class GeneratorProcess:
         assert self._process.stdout is not None
         self._process.stdin.write(line + "\n")
         self._process.stdin.flush()
-        answer = self._process.stdout.readline()
-        if not answer:
-            raise BenchFailed("the load generator ended: see its message above")
-        found: dict[str, Any] = json.loads(answer)
-        return found
+        response_line = self._process.stdout.readline()
+        if not response_line:
+            raise BenchFailed("the load generator exited; see its error message above")
+        response: dict[str, Any] = json.loads(response_line)
+        return response
 
 
 def lookup_routes(cluster: ProcessCluster, ranges: int) -> list[LoadRoute]:
-    """Where each part of the keys is led from, when every range has a known leader."""
+    """Wait until every user range has a known leader, and return the routes."""
 
-    def known() -> list[LoadRoute]:
-        found: RoutesResponse = cluster.request(GetRoutes(USER_SPACE, ranges))
-        addresses = dict(found.addresses)
-        if len(found.descriptors) != ranges or not addresses.keys() >= set(found.leaders):
+    def try_lookup() -> list[LoadRoute]:
+        response: RoutesResponse = cluster.request(GetRoutes(USER_SPACE, ranges))
+        addresses = dict(response.addresses)
+        if len(response.descriptors) != ranges or not addresses.keys() >= set(response.leaders):
             return []
         return [
             LoadRoute(
@@ -114,14 +117,14 @@ def lookup_routes(cluster: ProcessCluster, ranges: int) -> list[LoadRoute]:
                 _boundary_key_number(each.start),
                 _boundary_key_number(each.end),
             )
-            for each, leader in zip(found.descriptors, found.leaders, strict=True)
+            for each, leader in zip(response.descriptors, response.leaders, strict=True)
         ]
 
-    return wait_for(f"{ranges} ranges with known leaders", known)
+    return wait_for(f"{ranges} ranges with known leaders", try_lookup)
 
 
 def _boundary_key_number(key: bytes) -> int:
-    """The load's number at a range's border."""
+    """Return the key number that corresponds to a range boundary."""
     digits = key[1:]
     if len(digits) == KEY_DIGITS and key[:1] == USER_SPACE and digits.isdigit():
         return int(digits)
@@ -129,17 +132,19 @@ def _boundary_key_number(key: bytes) -> int:
 
 
 def measure_run(cluster: ProcessCluster, generator: GeneratorProcess, seconds: float) -> RunResult:
-    """One run."""
+    """Measure one run, including the CPU usage of the nodes and of other programs."""
     before, busy = [cpu_seconds(process.pid) for process in cluster.processes], system_busy_seconds()
     row = generator.run(seconds)
     after, busy = [cpu_seconds(process.pid) for process in cluster.processes], system_busy_seconds() - busy
-    used = [(end - start) * 1e6 / row["requests"] for start, end in zip(before, after, strict=True)]
-    others = max(0.0, (busy - sum(after) + sum(before)) / row["seconds"] - row["generator_share"])
-    return RunResult(row["requests"], row["seconds"], row["latencies"], used, row["generator_share"], others)
+    cpu_per_request = [(end - start) * 1e6 / row["requests"] for start, end in zip(before, after, strict=True)]
+    other_cores = max(0.0, (busy - sum(after) + sum(before)) / row["seconds"] - row["generator_share"])
+    return RunResult(
+        row["requests"], row["seconds"], row["latencies"], cpu_per_request, row["generator_share"], other_cores
+    )
 
 
 def start_cluster(cluster: ProcessCluster, params: KvParams) -> int:
-    """Bring the cluster into the shape that is to be measured; the place of the first range's leader, from 0."""
+    """Start the nodes and create the ranges. Returns the zero-based process index of the first range's leader."""
     cluster.start_settled(params.nodes, split_keys(params.ranges))
     return cluster.addresses.index(lookup_routes(cluster, params.ranges)[0].address)
 
@@ -147,7 +152,7 @@ def start_cluster(cluster: ProcessCluster, params: KvParams) -> int:
 def measure_runs(
     cluster: ProcessCluster, params: KvParams, progress: ProgressFn, after_run: Callable[[], None] = lambda: None
 ) -> list[RunResult]:
-    """The runs, behind a first one that nobody counts; after each of them `between` is called."""
+    """Do a warm-up run and then the measured runs, calling `after_run` after each measured run."""
     runs = []
     with GeneratorProcess(cluster, params) as generator:
         generator.run(WARMUP_SECONDS)
@@ -159,34 +164,37 @@ def measure_runs(
 
 
 def run(params: KvParams, baseline: str | None, progress: ProgressFn) -> list[ResultRow]:
-    """All rows of one measurement: of Argosy by itself, or beside etcd, with the ratios."""
+    """Run the benchmark and return Argosy's row. With the etcd baseline, add etcd's row and the ratios."""
     if baseline == "etcd":
         return _compare_with_etcd(params, progress)
     with ProcessCluster() as cluster:
-        progress(f"{params.nodes} nodes start, {params.ranges} ranges")
+        progress(f"starting {params.nodes} nodes with {params.ranges} ranges")
         leader = start_cluster(cluster, params)
-        ours = measure_runs(cluster, params, lambda text: progress(f"kv: {params.operation}, {text}"))
-    return [summary_row("argosy", params.operation, params.to_json(), ours, leader=leader)]
+        runs = measure_runs(cluster, params, lambda text: progress(f"kv: {params.operation}, {text}"))
+    return [summary_row("argosy", params.operation, params.to_json(), runs, leader=leader)]
 
 
 def _compare_with_etcd(params: KvParams, progress: ProgressFn) -> list[ResultRow]:
-    """In turns, A B A B, so that the machine's moods meet both. Both run all the time; who is not asked is idle."""
-    peers.require_etcd()
-    theirs: list[RunResult] = []
-    load = params.operation, params.connections, params.inflight
-    progress(f"{params.nodes} nodes and {peers.MEMBERS} members of etcd start")
-    with ProcessCluster() as cluster, peers.EtcdCluster() as etcd:
+    """Alternate runs of Argosy and etcd, so that changes in the machine's speed affect both alike.
 
-        def turn() -> None:
-            progress(f"kv: {params.operation}, run {len(theirs) + 1} of {params.runs}: etcd")
-            theirs.append(etcd.run_for(*load, params.seconds))
+    Both clusters stay up throughout. Each is idle while the other is measured.
+    """
+    etcd.require_etcd()
+    etcd_runs: list[RunResult] = []
+    load = params.operation, params.connections, params.inflight
+    progress(f"starting {params.nodes} nodes and {etcd.MEMBERS} etcd members")
+    with ProcessCluster() as cluster, etcd.EtcdCluster() as etcd_cluster:
+
+        def run_etcd() -> None:
+            progress(f"kv: {params.operation}, run {len(etcd_runs) + 1} of {params.runs}: etcd")
+            etcd_runs.append(etcd_cluster.run_for(*load, params.seconds))
 
         leader = start_cluster(cluster, params)
-        etcd.warm_up(*load)
-        ours = measure_runs(cluster, params, lambda text: progress(f"kv: {params.operation}, {text}: argosy"), turn)
-    first = summary_row("argosy", params.operation, params.to_json(), ours, leader=leader)
-    second = summary_row("etcd", params.operation, params.to_json(), theirs, leader=etcd.leader)
-    return [first, second, ratio_row(first, second)]
+        etcd_cluster.warm_up(*load)
+        runs = measure_runs(cluster, params, lambda text: progress(f"kv: {params.operation}, {text}: argosy"), run_etcd)
+    argosy_row = summary_row("argosy", params.operation, params.to_json(), runs, leader=leader)
+    etcd_row = summary_row("etcd", params.operation, params.to_json(), etcd_runs, leader=etcd_cluster.leader)
+    return [argosy_row, etcd_row, ratio_row(argosy_row, etcd_row)]
 
 
-assert USER_SPACE + b"9" * KEY_DIGITS < MAX_KEY, "the load's keys lie within the key space"
+assert USER_SPACE + b"9" * KEY_DIGITS < MAX_KEY, "the benchmark's keys must lie within the key space"

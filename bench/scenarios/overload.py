@@ -17,7 +17,7 @@ from argosy.ranges.placement.protocol.messages import GetTimestamps
 
 MULTIPLES = (1, 2, 10)
 CONNECTIONS = 8
-IN_FLIGHT = 192  # per connection of the closed loop; the total is just below what a node admits
+IN_FLIGHT = 192  # Per connection of the closed loop. The total is just below a node's admission limit.
 DEADLINE_SECONDS = 1.0  # A later success does not count as goodput.
 
 
@@ -34,19 +34,19 @@ def run(nodes: int, operation: str, seconds: float, runs: int, progress: Progres
     params = kv.KvParams(nodes, CONNECTIONS, IN_FLIGHT, 1, operation, seconds, runs)
     rounds = []
     with ProcessCluster() as cluster:
-        progress(f"{nodes} nodes start")
+        progress(f"starting {nodes} nodes")
         kv.start_cluster(cluster, params)
         with kv.GeneratorProcess(cluster, params) as closed_loop:
             closed_loop.run(kv.WARMUP_SECONDS)
             for number in range(1, runs + 1):
-                progress(f"overload: round {number} of {runs}, the sustainable load")
-                closed = kv.measure_run(cluster, closed_loop, seconds).per_second
-                sustainable = max(closed, len(_offer_load(cluster, params, 2 * closed).latencies) / seconds)
+                progress(f"overload: round {number} of {runs}, measuring the sustainable load")
+                closed_loop_rate = kv.measure_run(cluster, closed_loop, seconds).per_second
+                sustainable = max(
+                    closed_loop_rate, len(_offer_load(cluster, params, 2 * closed_loop_rate).latencies) / seconds
+                )
                 results = {}
                 for multiple in MULTIPLES:
-                    progress(
-                        f"overload: round {number} of {runs}, {multiple} times {sustainable:,.0f} requests a second"
-                    )
+                    progress(f"overload: round {number} of {runs}, {multiple} times {sustainable:,.0f} requests/s")
                     results[multiple] = _offer_load(cluster, params, multiple * sustainable)
                 rounds.append(OverloadRound(sustainable, results))
     return [summarize(params, multiple, rounds) for multiple in MULTIPLES]

@@ -1,8 +1,7 @@
-"""`bench policy`: placement decisions of a large cluster in which a node dies; no node runs, time is counted in rounds.
+"""`argosy bench policy`: the scheduling decisions for a large cluster in which one node dies.
 
-Owns a picture of many nodes and ranges, and what moves do to it: each is under way for some rounds, then its range
-rests, as with the driver. Does not own what is decided (ranges/placement/scheduler/policy.py). Read next:
-ranges/placement/scheduler/cluster_view.py.
+No nodes run. A model feeds a `ClusterView` to `ranges/placement/scheduler/policy.py`, and counts time in scheduling
+rounds. As under the real operator controller, each operator takes some rounds and is followed by a cooldown.
 """
 
 import random
@@ -25,10 +24,10 @@ from argosy.ranges.placement.scheduler.policy import schedule
 from argosy.ranges.placement.scheduler.range_info import RangeStats
 
 REPLICAS = 3
-PERMUTATIONS = 4  # each gives a node two partners: as many as the policy wants in all
-RANGE_BYTES = 12 << 20  # two of them are too large to merge
-NODES_PER_HOST = 2  # of the labelled half of the nodes, so many share a host
-CHANGE_ROUNDS = 4  # a learner comes, catches up, and votes
+PERMUTATIONS = 4  # Each permutation gives a node two partners; four reach the total that the policy aims for.
+RANGE_BYTES = 12 << 20  # Two ranges of this size are too large to merge.
+NODES_PER_HOST = 2  # Applies to the half of the nodes that have a host label.
+CHANGE_ROUNDS = 4  # Rounds to add a learner, catch it up and promote it.
 COOLDOWN_ROUNDS = int(COOLDOWN_SECONDS / SCHEDULE_INTERVAL_SECONDS)
 IDLE_ROUNDS = 100
 ROUNDS_MAX = 100_000
@@ -38,7 +37,7 @@ SEED = 1
 
 
 class PlacementModel:
-    """Nodes, ranges, and orders that are under way; `step` is one round."""
+    """A model of nodes, ranges and running operators. Each `step` is one scheduling round."""
 
     def __init__(self, nodes: int, ranges: int, mixed: bool) -> None:
         self.cluster_view = ClusterView(ClusterSettings(replicas=REPLICAS))
@@ -59,7 +58,7 @@ class PlacementModel:
             self.cluster_view.set_left_neighbor(group_id, group_id - 1)
 
     def kill(self, node: int) -> None:
-        """The node falls silent for longer than the grace; others lead its ranges."""
+        """Make a node miss heartbeats for long enough to count as dead, and elect new leaders for its ranges."""
         self.node_views[node] = NodeView(node, self.node_views[node].host, "up", SILENT_SECONDS)
         for group_id in range(len(self.cluster_view)):
             placement = self.cluster_view.placement(group_id)
@@ -67,9 +66,10 @@ class PlacementModel:
                 self._set_leader(group_id, self._rng.choice([each for each in placement.voters if each != node]))
 
     def step(self) -> int:
-        """Decide, and let every order go on by a round; how many were decided, under way or at rest."""
+        """Run one scheduling round and advance the operators. Returns 0 only if none is new, running or in cooldown."""
         self._advance_time()
-        started = time.process_time()  # a decision only computes: what else this machine does is no part of it
+        # Scheduling only computes, so CPU time measures it without the noise of other processes.
+        started = time.process_time()
         moves = schedule(self.cluster_view)
         self.round_seconds.append(time.process_time() - started)
         self.operator_count += len(moves)
@@ -87,7 +87,7 @@ class PlacementModel:
         return len(moves) + len(due) + len(self._due)
 
     def check(self, dead: int) -> None:
-        """Raises BenchFailed unless each group is whole, off the dead node, on hosts of its own."""
+        """Raise BenchFailed unless every group is fully replicated, on distinct hosts, and not on the `dead` node."""
         self.cluster_view.check()
         for placement in self.cluster_view.groups_by_placement:
             hosts = {self.node_views[node].host or str(node) for node in placement.voters}
@@ -97,10 +97,10 @@ class PlacementModel:
                 or dead in placement.voters
                 or placement.learners
             ):
-                raise BenchFailed(f"a range ends on {placement}, which is not what is wanted")
+                raise BenchFailed(f"a range ended with the invalid placement {placement}")
 
     def counts(self) -> tuple[Counter[int], Counter[int], int]:
-        """Replicas and leaders by node, and the largest number of partners that a node has."""
+        """Return the replica and leader counts by node, and the largest number of partners of any node."""
         replicas: Counter[int] = Counter()
         leaders: Counter[int] = Counter()
         partners: defaultdict[int, set[int]] = defaultdict(set)
@@ -116,18 +116,18 @@ class PlacementModel:
         self.cluster_view.update_nodes(self.node_views, self.now)
 
     def _copyset_placements(self) -> Iterator[tuple[int, ...]]:
-        """Few partners for each node, as the policy wants it (copysets)."""
-        found: list[tuple[int, ...]] = []
-        while len(found) < PERMUTATIONS * (len(self.node_views) // REPLICAS):
-            left = self._rng.sample(sorted(self.node_views), len(self.node_views))
-            triples = [tuple(left[first : first + REPLICAS]) for first in range(0, len(left), REPLICAS)]
-            whole = [each for each in triples if len(each) == REPLICAS]
-            found += whole if all(map(self._on_distinct_hosts, whole)) else []
+        """Yield placements from a few copysets, which give each node few partners, as the policy prefers."""
+        copysets: list[tuple[int, ...]] = []
+        while len(copysets) < PERMUTATIONS * (len(self.node_views) // REPLICAS):
+            permutation = self._rng.sample(sorted(self.node_views), len(self.node_views))
+            triples = [tuple(permutation[first : first + REPLICAS]) for first in range(0, len(permutation), REPLICAS)]
+            complete = [each for each in triples if len(each) == REPLICAS]
+            copysets += complete if all(map(self._on_distinct_hosts, complete)) else []
         while True:
-            yield from found
+            yield from copysets
 
     def _random_placements(self) -> Iterator[tuple[int, ...]]:
-        """Any nodes with any others: nearly as many different placements as ranges."""
+        """Yield random placements, so that nearly every range has a different one."""
         nodes = sorted(self.node_views)
         while True:
             voters = tuple(self._rng.sample(nodes, REPLICAS))
@@ -144,7 +144,7 @@ class PlacementModel:
     def _target_placement(self, operator: Operator) -> Placement | None:
         placement = self.cluster_view.placement(operator.group_id)
         if placement is None or not isinstance(operator, ChangeReplicas | MoveLeader):
-            raise BenchFailed(f"{operator} is decided, of which there is no need")
+            raise BenchFailed(f"the scheduler proposed the unnecessary operator {operator}")
         if isinstance(operator, MoveLeader):
             return placement._replace(set_leader=operator.node)
         return Placement(operator.voters, (), placement.set_leader if placement.set_leader in operator.voters else 0)
@@ -161,7 +161,7 @@ class PlacementModel:
 
 
 def run(nodes: int, ranges: int, mixed: bool) -> list[dict[str, Any]]:
-    """A JSON line for the cluster before the death, one for what follows it."""
+    """Return one row for the initial balancing and one for the recovery from a node's death."""
     model = PlacementModel(nodes, ranges, mixed)
     rows = [_run_until_settled(model, "spread", 0)]
     dead = nodes // 2
@@ -171,12 +171,12 @@ def run(nodes: int, ranges: int, mixed: bool) -> list[dict[str, Any]]:
 
 
 def _run_until_settled(model: PlacementModel, operation: str, dead: int) -> dict[str, Any]:
-    """Rounds until nothing is to be done, then as many again to see that it stays so."""
+    """Run rounds until no work remains, then `IDLE_ROUNDS` more to check that the placement is stable."""
     model.round_seconds, model.operator_count = [], 0
     reported_at = time.monotonic()
     while model.step():
         if len(model.round_seconds) >= ROUNDS_MAX:
-            raise BenchFailed(f"moves have not come to an end after {ROUNDS_MAX} rounds")
+            raise BenchFailed(f"the scheduler did not converge within {ROUNDS_MAX} rounds")
         if time.monotonic() - reported_at >= PROGRESS_INTERVAL_SECONDS:
             reported_at = time.monotonic()
             print(
@@ -184,28 +184,28 @@ def _run_until_settled(model: PlacementModel, operation: str, dead: int) -> dict
                 file=sys.stderr,
                 flush=True,
             )
-    busy, moves = model.round_seconds, model.operator_count
+    active_round_seconds, moves = model.round_seconds, model.operator_count
     model.round_seconds = []
     for _ in range(IDLE_ROUNDS):
         if model.step():
-            raise BenchFailed("something moves although all was done")
+            raise BenchFailed("the scheduler proposed a move after it had converged")
     model.check(dead)
     replicas, leaders, partners = model.counts()
-    living = [node for node in sorted(model.node_views) if node != dead]
+    live_nodes = [node for node in sorted(model.node_views) if node != dead]
     return {
         "operation": operation,
         "placements": len(model.cluster_view.groups_by_placement),
-        "rounds": len(busy),
+        "rounds": len(active_round_seconds),
         "moves": moves,
-        "slowest_round_ms": round(max(busy) * 1e3, 2),
-        "median_round_ms": round(median(busy) * 1e3, 2),
+        "slowest_round_ms": round(max(active_round_seconds) * 1e3, 2),
+        "median_round_ms": round(median(active_round_seconds) * 1e3, 2),
         "quiet_round_ms": round(median(model.round_seconds) * 1e3, 3),
-        "replicas_per_node": [min(replicas[node] for node in living), max(replicas[node] for node in living)],
-        "leaders_per_node": [min(leaders[node] for node in living), max(leaders[node] for node in living)],
+        "replicas_per_node": [min(replicas[node] for node in live_nodes), max(replicas[node] for node in live_nodes)],
+        "leaders_per_node": [min(leaders[node] for node in live_nodes), max(leaders[node] for node in live_nodes)],
         "partners_max": partners,
     }
 
 
 def _host_label(node: int, nodes: int) -> str:
-    """Half of the nodes share hosts, the others have no label."""
+    """Return a node's host label. The first half of the nodes share hosts, and the others have no label."""
     return f"host {node // NODES_PER_HOST}" if node <= nodes // 2 else ""

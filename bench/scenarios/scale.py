@@ -1,10 +1,9 @@
-"""`bench scale`: throughput and what it costs against the size of the cluster.
+"""`argosy bench scale`: throughput and CPU cost by cluster size.
 
-Owns the runs: for each size a cluster with some ranges for each node, three replicas each (one, where there is one
-node), leaders spread, and as many clients for each node as in any other size. All nodes and the load share this
-machine's cores, so throughput itself cannot grow with the nodes. What can be seen is whether a request costs more where
-there are more nodes: so the axis that counts is requests for each CPU second of the nodes. Each row says what else used
-the cores, and what set the limit. Read next: bench/scenarios/kv.py.
+Every size has the same number of ranges and clients per node, with three replicas per range (one in a single-node
+cluster) and balanced leaders. All nodes and the load share this machine's cores, so throughput cannot grow with the
+cluster. The main metric is therefore requests per CPU second of the nodes, which shows whether a request costs more in
+a larger cluster. Each row also reports the use of the cores and the bottleneck.
 """
 
 import os
@@ -19,18 +18,18 @@ from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.statistics import ResultRow, RunResult, summary_row
 from argosy.bench.scenarios import kv
 
-SATURATION_FRACTION = 0.9  # of the cores in use: then they are what limits
-OTHER_LOAD_FRACTION = 0.2  # of the cores, used by somebody else
+SATURATION_FRACTION = 0.9  # The cores are the bottleneck if at least this fraction of them is busy.
+OTHER_LOAD_FRACTION = 0.2  # Other programs are the bottleneck if they use more than this fraction.
 BOTTLENECKS = {
-    "cores": "the cores of this machine are full with the nodes and the load",
-    "others": "the cores are full, and programs that do not belong to the bench took more than a fifth of them",
-    "waiting": "the cores are not full: requests wait for the disk and for rounds between nodes",
+    "cores": "the nodes and the load generator saturate the machine's cores",
+    "others": "the cores are saturated, and other programs use more than a fifth of them",
+    "waiting": "the cores are not saturated; requests wait for the disk and for round trips between nodes",
 }
 
 
 @dataclass(frozen=True, slots=True)
 class ScaleParams:
-    """What to measure. `connections` and `ranges` are for each node."""
+    """Parameters of the scaling benchmark. `connections` and `ranges` are per node."""
 
     sizes: tuple[int, ...] = (1, 3, 5, 7, 9)
     connections: int = 16
@@ -42,13 +41,15 @@ class ScaleParams:
     seed: int = 1
 
     def for_size(self, nodes: int) -> kv.KvParams:
-        """The shape of one size."""
-        width, ranges = nodes * self.connections, nodes * self.ranges
-        return kv.KvParams(nodes, width, self.inflight, ranges, self.operation, self.seconds, self.runs, self.seed)
+        """Return the key-value benchmark parameters for a cluster of `nodes` nodes."""
+        connections, ranges = nodes * self.connections, nodes * self.ranges
+        return kv.KvParams(
+            nodes, connections, self.inflight, ranges, self.operation, self.seconds, self.runs, self.seed
+        )
 
 
 def run(params: ScaleParams, progress: ProgressFn) -> Generator[ResultRow, None, None]:
-    """A row for each size, then the ratio of the largest to the one of three nodes."""
+    """Yield one row per size, then the ratio of the last size to three nodes (or to the first size)."""
     rows = []
     for nodes in params.sizes:
         rows.append(_measure_size(params, nodes, progress))
@@ -59,22 +60,22 @@ def run(params: ScaleParams, progress: ProgressFn) -> Generator[ResultRow, None,
 
 
 def scaling_ratio(large: ResultRow, small: ResultRow) -> ResultRow:
-    """Requests for each CPU second, the larger cluster's over the smaller one's; the ends of its spread too."""
+    """Return the ratio `large` / `small` of requests per CPU second, with its minimum and maximum over the runs."""
     sizes = large["shape"]["nodes"], small["shape"]["nodes"]
-    more, less = large["runs"]["per_cpu_second"], small["runs"]["per_cpu_second"]
+    large_runs, small_runs = large["runs"]["per_cpu_second"], small["runs"]["per_cpu_second"]
     return {
         "ratio": f"{sizes[0]}/{sizes[1]} nodes",
         "operation": large["operation"],
         "shape": {name: value for name, value in large["shape"].items() if name != "nodes"},
-        "per_cpu_second": round(median(more) / median(less), 2),
-        "per_cpu_second_min": round(min(more) / max(less), 2),
-        "per_cpu_second_max": round(max(more) / min(less), 2),
+        "per_cpu_second": round(median(large_runs) / median(small_runs), 2),
+        "per_cpu_second_min": round(min(large_runs) / max(small_runs), 2),
+        "per_cpu_second_max": round(max(large_runs) / min(small_runs), 2),
     }
 
 
 def _measure_size(params: ScaleParams, nodes: int, progress: ProgressFn) -> ResultRow:
     kv_params = params.for_size(nodes)
-    progress(f"scale: {nodes} nodes start, {kv_params.ranges} ranges")
+    progress(f"scale: starting {nodes} nodes with {kv_params.ranges} ranges")
     with ProcessCluster() as cluster:
         kv.start_cluster(cluster, kv_params)
         leaders = Counter(cluster.leaders())
@@ -85,26 +86,26 @@ def _measure_size(params: ScaleParams, nodes: int, progress: ProgressFn) -> Resu
 def _result_row(params: ScaleParams, nodes: int, runs: list[RunResult], leaders: list[int]) -> ResultRow:
     cores = len(os.sched_getaffinity(0))
     per_cpu_second = [round(1e6 / each.cpu_total) for each in runs]
-    used, load = median(each.server_cores for each in runs), median(each.generator_share for each in runs)
-    others = median(each.other_cores for each in runs)
+    node_cores, load_cores = median(each.server_cores for each in runs), median(each.generator_share for each in runs)
+    other_cores = median(each.other_cores for each in runs)
     shape_json = {"nodes": nodes, "connections_per_node": params.connections, "inflight": params.inflight}
     shape_json |= {"ranges_per_node": params.ranges}
-    more: dict[str, Any] = {
+    extra: dict[str, Any] = {
         "per_cpu_second": round(median(per_cpu_second)),
-        "cores_of_nodes": round(used, 2),
-        "cores_of_load": round(load, 2),
-        "cores_of_others": round(others, 2),
+        "cores_of_nodes": round(node_cores, 2),
+        "cores_of_load": round(load_cores, 2),
+        "cores_of_others": round(other_cores, 2),
         "cores": cores,
         "leaders_per_node": leaders,
-        "limit": bottleneck(used, load, others, cores),
+        "limit": bottleneck(node_cores, load_cores, other_cores, cores),
     }
-    row = summary_row("argosy", f"scale-{params.operation}", shape_json, runs, **more)
+    row = summary_row("argosy", f"scale-{params.operation}", shape_json, runs, **extra)
     row["runs"]["per_cpu_second"] = per_cpu_second
     return row
 
 
 def bottleneck(node_cores: float, load_cores: float, other_cores: float, cores: int) -> str:
-    """What sets the limit of a closed loop: a word for each of the cases that `LIMITS` explains."""
+    """Return the key in `BOTTLENECKS` that describes what limits a closed loop."""
     if node_cores + load_cores + other_cores < SATURATION_FRACTION * cores:
         return "waiting"
     return "others" if other_cores > OTHER_LOAD_FRACTION * cores else "cores"

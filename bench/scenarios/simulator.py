@@ -1,7 +1,6 @@
-"""`bench simulator`: how many simulated seconds pass in one real second, on one core.
+"""`argosy bench simulator`: simulated seconds per second of CPU time, on one core.
 
-Owns the load, which checks next to nothing, so that what is measured is the cluster, the world and the checks that
-always run. Read next: argosy/testing/runner/simulation.py.
+The workload checks almost nothing, so the result reflects the nodes, the simulator and its built-in invariant checks.
 """
 
 import cProfile
@@ -22,20 +21,21 @@ from argosy.testing.workloads.base import Workload
 from argosy.txn.client.database import KvDatabase
 
 NODES = 3
-# the one fault that is left out, or there would be more than NODES; the dead are replaced all the same
+# This fault would grow the cluster beyond `NODES`. Dead nodes are still replaced.
 EXCLUDED_FAULT = "join"
 RANGES = 10
 CLIENTS = 10
-CALLERS_PER_CLIENT = 10  # of each client
-PUT_INTERVAL_SECONDS = 1.0  # between two puts of one caller: a hundred in a second, however long each of them takes
+CALLERS_PER_CLIENT = 10
+# The mean interval per caller, which gives 100 puts per second in total regardless of latency.
+PUT_INTERVAL_SECONDS = 1.0
 KEYS = 1_000
 VALUE = bytes(100)
 PUTS_PER_SAMPLE = 10
-PROFILE_LINES = 40  # of a profile
+PROFILE_LINES = 40
 
 
 class PutWorkload(Workload):
-    """One-shot puts to keys in all ranges, as many as are wanted: who was held up catches up."""
+    """Autocommit puts to all ranges at a fixed average rate. A delayed caller catches up."""
 
     name = "puts"
     concurrency = CALLERS_PER_CLIENT
@@ -46,11 +46,11 @@ class PutWorkload(Workload):
         self.keys = [b"key-%03d" % number for number in range(KEYS)]
         self._due: dict[int, float] = {}
         self._puts = 0
-        # at every LAP_PUTS: simulated seconds, and those of the processor
+        # One (simulated time, CPU time) sample for every `PUTS_PER_SAMPLE` puts.
         self.time_samples: list[tuple[float, float]] = []
 
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
-        """One put, when it is due."""
+        """Wait until the caller's next put is due, and run it."""
         now = self.clock()
         if self._puts % PUTS_PER_SAMPLE == 0:
             self.time_samples.append((now, time.process_time()))
@@ -62,17 +62,17 @@ class PutWorkload(Workload):
         yield from self.run_operation(client, database.put(self.rng.choice(self.keys), VALUE))
 
     def finish(self, database: KvDatabase) -> Coro[None]:
-        """A look at one of them, which must succeed."""
+        """Read one key, which must succeed."""
         yield from self.retry_until_ok(lambda: database.get(self.keys[0]))
 
     def check(self) -> None:
-        """Enough must have been written."""
+        """Raise BenchFailed if too few puts committed for a meaningful result."""
         if self.outcomes.get("committed", 0) < 10:
-            raise BenchFailed("next to nothing was written")
+            raise BenchFailed("fewer than 10 puts committed; increase --seconds")
 
 
 def run(seconds: float, runs: int, profile: bool, progress: ProgressFn) -> list[ResultRow]:
-    """The JSON line: medians over the seeds 1 to `runs`; of whole runs, and of their time under load and faults."""
+    """Return one row with medians over the seeds 1 to `runs`, both for whole runs and for the time under load."""
     rows = []
     for seed in range(1, runs + 1):
         progress(f"simulator: seed {seed} of {runs}")
@@ -112,12 +112,12 @@ def _measure(seed: int, seconds: float, profile: bool) -> dict[str, float]:
     totals = simulation.totals()
     assert isinstance(simulation.workload, PutWorkload)
     times = simulation.workload.time_samples
-    loaded = times[-1][0] - times[0][0]
-    if not loaded:
-        raise BenchFailed("the load had hardly begun: give it more --seconds")
+    load_seconds = times[-1][0] - times[0][0]
+    if not load_seconds:
+        raise BenchFailed("the run ended before the load could be measured; increase --seconds")
     return {
-        "under_load": loaded / (times[-1][1] - times[0][1]),
-        "puts": PUTS_PER_SAMPLE * (len(times) - 1) / loaded,
+        "under_load": load_seconds / (times[-1][1] - times[0][1]),
+        "puts": PUTS_PER_SAMPLE * (len(times) - 1) / load_seconds,
         "simulated": simulation.world.now,
         "real": real,
         "cpu": cpu,

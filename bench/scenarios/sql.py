@@ -1,9 +1,8 @@
-"""`bench sql`: SQL in this process, through the driver for Python programs, beside sqlite3 on a file.
+"""`argosy bench sql`: embedded SQL through the DB-API driver, compared with SQLite on a file.
 
-Both are asked by the same lines, as both drivers have the same interface (PEP 249): the same tables, rows, statements
-and parameters, each by `connection.execute`. A statement is a transaction of its own, but a load, which is one for all
-its rows. sqlite3 runs in WAL mode with synchronous=FULL: each commit is on disk, as ours is. Owns the statements and
-what they must give; every row that is read is verified. Read next: argosy/dbapi/__init__.py.
+Both drivers implement PEP 249, so the same code runs the same statements on the same data through `connection.execute`.
+Each statement is its own transaction, except that a bulk load uses one transaction for all its rows. SQLite runs in WAL
+mode with synchronous=FULL, so both systems sync every commit. Every row read is verified.
 """
 
 import os
@@ -24,10 +23,10 @@ from argosy.bench.scenarios.embedded import rate_row
 
 CUSTOMERS = 10_000
 ORDERS = 100_000
-LOAD_BATCH_ROWS = 10_000  # rows of one executemany
-JOIN_ROWS = 10  # rows that a join gives
+LOAD_BATCH_ROWS = 10_000  # Rows per executemany call.
+JOIN_ROWS = 10  # Rows returned by the join.
 AMOUNT_MAX = 1_000
-SETTLE_SECONDS = 2.0  # after the tables are filled: behind a load the node still moves rows to where they stay
+SETTLE_SECONDS = 2.0  # The pause after filling the tables, while the node still flushes rows to its state store.
 
 TABLES = (
     "CREATE TABLE customers (id INTEGER PRIMARY KEY, name TEXT NOT NULL, visits INTEGER NOT NULL)",
@@ -45,22 +44,25 @@ LOAD = "INSERT INTO loaded VALUES (?, ?, ?, ?)"
 
 
 def customer_of(order: int) -> int:
-    """Whose order it is."""
+    """Return the id of the customer who placed an order."""
     return order * 7 % CUSTOMERS
 
 
 def amount_of(order: int) -> int:
-    """What it costs."""
+    """Return the amount of an order."""
     return order * 31 % AMOUNT_MAX
 
 
 def order_rows(first: int, count: int) -> list[tuple[int, int, int, str]]:
-    """Rows of orders."""
+    """Return `count` order rows, starting at the id `first`."""
     return [(each, customer_of(each), amount_of(each), f"order {each}") for each in range(first, first + count)]
 
 
 class SqlBackend:
-    """One database, with what was written to it."""
+    """A database under test, and a record of the writes made to it.
+
+    Each measured method returns the number of operations to count: 1, or the number of rows for `load`.
+    """
 
     def __init__(self, connection: Any) -> None:
         self._connection = connection
@@ -76,19 +78,19 @@ class SqlBackend:
             self._insert_many("INSERT INTO orders VALUES (?, ?, ?, ?)", order_rows(first, LOAD_BATCH_ROWS))
 
     def _insert_many(self, statement: str, rows: Sequence[Any]) -> None:
-        """One transaction for all rows."""
+        """Insert all rows in one transaction."""
         self._execute("BEGIN")
         self._connection.executemany(statement, rows)
         self._execute("COMMIT")
 
     def select(self, number: int) -> int:
-        """A row by its primary key."""
+        """Select one row by its primary key."""
         number %= CUSTOMERS
         _require(self._execute(SELECT, (number,)).fetchone() == (f"name {number}",))
         return 1
 
     def update(self, number: int) -> int:
-        """A durable change of one row, by its primary key."""
+        """Update one row durably by its primary key."""
         number %= CUSTOMERS
         self._updates += 1
         _require(self._execute(UPDATE, (self._updates, number)).rowcount == 1)
@@ -96,46 +98,46 @@ class SqlBackend:
         return 1
 
     def join(self, number: int) -> int:
-        """Some rows, each with one of another table by that one's primary key."""
+        """Join `JOIN_ROWS` orders with their customers by primary key."""
         number %= ORDERS - JOIN_ROWS
-        found = self._execute(JOIN, (number, number + JOIN_ROWS)).fetchall()
-        _require(found == [(each, f"name {customer_of(each)}") for each in range(number, number + JOIN_ROWS)])
+        rows = self._execute(JOIN, (number, number + JOIN_ROWS)).fetchall()
+        _require(rows == [(each, f"name {customer_of(each)}") for each in range(number, number + JOIN_ROWS)])
         return 1
 
     def aggregate(self, number: int) -> int:
-        """Count and sum over about half of the orders."""
-        most = AMOUNT_MAX // 2 + number % 10
-        each = ORDERS // AMOUNT_MAX  # orders of every amount
-        expected = (each * most, each * most * (most - 1) // 2)
-        _require(self._execute(AGGREGATE, (most,)).fetchone() == expected)
+        """Compute a count and a sum over about half of the orders."""
+        amount_limit = AMOUNT_MAX // 2 + number % 10
+        orders_per_amount = ORDERS // AMOUNT_MAX
+        expected = (orders_per_amount * amount_limit, orders_per_amount * amount_limit * (amount_limit - 1) // 2)
+        _require(self._execute(AGGREGATE, (amount_limit,)).fetchone() == expected)
         return 1
 
     def load(self, _: int) -> int:
-        """Fresh rows in one transaction; how many."""
+        """Insert a batch of new rows in one transaction."""
         self._insert_many(LOAD, order_rows(self._loaded, LOAD_BATCH_ROWS))
         self._loaded += LOAD_BATCH_ROWS
         return LOAD_BATCH_ROWS
 
     def verify(self) -> None:
-        """All that was written is there. Raises BenchFailed."""
-        found = dict(self._execute("SELECT id, visits FROM customers WHERE visits > 0").fetchall())
-        _require(found == self._visits)
+        """Raise BenchFailed unless all updates and loaded rows can be read back."""
+        visits = dict(self._execute("SELECT id, visits FROM customers WHERE visits > 0").fetchall())
+        _require(visits == self._visits)
         expected = sum(map(amount_of, range(self._loaded))) if self._loaded else None
         _require(self._execute("SELECT count(*), sum(amount) FROM loaded").fetchone() == (self._loaded, expected))
 
 
 def _require(condition: bool) -> None:
     if not condition:
-        raise BenchFailed("a statement gave other rows than it should")
+        raise BenchFailed("a SQL statement returned an unexpected result")
 
 
 def connect_argosy(directory: Path) -> dbapi.Connection:
-    """A node in this process."""
+    """Open an embedded Argosy database."""
     return dbapi.connect(directory / "argosy", autocommit=True)
 
 
 def connect_sqlite(directory: Path) -> sqlite3.Connection:
-    """A file of sqlite3's."""
+    """Open a SQLite file that syncs every commit."""
     connection = sqlite3.connect(directory / "peer.sqlite3", isolation_level=None)
     connection.execute("PRAGMA journal_mode=wal")
     connection.execute("PRAGMA synchronous=full")
@@ -143,18 +145,18 @@ def connect_sqlite(directory: Path) -> sqlite3.Connection:
 
 
 CONNECTORS: dict[str, Callable[[Path], Any]] = {"argosy": connect_argosy, "sqlite3": connect_sqlite}
-# statements between looks at the clock
+# The number of statements between two reads of the clock.
 OPS_PER_CLOCK_CHECK = {"select": 64, "update": 16, "join": 16, "aggregate": 1, "load": 1}
 
 
 def run(seconds: float, runs: int, seed: int, progress: ProgressFn) -> Generator[Sequence[ResultRow], None, None]:
-    """Of each operation the stores' rates, all in turns, and the ratios of ours to the other's."""
+    """Measure each operation in alternating runs, and yield Argosy's row, SQLite's row and their ratios."""
     with ExitStack() as stack:
         base = os.environ.get("ARGOSY_BENCH_DIR")
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="argosy-", dir=base)))
         backends = {}
         for name, connect in CONNECTORS.items():
-            progress(f"sql: {name} is filled")
+            progress(f"sql: filling the tables in {name}")
             connection = connect(directory)
             stack.callback(connection.close)
             backends[name] = SqlBackend(connection)
@@ -166,7 +168,7 @@ def run(seconds: float, runs: int, seed: int, progress: ProgressFn) -> Generator
                     progress(f"sql: {operation}, run {number + 1} of {runs}: {name}")
                     rates[name].append(_measure_rate(getattr(backend, operation), burst, seconds, seed + number))
             ours, theirs = (
-                rate_row(name, f"sql-{operation}", {"rows": ORDERS}, found) for name, found in rates.items()
+                rate_row(name, f"sql-{operation}", {"rows": ORDERS}, values) for name, values in rates.items()
             )
             yield ours, theirs, ratio_row(ours, theirs)
         for backend in backends.values():
@@ -174,7 +176,7 @@ def run(seconds: float, runs: int, seed: int, progress: ProgressFn) -> Generator
 
 
 def _measure_rate(operation: Callable[[int], int], burst: int, seconds: float, seed: int) -> float:
-    """How many a second, after some that do not count: plans are made, and pages come into memory."""
+    """Return the operations per second, after a warm-up that caches the plans and loads the pages."""
     rng = random.Random(seed)
     numbers = [rng.randrange(ORDERS) for _ in range(64 * burst)]
     for number in numbers[:burst]:

@@ -1,7 +1,4 @@
-"""`bench kv --ycsb`: YCSB's mixes on a cluster of local nodes, every read verified.
-
-Owns the run and its row. Read next: bench/workloads/ycsb.py.
-"""
+"""`argosy bench kv --ycsb`: the YCSB workloads on a local cluster, with every read verified."""
 
 import random
 import time
@@ -20,7 +17,7 @@ from argosy.bench.workloads.ycsb import MIXES, RecordTracker, YcsbWorkload
 
 @dataclass(frozen=True, slots=True)
 class YcsbParams:
-    """What to measure. `keys` empty: as the mix has it."""
+    """Parameters of the YCSB benchmark. `keys` names a key distribution, or is empty for each workload's default."""
 
     mixes: tuple[str, ...]
     nodes: int = 3
@@ -35,7 +32,7 @@ class YcsbParams:
     seed: int = 1
 
     def to_json(self, mix: str) -> dict[str, Any]:
-        """As a row has it: what makes two rows comparable."""
+        """Return the parameters that must match for two rows to be comparable."""
         shape = asdict(self)
         for name in ("mixes", "seconds", "runs", "seed"):
             del shape[name]
@@ -43,10 +40,10 @@ class YcsbParams:
 
 
 def run(params: YcsbParams, progress: ProgressFn) -> Generator[ResultRow, None, None]:
-    """A row for each mix, one after the other on one cluster and over the same records. Raises `Violation`."""
+    """Run the workloads in sequence on the same cluster and records, and yield a row for each. Raises `Violation`."""
     records = RecordTracker(params.records, params.value_bytes)
     with ProcessCluster() as cluster:
-        progress(f"{params.nodes} nodes start, {params.ranges} ranges")
+        progress(f"starting {params.nodes} nodes with {params.ranges} ranges")
         cluster.start_settled(params.nodes, split_keys(params.ranges))
         for mix in params.mixes:
             yield _measure(cluster, params, mix, records, progress)
@@ -58,11 +55,11 @@ def _measure(
     mix, rng = MIXES[name], random.Random(params.seed)
     distribution = DISTRIBUTIONS[params.keys or mix.distribution](rng)
     workload = YcsbWorkload(rng, time.perf_counter, mix, records, distribution)
-    progress(f"YCSB {name}: the records are loaded")
+    progress(f"YCSB {name}: loading the records")
     runner.prepare(cluster, workload)
     load = runner.LoadConfig(params.connections, params.inflight, params.seconds, workload.current_operations)
     runs = [runner.measure(cluster, workload, load, progress) for _ in range(params.runs)]
-    progress(f"YCSB {name}: all records are read back")
+    progress(f"YCSB {name}: reading back all records")
     runner.finish(cluster, workload)
     workload.check()
     return summary_row("argosy", f"ycsb-{name}", params.to_json(name), runs, mix=mix.description)

@@ -1,9 +1,8 @@
-"""The report: one HTML file that holds its pictures, and the same pictures as PNG files beside it.
+"""The report: one HTML file with embedded plots, plus the same plots as PNG files.
 
-Made of the suite's rows alone, so that it can be made anew from a file of results. It must be understood without the
-code: what was measured, on which machine, what the axes mean, what limits. Owns the page; does not own what is said of
-each part (bench/suite/sections.py) nor the pictures (bench/suite/plots.py). Well-formed XML too, which a test relies on.
-Read next: bench/suite/sections.py.
+The report depends only on the suite's rows, so it can be rebuilt from a result file. It must be understandable without
+the source code, so it describes the machine, the measurements, the axes and the bottlenecks. The page is also
+well-formed XML, which a test relies on.
 """
 
 import base64
@@ -31,36 +30,37 @@ td.number { text-align: right; font-variant-numeric: tabular-nums; white-space: 
 .yes { color: #2c7a4b } .no { color: #c23b22 }
 """
 GLOSSARY = (
-    ("a second", "Requests answered in a second: the median of the runs, with the least and the best run beside it."),
-    ("p50, p99", "Half, and 99 of 100, of the requests were answered within this time, as the client saw it."),
+    ("per second", "Requests completed per second: the median of the runs, next to the slowest and fastest run."),
+    ("p50, p99", "The median and the 99th percentile of the latency, measured at the client."),
     (
-        "CPU µs a request",
-        "Processor time that all servers together (with their helper processes) used for one request, in microseconds. "
-        "It depends little on who else used the machine, throughput does much.",
+        "CPU µs per request",
+        "The CPU time of all servers and their child processes per request, in microseconds. Unlike "
+        "throughput, it depends little on other activity on the machine.",
     ),
     (
-        "cores of the client",
-        "How much of one core the load generator itself used. It shares the machine with the servers.",
+        "client cores",
+        "The fraction of a core that the load generator used. It runs on the same machine as the servers.",
     ),
     (
-        "cores of other programs",
-        "How many cores were busy with neither servers nor client. Where that is not near 0 the machine was shared, so "
-        "that throughput and latency say less than CPU a request.",
+        "other cores",
+        "The number of cores that other programs used. If it is not close to 0, the machine was shared, and "
+        "throughput and latency are less reliable than CPU time per request.",
     ),
     (
         "ratio",
-        "Argosy's figure over the peer's, run by run, as both were measured in turns: the median, and for throughput "
-        "the least and the best. Throughput above 1 is faster; latency and CPU below 1 are cheaper.",
+        "Argosy's result divided by the baseline's, for each pair of alternating runs. Tables give the "
+        "median, and for throughput also the minimum and maximum. Argosy is ahead if the ratio is above 1 "
+        "for throughput, or below 1 for latency and CPU time.",
     ),
     (
         "range, replica",
-        "A range is a span of keys, kept three times: a replica each on three nodes, one of which leads.",
+        "A range is a contiguous span of keys. It has three replicas on different nodes, one of which is the leader.",
     ),
 )
 
 
 def write_report(directory: Path, rows: Sequence[ResultRow]) -> Path:
-    """Write the report and its pictures into a folder; where the report is."""
+    """Write the report and its plots into `directory`, and return the report's path."""
     images = {}
     for section in SECTIONS:
         figure = section.draw(_section_rows(section, rows))
@@ -73,46 +73,47 @@ def write_report(directory: Path, rows: Sequence[ResultRow]) -> Path:
 
 
 def render_page(rows: Sequence[ResultRow], images: dict[str, bytes]) -> str:
-    """The whole file."""
+    """Return the complete HTML page."""
     environment: ResultRow = next((row["about"] for row in rows if "about" in row), {})
-    shown = [section for section in SECTIONS if any(row.get("part") == section.name for row in rows)]
+    sections = [section for section in SECTIONS if any(row.get("part") == section.name for row in rows)]
     body = [
-        "<h1>Argosy, measured</h1>",
-        _paragraph("Argosy is a distributed, transactional, ordered key-value database in Python. This page says "
-                   "what it did on one machine, what that cost, and how it compares. Everything ran there: nodes, "
-                   "peers and the load share its cores, over the loopback network. Every commit was synced to disk, "
-                   "and every value read was verified."),
+        "<h1>Argosy benchmark report</h1>",
+        _paragraph(
+            "Argosy is a distributed, transactional, ordered key-value database in Python. This report shows its "
+            "performance on one machine. The nodes, the baseline systems and the load generator shared that machine's "
+            "cores and communicated over loopback. Every commit was synced to disk, and every value read was verified."
+        ),
         _render_environment(environment),
-        _render_summary(shown, rows),
-        "<h2>How to read this</h2>",
+        _render_summary(sections, rows),
+        "<h2>How to read this report</h2>",
         "<dl>" + "".join(f"<dt>{escape(word)}</dt><dd>{escape(text)}</dd>" for word, text in GLOSSARY) + "</dl>",
-        _paragraph("In pictures a bar or line is the median, which the number above a bar tells; each dot is a run."),
-        *(_render_section(section, rows, images.get(section.name)) for section in shown),
-    ]  # fmt: skip
-    head = f'<meta charset="utf-8" /><title>Argosy, measured</title><style>{STYLE}</style>'
+        _paragraph("In the plots, bars, lines and the numbers above bars show medians. Each dot is one run."),
+        *(_render_section(section, rows, images.get(section.name)) for section in sections),
+    ]
+    head = f'<meta charset="utf-8" /><title>Argosy benchmark report</title><style>{STYLE}</style>'
     return f'<!DOCTYPE html>\n<html lang="en"><head>{head}</head>\n<body>\n{chr(10).join(body)}\n</body></html>\n'
 
 
 def _section_rows(section: Section, rows: Iterable[ResultRow]) -> list[ResultRow]:
-    """The part's rows with figures."""
+    """Return the section's result rows, without its notes."""
     return [row for row in rows if row.get("part") == section.name and "note" not in row]
 
 
 def _render_environment(environment: ResultRow) -> str:
     machine, versions = environment.get("machine", {}), environment.get("versions", {})
     facts = [
-        ("when", environment.get("time", "")),
+        ("date", environment.get("time", "")),
         ("machine", f"{machine.get('processor', '')}, {machine.get('cores', '')} cores, "
                     f"{machine.get('memory_gib', '')} GiB of memory, {machine.get('system', '')}"),
         ("versions", ", ".join(f"{name} {text}" for name, text in versions.items())),
-        ("command", f"python -m bench {environment.get('command', '')}: "
+        ("command", f"argosy bench {environment.get('command', '')}: "
                     + ", ".join(f"{name} {value}" for name, value in environment.get("parameters", {}).items())),
     ]  # fmt: skip
     return _table(("", ""), [[name, text] for name, text in facts])
 
 
 def _render_summary(sections: Sequence[Section], rows: Sequence[ResultRow]) -> str:
-    """The ratios of all parts with their spread, and whether goals were reached."""
+    """Render the ratios of all sections with their spread, and the status of each goal."""
     cells: list[list[Any]] = []
     for section in sections:
         for row in _section_rows(section, rows):
@@ -120,24 +121,26 @@ def _render_summary(sections: Sequence[Section], rows: Sequence[ResultRow]) -> s
                 continue
             name = "per_cpu_second" if "per_cpu_second" in row else "per_second"
             shape = row["shape"]
-            form = (
+            load = (
                 f", {shape['connections']} × {shape['inflight']}" if "inflight" in shape and "ranges" in shape else ""
             )
-            what = "throughput" if name == "per_second" else "requests for each CPU second"
+            metric_label = "throughput" if name == "per_second" else "requests per CPU second"
             spread = f"{row.get(f'{name}_min', '')} to {row.get(f'{name}_max', '')}"
             cpu = row.get("cpu_us_per_request_all", "")
-            cells.append([section.title, f"{row['operation']}{form}", row["ratio"], what, row[name], spread, cpu])
-    found = "<h2>In short</h2>"
+            cells.append(
+                [section.title, f"{row['operation']}{load}", row["ratio"], metric_label, row[name], spread, cpu]
+            )
+    summary = "<h2>Summary</h2>"
     if cells:
-        headings = ("part", "operation", "ratio", "of", "median", "runs, least to best", "CPU a request")
-        found += _table(headings, cells)
+        headings = ("section", "operation", "ratio", "metric", "median", "min to max", "CPU per request")
+        summary += _table(headings, cells)
     goals = [_render_goal(goal, rows) for section in sections for goal in section.goals]
-    return found + "".join(goals)
+    return summary + "".join(goals)
 
 
 def _render_goal(goal: Goal, rows: Sequence[ResultRow]) -> str:
     row = next((row for row in rows if "ratio" in row and row["operation"] == goal.operation), None)
-    text = f"Goal: at least {goal.minimum:g} {goal.text}. "
+    text = f"Goal: a ratio of at least {goal.minimum:g} for {goal.text}. "
     if row is None:
         return f"<p>{escape(text)}Not measured.</p>"
     reached = row[goal.metric] >= goal.minimum
@@ -154,7 +157,7 @@ def _render_section(section: Section, rows: Sequence[ResultRow], image: bytes | 
         text = base64.b64encode(image).decode("ascii")
         pieces.append(f'<p><img alt="{escape(section.title)}" src="data:image/png;base64,{text}" /></p>')
     limits = sorted({row["limit"] for row in section_rows if "limit" in row})
-    pieces += [_paragraph(f"What limits, where it says “{each}”: {BOTTLENECKS[each]}.") for each in limits]
+    pieces += [_paragraph(f"Bottleneck “{each}”: {BOTTLENECKS[each]}.") for each in limits]
     if section_rows:
         columns = {
             name: head
@@ -172,10 +175,10 @@ def _paragraph(text: str) -> str:
 
 
 def _table(headings: Sequence[str], rows: Iterable[Sequence[Any]]) -> str:
-    top = "".join(f"<th>{escape(head)}</th>" for head in headings)
-    first = f"<thead><tr>{top}</tr></thead>" if any(headings) else ""
+    header_cells = "".join(f"<th>{escape(head)}</th>" for head in headings)
+    header = f"<thead><tr>{header_cells}</tr></thead>" if any(headings) else ""
     body = "".join("<tr>" + "".join(map(_cell, row)) + "</tr>" for row in rows)
-    return f'<div class="scroll"><table>{first}<tbody>{body}</tbody></table></div>'
+    return f'<div class="scroll"><table>{header}<tbody>{body}</tbody></table></div>'
 
 
 def _cell(value: Any) -> str:

@@ -1,7 +1,6 @@
-"""The parts of the suite, in their order: what each measures, how it is explained to a reader, how it is shown.
+"""The sections of the suite in order, each with its benchmark, explanatory text, table columns and plot.
 
-Owns the table; a new part is one more entry, with its lines of explanation, columns and picture. Does not own what is
-measured (bench/scenarios/kv.py and so on) nor the drawing (bench/suite/plots.py). Read next: bench/suite/html.py.
+To add a benchmark to the suite, add an entry to `SECTIONS` and its name to `SECTION_NAMES` in `bench/cli.py`.
 """
 
 from collections.abc import Callable, Generator, Sequence
@@ -17,16 +16,17 @@ from argosy.bench.scenarios import bank, embedded, events, failover, idle, kv, s
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
-RowBatches = Generator[Sequence[ResultRow], None, None]  # each time what was measured together, and says little apart
-RUN_SECONDS = 2.0  # of a run
+# A batch holds rows that were measured together and are only meaningful together.
+RowBatches = Generator[Sequence[ResultRow], None, None]
+RUN_SECONDS = 2.0
 RUNS = 3
-KV_LOADS = (("put", 64, 1), ("put", 8, 32), ("get", 64, 1))  # operation, connections, in flight on each
+KV_LOADS = (("put", 64, 1), ("put", 8, 32), ("get", 64, 1))  # (operation, connections, in flight each)
 IDLE_RANGES = 300
 
 
 @dataclass(frozen=True, slots=True)
 class Goal:
-    """What a ratio row is to reach: a figure of it, and the least that is good."""
+    """A target for a ratio row: `metric` of the row for `operation` should be at least `minimum`."""
 
     operation: str
     metric: str
@@ -36,9 +36,9 @@ class Goal:
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """One section of the report. `seconds`: about what it takes, and it is not begun with less time left.
+    """One section of the suite and its report. It is skipped if less than `estimated_seconds` remain.
 
-    `columns` maps fields of rows to headings. `plot` names a function of bench/suite/plots.py.
+    `columns` maps row fields to table headings. `plot` is a key of `PLOTS` in `bench/suite/plots.py`.
     """
 
     name: str
@@ -52,11 +52,11 @@ class Section:
     baselines: tuple[str, ...] = ()
 
     def missing_baselines(self) -> str:
-        """Peers that are not installed."""
+        """Return the comma-separated names of the section's baselines that are not installed."""
         return ", ".join(each for each in self.baselines if each == "etcd" and etcd.missing_tools())
 
     def draw(self, rows: Sequence[ResultRow]) -> "Figure | None":
-        """The picture, if there is one and there are rows for it."""
+        """Return the section's plot, or None if it has no plot or no rows."""
         from argosy.bench.suite import plots
 
         return plots.PLOTS[self.plot](rows) if self.plot and rows else None
@@ -67,7 +67,7 @@ def _available_baseline() -> str | None:
 
 
 def _single_row_batches(rows: Generator[ResultRow, None, None]) -> RowBatches:
-    """Each was measured after those before it."""
+    """Yield each row as its own batch, for rows that are measured one after another."""
     with closing(rows):
         for row in rows:
             yield [row]
@@ -113,23 +113,24 @@ def _run_idle(seed: int, progress: ProgressFn) -> RowBatches:
     yield idle.run(IDLE_RANGES, 5.0, progress)
 
 
-THROUGHPUT_COLUMNS = {"per_second": "a second, median", "per_second_min": "least run", "per_second_max": "best run"}
+THROUGHPUT_COLUMNS = {"per_second": "per second, median", "per_second_min": "min", "per_second_max": "max"}
 LATENCY_COLUMNS = {"p50_us": "p50 µs", "p99_us": "p99 µs"}
-CPU_COLUMNS = {"cpu_us_per_request_all": "CPU µs a request, all servers"}
-CLIENT_COLUMNS = {"generator_cpu_share": "cores of the client", "cores_of_others": "cores of other programs"}
-LOAD_COLUMNS = {"connections": "connections", "inflight": "in flight on each"}
-ID_COLUMNS = {"peer": "who", "ratio": "ratio", "operation": "operation"}
+CPU_COLUMNS = {"cpu_us_per_request_all": "CPU µs per request, all servers"}
+CLIENT_COLUMNS = {"generator_cpu_share": "client cores", "cores_of_others": "other cores"}
+LOAD_COLUMNS = {"connections": "connections", "inflight": "in flight per connection"}
+ID_COLUMNS = {"peer": "system", "ratio": "ratio", "operation": "operation"}
 
 SECTIONS: tuple[Section, ...] = (
     Section(
         "kv",
-        "Single reads and writes, beside etcd",
+        "Single reads and writes, compared with etcd",
         (
-            "Three nodes hold one range, three times replicated. Each put writes 100 bytes to one key and is answered "
-            "when a majority has it on disk; each get is linearizable, and its value is checked. etcd runs three "
-            "members beside them, measured in turns, run by run; the one that is not asked is idle. Its load generator "
-            "(h2load) asks for one and the same key, which costs etcd little; ours are spread over 10,000 keys.",
-            "64 × 1 is 64 connections with one request in flight on each; 8 × 32 is 8 connections with 32 on each.",
+            "Three nodes hold one range with three replicas. Each put writes 100 bytes to one key and "
+            "returns when a majority has synced it to disk. Each get is linearizable, and its value is "
+            "verified. A three-member etcd cluster is measured in alternating runs, and each system is idle "
+            "while the other is measured. etcd's load generator (h2load) always uses the same key, which is "
+            "cheap for etcd. Argosy's requests are spread over 10,000 keys.",
+            "64 × 1 means 64 connections with one request in flight on each; 8 × 32 means 8 connections with 32 each.",
         ),
         ID_COLUMNS | LOAD_COLUMNS | THROUGHPUT_COLUMNS | LATENCY_COLUMNS | CPU_COLUMNS | CLIENT_COLUMNS,
         60.0,
@@ -139,13 +140,14 @@ SECTIONS: tuple[Section, ...] = (
     ),
     Section(
         "bank",
-        "Transactions over two ranges, beside etcd's on one key",
+        "Transactions over two ranges, compared with etcd on one key",
         (
-            "64 clients move money between accounts. Each transfer reads two keys in two ranges that are led from "
-            "different nodes, and writes both, strictly serializable. At the end the sum of all accounts is verified, "
-            "as it is and as it was at moments of the run. etcd's transaction is a smaller one: it compares the value "
-            "of one key and puts the same key. Both are asked in turns, run by run, by 64 clients.",
-            "Our client is a Python program with one connection; its share of a core is told beside the nodes' CPU.",
+            "64 clients transfer money between accounts. Each transfer is a strictly serializable "
+            "transaction that reads and writes two keys in two ranges, whose leaders are on different "
+            "nodes. At the end, the total balance is verified in the latest state and at several timestamps "
+            "during the run. etcd's transaction does less: it compares the value of one key and puts the "
+            "same key. The two systems are measured in alternating runs, with 64 clients each.",
+            "Argosy's client is a Python program with one connection. The table includes its CPU usage.",
         ),
         ID_COLUMNS
         | {"clients": "clients", "connections": "connections"}
@@ -156,20 +158,21 @@ SECTIONS: tuple[Section, ...] = (
         30.0,
         _run_bank,
         "beside",
-        goals=(Goal("transfer", "per_second", 0.5, "transfers over two ranges, of etcd's compare-and-put on one key"),),
+        goals=(Goal("transfer", "per_second", 0.5, "two-range transfers against etcd's compare-and-put on one key"),),
         baselines=("etcd",),
     ),
     Section(
         "ycsb",
-        "YCSB's mixes A to F",
+        "YCSB workloads A to F",
         (
-            "The mixes of the Yahoo! Cloud Serving Benchmark on three nodes with four ranges: 10,000 records of 1,000 "
-            "bytes, 8 connections with 8 operations in flight on each, from one Python program. A: half reads, half "
-            "updates. B: 5 % updates. C: reads only. D: reads of new records, 5 % inserts. E: scans of up to 100 "
-            "records, 5 % inserts. F: half reads, half read-modify-writes, each a transaction. Records are chosen by "
-            "Zipf's law with YCSB's exponent of 0.99, in D counted from the newest.",
-            "Every value read must have been written for its key, scans must be in order and miss nothing, and at the "
-            "end all records are read back. An operation of E returns 50 records on average.",
+            "The Yahoo! Cloud Serving Benchmark runs on three nodes with four ranges and 10,000 records of "
+            "1,000 bytes. One Python client uses 8 connections with 8 operations in flight on each. A: half "
+            "reads, half updates. B: 5% updates. C: reads only. D: reads of new records, 5% inserts. E: "
+            "scans of up to 100 records, 5% inserts. F: half reads, half read-modify-write transactions. "
+            "Records follow a zipfian distribution with YCSB's exponent of 0.99; in D, the newest record is "
+            "the most likely.",
+            "Every value read must have been written for its key, and scans must be sorted and complete. "
+            "All records are read back at the end. A scan in E returns 50 records on average.",
         ),
         ID_COLUMNS | {"mix": "mix"} | THROUGHPUT_COLUMNS | LATENCY_COLUMNS | CPU_COLUMNS | CLIENT_COLUMNS,
         60.0,
@@ -178,54 +181,55 @@ SECTIONS: tuple[Section, ...] = (
     ),
     Section(
         "scale",
-        "The size of the cluster",
+        "Scaling with cluster size",
         (
-            "1, 3, 5, 7 and 9 nodes, each a process, with two ranges for each node. Every range has three replicas "
-            "(one, where there is one node), and the leaders are spread over all nodes. Puts of 100 bytes, each to "
-            "one range; 16 connections with 16 requests in flight for each node, so that there is always as much to do "
-            "for a node.",
-            "All nodes and the load generator share the cores of this one machine, so throughput cannot grow with the "
-            "nodes here: nine nodes get as many cores as one. What can be seen is whether a request costs more where "
-            "there are more nodes. So the axis that counts is requests for each CPU second of all nodes together; with "
-            "a core or machine for each node, throughput would follow it. One node writes each put to one disk "
-            "instead of three, and so stands apart.",
+            "Clusters of 1, 3, 5, 7 and 9 node processes have two ranges per node. Every range has three "
+            "replicas (one in the single-node cluster), and the leaders are spread over all nodes. The load "
+            "is single-key puts of 100 bytes. Each node adds 16 connections with 16 requests in flight on "
+            "each, so the load per node is constant.",
+            "All nodes and the load generator share the cores of one machine, so throughput cannot grow "
+            "with the cluster here: nine nodes have as many cores as one. The main metric is therefore "
+            "requests per CPU second of all nodes together, which shows whether a request costs more in a "
+            "larger cluster. With a core or machine per node, throughput would follow this metric. The "
+            "single node is not comparable with the other sizes, because it writes each put once instead of "
+            "three times.",
         ),
         {
             "ratio": "ratio",
             "nodes": "nodes",
-            "per_cpu_second": "requests for each CPU second of the nodes",
-            "per_second": "a second, median",
+            "per_cpu_second": "requests per CPU second of the nodes",
+            "per_second": "per second, median",
             **LATENCY_COLUMNS,
-            "cpu_us_per_request": "CPU µs a request, each node",
+            "cpu_us_per_request": "CPU µs per request, by node",
             "cores_of_nodes": "cores: nodes",
             "cores_of_load": "cores: load",
             "cores_of_others": "cores: others",
-            "leaders_per_node": "ranges led by each node",
-            "limit": "what limits",
+            "leaders_per_node": "leaders per node",
+            "limit": "bottleneck",
         },
         60.0,
         _run_scale,
         "scale",
-        goals=(Goal("scale-put", "per_cpu_second", 0.8, "requests for each CPU second, nine nodes to three"),),
+        goals=(Goal("scale-put", "per_cpu_second", 0.8, "requests per CPU second, nine nodes against three"),),
     ),
     Section(
         "events",
         "Latency while the cluster changes",
         (
-            "Four nodes, of which three hold each range. 300 requests come each second, half reads, half updates, at a "
-            "steady pace: nobody waits for an answer before the next one asks, so who asks in a pause is counted with "
-            "his whole wait. Meanwhile a range is split, a replica is moved to another node, the node that "
-            "leads most ranges is killed with SIGKILL, and a fresh node joins and takes over its replicas. Every value "
-            "read is verified.",
-            "The line of an event tells how long it took to be complete, and the latencies from its beginning to that "
-            "of the next one. In the picture 30 requests are due in each 100 ms, so that p99 is the longest of them.",
+            "Four nodes hold ranges with three replicas each. Requests arrive at a fixed 300 per second, "
+            "half reads and half updates. They do not wait for earlier requests, so every request that is "
+            "due during an outage counts with its full delay. Meanwhile, a range is split, a replica is "
+            "moved, the node with the most leaders is killed with SIGKILL, and a new node joins and takes "
+            "over its replicas. Every value read is verified.",
+            "Each row gives the duration of an event and the latencies from its start to the start of the "
+            "next event. In the plot, each 100 ms interval has 30 requests, so its p99 equals its maximum.",
         ),
         {
             "operation": "event",
-            "seconds": "seconds until complete",
+            "seconds": "duration, s",
             "count": "requests",
             **LATENCY_COLUMNS,
-            "max_us": "longest µs",
+            "max_us": "max µs",
         },
         45.0,
         _run_events,
@@ -233,72 +237,75 @@ SECTIONS: tuple[Section, ...] = (
     ),
     Section(
         "embedded",
-        "Inside one process, beside SQLite and LMDB",
+        "Embedded database, compared with SQLite and LMDB",
         (
-            "One node in the program's own process, no network: point gets of 10,000 present keys and single puts of "
-            "100 bytes, one after the other in one thread, each put on disk before it returns. Beside it SQLite (WAL, "
-            "synchronous=FULL) and bare LMDB through py-lmdb, in turns. LMDB is what Argosy keeps rows in: it shows "
-            "what versions, a log and transactions cost on top of it.",
+            "One node runs inside the program's process, without a network. A single thread runs point gets "
+            "of 10,000 existing keys, and puts of 100 bytes that are synced to disk before they return. "
+            "SQLite (WAL, synchronous=FULL) and LMDB (through py-lmdb) are measured in alternating runs. "
+            "Argosy stores its data in LMDB, so that baseline shows the added cost of versioning, the Raft "
+            "log and transactions.",
         ),
-        ID_COLUMNS | THROUGHPUT_COLUMNS | {"us": "µs each"},
+        ID_COLUMNS | THROUGHPUT_COLUMNS | {"us": "µs per operation"},
         15.0,
         _run_embedded,
         "embedded",
     ),
     Section(
         "sql",
-        "SQL inside one process, beside SQLite",
+        "Embedded SQL, compared with SQLite",
         (
-            "One node in the program's own process, asked through the driver for Python programs, argosy.dbapi; beside "
-            "it the driver sqlite3 on a file (WAL, synchronous=FULL), by the same lines with the same tables, rows and "
-            "parameters, in turns. Each statement is a transaction of its own, but a load of 10,000 rows by "
-            "executemany, which is one. Every row that is read is verified, and at the end all that was written.",
-            "select: a row of 10,000 by its primary key. update: one column of such a row, on disk before it returns. "
-            "join: ten rows, each with one of another table by that one's primary key. aggregate: count and sum over "
-            "half of 100,000 rows, by a comparison. load: rows a second. SQLite is written in C and works "
-            "on pages in memory; here each row passes through Python, and each statement through transactions that "
-            "could span a cluster.",
+            "One node runs inside the program's process and is queried through the DB-API driver, "
+            "argosy.dbapi. In alternating runs, the same code runs the same statements on the same data "
+            "through sqlite3, on a file (WAL, synchronous=FULL). Each statement is its own transaction, "
+            "except that a load inserts 10,000 rows with executemany in one transaction. Every row read is "
+            "verified, and all writes are verified at the end.",
+            "select reads one of 10,000 rows by primary key. update changes one column of such a row and "
+            "syncs it to disk. join matches ten rows with another table by primary key. aggregate computes "
+            "a count and a sum over the half of 100,000 rows that pass a filter. load is counted in rows "
+            "per second. SQLite is written in C and works on pages in memory. In Argosy, every row passes "
+            "through Python, and every statement uses transactions that could span a cluster.",
         ),
-        ID_COLUMNS | THROUGHPUT_COLUMNS | {"us": "µs each"},
+        ID_COLUMNS | THROUGHPUT_COLUMNS | {"us": "µs per operation"},
         30.0,
         _run_sql,
         "embedded",
         goals=(
-            Goal("sql-select", "per_second", 0.1, "SELECTs of a row by its primary key, of sqlite3's"),
-            Goal("sql-aggregate", "per_second", 0.02, "aggregates over 100,000 rows, of sqlite3's"),
+            Goal("sql-select", "per_second", 0.1, "SELECT by primary key against SQLite"),
+            Goal("sql-aggregate", "per_second", 0.02, "aggregates over 100,000 rows against SQLite"),
         ),
     ),
     Section(
         "failover",
-        "A killed leader",
+        "Failover after a leader is killed",
         (
-            "Three nodes; the one that leads the range of all keys is killed with SIGKILL. The time runs from there to "
-            "the next acknowledged write. Then it is started again, and the next trial begins.",
+            "In a three-node cluster, the leader of the only user range is killed with SIGKILL. A trial "
+            "measures the time until the next acknowledged write. The node is restarted before the next "
+            "trial.",
         ),
         {
-            "operation": "what",
+            "operation": "operation",
             "trials": "trials",
             "seconds_median": "seconds, median",
-            "seconds_min": "least",
-            "seconds_max": "longest",
+            "seconds_min": "min",
+            "seconds_max": "max",
         },
         25.0,
         _run_failover,
     ),
     Section(
         "idle",
-        "Ranges that nobody asks for anything",
+        "Idle ranges",
         (
-            f"{IDLE_RANGES} ranges on three nodes, and no request: how much of a core each node uses, how much memory "
-            "a range takes, and how long the first write to a sleeping range waits.",
+            f"Three nodes hold {IDLE_RANGES} ranges and receive no requests. The table gives each node's CPU "
+            "usage, the memory per range, and the latency of the first write to an idle range.",
         ),
         {
             "ranges": "ranges",
-            "cpu_share_per_node": "cores used by each node",
-            "bytes_per_range": "bytes a range, each node",
+            "cpu_share_per_node": "cores used, by node",
+            "bytes_per_range": "bytes per range, by node",
             "first_write_ms": "first write, ms",
             "ranges_woken": "ranges woken",
-            "woken_seconds": "seconds to wake them, a write and a read each",
+            "woken_seconds": "seconds to write and read in all of them",
         },
         25.0,
         _run_idle,

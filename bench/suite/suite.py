@@ -1,8 +1,6 @@
-"""`bench suite`: every part in turn, within a time, and one report at the end, whatever was measured by then.
+"""Runs the sections of the suite in order within a time limit, and reports on those that were measured.
 
-Owns the order, the time, and the file of results, a JSON line for each row as soon as there is one; the report is made
-of that file alone (bench/suite/html.py). What a part measures and how it is shown stands in the table of parts.
-Read next: bench/suite/sections.py.
+Each row is appended to the result file as a JSON line as soon as it exists. The report is built from these rows alone.
 """
 
 import json
@@ -23,7 +21,7 @@ RESULTS_FILE = "results.json"
 
 
 class Suite:
-    """One run of the suite into a folder. `interrupted` says that somebody pressed Ctrl-C."""
+    """One run of the suite, with its output in `directory`. `interrupted` is set after Ctrl-C."""
 
     def __init__(self, directory: Path, minutes: float, seed: int, progress: ProgressFn) -> None:
         self._directory, self._seed, self._progress = directory, seed, progress
@@ -31,39 +29,39 @@ class Suite:
         self._minutes = minutes
         self.interrupted = False
         self.rows: list[ResultRow] = []
-        # those of another run stay until something is measured
+        # The results of an earlier run are kept until this run has measured something.
         self._has_old_results = (directory / RESULTS_FILE).exists()
 
     def run(self, environment: ResultRow, sections: Iterable[Section]) -> Path:
-        """Measure, and write the report; where it is. A part that fails is told of there, and is not the end."""
+        """Run the sections, write the report and return its path. A failed section gets a note, and the rest go on."""
         self._add_row(environment)
         for section in sections:
             if section.missing_baselines():
-                self._add_note(
-                    section, f"Not compared with {section.missing_baselines()}, which is not installed here."
-                )
+                self._add_note(section, f"Not compared with {section.missing_baselines()}, which is not installed.")
             if self.interrupted:
-                self._add_note(section, "Not measured: the run was stopped before.")
+                self._add_note(section, "Not measured: the run was interrupted.")
             elif self._deadline - time.monotonic() < section.estimated_seconds:
-                self._add_note(section, f"Not measured: the {self._minutes:g} minutes of this run were over before.")
+                self._add_note(section, f"Not measured: it did not fit in the time limit of {self._minutes:g} minutes.")
             else:
                 self._measure(section)
-        self._progress("the report is written")
+        self._progress("writing the report")
         return html.write_report(self._directory, self.rows)
 
     def _measure(self, section: Section) -> None:
         try:
-            # Closing it ends the nodes of a part that is left in the middle.
+            # Closing the generator stops the nodes of a section that ends early.
             with closing(section.run(self._seed, self._progress)) as batches:
                 for rows in batches:
                     for row in rows:
                         self._add_row({"part": section.name, **row})
                     if time.monotonic() > self._deadline:
-                        self._add_note(section, f"The {self._minutes:g} minutes of this run were over: it ended here.")
+                        self._add_note(
+                            section, f"Stopped here: the time limit of {self._minutes:g} minutes was reached."
+                        )
                         break
         except* KeyboardInterrupt:
             self.interrupted = True
-            self._add_note(section, "Stopped in the middle.")
+            self._add_note(section, "Interrupted before the section was complete.")
         except* (BenchFailed, Violation) as errors:
             self._add_note(section, f"Failed: {_format_errors(errors)}")
 
@@ -88,6 +86,6 @@ def _format_errors(errors: BaseExceptionGroup[Any]) -> str:
 
 
 def select_sections(names: Iterable[str]) -> list[Section]:
-    """The parts of these names, in the suite's order; all, if there is no name."""
-    wanted = set(names) or {section.name for section in SECTIONS}
-    return [section for section in SECTIONS if section.name in wanted]
+    """Return the named sections in suite order, or all sections if `names` is empty."""
+    selected = set(names) or {section.name for section in SECTIONS}
+    return [section for section in SECTIONS if section.name in selected]

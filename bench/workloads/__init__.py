@@ -1,9 +1,10 @@
-"""What clients do in a measurement, in the form of the simulator's workloads: prepare, step, finish, check.
+"""Benchmark workloads, with the same interface as the simulator's: prepare, step, finish and check.
 
-    choosers    which record comes next: uniform, zipfian, latest
-    ycsb        the mixes A to F of the Yahoo! Cloud Serving Benchmark; every value read was written for its key
-    transfers   money between accounts in different ranges; the sum is the same at all times
+The workloads in `argosy/testing/workloads` look for anomalies on a few contended keys. These use many keys, and do only
+the checks that cost the client little.
 
-They differ from the simulator's (argosy/testing/workloads) by their size: those look for wrong answers in few keys
-that everybody wants, these measure on many, and check what costs the client little. Read next: bench/harness/runner.py.
+- `keys`: fixed-width numeric keys.
+- `distributions`: the uniform, zipfian and latest key distributions.
+- `ycsb`: the workloads A to F of the Yahoo! Cloud Serving Benchmark.
+- `transfers`: bank transfers between ranges, with a constant total balance.
 """

@@ -1,20 +1,20 @@
-"""Which record comes next: uniform, zipfian, latest, as the Yahoo! Cloud Serving Benchmark has them.
+"""The key distributions of the Yahoo! Cloud Serving Benchmark: uniform, zipfian and latest.
 
-A chooser gives a number below `count`, which may grow from one call to the next. A record's number says nothing of
-where its key lies: keys are scattered over all ranges (bench/workloads/ycsb.py). Read next: bench/workloads/ycsb.py.
+A distribution returns a record number below `count`, which may grow between calls. The number does not determine the
+position of the key, because `bench/workloads/ycsb.py` scatters keys over all ranges.
 """
 
 from collections.abc import Callable
 from random import Random
 
-THETA = 0.99  # the skew that YCSB uses
+THETA = 0.99  # The skew that YCSB uses.
 KeyDistribution = Callable[[int], int]
 
 
 class Zipfian:
-    """Small numbers often, by the method of Gray et al., "Quickly generating billion-record synthetic databases".
+    """A zipfian distribution, after Gray et al., "Quickly generating billion-record synthetic databases".
 
-    1. `_sum` is the sum of 1 / i ** THETA for i from 1 to `_count`.
+    Invariant: `_zeta` is the sum of 1 / i ** THETA for i from 1 to `_count`.
     """
 
     def __init__(self, rng: Random) -> None:
@@ -23,7 +23,7 @@ class Zipfian:
         self._eta = 0.0
 
     def __call__(self, count: int) -> int:
-        """A number below `count`."""
+        """Return a number below `count`. Smaller numbers are more likely."""
         if count > self._count:
             self._grow(count)
         draw = self._rng.random()
@@ -42,17 +42,17 @@ class Zipfian:
 
 
 def uniform(rng: Random) -> KeyDistribution:
-    """All alike."""
+    """Return a distribution in which all records are equally likely."""
     return rng.randrange
 
 
 def zipfian(rng: Random) -> KeyDistribution:
-    """The record of rank r with a likelihood of 1 / r ** THETA."""
+    """Return a distribution that picks the record of rank r with a probability proportional to 1 / r ** THETA."""
     return Zipfian(rng)
 
 
 def latest(rng: Random) -> KeyDistribution:
-    """As zipfian, counted from the newest record."""
+    """Return a zipfian distribution in which the newest record has the first rank."""
     ranks = Zipfian(rng)
     return lambda count: count - 1 - ranks(count)
 

@@ -1,7 +1,6 @@
-"""Money between accounts in different ranges, each transfer one transaction that reads and writes two keys.
+"""Bank transfers between accounts in different ranges. Each is one transaction that reads and writes two keys.
 
-Owns the accounts and what is verified: the sum at the end, and as it stood when some of the transfers were committed.
-Read next: bench/scenarios/bank.py.
+The workload verifies the total balance at the end, and at the commit timestamps of a few transfers.
 """
 
 from collections.abc import Callable
@@ -15,22 +14,22 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 
 INITIAL_BALANCE = 1_000
-SNAPSHOT_CHECKS = 5  # at the past
+SNAPSHOT_CHECKS = 5  # The number of past timestamps at which the total is checked.
 SCAN_PAGE_ROWS = 1_000
 
 
 def account_key(bank: int, number: int) -> bytes:
-    """The key of an account; each bank's accounts lie in a range of their own."""
+    """Return the key of an account. Each bank's accounts are in a separate range."""
     return b"bank-%03d/%08d" % (bank, number)
 
 
 def bank_split_keys(banks: int) -> list[bytes]:
-    """The keys at which the banks' ranges begin, the first one apart."""
+    """Return the split keys that give each bank its own range."""
     return [b"bank-%03d/" % bank for bank in range(1, banks)]
 
 
 class TransferWorkload(Workload):
-    """Every transfer leaves the sum as it is. `accounts` are per bank."""
+    """Transfers that must preserve the total balance. `accounts` is the number of accounts per bank."""
 
     name = "transfers"
 
@@ -38,7 +37,7 @@ class TransferWorkload(Workload):
         super().__init__(rng, clock)
         self.keys = [account_key(bank, number) for bank in range(banks) for number in range(accounts)]
         self._banks, self._accounts = banks, accounts
-        self._commit_timestamps: list[int] = []  # timestamps of commits
+        self._commit_timestamps: list[int] = []
         self._totals: list[int] = []
 
     def prepare(self, database: KvDatabase) -> Coro[None]:
@@ -46,7 +45,7 @@ class TransferWorkload(Workload):
         yield from self.retry_until_ok(lambda: database.bulk_load((key, b"%d" % INITIAL_BALANCE) for key in self.keys))
 
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
-        """One transfer between two banks, until it stands."""
+        """Run one transfer between two banks, retrying it on conflict."""
         rng, banks, accounts = self.rng.random, self._banks, self._accounts
         source = int(rng() * banks)
         target = (source + 1 + int(rng() * (banks - 1))) % banks
@@ -56,21 +55,21 @@ class TransferWorkload(Workload):
             self._commit_timestamps.append(commit_ts)
 
     def finish(self, database: KvDatabase) -> Coro[None]:
-        """Add up all accounts, now and at some moments of the past."""
-        _, now = yield from self.retry_until_ok(lambda: self._total_balance(database.begin()))
-        self._totals.append(now)
+        """Sum all accounts in the latest state and at a few past commit timestamps."""
+        _, latest_total = yield from self.retry_until_ok(lambda: self._total_balance(database.begin()))
+        self._totals.append(latest_total)
         for commit_ts in self.rng.sample(self._commit_timestamps, min(SNAPSHOT_CHECKS, len(self._commit_timestamps))):
-            _, then = yield from self.retry_until_ok(partial(self._total_balance_at, database, commit_ts))
-            self._totals.append(then)
+            _, past_total = yield from self.retry_until_ok(partial(self._total_balance_at, database, commit_ts))
+            self._totals.append(past_total)
 
     def check(self) -> None:
-        """Every sum is that of the beginning."""
+        """Raise Violation unless every total equals the initial one."""
         expected = len(self.keys) * INITIAL_BALANCE
-        if wrong := [each for each in self._totals if each != expected]:
-            raise Violation(f"transfers: the accounts held {wrong[0]}, not {expected}")
+        if wrong_totals := [each for each in self._totals if each != expected]:
+            raise Violation(f"transfers: the total balance is {wrong_totals[0]}, expected {expected}")
 
     def _run_transfer(self, database: KvDatabase, source: bytes, target: bytes) -> Coro[int]:
-        """The commit's timestamp."""
+        """Run a transfer and return its commit timestamp."""
         return (yield from database.run(partial(_transfer, source, target))).timestamp
 
     def _total_balance_at(self, database: KvDatabase, commit_ts: int) -> Coro[int]:
@@ -88,10 +87,10 @@ class TransferWorkload(Workload):
 
 
 def _transfer(source: bytes, target: bytes, transaction: KvTransaction) -> Coro[KvTransaction]:
-    """The body of one transfer: its transaction, which knows where it stands once it has committed."""
+    """Move one unit between two accounts. Returns the transaction, so that the caller can read its commit timestamp."""
     source_balance, target_balance = yield from transaction.get_many([source, target])
-    assert source_balance is not None, "every account was opened"
-    assert target_balance is not None, "every account was opened"
+    assert source_balance is not None, "the source account must exist"
+    assert target_balance is not None, "the target account must exist"
     transaction.put(source, b"%d" % (int(source_balance) - 1))
     transaction.put(target, b"%d" % (int(target_balance) + 1))
     return transaction

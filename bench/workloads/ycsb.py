@@ -1,9 +1,9 @@
-"""The mixes A to F of the Yahoo! Cloud Serving Benchmark (Cooper et al., SoCC 2010) over one-shot operations.
+"""The workloads A to F of the Yahoo! Cloud Serving Benchmark (Cooper et al., SoCC 2010).
 
-Owns the mixes and what is verified. A record is one value of YCSB's 1,000 bytes, and an update writes all of it. A
-value says for which record it was written and as its how-manieth; it counts as right if just that was written (or is
-on its way) for this key. A scan must be in order and miss no record that stood before it began. Read-modify-write is
-a transaction. Does not own which record comes next. Read next: bench/workloads/distributions.py.
+A record is a single value (1,000 bytes by default, as in YCSB), and an update replaces all of it. A value encodes its
+record number and a per-record write counter. A read is correct if a write of exactly that value was sent for the key. A
+scan must be sorted, and must include every record whose insert was acknowledged before the scan began.
+Read-modify-write is a transaction; all other operations are autocommit.
 """
 
 from bisect import bisect_left, insort
@@ -29,7 +29,7 @@ OPERATIONS = ("read", "update", "insert", "scan", "modify")
 
 @dataclass(frozen=True, slots=True)
 class YcsbMix:
-    """How often each operation comes, in parts of 1, and which records are asked for."""
+    """A workload's operations with their probabilities, and its key distribution."""
 
     description: str
     weights: tuple[tuple[str, float], ...]
@@ -47,27 +47,28 @@ MIXES = {
 
 
 def record_key(number: int) -> bytes:
-    """The key of a record: numbers are scattered over the key space by FNV-1a, as YCSB does."""
-    scattered = FNV_OFFSET
+    """Return the key of a record. As in YCSB, FNV-1a scatters the record numbers over the key space."""
+    digest = FNV_OFFSET
     for byte in number.to_bytes(8, "little"):
-        scattered = ((scattered ^ byte) * FNV_PRIME) & 0xFFFFFFFFFFFFFFFF
-    return keys.numeric_key(scattered % keys.KEY_SPACE_SIZE)
+        digest = ((digest ^ byte) * FNV_PRIME) & 0xFFFFFFFFFFFFFFFF
+    return keys.numeric_key(digest % keys.KEY_SPACE_SIZE)
 
 
 def record_value(number: int, serial: int, size: int) -> bytes:
-    """The value that is written for a record as its `serial`-th, from 0."""
+    """Return the value of a record's write number `serial`, counted from 0."""
     text = b"%d %d;" % (number, serial)
     return (text * (size // len(text) + 1))[:size]
 
 
 @dataclass(slots=True)
 class RecordTracker:
-    """What was written, by one mix or several in turn. `first` records of `size` bytes are to be there at first.
+    """The writes sent so far, shared by all workloads that run on one cluster.
 
-    `begun[n]` counts the writes of record n that were sent; the first `top` records stand.
+    The database starts with `initial_count` records of `value_bytes` bytes. `write_counts[n]` is the number of writes
+    sent for record n. Invariants:
 
-    1. `standing` has the keys of all records whose insert was acknowledged, ascending.
-    2. Every record below `top` is in `standing`.
+    1. `acked_keys` holds the sorted keys of all records whose insert was acknowledged.
+    2. Every record with a number below `acked_count` is in `acked_keys`.
     """
 
     initial_count: int
@@ -79,20 +80,20 @@ class RecordTracker:
     _acked_out_of_order: set[int] = field(default_factory=set)
 
     def allocate(self) -> int:
-        """The number of a record that is to be inserted."""
+        """Allocate and return the number of a new record."""
         number = len(self.write_counts)
         self.write_counts.append(0)
         self.numbers[record_key(number)] = number
         return number
 
     def next_value(self, number: int) -> bytes:
-        """What to write for it now."""
+        """Return the next value to write for a record, and count the write."""
         serial = self.write_counts[number]
         self.write_counts[number] += 1
         return record_value(number, serial, self.value_bytes)
 
     def mark_inserted(self, number: int) -> None:
-        """Its insert was acknowledged."""
+        """Record that the insert of a record was acknowledged."""
         insort(self.acked_keys, record_key(number))
         self._acked_out_of_order.add(number)
         while self.acked_count in self._acked_out_of_order:
@@ -100,22 +101,22 @@ class RecordTracker:
             self.acked_count += 1
 
     def validate(self, key: bytes, value: bytes | None) -> str:
-        """Why this is no value of this key; empty if it is one."""
+        """Return the reason why `value` is not valid for `key`, or "" if it is valid."""
         number = self.numbers.get(key)
         if number is None:
-            return f"{key!r} was read, and never written"
+            return f"key {key!r} was read but never written"
         if value is None:
-            return f"record {number} was written, and reads as absent"
-        mine, _, rest = value.partition(b" ")
+            return f"record {number} was written but is missing"
+        record_number, _, rest = value.partition(b" ")
         serial = rest.partition(b";")[0]
-        known = mine == b"%d" % number and serial.isdigit() and int(serial) < self.write_counts[number]
-        if known and value == record_value(number, int(serial), self.value_bytes):
+        was_sent = record_number == b"%d" % number and serial.isdigit() and int(serial) < self.write_counts[number]
+        if was_sent and value == record_value(number, int(serial), self.value_bytes):
             return ""
-        return f"record {number} reads as {value[:40]!r}…, which was never written for it"
+        return f"record {number} has the value {value[:40]!r}…, which was never written for it"
 
 
 class YcsbWorkload(Workload):
-    """One of the mixes. `doing` is the operation of each client's present or last step."""
+    """One YCSB workload. `current_operations` maps each client to the operation of its current or last step."""
 
     name = "ycsb"
 
@@ -137,10 +138,10 @@ class YcsbWorkload(Workload):
         operations = {"read": self._read, "update": self._update, "insert": self._insert}
         operations |= {"scan": self._scan, "modify": self._read_modify_write}
         self._operations = [(name, operations[name]) for name, _ in self.mix.weights]
-        self._weights = [part for _, part in self.mix.weights]
+        self._weights = [weight for _, weight in self.mix.weights]
 
     def prepare(self, database: KvDatabase) -> Coro[None]:
-        """Load the records that are to be there at first."""
+        """Load the initial records, unless an earlier workload has loaded them."""
         records = self.records
         numbers = sorted(
             (records.allocate() for _ in range(records.initial_count - len(records.write_counts))), key=record_key
@@ -151,29 +152,30 @@ class YcsbWorkload(Workload):
             records.mark_inserted(number)
 
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
-        """One operation, by chance."""
+        """Run one operation, chosen at random by its weight."""
         ((name, operation),) = self.rng.choices(self._operations, self._weights)
         self.current_operations[client] = name
         yield from self.run_operation(client, operation(database))
 
     def finish(self, database: KvDatabase) -> Coro[None]:
-        """Read everything back, page by page."""
-        found = 0
+        """Read back and verify all records, one page at a time."""
+        row_count = 0
         start = b""
         while True:
             _, rows = yield from self.retry_until_ok(partial(database.scan, start, None, SCAN_PAGE_ROWS))
             self._check_rows(rows)
-            found += len(rows)
+            row_count += len(rows)
             if len(rows) < SCAN_PAGE_ROWS:
                 break
             start = rows[-1][0] + b"\x00"
-        if found < len(self.records.acked_keys):
+        if row_count < len(self.records.acked_keys):
             self._first_error = (
-                self._first_error or f"{len(self.records.acked_keys)} records were written, {found} are there"
+                self._first_error
+                or f"{len(self.records.acked_keys)} records were written, but only {row_count} were read back"
             )
 
     def check(self) -> None:
-        """No read was wrong."""
+        """Raise Violation if any read was wrong."""
         if self._first_error:
             raise Violation(f"ycsb: {self._first_error}")
 
@@ -184,7 +186,7 @@ class YcsbWorkload(Workload):
         for key, value in rows:
             self._check_value(key, value)
         if any(left[0] >= right[0] for left, right in pairwise(rows)):
-            self._first_error = self._first_error or f"a scan is out of order behind {rows[0][0]!r}"
+            self._first_error = self._first_error or f"the scan that starts with {rows[0][0]!r} is out of order"
 
     def _pick_record(self) -> int:
         return self._distribution(self.records.acked_count)
@@ -210,9 +212,9 @@ class YcsbWorkload(Workload):
         rows = yield from database.scan(start, None, limit)
         self._check_rows(rows)
         last = rows[-1][0] if len(rows) == limit else None
-        found = {key for key, _ in rows}
+        returned_keys = {key for key, _ in rows}
         for key in expected:
-            if key not in found and (last is None or key < last):
+            if key not in returned_keys and (last is None or key < last):
                 self._first_error = self._first_error or f"a scan from {start!r} missed {key!r}"
 
     def _read_modify_write(self, database: KvDatabase) -> Coro[None]:
@@ -226,5 +228,7 @@ class YcsbWorkload(Workload):
         yield from database.run(body)
 
 
-assert all({name for name, _ in mix.weights} <= set(OPERATIONS) for mix in MIXES.values()), "a mix names what there is"
-assert all(abs(sum(part for _, part in mix.weights) - 1) < 1e-9 for mix in MIXES.values()), "the parts make 1"
+assert all({name for name, _ in mix.weights} <= set(OPERATIONS) for mix in MIXES.values()), (
+    "a mix has an unknown operation"
+)
+assert all(abs(sum(weight for _, weight in mix.weights) - 1) < 1e-9 for mix in MIXES.values()), "weights must sum to 1"

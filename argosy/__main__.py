@@ -1,4 +1,4 @@
-"""`python -m argosy` is `argosy`."""
+"""Entry point for `python -m argosy`, which runs the `argosy` command."""
 
 from argosy.cli import main
 

@@ -1,8 +1,8 @@
-"""Pytest's way to a simulated cluster: the fixture `argosy_cluster`, whose seed a failure prints.
+"""The pytest plugin that provides the `argosy_cluster` fixture, a factory for simulated clusters.
 
-Owns the seed of a test: `--argosy-seed`, or the mark `argosy_seed`, or made from the test's name. Loaded by pytest
-itself, through the entry point in pyproject.toml, so it imports nothing of Argosy before a test wants it.
-Does not own the cluster. Read next: argosy/testing/__init__.py.
+A test's seed comes from `--argosy-seed`, else from the `argosy_seed` marker, else from a hash of the test's id. A
+failure report shows the seed. pytest loads this module in every run, through an entry point in `pyproject.toml`, so the
+simulator is imported only when a test uses it.
 """
 
 from collections.abc import Awaitable, Callable, Generator
@@ -20,56 +20,63 @@ T = TypeVar("T")
 
 
 class ClusterFactory:
-    """Makes clusters with one test's `seed`."""
+    """A factory for simulated clusters that all use one test's `seed`."""
 
     def __init__(self, seed: int) -> None:
         self.seed = seed
 
     def __call__(self, nodes: int = 3) -> "DatabaseContext[SimulatedCluster, AsyncSimulatedCluster]":
-        """As `argosy.testing.sim.cluster`."""
+        """Return a simulated cluster to enter using `with` or `async with`. See `argosy.testing.cluster`."""
         from argosy import testing
 
         return testing.cluster(nodes, self.seed)
 
     def run(self, main: "Callable[[AsyncSimulatedCluster], Awaitable[T]]", *, nodes: int = 3) -> T:
-        """As `argosy.testing.run`."""
+        """Run the async function `main` against a simulated cluster. See `argosy.testing.run`."""
         from argosy import testing
 
         return testing.run(main, nodes=nodes, seed=self.seed)
 
 
+Clusters = ClusterFactory  # An alias kept for backward compatibility.
+
+
 @pytest.fixture
 def argosy_cluster(request: pytest.FixtureRequest) -> ClusterFactory:
-    """`with argosy_cluster(nodes=3) as c:`, or `async with`, or `argosy_cluster.run(main)`: see argosy.testing."""
+    """Provide simulated Argosy clusters that use this test's seed.
+
+    Use `with argosy_cluster(nodes=3) as cluster:`, the same with `async with`, or `argosy_cluster.run(main)`. See
+    `argosy.testing` for the cluster's methods.
+    """
     seed = request.node.stash[SEED_KEY] = _choose_seed(request)
     return ClusterFactory(seed)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """The option that replays a failure."""
+    """Register the `--argosy-seed` option."""
     group = parser.getgroup("argosy")
-    group.addoption("--argosy-seed", type=int, help="the seed of every simulated cluster, to replay a failure")
+    group.addoption("--argosy-seed", type=int, help="use this seed for every simulated cluster, to replay a failure")
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """The mark that gives a test its seed."""
-    config.addinivalue_line("markers", "argosy_seed(number): the seed of this test's simulated clusters")
+    """Register the `argosy_seed` marker."""
+    config.addinivalue_line("markers", "argosy_seed(number): set the seed of this test's simulated clusters")
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, pytest.TestReport]:
-    """A failure says how it is replayed."""
+    """Add the seed and a replay command to the report of a failed test."""
     report: pytest.TestReport = yield
     if report.failed and SEED_KEY in item.stash:
         seed = item.stash[SEED_KEY]
-        report.sections.append(("argosy", f"seed {seed}; again: pytest '{item.nodeid}' --argosy-seed={seed}"))
+        report.sections.append(("argosy", f"seed {seed}; to replay: pytest '{item.nodeid}' --argosy-seed={seed}"))
     return report
 
 
 def _choose_seed(request: pytest.FixtureRequest) -> int:
-    given: int | None = request.config.getoption("--argosy-seed")
-    if given is not None:
-        return given
+    option: int | None = request.config.getoption("--argosy-seed")
+    if option is not None:
+        return option
     mark = request.node.get_closest_marker("argosy_seed")
     if mark is not None:
         (number,) = mark.args

@@ -1,1 +1,10 @@
-"""The api package."""
+"""The public key-value API: the database and transaction objects that applications call.
+
+These classes convert arguments and hand the coroutines of `txn/client/` to a runner from `argosy/runtime/`.
+
+- `sync`: `Database` and `Transaction`.
+- `asynchronous`: `AsyncDatabase` and `AsyncTransaction`, for trio.
+- `decorator`: the `transactional` decorator.
+- `retry`: backoff and deadline for retrying aborted transactions.
+- `arguments`: conversion of keys, values, scan bounds and bulk rows to bytes.
+"""

@@ -1,11 +1,6 @@
-"""What callers may give as a key or a value: bytes, or text, which is taken as UTF-8; and as the bounds of a scan.
+"""Conversion of the caller's keys, values, scan bounds and bulk rows to bytes.
 
-Owns nothing else: limits are checked where a transaction takes the bytes (txn/client/transaction.py).
-
-The rows of a batch in portions, taken from the caller's iterable while no flow runs.
-
-What makes the rows may take its time, ask the same database, or fail: all of that happens in the caller, between two
-portions. Owns their size. Does not own how a portion is written (txn/client/database.py). Read next: argosy/api/sync.py.
+Strings are encoded as UTF-8. Size limits are checked later, in `txn/client/keyspace.py`.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -16,25 +11,25 @@ BytesOrStr = bytes | str
 
 
 def as_bytes(value: BytesOrStr) -> bytes:
-    """The bytes. Raises BadType for anything but bytes, bytearray, memoryview and str."""
+    """Convert a key or value to bytes. Raises BadType for anything but bytes, bytearray, memoryview and str."""
     if type(value) is bytes:
         return value
     if isinstance(value, str):
         return value.encode("utf-8")
     if isinstance(value, bytes | bytearray | memoryview):
         return bytes(value)
-    raise BadType(f"keys and values are bytes or str, not {type(value).__name__}")
+    raise BadType(f"keys and values must be bytes or str, not {type(value).__name__}")
 
 
 def as_keys(keys: Iterable[BytesOrStr]) -> list[bytes]:
-    """The bytes of several keys. Raises BadType for a single one, whose letters would be taken for keys."""
+    """Convert several keys to bytes. Raises BadType for a single key, which would be iterated by character."""
     if isinstance(keys, str | bytes):
-        raise BadType(f"several keys are wanted, in a list or the like, not {keys!r}")
+        raise BadType(f"expected an iterable of keys, not the single key {keys!r}; put it in a list")
     return [as_bytes(key) for key in keys]
 
 
 def as_span(start: BytesOrStr, end: BytesOrStr | None, prefix: BytesOrStr | None) -> tuple[bytes, bytes | None]:
-    """The bytes of a scan's bounds, drawn in to the keys that begin with `prefix`; None as the end is the last key."""
+    """Return a scan's bounds as bytes, narrowed to the keys that start with `prefix`. An end of None is unbounded."""
     first, last = as_bytes(start), None if end is None else as_bytes(end)
     if prefix is None:
         return first, last
@@ -46,14 +41,19 @@ def as_span(start: BytesOrStr, end: BytesOrStr | None, prefix: BytesOrStr | None
     return max(first, prefix_bytes), last
 
 
-CHUNK_BYTES = 16 << 20  # keys and values; after each portion nothing is under way, so few are better
+# Total size of the keys and values in a chunk. Chunks are large because the pipeline drains after each one.
+CHUNK_BYTES = 16 << 20
 CHUNK_ROWS = 100_000
 
 
 def chunk_rows(rows: Iterable[tuple[BytesOrStr, BytesOrStr]]) -> Iterator[list[tuple[bytes, bytes]]]:
-    """The rows as bytes, each portion in the order of its keys. Of rows with the same key the last one counts."""
-    if isinstance(rows, Mapping):  # whose keys of two letters would be taken for rows
-        raise BadType("rows are pairs of a key and its value: give the mapping's items()")
+    """Split the rows of a bulk load into chunks sorted by key. If a key is repeated, its last value wins.
+
+    The caller's iterable is consumed between chunks, while no operation is running. It may therefore be slow, query the
+    same database, or raise.
+    """
+    if isinstance(rows, Mapping):  # Iterating over a mapping would unpack its two-character keys as rows.
+        raise BadType("rows must be (key, value) pairs, not a mapping; pass mapping.items()")
     chunk: dict[bytes, bytes] = {}
     size = 0
     for key, value in rows:

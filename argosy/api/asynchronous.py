@@ -1,8 +1,7 @@
-"""The form for trio: `AsyncDatabase` and `AsyncTransaction`, with the names of the plain form.
+"""The async API for trio: `AsyncDatabase` and `AsyncTransaction`.
 
-Owns what a caller sees. What only remembers (a transaction's `put` and `delete`) is not async: it cannot wait.
-Does not own what an operation does (txn/client/database.py) nor what carries a flow to its end (a `Runner`).
-Read next: argosy/api/sync.py.
+The methods mirror those of `argosy/api/sync.py`. A transaction's `put` and `delete` are not async, because they only
+buffer the write.
 """
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
@@ -12,8 +11,8 @@ from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
 from argosy.api.arguments import BytesOrStr, as_bytes, as_keys, as_span, chunk_rows
 from argosy.api.retry import RetryLoop
 from argosy.node.base.coroutine import Coro
-from argosy.txn.client.database import KvDatabase as Core
-from argosy.txn.client.transaction import KvTransaction as Attempt
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted
 
 T = TypeVar("T")
@@ -22,21 +21,21 @@ Row = tuple[bytes, bytes]
 
 
 class AsyncRunner(Protocol):
-    """Carries flows to their end while the calling task waits."""
+    """An executor that runs coroutines to completion while the calling task waits."""
 
     async def run(self, coroutine: Coro[T]) -> T:
-        """The flow's result, or its exception. A cancelled caller's flow ends."""
+        """Run a coroutine and return its result. Cancelling the calling task closes the coroutine."""
         ...
 
 
 class AsyncKeyValueBase:
-    """What a database and a transaction have in common: reads."""
+    """The read operations that databases and transactions share."""
 
     _runner: AsyncRunner
-    _reader: Core | Attempt  # what is asked for a single key
+    _reader: KvDatabase | KvTransaction  # serves single-key reads
 
-    def _read_txn(self) -> Attempt:
-        """The snapshot of reads of several keys."""
+    def _read_txn(self) -> KvTransaction:
+        """Return the transaction whose snapshot serves a multi-key read."""
         raise NotImplementedError
 
     @overload
@@ -46,12 +45,12 @@ class AsyncKeyValueBase:
     async def get(self, key: BytesOrStr, default: T) -> bytes | T: ...
 
     async def get(self, key: BytesOrStr, default: Any = None) -> Any:
-        """The value, or `default`."""
+        """Return the value of `key`, or `default` if the key does not exist."""
         value = await self._runner.run(self._reader.get(as_bytes(key)))
         return default if value is None else value
 
     async def get_many(self, keys: Iterable[BytesOrStr]) -> list[bytes | None]:
-        """The values, in the order of the keys, all of one moment."""
+        """Return the values of `keys` in the same order, from one snapshot. A missing key gives None."""
         return await self._runner.run(self._read_txn().get_many(as_keys(keys)))
 
     async def scan(
@@ -63,10 +62,11 @@ class AsyncKeyValueBase:
         reverse: bool = False,
         limit: int | None = None,
     ) -> AsyncIterator[Row]:
-        """Rows with start <= key < end (`end` None: to the last), in key order or in reverse, at most `limit`.
+        """Iterate over the (key, value) pairs with `start <= key < end`, in key order or in reverse.
 
-        With `prefix` only those whose key begins with it: `db.scan(prefix="user/")`.
-        They are fetched page by page while you iterate, all from one snapshot.
+        An `end` of None is unbounded, and `limit` caps the number of rows. `prefix` restricts the scan to keys that
+        start with it, as in `db.scan(prefix="user/")`. Rows are fetched page by page during the iteration, all from one
+        snapshot.
         """
         attempt, (first, last) = self._read_txn(), as_span(start, end, prefix)
         while True:
@@ -84,60 +84,61 @@ class AsyncKeyValueBase:
 
 
 class AsyncTransaction(AsyncKeyValueBase):
-    """One attempt: reads one snapshot and its own writes; its writes show after the commit, all or nothing."""
+    """A transaction, which reads one snapshot plus its own writes. The commit applies its writes atomically."""
 
-    def __init__(self, attempt: Attempt, runner: AsyncRunner) -> None:
+    def __init__(self, attempt: KvTransaction, runner: AsyncRunner) -> None:
         self._txn = self._reader = attempt
         self._runner = runner
 
-    def _read_txn(self) -> Attempt:
+    def _read_txn(self) -> KvTransaction:
         return self._txn
 
     @property
     def timestamp(self) -> int:
-        """Where it stands: all of its reads, and after the commit its writes (0: it has read nothing yet).
+        """The snapshot timestamp, or the commit timestamp once writes are committed. It is 0 before the first read.
 
-        `Database.snapshot` takes it as `at`.
+        Pass it as `at` to `AsyncDatabase.snapshot` to read the database as of that time.
         """
         return self._txn.timestamp
 
     def put(self, key: BytesOrStr, value: BytesOrStr) -> None:
-        """Write a value at the commit. Raises BadInput, which names the limit."""
+        """Set `key` to `value` when the transaction commits. Raises `BadInput` if a limit is exceeded."""
         self._txn.put(as_bytes(key), as_bytes(value))
 
     def delete(self, key: BytesOrStr) -> None:
-        """Remove a key at the commit, whether it is there or not."""
+        """Delete `key` when the transaction commits. A missing key is not an error."""
         self._txn.delete(as_bytes(key))
 
 
 class AsyncDatabase(AsyncKeyValueBase):
-    """A database; any number of tasks may use it at once.
+    """An open database, which any number of trio tasks may share.
 
-    Every operation raises `Unavailable` if nobody can be asked in time; a write `OutcomeUnknown` if it may have
-    happened. For a task that is cancelled nothing more is sent, but a write that has left may still happen. A single
-    `put` or `delete` is a transaction of its own.
+    A single `put` or `delete` is its own transaction. Any operation raises `Unavailable` if the cluster does not
+    respond in time. A write raises `OutcomeUnknown` if it may have been applied. Cancelling a task stops further
+    requests for its operation, but a write that was already sent may still be applied.
     """
 
-    def __init__(self, core: Core, runner: AsyncRunner) -> None:
+    def __init__(self, core: KvDatabase, runner: AsyncRunner) -> None:
         self._core = self._reader = core
         self._runner = runner
 
-    def _read_txn(self) -> Attempt:
+    def _read_txn(self) -> KvTransaction:
         return self._core.begin()
 
     async def put(self, key: BytesOrStr, value: BytesOrStr) -> None:
-        """Write a value."""
+        """Set `key` to `value`."""
         await self._runner.run(self._core.put(as_bytes(key), as_bytes(value)))
 
     async def delete(self, key: BytesOrStr) -> None:
-        """Remove a key, whether it is there or not."""
+        """Delete `key`. A missing key is not an error."""
         await self._runner.run(self._core.delete(as_bytes(key)))
 
     @asynccontextmanager
     async def transaction(self) -> AsyncIterator[AsyncTransaction]:
-        """`async with db.transaction() as tx:` commits at the end of the block, and does nothing if the block raises.
+        """Begin a transaction for one block: `async with db.transaction() as tx:`.
 
-        Raises `Aborted` at the end if it did not happen; `run` tries that again for you.
+        The transaction commits at the end of the block, or rolls back if the block raises. A conflict raises `Aborted`,
+        and nothing is written. Use `run` to retry automatically.
         """
         attempt = self._core.begin()
         try:
@@ -148,15 +149,17 @@ class AsyncDatabase(AsyncKeyValueBase):
 
     @asynccontextmanager
     async def snapshot(self, at: int | None = None, *, staleness: float = 0.0) -> AsyncIterator[AsyncTransaction]:
-        """`async with db.snapshot(staleness=10) as past:` reads everything as of one time, and writes nothing.
+        """Open a read-only snapshot for one block: `async with db.snapshot(staleness=10) as past:`.
 
-        The time is `at`, the `timestamp` of a transaction or snapshot, or such that all is seen that was acknowledged
-        more than `staleness` seconds before the call. It reads from the nearest replica, and only where that cannot
-        answer from the leader; the staler it may be, the less anybody waits for it. Raises BadInput for a time to come,
-        and `Aborted`, when it reads, for one that is kept no longer.
+        Pass one of these arguments, or neither to read the present:
 
-        `at` is rounded up to the end of its tick, so a commit just after it may show: the snapshot's own `timestamp`
-        says where it stands.
+        - `at` is the `timestamp` of an earlier transaction or snapshot. It is rounded up, so a commit immediately after
+          it may be visible. The snapshot's own `timestamp` gives the exact time.
+        - `staleness` is a number of seconds. The snapshot includes every write that was acknowledged more than that
+          long before the call. A larger value causes less waiting, for this reader and for writers.
+
+        Reads go to the nearest replica, and to the leader only if that replica cannot answer. Raises `BadInput` if `at`
+        is in the future. A read raises `Aborted` if the snapshot is older than the retention period.
         """
         attempt = await self._runner.run(self._core.snapshot(at, staleness))
         try:
@@ -167,9 +170,10 @@ class AsyncDatabase(AsyncKeyValueBase):
     async def run(
         self, function: Callable[Concatenate[AsyncTransaction, P], Awaitable[T]], *arguments: P.args, **named: P.kwargs
     ) -> T:
-        """`await function(transaction, …)`, committed; again from its start whenever it was certainly aborted.
+        """Await `function(transaction, ...)`, commit the transaction, and return the function's result.
 
-        So it should do nothing but read, compute and write in the transaction. Returns what it returned.
+        If the transaction is aborted, the function runs again from the start, so it should have no side effects outside
+        the transaction. `OutcomeUnknown` and `Unavailable` are not retried.
         """
         retries = RetryLoop(self._core)
         while True:
@@ -187,11 +191,11 @@ class AsyncDatabase(AsyncKeyValueBase):
     async def batch(
         self, rows: Iterable[tuple[BytesOrStr, BytesOrStr]], progress: Callable[[int], None] | None = None
     ) -> int:
-        """Write many rows, fastest if they ascend by key; not one transaction, but each row is safe when this returns.
+        """Bulk-load (key, value) pairs and return the number of rows written. Rows in key order load fastest.
 
-        They are taken portion by portion. Of rows with the same key the last one stands. `progress` is told after each
-        portion how many stand. Returns their number. After an exception some may stand; loading the same rows again is
-        harmless.
+        The load is not atomic, but every row is durable when the call returns. `rows` is consumed in chunks, and
+        `progress` is called after each chunk with the number of rows written so far. If a key is repeated, its last
+        value wins. After an exception some rows may have been written; loading the same rows again is safe.
         """
         written = 0
         for chunk in chunk_rows(rows):

@@ -1,7 +1,4 @@
-"""`transactional`: a function that takes a transaction may be called with a database, too.
-
-Owns nothing else: how a transaction is tried again is in argosy/api/retry.py. Read next: argosy/api/sync.py.
-"""
+"""The `transactional` decorator, which lets one function accept either a database or a transaction."""
 
 from collections.abc import Awaitable, Callable
 from functools import wraps
@@ -27,11 +24,13 @@ def transactional(
 
 
 def transactional(function: Callable[..., Any]) -> Callable[..., Any]:
-    """Let a function whose first argument is a transaction be called with a database too.
+    """Let a function whose first argument is a transaction also be called with a database.
 
-    Called with a database it runs as one transaction of its own, tried again while it is aborted; called with a
-    transaction it is part of that one. Under trio the function is a coroutine function, and is awaited. It is not for
-    methods, whose first argument is `self`: there `db.run(self.method, …)` does the same.
+    Called with a database, the function runs as its own transaction and is retried if it is aborted, as with `db.run`.
+    Called with a transaction, it becomes part of that transaction. Under trio, decorate an `async def` function and
+    await the call.
+
+    The decorator does not work on methods, whose first argument is `self`. Use `db.run(self.method, ...)` instead.
     """
 
     @wraps(function)
@@ -41,8 +40,9 @@ def transactional(function: Callable[..., Any]) -> Callable[..., Any]:
         if isinstance(target, Transaction | AsyncTransaction):
             return function(target, *arguments, **named)
         raise TypeError(
-            f"{function.__qualname__} is transactional: its first argument is a database or a transaction, not "
-            f"{type(target).__name__}; for a method call db.run(self.{function.__name__}, …) without the decorator"
+            f"the first argument of the transactional function {function.__qualname__} must be a database or "
+            f"a transaction, not {type(target).__name__}; for a method, remove the decorator and call "
+            f"db.run(self.{function.__name__}, ...)"
         )
 
     return call

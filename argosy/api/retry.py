@@ -1,34 +1,36 @@
-"""Trying a transaction again: how often, after what pause, and with which age.
+"""Retry state for `Database.run` and `AsyncDatabase.run`.
 
-Owns the count of one `run`; what is tried is the caller's function, so this cannot be a flow. Only `Aborted` is
-tried again, never an unknown outcome. Read next: txn/client/database.py.
+The retried code is the caller's own function, so the loop cannot be a coroutine like `KvDatabase.run`. Only `Aborted`
+is retried, never an unknown outcome.
 """
 
 from argosy.node.base.coroutine import Coro, Sleep
-from argosy.txn.client.database import KvDatabase as Core
-from argosy.txn.client.database import backoff_seconds
-from argosy.txn.client.transaction import KvTransaction as Attempt
+from argosy.txn.client.database import KvDatabase, backoff_seconds
+from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted
 
 
 class RetryLoop:
-    """The attempts of one `run`; each has the age of the first, so that in the end it is the oldest and wins.
+    """The backoff, deadline and priority of the attempts of one `run` call.
 
-    Its time begins with the first failure: however long an attempt takes, it is tried again; and between two operations
-    a client does not know what time it is.
+    Every attempt keeps the priority of the first, so the transaction eventually becomes the oldest and wins its
+    conflicts.
+
+    The timeout starts at the first failure, for two reasons: even a very slow first attempt deserves a retry, and a
+    client's clock is not updated between operations.
     """
 
-    def __init__(self, core: Core) -> None:
+    def __init__(self, core: KvDatabase) -> None:
         self._core = core
         self._deadline = 0.0
         self._priority = self._failures = 0
 
-    def begin(self) -> Attempt:
-        """A new attempt."""
+    def begin(self) -> KvTransaction:
+        """Begin the next attempt."""
         return self._core.begin(self._priority)
 
-    def backoff_or_raise(self, attempt: Attempt, error: Aborted) -> Coro[None]:
-        """An attempt was aborted: a pause, to be run before the next. Raises the error if the time is over."""
+    def backoff_or_raise(self, attempt: KvTransaction, error: Aborted) -> Coro[None]:
+        """Roll back an aborted attempt and return the sleep to run before the next. Raises `error` at the deadline."""
         attempt.rollback()
         self._priority = attempt.priority
         self._failures += 1

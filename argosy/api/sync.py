@@ -1,8 +1,8 @@
-"""The plain, synchronous form: `Database` and `Transaction`.
+"""The synchronous API: `Database` and `Transaction`.
 
-Owns what a caller sees: bytes in and out, text as UTF-8, `db[key]`, blocks that commit. Does not own what an
-operation does (txn/client/database.py, txn/client/transaction.py: flows) nor what carries a flow to its end (a `Runner`, of
-argosy/runtime/embedded.py or argosy/runtime/remote.py). argosy/api/asynchronous.py is the same with awaits. Read next: txn/client/database.py.
+Keys and values are passed as bytes or str (encoded as UTF-8), and returned as bytes. Each method builds a coroutine
+from `txn/client/` and hands it to a `Runner`, which drives either an embedded node or a connection to a cluster.
+`argosy/api/asynchronous.py` has the same API for trio.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -14,8 +14,8 @@ from argosy.api.arguments import BytesOrStr, as_bytes, as_keys, as_span, chunk_r
 from argosy.api.retry import RetryLoop
 from argosy.node.base.coroutine import Coro, Send
 from argosy.ranges.routing.router import Router
-from argosy.txn.client.database import KvDatabase as Core
-from argosy.txn.client.transaction import KvTransaction as Attempt
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted
 
 T = TypeVar("T")
@@ -24,22 +24,22 @@ Row = tuple[bytes, bytes]
 
 
 class Runner(Protocol):
-    """Carries flows to their end in the calling thread."""
+    """An executor that runs coroutines to completion in the calling thread."""
 
     def try_read(self, instruction: Send) -> Any:
-        """The reply to a query, if it can be had at once; None where a flow has to ask."""
+        """Return the reply to a query if it can be answered locally without waiting, otherwise None."""
         ...
 
     def run(self, coroutine: Coro[T]) -> T:
-        """The flow's result, or its exception."""
+        """Run a coroutine and return its result."""
         ...
 
 
 class KeyValueBase:
-    """What a database and a transaction have in common: reads, and keys in brackets."""
+    """The reads and the `db[key]` syntax that databases and transactions share."""
 
     _runner: Runner
-    _reader: Core | Attempt  # what is asked for a single key
+    _reader: KvDatabase | KvTransaction  # serves single-key reads
 
     @overload
     def get(self, key: BytesOrStr) -> bytes | None: ...
@@ -48,24 +48,24 @@ class KeyValueBase:
     def get(self, key: BytesOrStr, default: T) -> bytes | T: ...
 
     def get(self, key: BytesOrStr, default: Any = None) -> Any:
-        """The value, or `default`."""
+        """Return the value of `key`, or `default` if the key does not exist."""
         value = self._runner.run(self._reader.get(as_bytes(key)))
         return default if value is None else value
 
     def put(self, key: BytesOrStr, value: BytesOrStr) -> None:
-        """Write a value."""
+        """Set `key` to `value`."""
         raise NotImplementedError
 
     def delete(self, key: BytesOrStr) -> None:
-        """Remove a key, whether it is there or not."""
+        """Delete `key`. A missing key is not an error."""
         raise NotImplementedError
 
-    def _read_txn(self) -> Attempt:
-        """The snapshot of reads of several keys."""
+    def _read_txn(self) -> KvTransaction:
+        """Return the transaction whose snapshot serves a multi-key read."""
         raise NotImplementedError
 
     def get_many(self, keys: Iterable[BytesOrStr]) -> list[bytes | None]:
-        """The values, in the order of the keys, all of one moment."""
+        """Return the values of `keys` in the same order, from one snapshot. A missing key gives None."""
         return self._runner.run(self._read_txn().get_many(as_keys(keys)))
 
     def scan(
@@ -77,10 +77,11 @@ class KeyValueBase:
         reverse: bool = False,
         limit: int | None = None,
     ) -> Iterator[Row]:
-        """Rows with start <= key < end (`end` None: to the last), in key order or in reverse, at most `limit`.
+        """Iterate over the (key, value) pairs with `start <= key < end`, in key order or in reverse.
 
-        With `prefix` only those whose key begins with it: `db.scan(prefix="user/")`.
-        They are fetched page by page while you iterate, all from one snapshot.
+        An `end` of None is unbounded, and `limit` caps the number of rows. `prefix` restricts the scan to keys that
+        start with it, as in `db.scan(prefix="user/")`. Rows are fetched page by page during the iteration, all from one
+        snapshot.
         """
         attempt, (first, last) = self._read_txn(), as_span(start, end, prefix)
         while True:
@@ -110,75 +111,78 @@ class KeyValueBase:
     def __contains__(self, key: BytesOrStr) -> bool:
         return self.get(key) is not None
 
-    __iter__ = None  # else Python would ask for db[0], db[1] and so on: `scan` is what iterates
+    __iter__ = None  # Without this, Python would iterate by reading db[0], db[1] and so on. Use `scan` to iterate.
 
 
 class Transaction(KeyValueBase):
-    """One attempt: reads one snapshot and its own writes; its writes show after the commit, all or nothing."""
+    """A transaction, which reads one snapshot plus its own writes. The commit applies its writes atomically."""
 
-    def __init__(self, attempt: Attempt, runner: Runner) -> None:
+    def __init__(self, attempt: KvTransaction, runner: Runner) -> None:
         self._txn = self._reader = attempt
         self._runner = runner
 
-    def _read_txn(self) -> Attempt:
+    def _read_txn(self) -> KvTransaction:
         return self._txn
 
     @property
     def timestamp(self) -> int:
-        """Where it stands: all of its reads, and after the commit its writes (0: it has read nothing yet).
+        """The snapshot timestamp, or the commit timestamp once writes are committed. It is 0 before the first read.
 
-        `Database.snapshot` takes it as `at`.
+        Pass it as `at` to `Database.snapshot` to read the database as of that time.
         """
         return self._txn.timestamp
 
     def put(self, key: BytesOrStr, value: BytesOrStr) -> None:
-        """Write a value at the commit. Raises BadInput, which names the limit."""
+        """Set `key` to `value` when the transaction commits. Raises `BadInput` if a limit is exceeded."""
         self._txn.put(as_bytes(key), as_bytes(value))
 
     def delete(self, key: BytesOrStr) -> None:
-        """Remove a key at the commit, whether it is there or not."""
+        """Delete `key` when the transaction commits. A missing key is not an error."""
         self._txn.delete(as_bytes(key))
 
 
 class Database(KeyValueBase):
-    """A database; any number of threads may use it at once.
+    """An open database, which any number of threads may share.
 
-    Every operation raises `Unavailable` if nobody can be asked in time; a write `OutcomeUnknown` if it may have
-    happened. A single `put` or `delete` is a transaction of its own. Ctrl-C ends an operation, and `db` goes on; so
-    does what your own handlers of signals raise. Nothing more is sent for it then, but a write that has left may still
-    happen. In the middle of an operation no handler can use the database.
+    A single `put` or `delete` is its own transaction. Any operation raises `Unavailable` if the cluster does not
+    respond in time. A write raises `OutcomeUnknown` if it may have been applied.
+
+    Ctrl-C, or an exception from a signal handler, ends the current operation and leaves the database usable. No further
+    requests are sent for that operation, but a write that was already sent may still be applied. A signal handler
+    cannot use the database while it interrupts an operation.
     """
 
-    def __init__(self, core: Core, runner: Runner) -> None:
+    def __init__(self, core: KvDatabase, runner: Runner) -> None:
         self._core = self._reader = core
         self._runner = runner
 
     @property
     def router(self) -> Router:
-        """How other front ends over the same node or connection reach it."""
+        """The router of this node or connection, for other front ends such as SQL."""
         return self._core.router
 
     @property
     def runner(self) -> Runner:
-        """What carries their flows to the end."""
+        """The runner of this node or connection, for other front ends such as SQL."""
         return self._runner
 
-    def _read_txn(self) -> Attempt:
+    def _read_txn(self) -> KvTransaction:
         return self._core.begin()
 
     def put(self, key: BytesOrStr, value: BytesOrStr) -> None:
-        """Write a value."""
+        """Set `key` to `value`."""
         self._runner.run(self._core.put(as_bytes(key), as_bytes(value)))
 
     def delete(self, key: BytesOrStr) -> None:
-        """Remove a key, whether it is there or not."""
+        """Delete `key`. A missing key is not an error."""
         self._runner.run(self._core.delete(as_bytes(key)))
 
     @contextmanager
     def transaction(self) -> Iterator[Transaction]:
-        """`with db.transaction() as tx:` commits at the end of the block, and does nothing if the block raises.
+        """Begin a transaction for one block: `with db.transaction() as tx:`.
 
-        Raises `Aborted` at the end if it did not happen; `run` tries that again for you.
+        The transaction commits at the end of the block, or rolls back if the block raises. A conflict raises `Aborted`,
+        and nothing is written. Use `run` to retry automatically.
         """
         attempt = self._core.begin()
         try:
@@ -189,15 +193,17 @@ class Database(KeyValueBase):
 
     @contextmanager
     def snapshot(self, at: int | None = None, *, staleness: float = 0.0) -> Iterator[Transaction]:
-        """`with db.snapshot(staleness=10) as past:` reads everything as of one time, and writes nothing.
+        """Open a read-only snapshot for one block: `with db.snapshot(staleness=10) as past:`.
 
-        The time is `at`, the `timestamp` of a transaction or snapshot, or such that all is seen that was acknowledged
-        more than `staleness` seconds before the call. It reads from the nearest replica, and only where that cannot
-        answer from the leader; the staler it may be, the less anybody waits for it. Raises BadInput for a time to come,
-        and `Aborted`, when it reads, for one that is kept no longer.
+        Pass one of these arguments, or neither to read the present:
 
-        `at` is rounded up to the end of its tick, so a commit just after it may show: the snapshot's own `timestamp`
-        says where it stands.
+        - `at` is the `timestamp` of an earlier transaction or snapshot. It is rounded up, so a commit immediately after
+          it may be visible. The snapshot's own `timestamp` gives the exact time.
+        - `staleness` is a number of seconds. The snapshot includes every write that was acknowledged more than that
+          long before the call. A larger value causes less waiting, for this reader and for writers.
+
+        Reads go to the nearest replica, and to the leader only if that replica cannot answer. Raises `BadInput` if `at`
+        is in the future. A read raises `Aborted` if the snapshot is older than the retention period.
         """
         attempt = self._runner.run(self._core.snapshot(at, staleness))
         try:
@@ -206,20 +212,26 @@ class Database(KeyValueBase):
             attempt.rollback()
 
     def run(self, function: Callable[Concatenate[Transaction, P], T], *arguments: P.args, **named: P.kwargs) -> T:
-        """`function(transaction, …)`, committed; again from its start whenever it was certainly aborted.
+        """Call `function(transaction, ...)`, commit the transaction, and return the function's result.
 
-        So it should do nothing but read, compute and write in the transaction. Returns what it returned.
+        If the transaction is aborted, the function runs again from the start, so it should have no side effects outside
+        the transaction. `OutcomeUnknown` and `Unavailable` are not retried.
         """
         if isgeneratorfunction(function):
-            raise TypeError(f"{function} has a yield, so nothing of it would run: let it return")
+            raise TypeError(
+                f"{function} is a generator function, so its body would never run; use return instead of yield"
+            )
         retries = RetryLoop(self._core)
         while True:
             attempt = retries.begin()
             try:
                 result = function(Transaction(attempt, self._runner), *arguments, **named)
-                if iscoroutine(result):  # nothing of it has run
+                if iscoroutine(result):  # The body of the function has not run.
                     result.close()
-                    raise TypeError(f"{function} is async, and wants a database that was entered with `async with`")
+                    raise TypeError(
+                        f"{function} is an async function; open the database with `async with` and use `await "
+                        "db.run(...)`"
+                    )
                 self._runner.run(attempt.commit())
                 return result
             except Aborted as error:
@@ -231,11 +243,12 @@ class Database(KeyValueBase):
     def batch(
         self, rows: Iterable[tuple[BytesOrStr, BytesOrStr]], progress: Callable[[int], None] | None = None
     ) -> int:
-        """Write many rows, fastest if they ascend by key; not one transaction, but each row is safe when this returns.
+        """Bulk-load (key, value) pairs and return the number of rows written. Rows in key order load fastest.
 
-        They are taken portion by portion, and may come from this very database. Of rows with the same key the last one
-        stands. `progress` is told after each portion how many stand. Returns their number. After an exception some may
-        stand; loading the same rows again is harmless.
+        The load is not atomic, but every row is durable when the call returns. `rows` is consumed in chunks and may
+        itself read from this database. `progress` is called after each chunk with the number of rows written so far. If
+        a key is repeated, its last value wins. After an exception some rows may have been written; loading the same
+        rows again is safe.
         """
         written = 0
         for chunk in chunk_rows(rows):

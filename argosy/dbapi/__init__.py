@@ -1,51 +1,64 @@
-"""Argosy's SQL by PEP 249, the interface of Python's database drivers.
+"""A DB-API 2.0 (PEP 249) driver for Argosy's SQL.
+
+    from contextlib import closing
 
     from argosy import dbapi
 
-    with closing(dbapi.connect("dir")) as connection:                 # one node, in this process
-        with connection:                                              # commits, or rolls back upon an exception
+    with closing(dbapi.connect("dir")) as connection:                 # an embedded node
+        with connection:                                              # commits, or rolls back on an exception
             connection.execute("INSERT INTO fruit VALUES (?, ?)", ("apple", 1.5))
         for name, price in connection.execute("SELECT name, price FROM fruit WHERE price < :most", {"most": 2}):
             ...
 
     dbapi.connect("10.0.0.1:4480,10.0.0.2:4480", tls_dir="tls")       # a client of a cluster
 
-What SQL there is says sql_lite_frontend/__init__.py; what each type is in Python, sql_lite_frontend/base/values.py.
+`docs/sql.md` describes the SQL dialect and its types.
 
 Transactions
 ------------
-`autocommit` is that of sqlite3 since Python 3.12. False, as PEP 249 wants it: the first statement, a SELECT or a CREATE
-TABLE too, begins a transaction; it reads one snapshot until `commit` or `rollback`. So end it after reading, too. A
-statement that fails has changed nothing, and the transaction goes on; but after `Aborted` or `Unavailable` only
-`rollback` helps. True: each statement is a transaction of its own, a write is tried again for you while it certainly
-did not happen, and BEGIN makes a longer one. CREATE INDEX on a table with many rows takes several transactions, so it
-needs this. While a transaction commits that made or dropped a table or an index, everybody's statements wait: so commit
-a new table before you fill it with many rows. `commit` and `rollback` end whatever is open, and do nothing where
-nothing is.
+`autocommit` works as in sqlite3 since Python 3.12:
 
-Rows of a cursor are pulled as they are read, and end with their transaction; but those of RETURNING outlive it. A
-cursor within a transaction may or may not meet rows that the same transaction writes while they are read.
+- False (the default, as PEP 249 requires): the first statement begins a transaction, even a SELECT or CREATE TABLE. The
+  transaction reads one snapshot until `commit` or `rollback`, so end it after reading too. A failed statement changes
+  nothing and the transaction continues, except that `Aborted` and `Unavailable` require a `rollback`.
+- True: each statement is its own transaction, and an aborted write is retried automatically. BEGIN starts a
+  multi-statement transaction. CREATE INDEX on a large table needs this mode, because it takes several transactions.
 
-What goes wrong
----------------
-Every error has a `sqlstate`, and a `position` and a `hint` where these are known.
+`commit` and `rollback` do nothing if no transaction is open. While a transaction that created or dropped a table or
+index is committing, the statements of all clients wait, so commit a new table before loading many rows into it.
 
-    Aborted             40001   it certainly did not happen: roll back, run the transaction again
-    Unavailable         08…     nobody could be asked, nothing was written: roll back, run it again later
-    OutcomeUnknown      40003   it may have happened: look first
-    OperationalError    58000   the node in this process has stopped: connect again, and look
+A cursor fetches rows as they are read. They are valid until their transaction ends, except that RETURNING rows outlive
+it. A cursor may or may not see rows that its own transaction writes while the cursor is being read.
+
+Errors
+------
+Every error has a `sqlstate`, and a `position` and a `hint` if they are known.
+
+    Aborted             40001   Nothing was written. Roll back and retry the transaction.
+    Unavailable         08xxx   The cluster did not respond, and nothing was written. Roll back and retry later.
+    OutcomeUnknown      40003   The transaction may have committed. Check before retrying.
+    OperationalError    58000   The embedded node has stopped. Reconnect, and check what was committed.
 
 Threads
 -------
-`threadsafety` is 1: threads share this module. A session has one transaction, so a second thread would meet the first
-one's; a connection refuses other threads than its own. A directory has one node, so several connections to it are made
-of one database that was opened: `with argosy.open("dir") as db:`, and in each thread `dbapi.connect(db)`.
+`threadsafety` is 1: threads may share the module but not a connection. A connection has one transaction, so it rejects
+calls from other threads. A data directory can be opened only once. For several connections to it, open it using `with
+argosy.open("dir") as db:` and call `dbapi.connect(db)` in each thread.
 
-What is left out: a form for trio, as PEP 249 has none; `callproc` and `nextset`, which are optional; exceptions as
-attributes of connections; a type TIME, so a `Time` is refused as a parameter; nanoseconds, which the times of pandas
-lose; `lastrowid` is always None, as rows have no ids; executescript, row factories and adapters of sqlite3. All rows of
-one `executemany` are one transaction, with the limits that it has.
-Read next: argosy/dbapi/connection.py.
+Limitations
+-----------
+- There is no async variant, because PEP 249 defines none.
+- The optional `callproc`, `nextset` and exception attributes on connections are not provided. Neither are sqlite3's
+  `executescript`, row factories and adapters.
+- There is no TIME type, so a `Time` parameter is rejected. pandas timestamps lose their nanoseconds.
+- `lastrowid` is always None, because rows have no ids.
+- One `executemany` call is one transaction, and is subject to the transaction size limits.
+
+Modules
+-------
+- `connection`: `Connection` and `Cursor`.
+- `errors`: the exception classes, and the mapping from SQLSTATE codes to them.
+- `types`: type objects and constructors.
 """
 
 from contextlib import AbstractContextManager, ExitStack
@@ -126,7 +139,7 @@ __all__ = [
 
 apilevel = "2.0"
 threadsafety = 1
-paramstyle = "qmark"  # `:name` with a mapping, too
+paramstyle = "qmark"  # `:name` parameters with a mapping also work.
 
 URL_PREFIX = "argosy://"
 
@@ -138,12 +151,17 @@ def connect(
     tls_dir: str | PathLike[str] | None = None,
     reads: ReadMode = "leader",
 ) -> Connection:
-    """A connection, which is closed by `close`.
+    """Open a connection. Call its `close` method when done.
 
-    `dsn` is a directory, whose node then runs in this process; or `host:port` of nodes of a cluster, several separated
-    by commas, maybe behind `argosy://`; or a database that `argosy.open` or `argosy.connect` gave, which stays open. A
-    directory with a colon in its name is written with a slash, `./a:b`. `tls_dir` and `reads` are those of
-    `argosy.connect`. Raises OperationalError.
+    `dsn` is one of the following:
+
+    - The path of a data directory, which is opened as an embedded node. If the name contains a colon, include a slash,
+      as in `./a:b`.
+    - The `host:port` addresses of one or more cluster nodes, separated by commas, with an optional `argosy://` prefix.
+    - A database from `argosy.open` or `argosy.connect`. Closing the connection leaves that database open.
+
+    `tls_dir` and `reads` have the same meaning as in `argosy.connect`. Raises `OperationalError` if the connection
+    fails.
     """
     nearest = is_nearest(reads)
     with ExitStack() as stack:
@@ -163,5 +181,7 @@ def _open_database(dsn: str | PathLike[str], tls_dir: str | PathLike[str] | None
     if isinstance(dsn, str) and is_address(dsn):
         return argosy.connect(dsn.removeprefix(URL_PREFIX), tls_dir=tls_dir)
     if tls_dir is not None:
-        raise InterfaceError("tls_dir is for a cluster, and this is a directory", "08001")
+        raise InterfaceError(
+            f"tls_dir applies only to cluster addresses, but {str(dsn)!r} is a data directory; omit tls_dir", "08001"
+        )
     return argosy.open(dsn)

@@ -1,7 +1,7 @@
-"""Connections and cursors: which transaction a statement belongs to, and rows that are pulled as they are read.
+"""The DB-API `Connection` and `Cursor`.
 
-Owns what may be used when, and by which thread. Does not own statements (sql_lite_frontend/session/session.py) nor what
-carries their flows to the end (argosy/api/sync.py:Runner). Read next: argosy/dbapi/errors.py.
+These classes add implicit transactions, lazy row fetching and thread checks to a SQL session
+(`sql_lite_frontend/session/session.py`).
 """
 
 import threading
@@ -31,12 +31,11 @@ NO_ROWS: Iterator[Row] = iter(())
 
 
 class Connection:
-    """A session of its own. For the thread that made it.
+    """A connection with its own SQL session. Only the thread that created it may use it.
 
-    1. Without autocommit a statement begins a transaction if none is open, and `commit` or `rollback` ends it.
-    2. After an interrupt (Ctrl-C, or a handler of signals that raises) the open transaction is rolled back: what was
-       under way is not known any more.
-    3. A connection that nobody refers to any more, or that is open when the program ends, is closed.
+    Without autocommit, a statement begins a transaction if none is open, and `commit` or `rollback` ends it. An
+    interrupt (Ctrl-C, or an exception from a signal handler) rolls back the open transaction, because the progress of
+    the interrupted statement is unknown. The connection is closed when it is garbage collected or the program exits.
     """
 
     def __init__(self, engine: SqlEngine, runner: Runner, leave: Callable[[], object], autocommit: bool) -> None:
@@ -50,47 +49,47 @@ class Connection:
 
     @property
     def autocommit(self) -> bool:
-        """Is every statement a transaction of its own? To set it commits what is open."""
+        """Whether each statement is its own transaction. Setting it to True commits the open transaction."""
         return self._autocommit
 
     @autocommit.setter
-    def autocommit(self, wanted: bool) -> None:
-        if wanted:
+    def autocommit(self, enabled: bool) -> None:
+        if enabled:
             self.commit()
         self.require_open()
-        self._autocommit = wanted
+        self._autocommit = enabled
 
     @property
     def in_transaction(self) -> bool:
-        """Is a transaction open?"""
+        """Whether a transaction is open."""
         return self.session.transaction is not None
 
     def cursor(self) -> "Cursor":
-        """What statements are carried out on. Raises InterfaceError."""
+        """Return a new cursor. Raises `InterfaceError` if the connection is closed."""
         self.require_open()
         return Cursor(self)
 
     def execute(self, operation: str, parameters: Parameters = ()) -> "Cursor":
-        """A new cursor that has carried the statement out, as with sqlite3."""
+        """Execute a statement on a new cursor and return the cursor, as sqlite3 does."""
         return Cursor(self).execute(operation, parameters)
 
     def executemany(self, operation: str, rows: Iterable[Parameters]) -> "Cursor":
-        """A new cursor that has carried the statement out for all rows of parameters, as with sqlite3."""
+        """Call `executemany` on a new cursor and return the cursor, as sqlite3 does."""
         return Cursor(self).executemany(operation, rows)
 
     def commit(self) -> None:
-        """End the transaction, if one is open: all of it happens. Raises Aborted, OutcomeUnknown, Unavailable …"""
+        """Commit the open transaction, if any. May raise `Aborted`, `OutcomeUnknown` or `Unavailable`."""
         self.require_open()
         if self.session.transaction is not None and not self.session.end_if_read_only():
             self._run(self.session.execute("COMMIT"))
 
     def rollback(self) -> None:
-        """End the transaction, if one is open: nothing of it happens. Asks nobody, so nothing goes wrong with it."""
+        """Discard the open transaction, if any. This sends no request, so it works while the cluster is down."""
         self.require_open()
         self.session.rollback()
 
     def close(self) -> None:
-        """Roll back what is open, and leave the database; a node that `connect` started ends. Twice is harmless."""
+        """Roll back and close the connection, and stop the embedded node if `connect` started one. Idempotent."""
         if self._closed:
             return
         self.rollback()
@@ -109,46 +108,58 @@ class Connection:
         else:
             self.rollback()
 
-    # -- for cursors -------------------------------------------------------------------------------------------------
+    # -- Internal methods for cursors --------------------------------------------------------------------------------
 
     def require_open(self, cursor_closed: bool = False) -> None:
-        """Raises InterfaceError after `close`, also that of a cursor, and ProgrammingError in another thread."""
+        """Raise `InterfaceError` if the connection or cursor is closed, and `ProgrammingError` in another thread."""
         if cursor_closed:
-            raise InterfaceError("this cursor is closed", "24000")
+            raise InterfaceError("the cursor is closed", "24000")
         if self._closed:
-            raise InterfaceError("this connection is closed", "08003")
+            raise InterfaceError("the connection is closed", "08003")
         if threading.get_ident() != self._thread_id:
-            message = "a connection is for the thread that made it (threadsafety 1)"
-            raise ProgrammingError(message, "55006", hint="connect in each thread, to one argosy.open(...) if embedded")
+            message = "a connection can only be used by the thread that created it (threadsafety 1)"
+            raise ProgrammingError(
+                message,
+                "55006",
+                hint="create one connection per thread; for an embedded database, pass the same argosy.open(...) "
+                "database to each dbapi.connect call",
+            )
 
-    def carry_out(self, make: Callable[[str, Any], Coro[T]], operation: str, given: Any) -> T:
-        """What a statement gives, in a transaction that it begins if that is wanted. `make` is one of the session's."""
+    def run_statement(self, execute: Callable[[str, Any], Coro[T]], operation: str, parameters: Any) -> T:
+        """Run a statement with the session method `execute` and return its result.
+
+        Without autocommit, this first begins a transaction if none is open.
+        """
         try:
-            coroutine = make(operation, given)
+            coroutine = execute(operation, parameters)
             if not self._autocommit and self.session.transaction is None:
                 self._begin(operation)
         except SqlError as error:
             raise translate_error(error) from error
         return self._run(coroutine)
 
-    def known(self, operation: str, given: Parameters) -> Result | None:
-        """What a statement gives, if that can be told at once and begins no transaction."""
+    def execute_nowait(self, operation: str, parameters: Parameters) -> Result | None:
+        """Return a statement's result if it needs neither waiting nor a new transaction, otherwise None."""
         if not self._autocommit:
             return None
         try:
-            return self.session.execute_nowait(operation, given, self._runner.try_read)
+            return self.session.execute_nowait(operation, parameters, self._runner.try_read)
         except SqlError as error:
             raise translate_error(error) from error
 
+    # Aliases kept for backward compatibility.
+    carry_out = run_statement
+    known = execute_nowait
+
     def fetch(self, result: Result) -> list[Row]:
-        """The next rows of a result; none at its end."""
+        """Return the next batch of rows of a result, or an empty list at its end."""
         while not result.exhausted:
             if rows := self._run(result.next()):
                 return rows
         return []
 
     def _begin(self, operation: str) -> None:
-        """Begin a transaction, if the statement does not itself say where one begins or ends."""
+        """Begin a transaction, unless the statement is itself BEGIN, COMMIT or ROLLBACK."""
         if not isinstance(self._engine.parse(operation).statement, ast.TransactionStmt):
             self.session.begin()
 
@@ -157,25 +168,25 @@ class Connection:
             return self._runner.run(coroutine)
         except (SqlError, NodeError) as error:
             raise translate_error(error) from error
-        except BaseException as error:  # an interrupt, or a handler of signals: who knows how far the flow went
-            # no call within a call
+        except BaseException as error:  # An interrupt may have stopped the coroutine at any point.
+            # A reentrant call is rejected with RuntimeError before its coroutine starts, and leaves the session intact.
             if not isinstance(error, RuntimeError) or getgeneratorstate(coroutine) != GEN_CREATED:
                 self._reset_session()
             raise
 
     def _reset_session(self) -> None:
-        """Nothing that was begun in the session is used any more: a flow has ended half way there."""
+        """Replace the session, whose state is unreliable after a statement was interrupted."""
         if self.session.transaction is not None:
             self.session.transaction.rollback()
         self.session = self._engine.session()
 
 
 class Cursor:
-    """Carries statements out, and hands out their rows.
+    """A cursor, which executes statements and returns their rows.
 
-    1. Rows are asked for in batches, as they are read; no more than one batch is held.
-    2. Rows belong to the transaction that they were asked for in, and end with it. With autocommit that is the
-       statement's own, a snapshot that nobody's later writes change. Those of RETURNING all come at once, and stay.
+    Rows are fetched in batches as they are read, and at most one batch is held in memory. They are valid until their
+    transaction ends. With autocommit, that transaction is the statement's own snapshot, which later writes do not
+    affect. RETURNING rows arrive all at once and remain readable.
     """
 
     arraysize = 1
@@ -191,7 +202,7 @@ class Cursor:
 
     @property
     def description(self) -> tuple[Description, ...] | None:
-        """Of each column: name, type code, four times None, and whether it may be NULL. None where no rows come."""
+        """The result columns as (name, type_code, None, None, None, None, null_ok), or None without a result set."""
         result = self._result
         if result is None or not result.columns:
             return None
@@ -201,49 +212,53 @@ class Cursor:
         )
 
     def execute(self, operation: str, parameters: Parameters = ()) -> "Cursor":
-        """Carry a statement out; returns the cursor. Parameters are a sequence for `?`, a mapping for `:name`."""
+        """Execute a statement and return the cursor. `parameters` is a sequence for `?` or a mapping for `:name`."""
         connection = self._start_statement(operation)
-        result = connection.known(operation, parameters)
+        result = connection.execute_nowait(operation, parameters)
         if result is None:
-            result = connection.carry_out(connection.session.execute, operation, parameters)
+            result = connection.run_statement(connection.session.execute, operation, parameters)
         self._result = result
         self._transaction = connection.session.transaction
         self.rowcount = result.count
         return self
 
     def executemany(self, operation: str, rows: Iterable[Parameters]) -> "Cursor":
-        """Carry an INSERT, UPDATE or DELETE out for all rows of parameters: all of it happens, or nothing.
+        """Execute an INSERT, UPDATE or DELETE once for each set of parameters in `rows`, atomically.
 
-        `rowcount` is how many rows were written by all of them.
+        `rowcount` becomes the total number of rows written.
         """
         connection = self._start_statement(operation)
-        self.rowcount = connection.carry_out(connection.session.execute_many, operation, rows)
+        self.rowcount = connection.run_statement(connection.session.execute_many, operation, rows)
         return self
 
     def fetchone(self) -> Row | None:
-        """The next row; None at the end."""
+        """Return the next row, or None if there are no more rows."""
         self._require_result_set()
         for row in self._rows:
             return row
         return next(self._fetch_batch(), None)
 
     def fetchmany(self, size: int | None = None) -> list[Row]:
-        """The next `size` rows (`arraysize`, if it is not given), fewer at the end."""
+        """Return up to `size` more rows. The default is `arraysize`."""
         self._require_result_set()
-        wanted = self.arraysize if size is None else size
-        if wanted < 0:
-            raise ProgrammingError(f"{wanted} rows are wanted", "22023", hint="fetchall gives all that are left")
-        rows = list(islice(self._rows, wanted))
-        while len(rows) < wanted and (more := list(islice(self._fetch_batch(), wanted - len(rows)))):
-            rows += more
+        count = self.arraysize if size is None else size
+        if count < 0:
+            raise ProgrammingError(
+                f"the fetch size must not be negative, got {count}",
+                "22023",
+                hint="use fetchall() to get all remaining rows",
+            )
+        rows = list(islice(self._rows, count))
+        while len(rows) < count and (batch := list(islice(self._fetch_batch(), count - len(rows)))):
+            rows += batch
         return rows
 
     def fetchall(self) -> list[Row]:
-        """All rows that are left."""
+        """Return all remaining rows."""
         self._require_result_set()
         rows = list(self._rows)
-        while more := list(self._fetch_batch()):
-            rows += more
+        while batch := list(self._fetch_batch()):
+            rows += batch
         return rows
 
     def __iter__(self) -> "Cursor":
@@ -256,7 +271,7 @@ class Cursor:
         return row
 
     def close(self) -> None:
-        """Nothing more is wanted of this cursor. Twice is harmless."""
+        """Close the cursor and discard its unread rows. Idempotent."""
         self._reset()
         self._closed = True
 
@@ -269,18 +284,18 @@ class Cursor:
         self.close()
 
     def setinputsizes(self, _: Sequence[Any]) -> None:
-        """Does nothing: values need no room made for them."""
+        """Do nothing. Parameters need no preallocated memory."""
 
     def setoutputsize(self, _: int, __: int | None = None) -> None:
-        """Does nothing: values come whole."""
+        """Do nothing. Values are always fetched in full."""
 
     def _start_statement(self, operation: str) -> Connection:
-        """The connection, for a statement; what the one before gave is forgotten."""
+        """Validate the call, discard the previous result, and return the connection."""
         self.connection.require_open(self._closed)
         if self._result is not None or self.rowcount >= 0:
             self._reset()
         if not isinstance(operation, str):
-            raise ProgrammingError(f"a statement is text, not {type(operation).__name__}", "42601")
+            raise ProgrammingError(f"a statement must be a str, not {type(operation).__name__}", "42601")
         return self.connection
 
     def _reset(self) -> None:
@@ -289,9 +304,9 @@ class Cursor:
         self.rowcount = -1
 
     def _fetch_batch(self) -> Iterator[Row]:
-        """The next batch."""
+        """Fetch the next batch of rows and return an iterator over it."""
         result = self._result
-        assert result is not None, "rows are required before they are pulled"
+        assert result is not None, "_require_result_set must be called before fetching"
         rows = result.next_nowait()
         if not rows:
             try:
@@ -303,12 +318,15 @@ class Cursor:
         return self._rows
 
     def _require_result_set(self) -> None:
-        """Raises if there are none to be read, or none any more."""
+        """Raise an error if the last statement has no result set, or if its transaction ended with rows unread."""
         self.connection.require_open(self._closed)
         result = self._result
         if result is None or not result.columns:
-            raise ProgrammingError("no rows: the last statement of this cursor gave none", "24000")
-        ended = self._transaction is not None and self._transaction.finished and result.count < 0  # RETURNING counts
+            raise ProgrammingError(
+                "no rows to fetch: this cursor has not executed a statement that returns rows", "24000"
+            )
+        # A statement with RETURNING has a row count, and its rows outlive the transaction.
+        ended = self._transaction is not None and self._transaction.finished and result.count < 0
         if ended and (length_hint(self._rows) or not result.exhausted):
-            message = "the transaction that these rows belong to has ended"
-            raise InternalError(message, "24000", hint="read all rows before COMMIT or ROLLBACK, or execute again")
+            message = "cannot fetch rows after their transaction has ended"
+            raise InternalError(message, "24000", hint="fetch all rows before COMMIT or ROLLBACK, or rerun the query")

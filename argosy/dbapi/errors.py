@@ -1,24 +1,20 @@
-"""What goes wrong, in PEP 249's classes; each error has SQL's state, and maybe a place in the text and a hint.
-
-Owns which class a state belongs to. Does not own the states (sql_lite_frontend/base/errors.py).
-Read next: argosy/dbapi/connection.py.
-"""
+"""The PEP 249 exception classes, and the mapping from SQLSTATE codes to them."""
 
 from argosy.node.base.errors import NodeError
 from argosy.sql.base.errors import SqlError
 from argosy.txn.protocol.errors import ArgosyError
-from argosy.txn.protocol.errors import Unavailable as NobodyAnswered
+from argosy.txn.protocol.errors import Unavailable as KvUnavailable
 
 
 class Warning(Exception):
-    """PEP 249 wants it; nothing raises it."""
+    """The warning class that PEP 249 requires. It is never raised."""
 
 
 class Error(Exception):
-    """All errors of this driver.
+    """The base class of all errors of this driver.
 
-    `sqlstate` is SQL's code. `position` is line and column in the statement, from 1, None where no place is to blame;
-    `hint` says what would do, if that is known.
+    `sqlstate` is the SQLSTATE code. `position` is the 1-based line and column in the statement, or None if the error
+    has no location. `hint` suggests a fix, and may be empty.
     """
 
     def __init__(self, message: str, sqlstate: str, position: tuple[int, int] | None = None, hint: str = "") -> None:
@@ -28,52 +24,52 @@ class Error(Exception):
         self.hint = hint
 
     def __reduce__(self) -> tuple[type["Error"], tuple[object, ...]]:
-        """How it is made anew, as pools of processes do."""
+        """Support pickling, so that process pools can return the error."""
         return type(self), (str(self), self.sqlstate, self.position, self.hint)
 
 
 class InterfaceError(Error):
-    """The driver was used wrongly, as after `close`; nobody was asked anything."""
+    """Misuse of the driver, such as a call after `close`. No request was sent."""
 
 
 class DatabaseError(Error):
-    """The database refused or failed."""
+    """An error reported by the database."""
 
 
 class DataError(DatabaseError):
-    """A value does not do: division by zero, a number out of range, no value of that type. Class 22."""
+    """An invalid value, such as division by zero, a number out of range or a failed cast (SQLSTATE class 22)."""
 
 
 class OperationalError(DatabaseError):
-    """What nobody can help who writes statements: a limit, a node that stopped, nobody who answers."""
+    """A failure that is not a mistake in the statement, such as an exceeded limit or a stopped node."""
 
 
 class Aborted(OperationalError):
-    """40001: it certainly did not happen. Roll back, and run the transaction again."""
+    """An aborted transaction (SQLSTATE 40001). Nothing was written. Roll back and retry the transaction."""
 
 
 class OutcomeUnknown(OperationalError):
-    """40003: it may have happened. Look before you run it again."""
+    """A transaction that may or may not have committed (SQLSTATE 40003). Check before retrying it."""
 
 
 class Unavailable(OperationalError):
-    """08: nobody could be asked in time. Nothing was written; roll back, and run the transaction again later."""
+    """A cluster that did not respond in time (SQLSTATE class 08). Nothing was written. Roll back and retry later."""
 
 
 class IntegrityError(DatabaseError):
-    """A key exists already, or NULL is not allowed. Class 23."""
+    """A constraint violation, such as a duplicate key or a NULL in a NOT NULL column (SQLSTATE class 23)."""
 
 
 class InternalError(DatabaseError):
-    """A transaction or cursor is not in the state for this: it has failed, or has ended. Classes 24 and 25."""
+    """An operation on a transaction or cursor that has failed or ended (SQLSTATE classes 24 and 25)."""
 
 
 class ProgrammingError(DatabaseError):
-    """The statement is wrong, or what was given with it: syntax, names, types, the number of parameters. Class 42."""
+    """A mistake in a statement's syntax, names, types or parameters (SQLSTATE class 42)."""
 
 
 class NotSupportedError(DatabaseError):
-    """SQL that is not supported here. Class 0A."""
+    """An unsupported SQL feature (SQLSTATE class 0A)."""
 
 
 ERRORS_BY_SQLSTATE: dict[str, type[Error]] = {
@@ -97,15 +93,17 @@ ERRORS_BY_SQLSTATE_CLASS: dict[str, type[Error]] = {
 
 
 def translate_error(error: SqlError | NodeError) -> Error:
-    """The error of a statement as one of ours."""
+    """Convert the error of a statement to the matching DB-API exception."""
     if isinstance(error, SqlError):
-        kind = ERRORS_BY_SQLSTATE.get(error.state) or ERRORS_BY_SQLSTATE_CLASS[error.state[:2]]
-        return kind(str(error), error.state, error.position, error.hint)
-    return OperationalError(str(error), "58000", hint="what was under way may have happened: connect again, and look")
+        error_class = ERRORS_BY_SQLSTATE.get(error.state) or ERRORS_BY_SQLSTATE_CLASS[error.state[:2]]
+        return error_class(str(error), error.state, error.position, error.hint)
+    return OperationalError(
+        str(error), "58000", hint="reconnect, and check whether the last transaction committed before retrying it"
+    )
 
 
 def translate_connect_error(error: ArgosyError | NodeError | OSError) -> OperationalError:
-    """What kept a connection from being made."""
-    if isinstance(error, NobodyAnswered):
+    """Convert a failure to connect to the matching DB-API exception."""
+    if isinstance(error, KvUnavailable):
         return Unavailable(str(error), "08001")
     return OperationalError(str(error), "08001")

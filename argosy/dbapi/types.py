@@ -1,14 +1,10 @@
-"""Type codes and constructors of PEP 249. A type code is the name of a type of SQL: `"INTEGER"`, `"TEXT"`.
-
-Owns which types are NUMBER, DATETIME and so on. Does not own what each is in Python (sql_lite_frontend/base/values.py).
-Read next: argosy/dbapi/__init__.py.
-"""
+"""The type objects and constructors of PEP 249. A type code is a SQL type name, such as `"INTEGER"` or `"TEXT"`."""
 
 from datetime import date, datetime, time
 
 
 class TypeObject:
-    """Is equal to some type codes."""
+    """A type object that compares equal to each of its type codes."""
 
     def __init__(self, *codes: str) -> None:
         self._codes = frozenset(codes)
@@ -33,15 +29,15 @@ Binary = bytes
 
 
 def DateFromTicks(ticks: float) -> date:
-    """The local day, so many seconds after 1970 began."""
+    """Return the local date for a Unix time in seconds."""
     return date.fromtimestamp(ticks)
 
 
 def TimeFromTicks(ticks: float) -> time:
-    """The local time of day, so many seconds after 1970 began."""
+    """Return the local time of day for a Unix time in seconds."""
     return datetime.fromtimestamp(ticks).time()
 
 
 def TimestampFromTicks(ticks: float) -> datetime:
-    """The local time, so many seconds after 1970 began, without a zone."""
+    """Return the naive local datetime for a Unix time in seconds."""
     return datetime.fromtimestamp(ticks)

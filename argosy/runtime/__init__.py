@@ -1,1 +1,13 @@
-"""The runtime package."""
+"""The code behind `argosy.open` and `argosy.connect`, which joins the I/O-free layers to real sockets and disks.
+
+- `entry`: `open`, `connect`, and the context manager that they return.
+- `embedded`: the synchronous API over a node in the caller's process.
+- `remote`: a client's connection to a cluster, and the synchronous API over it.
+- `seeds`: the check that all of a client's addresses lead to one cluster.
+- `local_node`: startup and shutdown of a node in this process.
+- `wiring`: assembly of a node's store, state machines, services and background tasks.
+- `join`: the request by which a new node joins a cluster.
+- `trio`: the async API over an embedded node or a connection.
+- `trio_join`: retries of a join under trio.
+- `trio_wait`: futures and background tasks for trio.
+"""

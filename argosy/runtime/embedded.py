@@ -1,7 +1,7 @@
-"""A node inside the caller's process: the calls of `argosy.open` become flows on the node's own host.
+"""The synchronous API over an embedded node.
 
-Owns the plain form, which runs such a flow in the calling thread. Does not own the form for trio (argosy/runtime/trio.py), the
-node's start (argosy/runtime/local_node.py) nor the turns (node/drivers/). Read next: argosy/runtime/local_node.py.
+There is no background thread for the event loop. A calling thread starts its operation as a coroutine on the node's own
+store, and runs the loop until that coroutine ends.
 """
 
 import os
@@ -15,21 +15,21 @@ from argosy.node.drivers.blocking import BlockingDriver
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.router import Router
 from argosy.runtime.local_node import LocalNode, NodeOptions
-from argosy.txn.client.database import KvDatabase as Core
+from argosy.txn.client.database import KvDatabase
 
 
-def make_core(node: LocalNode, nearest: bool) -> Core:
-    """The operations, by the node's own routes; nothing is nearer than itself."""
+def make_core(node: LocalNode, nearest: bool) -> KvDatabase:
+    """Return a `KvDatabase` that shares the node's range cache and treats the node's replicas as the nearest."""
     routes, local_id = node.store.hooks.routes, node.identity.node
-    assert isinstance(routes, RangeCache), "a node's routes are its directory"
+    assert isinstance(routes, RangeCache), "a node's route table must be a RangeCache"
     router = Router(routes, random.Random(os.urandom(16)).random, node.event_loop.clock.now)
     router.nearest_node = lambda nodes: local_id if local_id in nodes else 0
-    return Core(router, nearest=nearest)
+    return KvDatabase(router, nearest=nearest)
 
 
 @contextmanager
 def open_blocking(options: NodeOptions, nearest: bool = False) -> Iterator[Database]:
-    """The plain form."""
+    """Start an embedded node and yield its `Database`. The node stops at the end of the block."""
     node = LocalNode(options, NodeSettings())
     driver = BlockingDriver(node.event_loop)
     try:

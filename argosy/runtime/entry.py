@@ -1,8 +1,6 @@
-"""`open` and `connect`: one object that is entered with `with` or with `async with`.
+"""`argosy.open` and `argosy.connect`, and the context manager that they return.
 
-Owns the choice of form and of where the data is. Does not own a node (argosy/runtime/embedded.py), a connection
-(argosy/runtime/remote.py) nor trio's tasks (argosy/runtime/trio.py), which are imported when they are needed. Read next:
-argosy/api/sync.py.
+The implementations are imported on first use. Importing trio alone takes about a quarter of a command's startup time.
 """
 
 from collections.abc import Callable
@@ -18,16 +16,19 @@ if TYPE_CHECKING:
     from argosy.api.sync import Database
 
 
-ENTER_HINT = "`with … as db:` gives what has them; contextlib.ExitStack keeps that open for longer than a block"
+ENTER_HINT = (
+    "enter it first, as in `with argosy.open(...) as db:`, or use contextlib.ExitStack to keep it open beyond one block"
+)
 ReadMode = Literal["leader", "nearest"]
 SyncT = TypeVar("SyncT")
 AsyncT = TypeVar("AsyncT")
 
 
 class DatabaseContext(Generic[SyncT, AsyncT]):
-    """What is not open yet: enter it with `with` (as `Plain`) or, under trio, with `async with` (as `Trio`).
+    """A database that is not open yet.
 
-    1. It is entered at most once, in one of the two forms.
+    Enter it using `with` to get the synchronous API, or using `async with` under trio to get the async API. It can be
+    entered only once.
     """
 
     def __init__(
@@ -39,19 +40,19 @@ class DatabaseContext(Generic[SyncT, AsyncT]):
         self._open_async = open_async
         self._manager: AbstractContextManager[SyncT] | AbstractAsyncContextManager[AsyncT] | None = None
 
-    if not TYPE_CHECKING:  # a checker knows without it what is missing
+    if not TYPE_CHECKING:  # Hidden from type checkers, so that they still report missing attributes.
 
         def __getattr__(self, name: str) -> Any:
-            raise AttributeError(f"there is no {name!r} before it is entered: {ENTER_HINT}")
+            raise AttributeError(f"cannot access {name!r} because the database is not open yet: {ENTER_HINT}")
 
         def _raise_not_entered(self, *_: Any) -> None:
-            raise TypeError(f"there are no keys before it is entered: {ENTER_HINT}")
+            raise TypeError(f"cannot access keys because the database is not open yet: {ENTER_HINT}")
 
         __getitem__ = __setitem__ = __delitem__ = __contains__ = _raise_not_entered
 
     def _check_not_entered(self) -> None:
         if self._manager is not None:
-            raise RuntimeError("this was entered before: call again what made it, and enter that")
+            raise RuntimeError("this context manager can be entered only once; call the function that created it again")
 
     @uninterruptible
     def __enter__(self) -> SyncT:
@@ -65,7 +66,7 @@ class DatabaseContext(Generic[SyncT, AsyncT]):
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> bool | None:
         defer_signals()
-        assert isinstance(self._manager, AbstractContextManager), "left in another form than it was entered"
+        assert isinstance(self._manager, AbstractContextManager), "__exit__ requires a matching __enter__"
         try:
             return self._manager.__exit__(kind, error, trace)
         finally:
@@ -79,7 +80,7 @@ class DatabaseContext(Generic[SyncT, AsyncT]):
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> bool | None:
-        assert isinstance(self._manager, AbstractAsyncContextManager), "left in another form than it was entered"
+        assert isinstance(self._manager, AbstractAsyncContextManager), "__aexit__ requires a matching __aenter__"
         return await self._manager.__aexit__(kind, error, trace)
 
 
@@ -95,16 +96,19 @@ def open(
     retention_seconds: float = 3_600.0,
     reads: ReadMode = "leader",
 ) -> "DatabaseContext[Database, AsyncDatabase]":
-    """The database in a directory, run by one node inside this process; made if it is absent.
+    """Open the data directory `path` as a node embedded in this process, creating the directory if needed.
 
-    Without `listen` (`host:port`) nobody else reaches the node. With it, other nodes and clients do; `join`
-    (`host:port` of any node) makes it part of a cluster. A transaction or scan that takes longer than
-    `retention_seconds` may be aborted: what it reads is kept no longer. `reads` is that of `connect`: here the nearest
-    replica is this node's. The others are those of `argosy start`.
-    A new node retries `join` for `join_seconds` (0: one attempt) while the cluster does not answer. It logs the reason
-    to the logger "argosy", and raises `AddressError` when the time is over.
-    To keep it open for longer than a block, enter it by `contextlib.ExitStack`, whose `close` closes it.
-    Raises `DirectoryError` if the directory is in use or belongs to something else, or an address is in its place.
+    Enter the result using `with`, or `async with` under trio. To keep the database open beyond one block, enter it
+    through a `contextlib.ExitStack`.
+
+    - `listen` is the `host:port` on which other nodes and clients can connect. Without it, no port is opened.
+    - `join` is the `host:port` of any node of a cluster to join. While that cluster does not answer, a new node retries
+      for `join_seconds` (0 for one attempt) and logs the reason to the "argosy" logger. Then it raises `AddressError`.
+    - `retention_seconds` is how long old versions are kept. A transaction or scan that takes longer may be aborted.
+    - `reads` is the same as for `connect`. The nearest replica is the one on this node.
+    - `advertise`, `tls_dir` and `insecure` match the options of `argosy start`.
+
+    Raises `DirectoryError` if the directory is in use or belongs to something else, or if `path` is a network address.
     """
     from argosy.node.base.errors import DirectoryError
     from argosy.runtime.embedded import open_blocking
@@ -113,7 +117,8 @@ def open(
 
     if path == "" or is_address(path):
         raise DirectoryError(
-            f"{path!r} is no directory: argosy.connect takes addresses, and './…' is always a directory"
+            f"{path!r} is not a directory path; use argosy.connect(...) for a network address, or start the "
+            "path with './'"
         )
     if not isinstance(join_seconds, (int, float)) or not join_seconds >= 0:
         raise ValueError(f"join_seconds must be a number of seconds, 0 or more, not {join_seconds!r}")
@@ -122,43 +127,48 @@ def open(
     )
     nearest = is_nearest(reads)
 
-    def tasks() -> "AbstractAsyncContextManager[AsyncDatabase]":
+    def open_async() -> "AbstractAsyncContextManager[AsyncDatabase]":
         from argosy.runtime.trio_join import open_and_join
 
         return open_and_join(options, nearest)
 
-    return DatabaseContext(lambda: open_blocking(options, nearest), tasks)
+    return DatabaseContext(lambda: open_blocking(options, nearest), open_async)
 
 
 def connect(
     addresses: str, *, tls_dir: str | PathLike[str] | None = None, reads: ReadMode = "leader"
 ) -> "DatabaseContext[Database, AsyncDatabase]":
-    """A client of a cluster: `host:port` of any of its nodes, several separated by commas.
+    """Connect to a cluster. `addresses` is the `host:port` of one or more of its nodes, separated by commas.
 
-    `tls_dir` holds the cluster's CA, and this client's certificate and key. `reads="nearest"` has what is read, also
-    in transactions, answered by a replica on the node that was reached first, as far as it holds one, and not by the
-    leader, which it asks in between: just as fresh, later, and easier for the leader. Raises, when entered,
-    `AddressError` if no node answers, or if the addresses lead to different clusters.
+    Enter the result using `with`, or `async with` under trio.
+
+    - `tls_dir` is a directory with the cluster's CA certificate and this client's certificate and key.
+    - `reads="nearest"` sends reads, including those in transactions, to the node that was reached first if it has a
+      replica of the range. That replica checks with the leader before it answers. The data is just as fresh and the
+      leader does less work, but the read takes longer.
+
+    Entering raises `AddressError` if no node answers or the addresses lead to different clusters, and `Unavailable` if
+    a node answers but the placement driver does not, for example after the loss of a quorum.
     """
     from argosy.runtime.remote import connect_blocking
 
     nearest = is_nearest(reads)
 
-    def tasks() -> "AbstractAsyncContextManager[AsyncDatabase]":
+    def open_async() -> "AbstractAsyncContextManager[AsyncDatabase]":
         from argosy.runtime.trio import connect_trio
 
         return connect_trio(addresses, tls_dir, nearest)
 
-    return DatabaseContext(lambda: connect_blocking(addresses, tls_dir, nearest), tasks)
+    return DatabaseContext(lambda: connect_blocking(addresses, tls_dir, nearest), open_async)
 
 
 def is_address(target: object) -> bool:
-    """Does this text name nodes, or anything else on a network, and not a directory?"""
+    """Return whether `target` is a network address or URL rather than a directory path."""
     return isinstance(target, str) and ("://" in target or (":" in target and "/" not in target))
 
 
 def is_nearest(reads: str) -> bool:
-    """Is it the nearest replica that answers? Raises ValueError for what says neither."""
+    """Return whether `reads` is "nearest" rather than "leader". Raises ValueError for any other value."""
     if reads not in get_args(ReadMode):
-        raise ValueError(f"reads are answered by the 'leader' or by the 'nearest' replica, not by {reads!r}")
+        raise ValueError(f"reads must be 'leader' or 'nearest', not {reads!r}")
     return reads == "nearest"

@@ -20,7 +20,7 @@ from argosy.ranges.placement.protocol.messages import JoinCluster
 from argosy.runtime import remote
 from argosy.txn.protocol.errors import Unavailable
 
-ATTEMPT_SECONDS = (1.0, 10.0)  # bounds of one attempt; within them, an attempt ends at the deadline
+ATTEMPT_SECONDS = (1.0, 10.0)  # Bounds on the timeout of one attempt, which otherwise lasts until the deadline.
 PAUSE_SECONDS = (0.1, 1.0)  # The pause between attempts doubles from the first value to the second.
 REMINDER_SECONDS = 60.0  # A reason for waiting is logged again after this time.
 POLL_SECONDS = 0.05
@@ -38,7 +38,7 @@ class JoinPending(AddressError):
 
 
 class JoinRetries:
-    """The deadline and backoff of one node's attempts to join, and the log of why it waits."""
+    """The deadline and backoff of one node's attempts to join. It also logs why the node is waiting."""
 
     def __init__(self, seconds: float) -> None:
         self._clock = Clock()
@@ -69,17 +69,17 @@ class JoinRetries:
 def request_join(
     message: JoinCluster, seeds: Sequence[str], tls_dir: remote.StrPath | None, transport: Transport, timeout: float
 ) -> Any:
-    """Return the cluster's reply. `own` are the links on which the joining node already listens.
+    """Send the join request and return the cluster's reply. The joining node already listens on `transport`.
 
-    Raises `JoinPending` if there is no reply within `seconds` (0: after one attempt), and `AddressError` at once for a
-    failure that waiting cannot cure.
+    Raises `JoinPending` if there is no reply within `timeout` seconds (0 for one attempt). Raises `AddressError` at
+    once for a failure that waiting cannot fix.
     """
     retries, pause = JoinRetries(timeout), 0.0
     while True:
         with remote.open_connection(",".join(seeds), tls_dir, "node") as (connection, driver):
             connection.client.start_task(_reject_incoming(transport, connection.clock))
             try:
-                driver.run(_sleep(pause))  # A signal interrupts a flow, but not other code within `argosy.open`.
+                driver.run(_sleep(pause))  # Within `argosy.open`, only a coroutine can be interrupted by a signal.
                 return driver.run(connection.admin_request(message, retries.attempt_seconds()))
             except (AddressError, Unavailable) as error:
                 if _is_permanent(connection, set(seeds)):
@@ -102,20 +102,21 @@ def _is_permanent(connection: remote.ClusterConnection, seeds: set[str]) -> bool
 def _accepts_handshake(address: str, with_tls: bool) -> bool:
     """Return whether the peer at `address` takes part in a handshake with TLS, or in one without it."""
     clock, resolver = Clock(), DnsResolver()
-    links = Transport(
+    transport = Transport(
         lambda: Hello(PeerRole.CLIENT, b"", 0, 0, "", ()), ProbeTlsContexts() if with_tls else None, resolver
     )
     deadline = clock.now() + DIAGNOSIS_SECONDS
     try:
-        links.dial(0, address, clock.now())
-        while (left := deadline - clock.now()) > 0:
-            for event in links.poll(clock.now(), left):
+        transport.dial(0, address, clock.now())
+        while (remaining := deadline - clock.now()) > 0:
+            for event in transport.poll(clock.now(), remaining):
                 if type(event) in (Connected, Disconnected):
-                    return type(event) is Connected or links.last_error.startswith("TLS: " if with_tls else "refused")
-            links.flush(clock.now())
+                    prefix = "TLS: " if with_tls else "refused"
+                    return type(event) is Connected or transport.last_error.startswith(prefix)
+            transport.flush(clock.now())
         return False
     finally:
-        links.close()
+        transport.close()
         resolver.close()
 
 

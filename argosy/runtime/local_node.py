@@ -1,8 +1,7 @@
-"""A node of this process: its directory, disk, links and host, ready to be stepped by a driver.
+"""Startup and shutdown of a node in this process, for both `argosy.open` and `argosy start`.
 
-Owns the order of a start: the directory's lock, the port, who the node is (a new cluster, a join, or as it was),
-journal and state, the host. Does not own the loop (node/drivers/) nor callers (argosy/runtime/embedded.py,
-argosy/cli/start.py). Read next: argosy/runtime/wiring.py.
+Startup proceeds in this order: bind the port, lock the data directory, open the state store, establish the node's
+identity (bootstrap, join or restart), open the Raft log store, and build the store.
 """
 
 import os
@@ -40,15 +39,15 @@ from argosy.runtime.join import request_join
 from argosy.runtime.wiring import FIRST_NODE, bootstrap_data, build_store
 from argosy.txn.protocol.config import DEFAULT_RETENTION, Retention
 
-INCOMING_DIAL_WAIT_SECONDS = 1.0  # within which other nodes dial this one again, several times
-OLD_ADDRESS_PROBE_SECONDS = 2.0  # for an answer from where this node was before
-UNINITIALIZED_HELLO = Hello(PeerRole.NODE, b"", 0, 0, "", ())  # what a node says before it is one
-EMBEDDED_ADDRESS = "127.0.0.1:0"  # the address of an embedded node, which listens to nobody
+INCOMING_DIAL_WAIT_SECONDS = 1.0  # Other nodes redial a missing peer several times within this period.
+OLD_ADDRESS_PROBE_SECONDS = 2.0  # timeout for a reply from this node's previous address
+UNINITIALIZED_HELLO = Hello(PeerRole.NODE, b"", 0, 0, "", ())  # The handshake of a node that has no identity yet.
+EMBEDDED_ADDRESS = "127.0.0.1:0"  # the placeholder address of a node that does not listen
 
 
 @dataclass(frozen=True, slots=True)
 class NodeOptions:
-    """Where a node lives and how it is reached. `listen` None: not at all, callers are in the process itself."""
+    """The data directory and network options of a node. Without `listen`, only this process can use the node."""
 
     data_dir: str | PathLike[str]
     listen: str | None = None
@@ -61,13 +60,31 @@ class NodeOptions:
     join_seconds: float = 0.0  # how long to keep trying to join; 0 means one attempt
 
 
+def _validate_options(options: NodeOptions) -> None:
+    """Raise `AddressError` for an unusable address, or `NodeError` for an invalid label."""
+    for address in (options.listen, options.advertise):
+        if address is not None:
+            parse_address(address)
+    advertised = options.advertise or options.listen
+    if advertised is not None and is_wildcard(parse_address(advertised)[0]):
+        raise AddressError(
+            f"cannot advertise the wildcard address {advertised} to other nodes; set --advertise "
+            "(advertise=... in Python) to an address at which they can reach this node"
+        )
+    try:
+        require_labels(options.labels)
+    except ValueError as error:
+        raise NodeError(str(error)) from error
+
+
 class LocalNode:
-    """An open node. `engine` is stepped by one driver; `close` when the driver has ended.
+    """An open node. One driver runs its `event_loop`; call `close` after that driver has stopped.
 
-    `fresh`: its directory was of no cluster before. `address` is where it is reached.
+    `is_new` is true if the data directory belonged to no cluster before this start. `address` is the advertised
+    address.
 
-    1. Everything that was opened is closed again, also when the start fails half way.
-    2. The writer is asked for nothing after such a failure: an interrupt may have come between its answer and us.
+    If startup fails partway, everything opened so far is closed. The state store is then not flushed, because an
+    interrupt may have consumed a reply of its writer process.
     """
 
     def __init__(
@@ -83,7 +100,7 @@ class LocalNode:
         try:
             try:
                 self._open(options, settings, on_event, inspect_first)
-            except CorruptionError:  # Found while the replicas were loaded: start again, with a repair.
+            except CorruptionError:  # Loading the replicas found corruption. Start again, with a repair.
                 self.close()
                 self._open(options, settings, on_event, inspect_first=True)
             self._started = True
@@ -99,34 +116,22 @@ class LocalNode:
     def _open(
         self, options: NodeOptions, settings: NodeSettings, on_event: Callable[..., None], inspect_first: bool
     ) -> None:
-        for address in (options.listen, options.advertise):
-            if address is not None:
-                parse_address(address)
-        advertised = options.advertise or options.listen
-        if advertised is not None and is_wildcard(parse_address(advertised)[0]):
-            raise AddressError(
-                f"{advertised} leads whoever dials it to himself: say by --advertise where this node is, or by advertise=…"
-            )
-        try:
-            require_labels(options.labels)
-        except ValueError as error:
-            raise NodeError(str(error)) from error
+        _validate_options(options)
         contexts = None if options.tls_dir is None else tls.TlsContexts(options.tls_dir, is_node=True)
-        clock = Clock()
-        resolver = DnsResolver()
+        clock, resolver = Clock(), DnsResolver()
         self._closers.append(resolver.close)
-        links = Transport(lambda: self._hello(), contexts, resolver, on_event)
-        self.event_loop = EventLoop(links, clock)
+        transport = Transport(lambda: self._hello(), contexts, resolver, on_event)
+        self.event_loop = EventLoop(transport, clock)
         self._closers.append(self.event_loop.close)
-        listening = EMBEDDED_ADDRESS if options.listen is None else links.listen(options.listen, options.insecure)
+        listening = EMBEDDED_ADDRESS if options.listen is None else transport.listen(options.listen, options.insecure)
         self.address = format_address(*parse_address(options.advertise)) if options.advertise else listening
-        directory = open_data_dir(Path(options.data_dir).absolute())  # its program may change the working directory
+        directory = open_data_dir(Path(options.data_dir).absolute())  # The program may call chdir later.
         self._closers.append(directory.close)
         state_store = self._state_store = open_state_store(
             directory.state_path, self.event_loop.notify, affected_groups, inspect_first
         )
         self.is_new = directory.identity is None or not directory.identity.cluster
-        # A crash ends as a power cut.
+        # After a crash, skip the flush, as a power cut would.
         self._closers.append(
             lambda: state_store.close(flush=self._started and self.event_loop.stop_reason in (None, CLOSED_MESSAGE))
         )
@@ -136,12 +141,12 @@ class LocalNode:
         self._closers.append(log_store.close)
         self.identity = NodeIdentity(stored.cluster, stored.node, stored.incarnation, stored.address, options.labels)
 
-        def learned(routes: tuple[tuple[int, str], ...]) -> None:
-            assert directory.identity is not None, "a running node has an identity"
+        def save_pd_members(routes: tuple[tuple[int, str], ...]) -> None:
+            assert directory.identity is not None, "a running node must have an identity"
             directory.write_identity(replace(directory.identity, routes=routes))
 
         rng = random.Random(os.urandom(16)).random
-        control = stored.routes or ((stored.node, stored.address),)
+        pd_members = stored.routes or ((stored.node, stored.address),)
         self.store: Store = build_store(
             self.identity,
             log_store,
@@ -150,29 +155,33 @@ class LocalNode:
             settings,
             clock.now(),
             wall_time,
-            control,
-            learned,
+            pd_members,
+            save_pd_members,
             options.retention,
         )
         self._hello = self.store.hello
         self._closers.append(lambda: self._record_superseding_address(directory))
         self.event_loop.attach(self.store, log_store, state_store)
-        self._closers.append(links.disconnect_all)  # first: to write the state out may take a while
+        self._closers.append(transport.disconnect_all)  # This runs first, because the flush can be slow.
 
     def _load_identity(self, directory: DataDir, state_store: StateStore, options: NodeOptions) -> StoredIdentity:
-        """Who this node is: as it was, or new in its cluster or in a cluster of its own."""
+        """Return the node's identity: the stored one, or a new one from bootstrapping or joining a cluster."""
         stored = directory.identity
         names = [name for name, _ in options.labels]
         if (stored is None or not stored.cluster) and len(set(names)) < len(names):
-            raise NodeError(f"a label has one value: {', '.join(map('='.join, options.labels))}")
+            raise NodeError(f"each label can have only one value, got {', '.join(map('='.join, options.labels))}")
         if stored is not None and options.listen is None and any(node != stored.node for node, _ in stored.routes):
-            raise DirectoryError(f"{directory.path} belongs to a node among others: say where it is to listen")
+            raise DirectoryError(
+                f"{directory.path} belongs to a node of a multi-node cluster and needs an address; set --listen "
+                "(listen=... in Python)"
+            )
         if stored is None and options.join is None:
-            if options.listen is not None and parse_address(options.listen)[1]:  # a port that others can know
+            # No other node can know an ephemeral port.
+            if options.listen is not None and parse_address(options.listen)[1]:
                 self._check_address_unclaimed(directory)
             cluster = os.urandom(CLUSTER_ID_BYTES)
-            start = bootstrap_data(cluster, self.address, labels=options.labels)
-            state_store.bootstrap(start.rows, start.replica_states)
+            initial_data = bootstrap_data(cluster, self.address, labels=options.labels)
+            state_store.bootstrap(initial_data.rows, initial_data.replica_states)
             stored = StoredIdentity(cluster, FIRST_NODE, 1, b"", self.address, ((FIRST_NODE, self.address),))
         elif stored is None or not stored.cluster:
             stored = self._join(directory, options)
@@ -184,57 +193,65 @@ class LocalNode:
         return stored
 
     def _check_address_unclaimed(self, directory: DataDir) -> None:
-        """Raises `DirectoryError` if a cluster looks for one of its nodes here: its disk is lost, or not mounted.
+        """Raise `DirectoryError` if an existing cluster expects one of its nodes at this address.
 
-        A new cluster in its place would take, and so lose, what clients write who know the address.
+        That node's disk is lost or not mounted. A new cluster in its place would accept writes that clients intend for
+        the existing cluster.
         """
-        links, clock = self.event_loop.transport, self.event_loop.clock
+        transport, clock = self.event_loop.transport, self.event_loop.clock
         deadline = clock.now() + INCOMING_DIAL_WAIT_SECONDS
-        while links.foreign_hello is None and clock.now() < deadline:
-            links.poll(clock.now(), deadline - clock.now())
-        if links.foreign_hello is not None:
+        while transport.foreign_hello is None and clock.now() < deadline:
+            transport.poll(clock.now(), deadline - clock.now())
+        if transport.foreign_hello is not None:
             raise DirectoryError(
-                f"{foreign_node_message(links.foreign_hello)}, and {directory.path} is empty: is its disk mounted? If the disk is "
-                f"lost, start with --join {links.foreign_hello.address}; for a new cluster take another address"
+                f"{foreign_node_message(transport.foreign_hello)}, but {directory.path} is empty; check that its "
+                f"disk is mounted. If the disk is lost, start with --join {transport.foreign_hello.address}. To "
+                "create a new cluster, use another address"
             )
 
     def _check_not_duplicate(self, stored: StoredIdentity, options: NodeOptions) -> None:
-        """Raises `DirectoryError` if this node still runs where it was: then this directory is a copy.
+        """Raise `DirectoryError` if this node still runs at its previous address, so that this directory is a copy.
 
-        The others would take it for the node's next life, and the one that has all that it acknowledged would end.
+        The cluster would treat the copy as the node's next incarnation. That would stop the original, which is the only
+        one with all the writes that the node has acknowledged.
         """
         if all(node == stored.node for node, _ in stored.routes):
-            return  # a cluster by itself: there is nobody whom two could confuse
+            return  # A single-node cluster has no peers that could confuse the two.
         hello = remote.probe_node(stored.address, options.tls_dir, OLD_ADDRESS_PROBE_SECONDS)
         if hello is not None and (hello.cluster, hello.node) == (stored.cluster, stored.node):
             raise DirectoryError(duplicate_node_message(stored.node, stored.address))
 
     def _record_superseding_address(self, directory: DataDir) -> None:
-        """Who ended because it runs elsewhere looks there before it starts again, whatever restarts it."""
+        """Store the address of the process that superseded this one, so that any restart probes it first."""
         if self.store.superseded_by and directory.identity is not None:
-            with suppress(DirectoryError):  # the disk is full
+            with suppress(DirectoryError):  # The disk may be full.
                 directory.write_identity(replace(directory.identity, address=self.store.superseded_by))
 
     def _join(self, directory: DataDir, options: NodeOptions) -> StoredIdentity:
-        """Ask a node of the cluster for an id; the token, durable beforehand, makes it the same one if asked again."""
+        """Ask the cluster for a node id. The join token is persisted first, so a repeated request gets the same id."""
         stored = directory.identity
         if options.join is None:
-            raise DirectoryError(f"{directory.path} has begun to join a cluster and not finished: give --join again")
+            raise DirectoryError(
+                f"{directory.path} has not finished joining a cluster; start again with --join (join=... in Python)"
+            )
         seeds = [each for each in parse_address_list(options.join) if each not in (self.address, options.listen)]
         if not seeds:
-            raise AddressError(f"{options.join} is this node's own address: --join names another node, of the cluster")
+            raise AddressError(
+                f"cannot join through {options.join}, which is this node's own address; set --join to a node "
+                "that is already in the cluster"
+            )
         if stored is None:
             stored = StoredIdentity(b"", 0, 1, os.urandom(JOIN_TOKEN_BYTES), self.address)
             directory.write_identity(stored)
         request = JoinCluster(stored.join_token, self.address, options.labels)
         reply = request_join(request, seeds, options.tls_dir, self.event_loop.transport, options.join_seconds)
         if isinstance(reply, Refused):
-            raise NodeError(f"the cluster at {options.join} does not take this node: {reply.reason}")
-        assert isinstance(reply, JoinResponse), f"{reply} is no answer to Join"
+            raise NodeError(f"the cluster at {options.join} refused to add this node: {reply.reason}")
+        assert isinstance(reply, JoinResponse), f"unexpected reply to JoinCluster: {reply}"
         return replace(stored, cluster=reply.cluster, node=reply.node, address=self.address, routes=reply.pd_nodes)
 
     def close(self) -> None:
-        """Close all of it, the last opened first, also the rest after an interrupt."""
+        """Close all resources in reverse order of opening, even if closing one of them fails or is interrupted."""
         try:
             while self._closers:
                 self._closers.pop()()

@@ -1,8 +1,7 @@
-"""A client of a cluster: the calls of `argosy.connect` as flows of a `Client`, over sockets of this process.
+"""A client's connection to a cluster, and the synchronous API over it.
 
-Owns the connection, and the plain form: the calling threads wait for the sockets themselves, one of them for all
-(node/drivers/blocking.py). Does not own the form for trio (argosy/runtime/trio.py), sockets (node/transport/transport.py) nor what a client
-decides (txn/client/client.py). Read next: txn/client/client.py.
+`ClusterConnection` joins the I/O-free `Client` (`txn/client/client.py`) to real sockets. There is no background thread:
+one of the calling threads polls the sockets for all of them (`node/drivers/blocking.py`).
 """
 
 import os
@@ -27,26 +26,26 @@ from argosy.node.transport.transport import Transport
 from argosy.ranges.placement.protocol.messages import GetTimestamps
 from argosy.runtime.seeds import SeedCheck
 from argosy.txn.client.client import SEED_NODE, Client
-from argosy.txn.client.database import KvDatabase as Core
+from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import Unavailable
 
-CONNECT_TIMEOUT_SECONDS = 5.0  # for the first node to answer
-ADMIN_TIMEOUT_SECONDS = 10.0  # for group 0's answer to an order or question
+CONNECT_TIMEOUT_SECONDS = 5.0  # timeout for the first reply
+ADMIN_TIMEOUT_SECONDS = 10.0  # timeout for an admin request to the placement driver
 DIAL_FAILURES_MAX = 256
-# as a link's trouble: all that is seen where one side uses TLS and the other not
+# The transport's reason for a closed connection. It is the only symptom when just one side uses TLS.
 CLOSED_BY_PEER = "the other side closed it"
 StrPath = str | PathLike[str]
 
 
 class ClusterConnection:
-    """A client, its links and its clock. Not for two threads at once.
+    """A `Client` with its transport and clock. It is not thread-safe.
 
-    1. Everything the client asks for is carried out in the step that it asked in.
-    2. `nobody` holds from when every seed has refused until the first node answers.
-    3. For plain threads it is moved as a node is (node/drivers/blocking.py:Drivable). `stopped`: a step did not come to
-       its end, or it was closed.
-    4. With several seeds, the client gets no link until they are known to lead to one cluster (argosy/runtime/seeds.py).
-       If they do not, `nobody` holds and `conflict` names the clusters.
+    1. The client's effects are performed in the step that produced them.
+    2. `connect_failed` is true from when every seed address has refused until the first node answers.
+    3. The class implements `Drivable` (`node/drivers/blocking.py`), so threads drive it as they drive a node.
+       `stop_reason` is set once a step has been interrupted or the connection has been closed.
+    4. With several seeds, the client gets no connection until they are known to lead to one cluster
+       (`argosy/runtime/seeds.py`). If they do not, `connect_failed` is true and `conflict` names the clusters.
     """
 
     def __init__(
@@ -59,8 +58,8 @@ class ClusterConnection:
         self._resolver = DnsResolver()
         self.client = Client(seeds, random.Random(os.urandom(16)).random)
         self.transport = Transport(self._hello, contexts, self._resolver, self._on_transport_event)
-        self.core = Core(self.client.router, nearest=nearest)
-        self.dial_failures: dict[int, str] = {}  # by link: why it failed before any node answered
+        self.core = KvDatabase(self.client.router, nearest=nearest)
+        self.dial_failures: dict[int, str] = {}  # failure reasons by connection id, until a node answers
         self._seed_check: SeedCheck | None = None
         self._needs_seed_check = len(seeds) > 1
         self._all_refused = False
@@ -78,8 +77,8 @@ class ClusterConnection:
             self.dial_failures[link] = why
 
     def step(self, events: Sequence[Any]) -> None:
-        """Hand the client what happened, and do what it asks for."""
-        now, links = self.clock.now(), self.transport
+        """Pass transport events to the client and perform its effects."""
+        now, transport = self.clock.now(), self.transport
         if self._seed_check is not None:
             events = self._seed_check.filter(events, now)
             self._all_refused = self._seed_check.failed
@@ -90,50 +89,50 @@ class ClusterConnection:
         if not self._ever_connected:
             self._ever_connected = any(type(event) is Connected for event in events)
         effects = self.client.step(now, events)
-        for link, kind, payload in effects.sends:
-            links.send(link, kind, payload)
+        for conn_id, kind, payload in effects.sends:
+            transport.send(conn_id, kind, payload)
         for node, address in effects.dials:
             if self._needs_seed_check and node == SEED_NODE:
-                self._needs_seed_check, self._seed_check = False, SeedCheck(self._seeds, links, now)
+                self._needs_seed_check, self._seed_check = False, SeedCheck(self._seeds, transport, now)
             elif self._seed_check is None or self._seed_check.decided:
-                links.dial(node, address, now)
-        for link in effects.disconnects:
-            links.disconnect(link)
-        links.flush(now)
+                transport.dial(node, address, now)
+        for conn_id in effects.disconnects:
+            transport.disconnect(conn_id)
+        transport.flush(now)
 
     @property
     def wake_at(self) -> float:
-        """When the next step is due even if nothing happens."""
+        """The time at which the next step is due even if no event arrives."""
         wake_at = min(self.client.wake_at, self.transport.wake_at)
         return wake_at if self._seed_check is None else min(wake_at, self._seed_check.wake_at)
 
     @property
     def poll_timeout(self) -> float:
-        """Seconds until then; 0 if it is due now."""
+        """The seconds until the next step is due, or 0 if it is already due."""
         return max(0.0, self.wake_at - self.clock.now())
 
-    # -- for plain threads -------------------------------------------------------------------------------------------
+    # -- The Drivable protocol ---------------------------------------------------------------------------------------
 
     def spawn(self, coroutine: Coro[Any], done: DoneCallback) -> bool:
-        """Run a flow from the next turn on."""
+        """Start a coroutine in the next step."""
         self.client.start_task(coroutine, done)
         return True
 
     def try_read(self, now: float, instruction: Send) -> Any:
-        """Nothing can be had at once."""
+        """Return None, because a remote client cannot answer a query locally."""
 
     def run_once(self, timeout: float = 0.0) -> bool:
-        """Wait up to `seconds` for something to happen, and step. Raises `AddressError` if nobody is there at all."""
-        patience = min(timeout, self.poll_timeout)
-        if patience > 0.0 and self.stop_reason is None:
-            self.transport.prefetch(patience)  # an interrupt here leaves all as it is
+        """Wait up to `timeout` seconds for events, then step. Raises `AddressError` if no node can be reached."""
+        wait_seconds = min(timeout, self.poll_timeout)
+        if wait_seconds > 0.0 and self.stop_reason is None:
+            self.transport.prefetch(wait_seconds)  # An interrupt during this wait loses no state.
         events = self._guarded_step(lambda: self.transport.poll(self.clock.now()))
         if self.connect_failed:
             raise self.no_response_error()
         return bool(events)
 
     def run_without_poll(self) -> bool:
-        """Send what has begun."""
+        """Step without polling, to send the requests of newly started coroutines."""
         return bool(self._guarded_step(list))
 
     def _guarded_step(self, get_events: Callable[[], list[Any]]) -> list[Any]:
@@ -142,48 +141,54 @@ class ClusterConnection:
         try:
             events = get_events()
             self.step(events)
-        except BaseException as error:  # what is half done stays so
-            self.stop_reason = f"this connection ended within a step: {error!r}; connect again"
+        except BaseException as error:  # A partly executed step cannot be resumed.
+            self.stop_reason = f"the connection was interrupted by {error!r} and cannot be used; connect again"
             raise
         return events
 
-    # -- what went wrong ---------------------------------------------------------------------------------------------
+    # -- Failures ----------------------------------------------------------------------------------------------------
 
     @property
     def connect_failed(self) -> bool:
-        """Has every address refused, and no node ever answered?"""
+        """Whether every seed address has failed and no node has ever answered."""
         return not self._ever_connected and self._all_refused
 
     @property
     def conflict(self) -> str | None:
-        """The description of the clusters that the seeds lead to, if there are several."""
+        """A description of the clusters that the seeds lead to if there are several, otherwise None."""
         return None if self._seed_check is None else self._seed_check.conflict
 
     def no_response_error(self) -> Exception:
-        """What to raise when nothing came back from group 0."""
+        """Return the error to raise when the placement driver has not responded."""
         if self.conflict is not None:
             return AddressError(self.conflict)
         if self._ever_connected:
             unreachable = ", ".join(f"node {node} at {address}" for node, address in self.client.unconnected_pd_nodes())
+            detail = f" (unreachable: {unreachable})" if unreachable else ""
             return Unavailable(
-                f"group 0 of the cluster at {self.addresses} does not answer: is a majority running? "
-                f"{f'Not reached: {unreachable}. ' if unreachable else ''}If it never comes back, see `argosy recover`"
+                f"the placement driver of the cluster at {self.addresses} does not respond{detail}; check that a "
+                "majority of its nodes is running and reachable. If they are permanently lost, see `argosy recover`"
             )
-        reason = self.transport.last_error or "silence"
+        reason = self.transport.last_error or "timed out"
         if reason == CLOSED_BY_PEER:
-            with_tls = self.transport.tls is not None
-            reason += "; maybe it uses no TLS" if with_tls else "; if it uses TLS, so must you: --tls-dir, or tls_dir=…"
+            if self.transport.tls is not None:
+                reason += "; if the cluster does not use TLS, omit --tls-dir (tls_dir=... in Python)"
+            else:
+                reason += "; if the cluster uses TLS, set --tls-dir (tls_dir=... in Python)"
         return AddressError(f"no node answers at {self.addresses}: {reason}")
 
     def admin_request(self, message: Any, timeout: float) -> Coro[Any]:
-        """Group 0's answer. Raises `AddressError` if no node answers, `Unavailable` if group 0 does not."""
+        """Send a request to the placement driver and return its reply.
+
+        Raises `AddressError` if no node answers, and `Unavailable` if a node answers but the placement driver does not.
+        """
         reply = yield from self.core.router.call_pd(message, timeout)
         if reply is None:
             raise self.no_response_error()
         return reply
 
     def close(self) -> None:
-        """End all links."""
+        """Close all connections."""
         self.stop_reason = self.stop_reason or CLOSED_MESSAGE
         self.transport.close()
         self._resolver.close()
@@ -191,7 +196,7 @@ class ClusterConnection:
 
 @contextmanager
 def connect_blocking(addresses: str, tls_dir: StrPath | None = None, nearest: bool = False) -> Iterator[Database]:
-    """The plain form. Raises `AddressError` if no node answers."""
+    """Connect to a cluster and yield its `Database`. Raises `AddressError` or `Unavailable` on failure."""
     with open_connection(addresses, tls_dir, nearest=nearest) as (connection, driver):
         driver.run(connection.admin_request(GetTimestamps(1), CONNECT_TIMEOUT_SECONDS))
         yield Database(connection.core, driver)
@@ -201,7 +206,7 @@ def connect_blocking(addresses: str, tls_dir: StrPath | None = None, nearest: bo
 def open_connection(
     addresses: str, tls_dir: StrPath | None, cert_name: str = "client", nearest: bool = False
 ) -> Iterator[tuple[ClusterConnection, BlockingDriver]]:
-    """A connection and what runs flows over it; nobody has been asked anything yet."""
+    """Yield a connection and its driver, without contacting any node yet."""
     connection = ClusterConnection(addresses, tls_dir, cert_name, nearest)
     driver = BlockingDriver(connection)
     try:
@@ -211,7 +216,7 @@ def open_connection(
 
 
 def probe_node(address: str, tls_dir: StrPath | None, timeout: float) -> Hello | None:
-    """What the node at an address says of itself; None if nobody answers in time."""
+    """Return the handshake of the node at `address`, or None if it does not answer in time."""
     peers = probe_nodes({SEED_NODE: address}, tls_dir, "node", timeout)
     return peers[0][0] if peers else None
 
@@ -219,25 +224,25 @@ def probe_node(address: str, tls_dir: StrPath | None, timeout: float) -> Hello |
 def probe_nodes(
     addresses: Mapping[int, str], tls_dir: StrPath | None, cert_name: str, timeout: float
 ) -> list[tuple[Hello, bytes | None]]:
-    """Dial these nodes at once: what those that answer in time say of themselves, and their certificates."""
+    """Dial the nodes in parallel, and return the handshake and certificate of each one that answers in time."""
     clock, resolver = Clock(), DnsResolver()
     contexts = None if tls_dir is None else tls.TlsContexts(tls_dir, cert_name)
-    links = Transport(lambda: Hello(PeerRole.CLIENT, b"", 0, 0, "", ()), contexts, resolver)
+    transport = Transport(lambda: Hello(PeerRole.CLIENT, b"", 0, 0, "", ()), contexts, resolver)
     deadline, failed = clock.now() + timeout, 0
     peers: list[tuple[Hello, bytes | None]] = []
     try:
         for node, address in addresses.items():
-            links.dial(node, address, clock.now())
-        while len(peers) + failed < len(addresses) and (left := deadline - clock.now()) > 0:
-            events = links.poll(clock.now(), left)
+            transport.dial(node, address, clock.now())
+        while len(peers) + failed < len(addresses) and (remaining := deadline - clock.now()) > 0:
+            events = transport.poll(clock.now(), remaining)
             peers += [
-                (event.hello, links.peer_certificate(event.conn_id)) for event in events if type(event) is Connected
+                (event.hello, transport.peer_certificate(event.conn_id)) for event in events if type(event) is Connected
             ]
             failed += sum(type(event) is Disconnected and event.conn_id == -1 for event in events)
-            links.flush(clock.now())  # our own Hello
+            transport.flush(clock.now())  # sends this side's handshake
         return peers
     finally:
-        links.close()
+        transport.close()
         resolver.close()
 
 
@@ -245,9 +250,9 @@ def probe_nodes(
 def admin_client(
     addresses: str, tls_dir: StrPath | None = None, cert_name: str = "client"
 ) -> Iterator[Callable[[Any], Any]]:
-    """What asks group 0: `reply = control(message)`. `name` is that of the certificate in `tls_dir`.
+    """Yield a function that sends a request to the placement driver and returns the reply.
 
-    The call raises `AddressError` or `Unavailable`.
+    `cert_name` selects the certificate in `tls_dir`. The function raises `AddressError` or `Unavailable` on failure.
     """
     with open_connection(addresses, tls_dir, cert_name) as (connection, driver):
         yield lambda message: driver.run(connection.admin_request(message, ADMIN_TIMEOUT_SECONDS))

@@ -14,18 +14,18 @@ from argosy.node.protocol.events import Connected, Disconnected
 from argosy.node.transport.transport import Transport
 from argosy.txn.client.client import SEED_NODE
 
-# After the first answer, the other addresses have at least this long, and twice as long as the first answer took.
+# After the first answer, the other addresses get this long or twice the first answer's latency, whichever is longer.
 GRACE_SECONDS = 0.25
-FAILED_DIAL = -1  # the link number in the LinkDown of a dial that failed
+FAILED_DIAL = -1  # the connection id in the `Disconnected` event of a failed dial
 
 _log = logging.getLogger("argosy")
 
 
 class SeedCheck:
-    """A filter between a client's links and the client. It consumes the events of its own dials.
+    """An event filter between the transport and the client, which consumes the events of its own dials.
 
-    Once `decided`, the client has received exactly one event for these dials: the link to the first address in the list
-    that answered, or a failed dial if none did. With a `conflict` the check is never decided.
+    Once `decided` is true, the client has received exactly one event for these dials: the connection to the first
+    address in the list that answered, or a failed dial if none did. With a `conflict`, the check is never decided.
     """
 
     def __init__(self, seeds: Sequence[str], links: Transport, now: float) -> None:
@@ -53,13 +53,13 @@ class SeedCheck:
 
     def filter(self, events: Sequence[Any], now: float) -> list[Any]:
         """Return the events that are meant for the client."""
-        passed = [event for event in events if not self._consume(event, now)]
+        forwarded = [event for event in events if not self._consume(event, now)]
         if not self.decided and self.conflict is None and (not self._pending or now >= self.wake_at):
             self.wake_at = inf
             self.conflict = self._describe_conflict()
             if self.conflict is None:
-                passed.append(self._decide())
-        return passed
+                forwarded.append(self._decide())
+        return forwarded
 
     def _consume(self, event: Any, now: float) -> bool:
         if type(event) is Disconnected and event.conn_id == FAILED_DIAL:
@@ -111,8 +111,10 @@ class SeedCheck:
             addresses.setdefault(cluster, []).append(self._seeds[index])
         if len(addresses) < 2:
             return None
-        named = "; ".join(f"cluster {cluster.hex()[:8]} at {', '.join(found)}" for cluster, found in addresses.items())
+        description = "; ".join(
+            f"cluster {cluster.hex()[:8]} at {', '.join(seeds)}" for cluster, seeds in addresses.items()
+        )
         return (
-            f"the addresses lead to {len(addresses)} different clusters: {named}. Give the addresses of one cluster, "
-            "and check whether a node was started on an empty directory without --join"
+            f"the addresses lead to {len(addresses)} different clusters: {description}. Pass the addresses of "
+            "one cluster, and check whether a node was started on an empty directory without --join"
         )

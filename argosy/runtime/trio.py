@@ -1,7 +1,7 @@
-"""The forms for trio, of a node in this process and of a client: tasks begin flows, and others beside them serve them.
+"""The async API over an embedded node or a connection to a cluster.
 
-A module of its own, since `import trio` takes longer than all that a plain program needs. Does not own what it opens
-(argosy/runtime/embedded.py, argosy/runtime/remote.py). Read next: argosy/runtime/trio_wait.py.
+The caller's tasks start coroutines, and background tasks do the I/O for them. This module is separate so that
+synchronous programs do not import trio, which takes longer than all their other imports.
 """
 
 from collections.abc import AsyncIterator
@@ -23,12 +23,12 @@ from argosy.runtime.local_node import LocalNode, NodeOptions
 from argosy.runtime.remote import CONNECT_TIMEOUT_SECONDS, ClusterConnection, StrPath
 from argosy.runtime.trio_wait import PendingCalls, TrioFuture, background_tasks
 
-EXTRA_POLLS_MAX = 32  # further reads of 256 KiB in one step
+EXTRA_POLLS_MAX = 32  # additional reads of 256 KiB in one step
 T = TypeVar("T")
 
 
 class EmbeddedTrioRunner:
-    """Runs flows in tasks of trio's; another task takes the node's turns."""
+    """A runner for the coroutines of trio tasks on an embedded node. A background task runs the node's event loop."""
 
     def __init__(self, driver: TrioDriver) -> None:
         self._driver = driver
@@ -36,7 +36,7 @@ class EmbeddedTrioRunner:
 
     @enable_ki_protection
     async def run(self, coroutine: Coro[T]) -> T:
-        """The flow's result, or its exception. If it is cancelled, the flow ends; what it has sent may still happen."""
+        """Run a coroutine and return its result. After a cancellation, writes already sent may still be applied."""
         await checkpoint_if_cancelled()
         future: TrioFuture[T] = TrioFuture()
         self._driver.loop.spawn(coroutine, future.resolve)
@@ -44,7 +44,7 @@ class EmbeddedTrioRunner:
         return await self.pending_calls.wait(future, coroutine)
 
     async def serve(self) -> None:
-        """The task that takes the node's turns. Raises `NodeError` when the node must stop."""
+        """Run the node's event loop. Raises `NodeError` when the node stops."""
         await self._driver.run()
         raise NodeError(self._driver.loop.stop_reason or "the node stopped")
 
@@ -52,7 +52,7 @@ class EmbeddedTrioRunner:
 @asynccontextmanager
 @enable_ki_protection
 async def open_trio(options: NodeOptions, nearest: bool = False) -> AsyncIterator[AsyncDatabase]:
-    """The form for trio: the node is a task that lives as long as the block."""
+    """Start an embedded node and yield its `AsyncDatabase`. The node runs as a task until the block ends."""
     node = LocalNode(options, NodeSettings())
     runner = EmbeddedTrioRunner(TrioDriver(node.event_loop))
     try:
@@ -64,9 +64,9 @@ async def open_trio(options: NodeOptions, nearest: bool = False) -> AsyncIterato
 
 
 class RemoteTrioRunner:
-    """Runs flows of many tasks; one task waits for the sockets, one sends what the others have begun.
+    """A runner for the coroutines of trio tasks over a cluster connection, with a send task and a receive task.
 
-    1. Flows begun by tasks that run in one pass of trio's leave together, in one frame for each node.
+    Requests from all tasks that run in one pass of trio's scheduler are sent together, in one frame per node.
     """
 
     def __init__(self, connection: ClusterConnection) -> None:
@@ -78,7 +78,7 @@ class RemoteTrioRunner:
 
     @enable_ki_protection
     async def run(self, coroutine: Coro[T]) -> T:
-        """The flow's result, or its exception. If it is cancelled, the flow ends; what it has sent may still happen."""
+        """Run a coroutine and return its result. After a cancellation, writes already sent may still be applied."""
         await checkpoint_if_cancelled()
         if self._connection.stop_reason is not None:
             raise NodeError(self._connection.stop_reason)
@@ -90,7 +90,7 @@ class RemoteTrioRunner:
         return await self.pending_calls.wait(future, coroutine)
 
     async def wait_connected(self) -> None:
-        """Wait for group 0's first answer. Raises `AddressError` or `Unavailable`."""
+        """Wait for the placement driver's first reply. Raises `AddressError` or `Unavailable`."""
         connection, self._connected = self._connection, TrioFuture()
         connection.client.start_task(
             connection.admin_request(GetTimestamps(1), CONNECT_TIMEOUT_SECONDS), self._connected.resolve
@@ -99,7 +99,7 @@ class RemoteTrioRunner:
         await self._connected.wait()
 
     async def send_loop(self) -> None:
-        """The task that steps the client for those who have begun something."""
+        """Step the client whenever tasks have started new coroutines, which sends their requests."""
         connection = self._connection
         while True:
             self._sender = trio.lowlevel.current_task()
@@ -109,7 +109,7 @@ class RemoteTrioRunner:
                 connection.transport.wake()
 
     async def receive_loop(self) -> None:
-        """The task that waits for the sockets and for what is due."""
+        """Step the client whenever a socket is readable or a timer is due."""
         connection = self._connection
         while True:
             timeout = connection.poll_timeout
@@ -128,14 +128,14 @@ class RemoteTrioRunner:
 
         One read per pass of trio's scheduler would starve those replies when many other tasks are runnable.
         """
-        links, now = self._connection.transport, self._connection.clock.now()
-        events = links.poll(now)
-        if links.large_frame_at == now:
+        transport, now = self._connection.transport, self._connection.clock.now()
+        events = transport.poll(now)
+        if transport.large_frame_at == now:
             for _ in range(EXTRA_POLLS_MAX):
-                more = links.poll(now)
-                if not more:
+                new_events = transport.poll(now)
+                if not new_events:
                     break
-                events += more
+                events += new_events
         return events
 
     def _abort_sender(self, _: Any) -> trio.lowlevel.Abort:
@@ -148,7 +148,7 @@ class RemoteTrioRunner:
 async def connect_trio(
     addresses: str, tls_dir: StrPath | None = None, nearest: bool = False
 ) -> AsyncIterator[AsyncDatabase]:
-    """The form for trio; two tasks live as long as the block. Raises `AddressError` if no node answers."""
+    """Connect to a cluster and yield its `AsyncDatabase`. Raises `AddressError` or `Unavailable` on failure."""
     connection = ClusterConnection(addresses, tls_dir, nearest=nearest)
     runner = RemoteTrioRunner(connection)
     try:

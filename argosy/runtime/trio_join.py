@@ -1,4 +1,4 @@
-"""The opening of a node under trio, with pauses between its attempts to join that let other tasks run."""
+"""Startup of an embedded node under trio, which lets other tasks run between its attempts to join a cluster."""
 
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager

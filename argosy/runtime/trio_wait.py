@@ -1,8 +1,4 @@
-"""How trio's tasks wait here: for one result, without an event object; and beside tasks that serve them.
-
-Owns `Parked`, whose task is rescheduled directly, `Callers`, who wait until they are served no more, and `beside`.
-Read next: argosy/runtime/embedded.py.
-"""
+"""Waiting primitives for trio: a lightweight future, the set of pending calls, and background tasks."""
 
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
@@ -18,9 +14,9 @@ T = TypeVar("T")
 
 
 class TrioFuture(Generic[T]):
-    """One result on its way to one task.
+    """A single result for a single task, which is rescheduled directly instead of through a `trio.Event`.
 
-    1. A task that is cancelled is forgotten first, and never rescheduled by a result that comes later.
+    Cancellation unregisters the task first, so a late result never reschedules it.
     """
 
     __slots__ = ("_done", "_error", "_task", "_value")
@@ -32,7 +28,7 @@ class TrioFuture(Generic[T]):
         self._error: BaseException | None = None
 
     def resolve(self, value: Any, error: BaseException | None) -> None:
-        """The result is here; the first one counts."""
+        """Set the result and wake the waiting task. Later calls are ignored."""
         if self._done:
             return
         self._done, self._value, self._error = True, value, error
@@ -41,7 +37,7 @@ class TrioFuture(Generic[T]):
             trio.lowlevel.reschedule(task)
 
     async def wait(self) -> T:
-        """The value; raises what the work raised."""
+        """Wait for the result, and return its value or raise its error."""
         if self._done:
             await trio.lowlevel.cancel_shielded_checkpoint()
         else:
@@ -58,13 +54,13 @@ class TrioFuture(Generic[T]):
 
 
 class PendingCalls:
-    """The tasks that wait for results of one database; they may outlive the block in which it is open."""
+    """The calls that are waiting on one database. Their tasks may outlive the block in which it is open."""
 
     def __init__(self) -> None:
         self._waiting: set[TrioFuture[Any]] = set()
 
     async def wait(self, future: TrioFuture[T], coroutine: Coro[T]) -> T:
-        """The flow's result; raises what it raised. A caller that is cancelled ends it."""
+        """Wait for a coroutine's result. The coroutine is closed if the calling task is cancelled."""
         self._waiting.add(future)
         try:
             return await future.wait()
@@ -73,23 +69,27 @@ class PendingCalls:
             coroutine.close()
 
     def fail_all(self, reason: str) -> None:
-        """Nobody serves them any more: each gets `NodeError`."""
+        """Fail every waiting call with `NodeError`, because the database has stopped."""
         for future in self._waiting:
             future.resolve(None, NodeError(reason))
 
 
 @asynccontextmanager
 async def background_tasks(*tasks: Callable[[], Awaitable[None]]) -> AsyncIterator[None]:
-    """Tasks that run while the block does, whole: Ctrl-C ends the main task. What the block raises comes out as it is,
-    not in a group. Raises RuntimeError outside of trio."""
+    """Run `tasks` in the background for the duration of the block.
+
+    The tasks are protected from KeyboardInterrupt, so Ctrl-C goes to the main task. A single exception is raised as
+    itself, not wrapped in an exception group. Raises RuntimeError outside trio.
+    """
     if not trio.lowlevel.in_trio_run():
         raise RuntimeError(
-            "`async with` is for trio: under asyncio use `with`, and asyncio.to_thread for what may wait"
+            "`async with` requires trio; under asyncio, open the database using `with` and call it through "
+            "asyncio.to_thread"
         )
     try:
         async with trio.open_nursery() as nursery:
-            for each in tasks:
-                nursery.start_soon(enable_ki_protection(each))
+            for task in tasks:
+                nursery.start_soon(enable_ki_protection(task))
             yield
             nursery.cancel_scope.cancel()
     except BaseExceptionGroup as group:
@@ -100,4 +100,4 @@ async def background_tasks(*tasks: Callable[[], Awaitable[None]]) -> AsyncIterat
         try:
             raise error
         finally:
-            error.__context__ = context  # and not the nursery's group
+            error.__context__ = context  # Keep the nursery's exception group out of the traceback.

@@ -1,13 +1,13 @@
-"""Putting a node together: which machine a group replicates, which services the node offers, what runs behind.
+"""Assembly of a node from the node, range and transaction layers.
 
-Owns the wiring of the floors, and nothing that decides: embedded nodes, `argosy start` and the simulator all build
-their host here. Does not own the directory on disk, links or drivers. Read next: node/raftstore/store.py, argosy/runtime/embedded.py.
+This module chooses each group's state machine, and registers the node's services and background tasks. Embedded nodes,
+`argosy start` and the simulator all build their store here.
 """
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-import argosy.ranges.state.unsafe_recovery  # noqa: F401  (registers what a recovery puts at the end of a range's log)
+import argosy.ranges.state.unsafe_recovery  # noqa: F401  (registers the command that recovery appends to a log)
 from argosy.node.base.config import PD_GROUP_ID, NodeSettings
 from argosy.node.base.coroutine import Coro, Spawn
 from argosy.node.protocol.ports import LogStorePort, NodeIdentity, StateStorePort, StoreHooks
@@ -34,10 +34,12 @@ from argosy.txn.protocol.config import DEFAULT_RETENTION, TXN_LIVENESS_SECONDS, 
 FIRST_NODE = 1
 FIRST_RANGE = 1
 
+NodeAddresses = tuple[tuple[int, str], ...]  # (node, address) pairs
+
 
 @dataclass(frozen=True, slots=True)
 class BootstrapData:
-    """What stands on the disk of a fresh cluster's first node: rows, and each group's (applied index, mark)."""
+    """The initial state of a new cluster's first node: rows, and each group's (applied index, replica state)."""
 
     rows: tuple[CatalogRow, ...]
     replica_states: dict[int, tuple[int, bytes]]
@@ -46,7 +48,7 @@ class BootstrapData:
 def bootstrap_data(
     cluster: bytes, address: str, rules: ClusterSettings | None = None, labels: tuple[tuple[str, str], ...] = ()
 ) -> BootstrapData:
-    """Group 0 with the catalog, group 1 over all keys, each with one voter on node 1, which has these labels."""
+    """Return the data of a new cluster: the placement driver and one range over all keys, both only on node 1."""
     single_voter = Configuration(1, 2, (Member(1, FIRST_NODE),))
     replica_states = {
         PD_GROUP_ID: (1, initial_replica_state(single_voter, b"")),
@@ -64,92 +66,100 @@ def build_store(
     now: float,
     wall_clock: Callable[[], float],
     pd_members: Sequence[tuple[int, str]],
-    on_pd_members_changed: Callable[[tuple[tuple[int, str], ...]], None] = lambda _: None,
+    on_pd_members_changed: Callable[[NodeAddresses], None] = lambda _: None,
     retention: Retention = DEFAULT_RETENTION,
     intent_timeout: float = TXN_LIVENESS_SECONDS,
     cold_seconds: float = MERGE_IDLE_SECONDS,
     store_class: type[Store] = Store,
 ) -> Store:
-    """A host over these ports, with everything that runs on a node.
+    """Build a node's store over the given storage, and start its background tasks.
 
-    `control` are the last known (node, address) of group 0's members; `learned` is told when they change, so that the
-    disk may keep them. `calendar` is the time of day in seconds, for `retention`; `patience` is X3's (txn/coordinator/intent_resolver.py).
-    Small neighbours merge that were left alone for `cold_seconds`. `make` is `Host`, or a kind of it."""
+    `pd_members` is the last known (node, address) list of the placement driver, and `on_pd_members_changed` persists
+    updates to it. `wall_clock` measures `retention`. `intent_timeout` is how long an intent's owner may take before it
+    is aborted (rule X3). Small adjacent ranges merge after being idle for `cold_seconds`.
+    """
     router = Router(_initial_range_cache(identity, pd_members), rng, lambda: store.now)
-    silent: dict[int, float] = {}  # nodes, and for how many seconds
-    range_cache, resolver, controller = (
-        router.range_cache,
-        IntentResolver(router, intent_timeout),
-        OperatorController(router),
-    )
-    drive = _placement_leader_task(
+    silent_seconds: dict[int, float] = {}  # how long each node has gone without a heartbeat
+    range_cache = router.range_cache
+    resolver, controller = IntentResolver(router, intent_timeout), OperatorController(router)
+    leader_task = _placement_leader_task(
         controller, SafePointTracker(router, GcWorker(router, resolver), retention, wall_clock, identity.cluster)
     )
-    settle, ticks = resolver.resolve, router.get_timestamps  # bound once: each range keeps them
+    # These methods are bound once, because every range stores them.
+    resolve_intent, get_timestamps = resolver.resolve, router.get_timestamps
 
-    def machine(group_id: int, replica_state: bytes, view: StateStorePort) -> StateMachine:
+    def make_machine(group_id: int, replica_state: bytes, view: StateStorePort) -> StateMachine:
         if group_id == PD_GROUP_ID:
-            catalog = ClusterCatalog(view, replica_state, drive, identity.node)
-            catalog.max_staleness_seconds, catalog.retention_seconds, catalog.inherited_silence = (
-                retention.max_staleness_seconds,
-                retention.seconds,
-                silent,
-            )
+            catalog = ClusterCatalog(view, replica_state, leader_task, identity.node)
+            catalog.max_staleness_seconds = retention.max_staleness_seconds
+            catalog.retention_seconds = retention.seconds
+            catalog.inherited_silence = silent_seconds
             catalog.cluster_view.merge_idle_seconds = cold_seconds
             catalog.is_connected = lambda node: node == identity.node or node in store.outbox.connection_by_node
             _learn_member_addresses(range_cache, catalog)
             return catalog
-        return RangeStateMachine(group_id, view, replica_state, settle, ticks)
+        return RangeStateMachine(group_id, view, replica_state, resolve_intent, get_timestamps)
 
     services = {**TxnCoordinator(router, resolver).services(), **controller.services}
-    hooks = StoreHooks(machine, services, ticks, lambda: _local_timestamp(store, router), range_cache)
+    hooks = StoreHooks(make_machine, services, get_timestamps, lambda: _local_timestamp(store, router), range_cache)
     store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
-
-    def learn(addresses: tuple[tuple[int, str], ...], routes: tuple[tuple[int, str], ...]) -> None:
-        nonlocal pd_members
-        range_cache.replace_addresses(addresses)
-        range_cache.update_pd_nodes(routes)
-        if routes and routes != pd_members:  # the directory may have heard of it before, from another node
-            pd_members = routes
-            on_pd_members_changed(routes)
-
-    _start_tasks(store, HeartbeatSender(LocalReplicas(store, learn, silent), router.call_pd))
+    update_routes = _route_updater(range_cache, pd_members, on_pd_members_changed)
+    _start_tasks(store, HeartbeatSender(LocalReplicas(store, update_routes, silent_seconds), router.call_pd))
     return store
 
 
-def _start_tasks(store: Store, reporter: HeartbeatSender) -> None:
+def _route_updater(
+    range_cache: RangeCache,
+    pd_members: Sequence[tuple[int, str]],
+    on_pd_members_changed: Callable[[NodeAddresses], None],
+) -> Callable[[NodeAddresses, NodeAddresses], None]:
+    """Return the callback that stores the node addresses and placement driver members from a heartbeat reply."""
+
+    def update_routes(addresses: NodeAddresses, routes: NodeAddresses) -> None:
+        nonlocal pd_members
+        range_cache.replace_addresses(addresses)
+        range_cache.update_pd_nodes(routes)
+        if routes and routes != pd_members:  # The range cache may already know them from another node.
+            pd_members = routes
+            on_pd_members_changed(routes)
+
+    return update_routes
+
+
+def _start_tasks(store: Store, heartbeat_sender: HeartbeatSender) -> None:
     """Start the background tasks that every node runs."""
-    for task in (reporter.run(), store.scrubber.verify_forever(), store.scrubber.compare_forever()):
+    for task in (heartbeat_sender.run(), store.scrubber.verify_forever(), store.scrubber.compare_forever()):
         store.start_task(task)
 
 
 def _initial_range_cache(identity: NodeIdentity, pd_members: Sequence[tuple[int, str]]) -> RangeCache:
-    """What a node knows of others when it starts."""
+    """Return a range cache with the addresses that a node knows at startup."""
     range_cache = RangeCache()
     range_cache.update_pd_nodes(pd_members)
-    range_cache.update_addresses([(identity.node, identity.address)])  # last: it may have moved since
+    # This comes last, because the node's own address may have changed.
+    range_cache.update_addresses([(identity.node, identity.address)])
     return range_cache
 
 
 def _learn_member_addresses(range_cache: RangeCache, catalog: ClusterCatalog) -> None:
-    """All of group 0 may have begun anew, before any of them was told where the others are."""
-    living = [row for row in catalog.nodes.values() if row.state != "removed"]
-    unknown = [row for row in living if range_cache.address(row.node) is None]
+    """Copy unknown addresses from the catalog, in case all placement driver members restarted without them."""
+    members = [row for row in catalog.nodes.values() if row.state != "removed"]
+    unknown = [row for row in members if range_cache.address(row.node) is None]
     range_cache.update_addresses((row.node, row.address) for row in unknown)
 
 
 def _placement_leader_task(controller: OperatorController, safe_point_tracker: SafePointTracker) -> RunController:
-    """What runs where group 0 is led: the collecting beside the moves."""
+    """Return the task of the placement driver's leader, which runs garbage collection and the operator controller."""
 
-    def drive(catalog: ClusterCatalog, term: int) -> Coro[None]:
+    def run_as_leader(catalog: ClusterCatalog, term: int) -> Coro[None]:
         yield Spawn(safe_point_tracker.run(lambda: catalog.is_leader_in(term)))
         yield from controller.run(catalog, term)
 
-    return drive
+    return run_as_leader
 
 
 def _local_timestamp(store: Store, router: Router) -> int | None:
-    """A tick at once, where this node leads group 0."""
+    """Allocate a timestamp locally if this node holds the placement driver's lease, otherwise return None."""
     catalog = store.local_reader.leased_machine(PD_GROUP_ID)
     timestamp = catalog.allocate_timestamp(store.now) if isinstance(catalog, ClusterCatalog) else None
     if timestamp is not None:

@@ -1,8 +1,7 @@
-"""A client of a cluster, sans-IO: flows on one side, frames on the other.
+"""An I/O-free cluster client, which runs coroutines and turns their requests into frames.
 
-Owns links by node, what waits for a dial, and the frame of requests that each step sends on each link. The same
-`step(now, events) -> Effects` as a host's, so that a driver of sockets, a thread or the simulator can run it.
-Does not own sockets or clocks (argosy/runtime/remote.py) nor what the flows do (txn/client/database.py). Read next: txn/client/database.py.
+`Client` has the same `step(now, events) -> Effects` interface as a node's store, so real sockets
+(`argosy/runtime/remote.py`) or the simulator can drive it.
 """
 
 from collections.abc import Callable, Sequence
@@ -39,31 +38,34 @@ from argosy.ranges.routing.router import Router
 from argosy.txn.client.flow_control import SendWindows
 
 REDIAL_SECONDS = 0.2
-DIAL_TIMEOUT_SECONDS = 5.0  # a dial that has not come to an end by then is made again
-SEED_TIMEOUT_SECONDS = 1.0  # a seed that is silent for so long is not waited for alone: the next one is dialled, too
-PD_REFRESH_SECONDS = 10.0  # between two questions where group 0 is by now, of a client that works
-WAITING_REQUESTS_MAX = 10_000  # for one node that is being dialled
-SEED_NODE = 0  # as the node of a dial: whoever lives at a seed's address
-# messages with ticks for several that are not answered; what comes for an older one is dropped
+DIAL_TIMEOUT_SECONDS = 5.0  # A dial that takes longer is repeated.
+SEED_TIMEOUT_SECONDS = 1.0  # If a seed has not answered after this long, the next seed is dialed too.
+PD_REFRESH_SECONDS = 10.0  # how often an active client refreshes the placement driver's addresses
+WAITING_REQUESTS_MAX = 10_000  # per node that is being dialed
+SEED_NODE = 0  # the node id for a dial to a seed address, which accepts any node
+# The number of unanswered timestamp batches to remember. Beyond it, the oldest batch is forgotten.
 TIMESTAMP_BATCHES_MAX = 1_000
-# A node buffers a frame until it is complete, for each of its clients. A frame therefore ends after so many bytes.
+# A node buffers each client's frame until it is complete, so frames are cut at about this size.
 FRAME_BYTES = 256 << 10
 
-TimestampWaiter = tuple[int, int]  # a flow's copy, and how many ticks it wants
+TimestampWaiter = tuple[int, int]  # a request id, and the number of timestamps requested
 
 
 class Client:
-    """Flows, a router, and links.
+    """A coroutine runner, a router, and the state of the connections to the nodes.
 
-    1. A copy leaves at most once. One that never left is answered with `NotLeader`, which is definite; one that left
-       on a link that is gone is silence.
-    2. All ticks that are asked for in one step of one node are one message, which leaves in that step (O3).
-    3. It stays with the cluster that it met first: what it knows of ticks and routes is of no other.
-    4. As long as it works it hears where group 0 is, so that all nodes that it knew may be replaced one by one.
-    5. While there is no link to a node any more, others pass on what is for it: theirs to it may stand. The same holds
-       while its link is suspect (node/transport/heartbeat.py), and once a dial has taken DIAL_SLOW_SECONDS.
-    6. A seed that answers may know only nodes that are gone: then each of the others is dialled once, too.
-    7. Requests pass through a send window (txn/client/flow_control.py), except those for timestamps and routes, which others need.
+    1. Each RPC attempt is sent at most once. One that was never sent gets the reply `NotLeader`, which is a definite
+       failure. One that was sent on a connection that then closed gets no reply, so its outcome is ambiguous.
+    2. All timestamp requests made to one node in one step share a message, which is sent in that step. A caller never
+       joins an earlier request, whose timestamp could be stale (rule O3).
+    3. The client stays with the first cluster that it reaches, because its timestamps and routes are valid only there.
+    4. An active client keeps refreshing the placement driver's addresses, so it survives the gradual replacement of all
+       nodes.
+    5. Requests are proxied through another node while the connection to their target is lost or suspect
+       (`node/transport/heartbeat.py`), or once a dial has taken DIAL_SLOW_SECONDS.
+    6. A seed that answers may know only nodes that are gone. In that case each of the other seeds is dialed once too.
+    7. Requests pass through a send window (`txn/client/flow_control.py`), except timestamp and route requests, on which
+       other requests depend.
     """
 
     def __init__(self, seeds: Sequence[str], rng: Callable[[], float], cluster: bytes = b"") -> None:
@@ -74,68 +76,68 @@ class Client:
         self.router.nearest_node = self._nearest_node
         self._seeds = tuple(seeds)
         self._next_seed = 0
-        self._seed_dials = 0  # dials to seeds that are under way
+        self._seed_dials = 0  # the number of dials to seeds in progress
         self._connection_by_node: dict[int, int] = {}
         self._node_by_connection: dict[int, int] = {}
         self._outgoing: dict[int, list[RequestRow]] = {}
         self._awaiting_connection: dict[int, list[RequestRow]] = {}
         self._next_dial_at: dict[int, float] = {}
-        self._disconnected: set[int] = set()  # nodes to which a link or a dial came to its end, and none has come since
+        self._disconnected: set[int] = set()  # nodes whose last connection or dial failed
         self._pd_refresh_at = float("inf")
         self._unsent: list[RequestRow] = []
         self._starting: list[tuple[Coro[Any], DoneCallback | None]] = []
         self._timestamp_waiters: dict[int, list[TimestampWaiter]] = {}
         self._timestamp_batches: dict[int, list[TimestampWaiter]] = {}
-        self._dial_slow_at: dict[int, float] = {}  # when the dial to a node that is not lost counts as slow
+        self._dial_slow_at: dict[int, float] = {}  # when the pending dial to each node starts to count as slow
         self._detector = FailureDetector()
         self._windows = SendWindows(self.coroutines, self._send_request, rng)
         self.coroutines.on_no_reply = self._windows.finish
 
-    # -- the caller's side -------------------------------------------------------------------------------------------
+    # -- Interface for callers ---------------------------------------------------------------------------------------
 
     def start_task(self, coroutine: Coro[Any], done: DoneCallback | None = None) -> None:
-        """Run a flow from the next step on; `done(result, error)` is called within a step."""
+        """Start a coroutine in the next step. `done(result, error)` is called from within a step."""
         self._starting.append((coroutine, done))
 
     @property
     def wake_at(self) -> float:
-        """When `step` must be called next even if nothing happens, in seconds of the caller's clock."""
+        """The time, on the driver's clock, at which `step` must be called even if no event arrives."""
         if self._starting or self._unsent:
             return self.coroutines.now
-        first = self.coroutines.wake_at
-        if self._detector.wake_at < first:
-            first = self._detector.wake_at
+        earliest = self.coroutines.wake_at
+        if self._detector.wake_at < earliest:
+            earliest = self._detector.wake_at
         if self._windows.backlogged:
-            first = min(first, self._windows.wake_at)
+            earliest = min(earliest, self._windows.wake_at)
         if not self._awaiting_connection:
-            return first
+            return earliest
         return min(
-            first,
+            earliest,
             *self._dial_slow_at.values(),
             *[self._next_dial_at.get(node, 0.0) for node in self._awaiting_connection],
         )
 
     def hello(self) -> Hello:
-        """What a client says first on a link."""
+        """Return the handshake that the client sends on a new connection."""
         return Hello(PeerRole.CLIENT, self.cluster, 0, 0, "", self.range_cache.pd_addresses())
 
     def is_connected(self) -> bool:
-        """Is there a link to any node?"""
+        """Return whether the client is connected to any node."""
         return bool(self._node_by_connection)
 
     def unconnected_pd_nodes(self) -> tuple[tuple[int, str], ...]:
-        """(node, address) of group 0's members that there is no link to."""
+        """Return (node, address) for each placement driver member to which there is no connection."""
         return tuple(row for row in self.range_cache.pd_addresses() if row[0] not in self._connection_by_node)
 
     def _nearest_node(self, nodes: Sequence[int]) -> int:
-        """The node that was reached first, if it is one of these, or else one of them that there is a link to."""
+        """Choose among `nodes`: the node that was reached first, else any connected node, else 0."""
         first = self._node_by_connection.get(self._connection_by_node.get(LOCAL_NODE, -1), 0)
         return first if first in nodes else next((node for node in nodes if node in self._connection_by_node), 0)
 
-    # -- the driver's side -------------------------------------------------------------------------------------------
+    # -- Interface for the driver ------------------------------------------------------------------------------------
 
     def step(self, now: float, events: Sequence[Any]) -> Effects:
-        """Take what happened; return what to do. Never blocks."""
+        """Process events and timers, and return the effects to perform. Never blocks."""
         effects, coroutines = Effects(), self.coroutines
         coroutines.now = now
         for event in events:
@@ -147,14 +149,15 @@ class Client:
             elif kind is PartialFrame or kind is SendBacklog:
                 self._on_transfer(event)
             else:
-                assert kind is Disconnected, f"a client was told {event!r}, which is none of its events"
+                assert kind is Disconnected, f"unexpected event for a client: {event!r}"
                 self._on_disconnected(event)
         if now >= self._detector.wake_at:
             effects.sends += [(conn_id, HEARTBEAT, missed) for conn_id, missed in self._detector.tick(now)]
         if self._dial_slow_at:
             self._bypass_slow_dials(now)
         if self._windows.backlogged:
-            self._windows.flush()  # before the timeouts, which must not take a queued request for an unanswered one
+            # Flush before the timeouts fire, so that a queued request is not mistaken for an unanswered one.
+            self._windows.flush()
         if coroutines.wake_at <= now:
             coroutines.step(now)
             if self._windows.backlogged:
@@ -193,7 +196,7 @@ class Client:
         self._monitor(conn_id)
 
     def _monitor(self, conn_id: int) -> None:
-        """Keep watching a link while replies are outstanding, because some requests take seconds."""
+        """Keep monitoring a connection while replies are outstanding, because some requests take seconds."""
         if self._windows.has_in_flight(self._node_by_connection.get(conn_id, -1)):
             self._detector.watch(conn_id, self.coroutines.now)
 
@@ -213,7 +216,7 @@ class Client:
             elif kind == FrameKind.RETURNED:
                 replies, payload = [(row[0], OVERLOADED) for row in decode_payload(REQUESTS, payload)], ()
             else:
-                raise Malformed(f"a client was sent a frame of kind {kind}")
+                raise Malformed(f"a client received a frame of unexpected kind {kind}")
         except Malformed:
             effects.disconnects.append(conn_id)
             return
@@ -233,15 +236,15 @@ class Client:
             self._windows.finish(request_id)
             self.coroutines.on_reply(request_id, reply)
             return
-        place = 0
-        for each, count in waiters:
-            mine = (
-                TimestampsResponse(reply.first + (place << LOGICAL_BITS))
+        offset = 0
+        for waiter_id, count in waiters:
+            waiter_reply = (
+                TimestampsResponse(reply.first + (offset << LOGICAL_BITS))
                 if type(reply) is TimestampsResponse
                 else reply
             )
-            self.coroutines.on_reply(each, mine)
-            place += count
+            self.coroutines.on_reply(waiter_id, waiter_reply)
+            offset += count
 
     def _on_connected(self, event: Connected, effects: Effects) -> None:
         hello, conn_id = event.hello, event.conn_id
@@ -274,20 +277,20 @@ class Client:
             if node == SEED_NODE:
                 self._seed_dials = max(0, self._seed_dials - 1)
                 if self._seed_dials:
-                    return  # another one may still answer what waits
+                    return  # Another seed may still answer the waiting requests.
             self._next_dial_at[node] = self.coroutines.now + REDIAL_SECONDS
             self._unsent += self._awaiting_connection.pop(node, ())
             return
-        self._pd_refresh_at = self.coroutines.now  # it may have been replaced
+        self._pd_refresh_at = self.coroutines.now  # The node may have been replaced.
         self._unsent += self._outgoing.pop(event.conn_id, ())
-        for known in (node, LOCAL_NODE):
-            if self._connection_by_node.get(known) == event.conn_id:
-                del self._connection_by_node[known]
-                self.coroutines.on_disconnect(known)
+        for node_id in (node, LOCAL_NODE):
+            if self._connection_by_node.get(node_id) == event.conn_id:
+                del self._connection_by_node[node_id]
+                self.coroutines.on_disconnect(node_id)
         if self._node_by_connection:
             self._connection_by_node.setdefault(LOCAL_NODE, next(iter(self._node_by_connection)))
 
-    # -- sending -----------------------------------------------------------------------------------------------------
+    # -- Sending -----------------------------------------------------------------------------------------------------
 
     def _send(self, request_id: int, instruction: Send) -> None:
         if type(instruction.message) is GetTimestamps:
@@ -304,8 +307,8 @@ class Client:
             )
 
     def _flush_timestamp_requests(self) -> None:
-        asking, self._timestamp_waiters = self._timestamp_waiters, {}
-        for node, waiters in asking.items():
+        waiters_by_node, self._timestamp_waiters = self._timestamp_waiters, {}
+        for node, waiters in waiters_by_node.items():
             batch: list[TimestampWaiter] = []
             total = 0
             for waiter in waiters:
@@ -317,7 +320,7 @@ class Client:
             self._send_timestamp_batch(node, batch, total)
 
     def _send_timestamp_batch(self, node: int, waiters: list[TimestampWaiter], total: int) -> None:
-        """One message for all of them; the copy of the first one stands for it."""
+        """Request the timestamps of all waiters in one message, under the first waiter's request id."""
         request_id = waiters[0][0]
         if len(waiters) > 1:
             self._timestamp_batches[request_id] = waiters
@@ -338,7 +341,7 @@ class Client:
                 and self._next_seed % len(self._seeds)
                 and self.router.is_timestamp_stale
             ):
-                # nobody who is known answers: another seed may know others
+                # No known node answers, but another seed may know other nodes.
                 self._awaiting_connection.setdefault(SEED_NODE, [])
             rows = self._outgoing.get(conn_id)
             if rows is None:
@@ -347,7 +350,7 @@ class Client:
                 rows.append(row)
             return
         waiting = self._awaiting_connection.setdefault(node, [])
-        if node in self._disconnected and self._proxy(node, row):  # 5; it is dialled all the same
+        if node in self._disconnected and self._proxy(node, row):  # The node is still redialed.
             return
         if len(waiting) < WAITING_REQUESTS_MAX:
             waiting.append(row)
@@ -355,7 +358,7 @@ class Client:
             self._unsent.append(row)
 
     def _proxy(self, node: int, row: RequestRow) -> bool:
-        """Send a request through another node. Returns False if no link is fit for that, and then dials others."""
+        """Send a request through another node. If no connection is usable, dial other nodes and return False."""
         conn_ids = [conn_id for conn_id in self._node_by_connection if conn_id not in self._detector.suspects]
         if not conn_ids:
             for other, _ in self.unconnected_pd_nodes():
@@ -374,7 +377,7 @@ class Client:
             ]
 
     def _dial(self, now: float, effects: Effects) -> None:
-        """Have nodes dialled for which something waits; what cannot be sent anywhere is told so."""
+        """Dial the nodes that have waiting requests, and fail the requests for nodes without a known address."""
         for node in list(self._awaiting_connection):
             if now < self._next_dial_at.get(node, 0.0):
                 continue
@@ -383,7 +386,7 @@ class Client:
                 address: str | None = self._seeds[self._next_seed % len(self._seeds)]
                 self._next_seed += 1
                 self._seed_dials += 1
-                if self._next_seed % len(self._seeds):  # each is dialled once before any is dialled again
+                if self._next_seed % len(self._seeds):  # Each seed is dialed once before any is dialed again.
                     timeout = SEED_TIMEOUT_SECONDS
             else:
                 address = self.range_cache.address(node)
@@ -397,11 +400,11 @@ class Client:
 
 
 def _add_frames(effects: Effects, conn_id: int, rows: list[RequestRow]) -> None:
-    """Add the requests for one link to `effects`, in frames of about FRAME_BYTES."""
+    """Add the requests for one connection to `effects`, in frames of about FRAME_BYTES."""
     first = size = 0
-    for place, row in enumerate(rows):
+    for index, row in enumerate(rows):
         if size >= FRAME_BYTES:
-            effects.sends.append((conn_id, REQUESTS, tuple(rows[first:place])))
-            first, size = place, 0
+            effects.sends.append((conn_id, REQUESTS, tuple(rows[first:index])))
+            first, size = index, 0
         size += len(row[3])
     effects.sends.append((conn_id, REQUESTS, tuple(rows[first:])))

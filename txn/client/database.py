@@ -1,8 +1,7 @@
-"""The database's operations as flows: one-shots, transactions, scans, loading; every face runs these same flows.
+"""Key-value operations as coroutines: autocommit reads and writes, transactions, snapshots and bulk loading.
 
-Owns the short way of a one-shot with a known route (one `Send`, no further layer), what its outcome may be told
-as (C2a, F2 to F4), and trying a transaction again. Keys are the caller's, in one space of the key space.
-Does not own who runs the flows (txn/client/client.py, node/raftstore/store.py). Read next: txn/client/transaction.py.
+The synchronous API, the async API and SQL all run these coroutines. An autocommit operation with a cached route takes a
+fast path of a single `Send`, and falls back to the router's retry loop.
 """
 
 from collections.abc import Callable, Generator, Iterable
@@ -22,31 +21,31 @@ from argosy.txn.client.replica_selector import ReplicaSelector
 from argosy.txn.client.snapshot_time import SnapshotTimestamps
 from argosy.txn.client.transaction import KvTransaction, Row, SendQuery
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
-from argosy.txn.protocol.errors import Aborted, BadInput, Unavailable
+from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, QUORUM_HINT, Aborted, BadInput, Unavailable
 from argosy.txn.protocol.replies import BelowSafePoint, Committed, ReadResponse, StartTsTooOld, TxnAborted
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import ReadRequest
 
 BACKOFF_SECONDS_MIN = 0.005
 BACKOFF_SECONDS_MAX = 0.5
-BULK_BATCH_BYTES = 256 << 10  # keys and values of one message of a load
-BULK_BATCH_ROWS = 2_000  # rows of one message of a load
+BULK_BATCH_BYTES = 256 << 10  # keys and values per message of a bulk load
+BULK_BATCH_ROWS = 2_000  # rows per message of a bulk load
 BULK_CONCURRENCY = 8
 
 T = TypeVar("T")
 
 
 def backoff_seconds(failures: int, rng: Callable[[], float]) -> float:
-    """Seconds to wait after so many failures: longer each time, by chance."""
+    """Return the delay before a retry: exponential in `failures`, capped, and with jitter."""
     return min(BACKOFF_SECONDS_MAX, BACKOFF_SECONDS_MIN * 2.0 ** min(failures, 16)) * (0.5 + rng())
 
 
-@mypyc_attr(serializable=True)  # so that it can be copied
+@mypyc_attr(serializable=True)  # Lets `with_keyspace` copy a compiled instance.
 class KvDatabase:
-    """Operations on one space of keys.
+    """The operations on one keyspace.
 
-    1. Nothing that may have happened is ever sent again under another id.
-    2. With `nearest` reads go to the nearest replica first, as linearizable as the leader's.
+    A write that may have been applied is never resent under a different transaction id. With `nearest`, reads go to the
+    nearest replica first, and remain linearizable.
     """
 
     def __init__(
@@ -68,53 +67,53 @@ class KvDatabase:
         self._snapshot_times = SnapshotTimestamps(router)
 
     def group_ids_for_span(self, start: bytes, end: bytes) -> Coro[list[int]]:
-        """The numbers of the ranges that hold [start, end), as group 0 knows them now. Raises Unavailable."""
+        """Return the group ids of the ranges that cover [start, end). Raises Unavailable."""
         key, last, router = self.keyspace.range_bound(start), self.keyspace.range_bound(end), self.router
-        found: list[int] = []
+        group_ids: list[int] = []
         while key < last:
             descriptor = yield from router.locate(key, self.timeout)
             if descriptor is None:
-                raise Unavailable("nobody said in time which range holds a key")
-            for _ in range(LOOKUP_PREFETCH_RANGES):  # what came with the answer
-                found.append(descriptor.group_id)
+                raise Unavailable(f"timed out looking up a range in the placement driver; {QUORUM_HINT}")
+            for _ in range(LOOKUP_PREFETCH_RANGES):  # Use the descriptors that the lookup prefetched.
+                group_ids.append(descriptor.group_id)
                 key = descriptor.end
                 descriptor = router.range_cache.find(key) if key < last else None
                 if descriptor is None:
                     break
-        return found
+        return group_ids
 
     def with_keyspace(self, space: bytes) -> "KvDatabase":
-        """The same, on another space of keys."""
+        """Return a copy of this database that operates on another keyspace."""
         other = copy(self)
         other.keyspace = Keyspace(space)
         return other
 
     @property
     def is_committing(self) -> bool:
-        """Is the commit of a transaction under way?"""
+        """Whether a transaction's commit is in progress."""
         return self._committer.in_flight > 0
 
-    # -- one-shots ---------------------------------------------------------------------------------------------------
+    # -- Autocommit operations ---------------------------------------------------------------------------------------
 
     def get(self, key: bytes) -> Coro[bytes | None]:
-        """The value, or None. Raises Unavailable."""
+        """Return the value of `key`, or None. Raises Unavailable."""
         range_key = self.keyspace.range_key(key)
         router = self.router
         range_cache = router.range_cache
         message = ReadRequest((range_key,), 0)
-        found = None if self._nearest else range_cache.find(range_key)
-        if found is not None:
-            node = range_cache.leaders.get(found.group_id)
+        descriptor = None if self._nearest else range_cache.find(range_key)
+        if descriptor is not None:
+            node = range_cache.leaders.get(descriptor.group_id)
             if node is not None:
-                reply = yield Send(node, found.group_id, found.range_version, message, RPC_TIMEOUT_SECONDS)
+                reply = yield Send(node, descriptor.group_id, descriptor.range_version, message, RPC_TIMEOUT_SECONDS)
                 if type(reply) is ReadResponse:
                     router.observe_timestamp(reply.read_ts)
                     return reply.values[0]
-                router.record_failure(found, node, reply)
+                router.record_failure(descriptor, node, reply)
         return (yield from self._get_with_retry(range_key, message))
 
     def _get_with_retry(self, range_key: bytes, message: ReadRequest) -> Coro[bytes | None]:
-        """A one-shot get whose first copy was not answered, or was none."""
+        """Read one key with retries, after the fast path failed or did not apply."""
         router = self.router
         deadline = router.now() + self.timeout
         while True:
@@ -127,78 +126,85 @@ class KvDatabase:
                 raise read_error(result)
 
     def get_pair(self, first: bytes, second: bytes) -> Coro[tuple[bytes | None, ...] | None]:
-        """The values of two keys, of one moment, by a single message.
+        """Read two keys at one timestamp with a single message.
 
-        None: they lie in two ranges, or whoever was asked gave none. Then ask again, in a transaction.
+        Returns None if the keys are in different ranges or the request fails. The caller then reads them in a
+        transaction.
         """
         instruction = self.pair_read(first, second)
         if instruction is None:
             return None
         reply = yield instruction
         values = self.values_from_reply(reply)
-        found = (
+        descriptor = (
             self.router.range_cache.find(cast(ReadRequest, instruction.message).write_keys[0])
             if values is None
             else None
         )
-        if found is not None:
-            self.router.record_failure(found, instruction.node, reply)
+        if descriptor is not None:
+            self.router.record_failure(descriptor, instruction.node, reply)
         return values
 
     def pair_read(self, first: bytes, second: bytes) -> Send | None:
-        """The message that asks for the values of two keys, of one moment; None if they lie in two ranges.
+        """Return the instruction that reads two keys at one timestamp, or None if no cached leader serves both.
 
-        The keys are within the limits.
+        The caller must have checked the key size limit.
         """
-        one, other = self.keyspace.prefix + first, self.keyspace.prefix + second
+        first_key, second_key = self.keyspace.prefix + first, self.keyspace.prefix + second
         range_cache = self.router.range_cache
-        found = None if self._nearest else range_cache.find(one)
-        if found is None or not found.start <= other < found.end:
+        descriptor = None if self._nearest else range_cache.find(first_key)
+        if descriptor is None or not descriptor.start <= second_key < descriptor.end:
             return None
-        node = range_cache.leaders.get(found.group_id)
+        node = range_cache.leaders.get(descriptor.group_id)
         if node is None:
             return None
-        return Send(node, found.group_id, found.range_version, ReadRequest((one, other), 0), RPC_TIMEOUT_SECONDS)
+        return Send(
+            node,
+            descriptor.group_id,
+            descriptor.range_version,
+            ReadRequest((first_key, second_key), 0),
+            RPC_TIMEOUT_SECONDS,
+        )
 
     def values_from_reply(self, reply: Any) -> tuple[bytes | None, ...] | None:
-        """The values that a one-shot read gave, if it did."""
+        """Return the values in the reply to an autocommit read, or None if the read failed."""
         if type(reply) is not ReadResponse:
             return None
         self.router.observe_timestamp(reply.read_ts)
         return reply.values
 
     def put(self, key: bytes, value: bytes) -> Coro[int]:
-        """Write it; returns the commit timestamp. Raises Aborted, OutcomeUnknown or Unavailable."""
+        """Write a key and return the commit timestamp. Raises Aborted, OutcomeUnknown or Unavailable."""
         check_value(value)
         return self._put(self.keyspace.range_key(key), value)
 
     def delete(self, key: bytes) -> Coro[int]:
-        """Remove it, whether it is there or not; like `put`."""
+        """Delete a key, which need not exist. Returns and raises like `put`."""
         return self._put(self.keyspace.range_key(key), None)
 
     def _put(self, key: bytes, value: bytes | None) -> Coro[int]:
         router = self.router
         if router.is_timestamp_stale and (yield from router.get_timestamps(1, self.timeout)) is None:
-            raise Unavailable("nobody gave a timestamp in time")
+            raise Unavailable(NO_TIMESTAMP_MESSAGE)
         txn_id, created_ts = self._txn_ids.next(), router.latest_ts
         message = Put(txn_id, created_ts, key, value)
-        found = router.range_cache.find(key)
-        node = None if found is None else router.range_cache.leaders.get(found.group_id)
-        if found is None or node is None:
+        descriptor = router.range_cache.find(key)
+        node = None if descriptor is None else router.range_cache.leaders.get(descriptor.group_id)
+        if descriptor is None or node is None:
             return (yield from self._put_with_retry(message, SendResult()))
-        reply = yield Send(node, found.group_id, found.range_version, message, RPC_TIMEOUT_SECONDS)
+        reply = yield Send(node, descriptor.group_id, descriptor.range_version, message, RPC_TIMEOUT_SECONDS)
         if type(reply) is Committed:
             router.observe_timestamp(reply.commit_ts)
             return reply.commit_ts
-        router.record_failure(found, node, reply)
+        router.record_failure(descriptor, node, reply)
         return (
             yield from self._put_with_retry(
-                message, SendResult(ambiguous=int(reply is None), range_version=found.range_version)
+                message, SendResult(ambiguous=int(reply is None), range_version=descriptor.range_version)
             )
         )
 
     def _put_with_retry(self, message: Put, result: SendResult) -> Coro[int]:
-        """C2a after a first copy that was not carried out, as far as is known, or none."""
+        """Send an autocommit put with retries (rule C2a), after the fast path failed or did not apply."""
         router, contended = self.router, False
         deadline = router.now() + self.timeout
         while True:
@@ -208,16 +214,17 @@ class KvDatabase:
                     router.observe_timestamp(commit_ts)
                     return commit_ts
                 case TxnAborted():
-                    raise Aborted("the write was barred: try again")
+                    raise Aborted("the write was rolled back and not applied; retry it")
                 case StartTsTooOld(ts):
-                    # F4. A new id may be made only when nothing of this one can happen any more.
-                    stands = (
+                    # The id is below the GC bound (rule F4). Replace it only once no attempt with it can still be
+                    # applied.
+                    committed_ts = (
                         (yield from self._committer.rollback_key(message.key, message.txn_id, message.created_ts))
                         if result.ambiguous
                         else 0
                     )
-                    if stands:
-                        return stands
+                    if committed_ts:
+                        return committed_ts
                     router.observe_timestamp(ts)
                     message, result = (
                         Put(self._txn_ids.next(), router.latest_ts, message.key, message.value),
@@ -226,42 +233,46 @@ class KvDatabase:
                 case None | DiskFull():
                     raise write_error(result, contended)
                 case _:
-                    contended = True  # Locked or Pushed: the same again (F1)
+                    # Locked and TimestampPushed changed nothing, so resend the same message (rule F1).
+                    contended = True
 
-    # -- several keys ------------------------------------------------------------------------------------------------
+    # -- Multi-key operations ----------------------------------------------------------------------------------------
 
     def begin(self, priority: int = 0) -> KvTransaction:
-        """A transaction; `age` is that of the attempt before it, if this one tries again."""
+        """Begin a transaction. A retry passes the `priority` of the previous attempt."""
         send = self._call_nearest if self._nearest else None
         return KvTransaction(self.router, self._committer, self.keyspace, self.timeout, priority, send_query=send)
 
     def snapshot(self, read_ts: object = None, staleness: object = 0.0) -> Coro[KvTransaction]:
-        """What only reads, as of a time, wherever a replica is near (txn/client/replica_selector.py).
+        """Begin a read-only transaction that reads from the nearest replica (`txn/client/replica_selector.py`).
 
-        The time is the end of the tick in `at`, or such that all is seen that was acknowledged more than `staleness`
-        seconds ago (ranges/placement/catalog/timestamp_oracle.py). Raises BadInput, also for a time to come, or Unavailable.
+        The snapshot is at `read_ts`, rounded up to the end of its physical part. Without `read_ts`, it includes every
+        write that was acknowledged more than `staleness` seconds ago. Raises BadInput, including for a future
+        timestamp, or Unavailable.
         """
         if read_ts is None:
-            time = yield from self._snapshot_times.for_staleness(staleness, self.timeout)
+            snapshot_ts = yield from self._snapshot_times.for_staleness(staleness, self.timeout)
         elif staleness:
-            raise BadInput("a snapshot is taken at a time, or with a staleness, not both")
+            raise BadInput("a snapshot takes either `at` or `staleness`, not both")
         else:
-            time = yield from self._snapshot_times.for_timestamp(read_ts, self.timeout)
+            snapshot_ts = yield from self._snapshot_times.for_timestamp(read_ts, self.timeout)
         send = self._call_nearest if read_ts is None and not staleness else self._call_stale
-        return KvTransaction(self.router, self._committer, self.keyspace, self.timeout, read_ts=time, send_query=send)
+        return KvTransaction(
+            self.router, self._committer, self.keyspace, self.timeout, read_ts=snapshot_ts, send_query=send
+        )
 
     def get_many(self, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
-        """The values, in the order of the keys, of one moment."""
+        """Return the values of `keys` in the same order, from one snapshot."""
         return self.begin().get_many(keys)
 
     def scan(
         self, start: bytes = b"", end: bytes | None = None, limit: int | None = None, reverse: bool = False
     ) -> Coro[list[Row]]:
-        """The rows with start <= key < end (None: to the last), of one moment, at most `limit`."""
+        """Return up to `limit` rows with start <= key < end, from one snapshot. An `end` of None is unbounded."""
         return self.begin().scan(start, end, limit, reverse)
 
     def run(self, body: Callable[[KvTransaction], Coro[T]], timeout: float | None = None) -> Coro[T]:
-        """Run a transaction's body and commit; only what was Aborted is tried again, with the age that it had."""
+        """Run `body` in a transaction and commit. Only Aborted is retried, with the original priority."""
         router = self.router
         deadline = router.now() + (self.timeout if timeout is None else timeout)
         priority = failures = 0
@@ -279,28 +290,28 @@ class KvDatabase:
             yield Sleep(backoff_seconds(failures, router.rng))
 
     def bulk_load(self, rows: Iterable[Row]) -> Coro[int]:
-        """Write many rows, each message of them atomic, all together not; fastest when they ascend by key.
+        """Write many rows in parallel batches and return their number. Rows in key order load fastest.
 
-        Returns their number. On OutcomeUnknown or Unavailable some rows may stand already; loading the same rows again
-        is safe. Of a key that comes twice either row may stand.
+        Each transaction of the load is atomic, but the load as a whole is not. After OutcomeUnknown or Unavailable some
+        rows may have been written; loading the same rows again is safe. If a key is repeated, either value may win.
         """
         batches = _batch_rows(rows)
         counts = yield from Gather(tuple([self._bulk_worker(batches) for _ in range(BULK_CONCURRENCY)]))
         return sum(counts)
 
     def _bulk_worker(self, batches: Generator[dict[bytes, bytes], None, None]) -> Coro[int]:
-        """Take one load after the other, as others do beside this one; the number of rows taken here."""
-        stands = 0
+        """Write batches from a generator shared with other workers. Returns the number of rows written here."""
+        row_count = 0
         try:
             for batch in batches:
                 yield from self._write_batch(batch)
-                stands += len(batch)
+                row_count += len(batch)
         finally:
-            batches.close()  # after a failure the others end with what they have begun
-        return stands
+            batches.close()  # After a failure, the other workers stop once their current batch is done.
+        return row_count
 
     def _write_batch(self, rows: dict[bytes, bytes]) -> Coro[None]:
-        """Blind transactions, one for each range."""
+        """Write the rows in one blind transaction per range."""
         keys = [self.keyspace.range_key(key) for key in sorted(rows)]
         groups = yield from self.router.batch_by_range(keys, bytes, len, BULK_BATCH_BYTES)
         for group in groups:
@@ -314,7 +325,7 @@ def _put_all(rows: Iterable[Row], transaction: KvTransaction) -> Coro[None]:
 
 
 def _batch_rows(rows: Iterable[Row]) -> Generator[dict[bytes, bytes], None, None]:
-    """Rows in portions of limited size."""
+    """Split rows into batches of at most BULK_BATCH_ROWS rows and about BULK_BATCH_BYTES bytes."""
     batch: dict[bytes, bytes] = {}
     size = 0
     for key, value in rows:

@@ -1,8 +1,9 @@
 """Client-side flow control: a window of requests in flight to each node, and a queue behind it.
 
-An overloaded node rejects requests without executing them (node/admission/requests.py, node/replica/reply_budget.py). The window then shrinks
-to what the node accepted, and the rejected requests wait here until replies make room. Their callers notice only the
-delay, so overload causes neither timeouts nor a storm of retries.
+An overloaded node rejects requests without executing them (`node/admission/requests.py`,
+`node/replica/reply_budget.py`). The window then shrinks to what the node accepted, and the rejected requests wait here
+until replies make room. Their callers notice only the delay, so overload causes neither timeouts nor a storm of
+retries.
 """
 
 from bisect import insort
@@ -15,28 +16,28 @@ from argosy.node.base.coroutine import BUSY_SECONDS_MAX, CoroutineRunner
 from argosy.node.protocol.messages import OVERLOADED
 from argosy.node.raftstore.proxy import RequestRow
 
-WINDOW_REQUESTS_MAX: Final = 1024  # in flight to one node
-WINDOW_BYTES_MAX: Final = 8 << 20  # of those requests; the last one may exceed it
+WINDOW_REQUESTS_MAX: Final = 1024  # requests in flight to one node
+WINDOW_BYTES_MAX: Final = 8 << 20  # the total size of those requests; the last one may exceed it
 # A request that has waited for this long goes back to its caller, which checks its deadline and its route.
 QUEUE_TIMEOUT_SECONDS: Final = 3.0
 # Once the oldest request has waited for this long, the newest is sent first. In a queue that never drains, first in,
 # first out would serve only requests whose callers are about to give up.
 LIFO_AFTER_SECONDS: Final = 0.5
-GROW_SECONDS: Final = 0.05  # the window grows by a quarter, plus one, after this time without a rejection
+GROW_SECONDS: Final = 0.05  # The window grows by a quarter, plus one, after this time without a rejection.
 # A rejected request was transmitted in vain, so after a large one the window grows more slowly.
 REJECTED_BYTES_PER_SECOND: Final = 1 << 20
-BACKOFF_SECONDS_MAX: Final = 0.5  # before the next attempt, while a node accepts nothing at all
+BACKOFF_SECONDS_MAX: Final = 0.5  # the longest delay between attempts while a node accepts nothing
 # An overloaded node gets this much more time for what it has accepted, because repeating that would add to its load.
 OVERLOAD_GRACE_SECONDS: Final = 2.0
 
-assert QUEUE_TIMEOUT_SECONDS < BUSY_SECONDS_MAX, "a request that leaves the queue still has its whole timeout"
+assert QUEUE_TIMEOUT_SECONDS < BUSY_SECONDS_MAX, "a request that leaves the queue must still have its whole timeout"
 
-# a request, and when it was submitted; entries sort by age, because copy numbers rise
+# A request and its submission time. Entries sort by age, because request ids increase.
 QueuedRequest = tuple[RequestRow, float]
 
 
 class _Window:
-    """The state for one node."""
+    """The send window and queue for one node."""
 
     def __init__(self, node: int) -> None:
         self.node = node
@@ -80,11 +81,11 @@ class SendWindows:
 
     @property
     def wake_at(self) -> float:
-        """The time at which `release` is due even if no reply arrives."""
-        first = inf
+        """The time at which `flush` is due even if no reply arrives."""
+        earliest = inf
         for window in self.backlogged.values():
-            first = min(first, window.grow_at, window.queue[0][1] + QUEUE_TIMEOUT_SECONDS)
-        return first
+            earliest = min(earliest, window.grow_at, window.queue[0][1] + QUEUE_TIMEOUT_SECONDS)
+        return earliest
 
     def has_in_flight(self, node: int) -> bool:
         """Return whether a request to this node is in flight."""

@@ -1,14 +1,11 @@
-"""A space of keys, and what a caller's keys and values may be.
-
-Owns the way from a caller's key to the range key, and the errors that name a limit. Read next: txn/client/transaction.py.
-"""
+"""Keyspace prefixes, and the size limits of keys and values."""
 
 from argosy.ranges.base.config import KEY_BYTES_MAX, VALUE_BYTES_MAX
 from argosy.txn.protocol.errors import BadInput, BadType
 
 
 class Keyspace:
-    """A space of keys: between a caller's key and the range key."""
+    """A keyspace, which maps a caller's key to a range key by adding a one-byte prefix."""
 
     __slots__ = ("end", "prefix")
 
@@ -17,23 +14,25 @@ class Keyspace:
         self.end = bytes((prefix[0] + 1,))
 
     def range_key(self, key: bytes) -> bytes:
-        """The range key. Raises BadInput."""
+        """Validate a key and return its range key. Raises BadInput."""
         if type(key) is not bytes:
-            raise BadType(f"a key is bytes, not {type(key).__name__}")
+            raise BadType(f"a key must be bytes, not {type(key).__name__}")
         if len(key) + key.count(0) > KEY_BYTES_MAX:
-            raise BadInput(f"a key has at most {KEY_BYTES_MAX} bytes, zero bytes counted twice; this has {len(key)}")
+            raise BadInput(
+                f"key too long: {len(key)} bytes (the limit is {KEY_BYTES_MAX}, and each zero byte counts twice)"
+            )
         return self.prefix + key
 
     def range_bound(self, key: bytes | None) -> bytes:
-        """The range key of a span's start or end; None: the end of the space."""
+        """Return the range key for a span's start or end. None stands for the end of the keyspace."""
         if key is None:
             return self.end
         return self.range_key(key[:-1]) + b"\x00" if key[-1:] == b"\x00" else self.range_key(key)
 
 
 def check_value(value: bytes) -> None:
-    """Raises BadInput."""
+    """Raise BadInput unless `value` is bytes within the size limit."""
     if type(value) is not bytes:
-        raise BadType(f"a value is bytes, not {type(value).__name__}")
+        raise BadType(f"a value must be bytes, not {type(value).__name__}")
     if len(value) > VALUE_BYTES_MAX:
-        raise BadInput(f"a value has at most {VALUE_BYTES_MAX} bytes; this has {len(value)}")
+        raise BadInput(f"value too large: {len(value)} bytes (the limit is {VALUE_BYTES_MAX})")

@@ -1,8 +1,6 @@
-"""Asking the nearest replica first, and the leader where that one does not answer.
+"""Follower reads on the client: try the nearest replica first, and fall back to the leader.
 
-Owns the choice, and the memory of where it was in vain. Its `call` stands in for the router's. Does not own what
-"near" means (Router.near: txn/client/client.py, argosy/runtime/embedded.py) nor what a replica may answer (txn/requests/follower_read.py).
-Read next: txn/requests/follower_read.py.
+`Router.nearest_node` defines which node is nearest. `txn/requests/follower_read.py` defines what a follower may answer.
 """
 
 from typing import Any
@@ -15,16 +13,17 @@ from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router, SendResult
 from argosy.txn.protocol.replies import BelowSafePoint, ReadResponse, ScanResponse
 from argosy.txn.requests.follower_read import FollowerQuery
 
-AVOID_SECONDS = 2.0  # a range's replicas that did not answer are passed over for so long
+AVOID_SECONDS = 2.0  # how long a range's reads go to its leader after a follower failed to answer
 
-UNAVAILABLE_REPLIES = (type(None), NotLeader, GroupNotFound, Busy)  # as replies: it would be so again
+# These failures would probably recur on the next read.
+UNAVAILABLE_REPLIES = (type(None), NotLeader, GroupNotFound, Busy)
 
 
 class ReplicaSelector:
-    """Queries to the nearest replica.
+    """A substitute for `Router.call` that sends queries to the nearest replica.
 
-    1. A query is read-only, so a copy that was not answered means nothing: the leader is asked then.
-    2. `_avoided` holds groups of the directory, with the time until which only their leader is asked.
+    Queries are read-only, so an unanswered one can safely be repeated on the leader. `_avoided_until` maps a group id
+    to the time until which only its leader is asked.
     """
 
     def __init__(self, router: Router, stale_read: bool) -> None:
@@ -33,7 +32,7 @@ class ReplicaSelector:
         self._avoided_until: dict[int, float] = {}
 
     def call(self, key: bytes, message: Any, timeout: float, *, follow_range_change: bool = True) -> Coro[SendResult]:
-        """Like `Router.call`."""
+        """Send a query like `Router.call`, but try the nearest replica first."""
         router = self._router
         descriptor = router.range_cache.find(key)
         node = 0 if descriptor is None else self._choose(descriptor)
@@ -52,7 +51,7 @@ class ReplicaSelector:
         return (yield from router.call(key, message, timeout, follow_range_change=follow_range_change))
 
     def _choose(self, descriptor: RangeDescriptor) -> int:
-        """The nearest node, if it holds a replica that does not lead: 0 if the leader is to be asked at once."""
+        """Return the nearest node with a follower of the range, or 0 to go straight to the leader."""
         router, group_id = self._router, descriptor.group_id
         if self._avoided_until.get(group_id, 0.0) > router.now():
             return 0

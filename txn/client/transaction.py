@@ -1,13 +1,6 @@
-"""One attempt of a transaction: reads from one snapshot, writes kept until the commit.
+"""One attempt of a transaction: snapshot reads, the read set, and writes buffered until the commit.
 
-Owns what was read (V), what is to be written (W), their limits, and reads that see the attempt's own writes.
-Keys are the caller's, in one space. Everything that may wait is a flow. Does not own the way of a commit
-(txn/client/committer.py) nor trying again (txn/client/database.py). Read next: txn/client/committer.py.
-
-The way back to what an attempt was to write at some time.
-
-Owns what has changed since then, and not a copy of all: that would cost the more the more is written already.
-Read next: txn/client/transaction.py.
+Keys in this interface have no keyspace prefix. Every method that may wait is a coroutine.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -32,15 +25,22 @@ from argosy.txn.protocol.config import (
     TRANSACTION_KEYS_MAX,
     WRITE_SET_KEY_BYTES_MAX,
 )
-from argosy.txn.protocol.errors import SNAPSHOT_TOO_OLD_MESSAGE, Aborted, BadInput, Unavailable
+from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, SNAPSHOT_TOO_OLD_MESSAGE, Aborted, BadInput, Unavailable
 from argosy.txn.protocol.replies import BelowSafePoint, ReadResponse, ScanResponse
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 
+T = TypeVar("T")
+Row = tuple[bytes, bytes]
+# The write buffer shared by all transactions that have not written yet. Most transactions only read.
+NO_WRITES: Mapping[bytes, bytes | None] = {}
 _ABSENT: Any = object()
 
 
 class Savepoint:
-    """The writes of an attempt at some time, and their size, if it is told of each key before that changes."""
+    """An undo log that restores a transaction's write buffer to an earlier state.
+
+    It records only the keys that change, because the cost of a full copy would grow with the buffer.
+    """
 
     __slots__ = ("_size", "_undo_log")
 
@@ -49,14 +49,14 @@ class Savepoint:
         self._undo_log: dict[bytes, Any] = {}
 
     def record(self, keys: Iterable[bytes], writes: Mapping[bytes, bytes | None]) -> None:
-        """These keys are about to be written."""
+        """Save the current state of `keys`. Call this before writing them."""
         undo_log = self._undo_log
         for key in keys:
             if key not in undo_log:
                 undo_log[key] = writes.get(key, _ABSENT)
 
     def restore(self, writes: Any) -> int:
-        """Make the writes what they were. Returns their size."""
+        """Undo the recorded changes to `writes`, and return its size in bytes at the savepoint."""
         for key, value in self._undo_log.items():
             if value is _ABSENT:
                 writes.pop(key, None)
@@ -66,38 +66,37 @@ class Savepoint:
         return self._size
 
 
-T = TypeVar("T")
-Row = tuple[bytes, bytes]
-NO_WRITES: Mapping[bytes, bytes | None] = {}  # of those that have written nothing yet: most only read
-
-
 class SendQuery(Protocol):
-    """How a query reaches somebody who answers it: as `Router.call` does, which asks the leader."""
+    """A function that delivers a query to a replica, such as `Router.call` or `ReplicaSelector.call`."""
 
     def __call__(
         self, key: bytes, message: Any, timeout: float, *, follow_range_change: bool = True
     ) -> Coro[SendResult]:
-        """What came of its copies."""
+        """Send the query, with retries, and return the result."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class ScanPage:
-    """Some rows of a scan, in its order. `more`: go on from there (as `start`, or as `end` of a reverse scan)."""
+    """One page of a scan, in scan order.
+
+    `resume_key` is the `start` of the next page, or its `end` in a reverse scan. It is None on the last page.
+    """
 
     rows: list[Row]
     resume_key: bytes | None
 
 
 class KvTransaction:
-    """An attempt.
+    """One attempt of a transaction.
 
-    1. All of its reads are at `S`, which is 0 until the first of them (or the commit of a blind one) has fetched it.
-    2. `age` is the S of its first attempt, and is handed on to the next one.
-    3. V holds keys whether present or absent, and of scans only what was covered. Own writes are not in V.
-    4. `timestamp` is where it stands: S, and C once it has committed.
-    5. With `at` it reads as of that time, and neither writes nor remembers what it read.
-    6. `ahead` holds values at S that were asked for along with others and not wanted yet; own writes stand over them.
+    1. All reads are at `start_ts`. It is 0 until the first read, or the commit of a blind write, assigns it.
+    2. `priority` is the `start_ts` of the first attempt, and is passed on to retries.
+    3. The read set holds keys whether or not they exist, and the part of each scan that was covered. A point read
+       served from the transaction's own writes is not added to it.
+    4. `timestamp` is `start_ts`, and becomes the commit timestamp after the commit.
+    5. With a `read_ts`, the transaction is a read-only snapshot and keeps no read set.
+    6. `_prefetched` holds values at `start_ts` that were fetched early. The transaction's own writes take precedence.
     """
 
     def __init__(
@@ -122,58 +121,59 @@ class KvTransaction:
         self._timeout = timeout
         self._writes: Any = NO_WRITES
         self._write_bytes = 0
-        self._savepoint: Savepoint | None = None  # where the part under way began
+        self._savepoint: Savepoint | None = None  # set while `with_savepoint` runs
         self._reads: dict[bytes, None] = {}
         self._prefetched: dict[bytes, bytes | None] = {}
         self._spans: list[tuple[bytes, bytes]] = []
-        self._scanned_rows = 0  # rows in them
-        self._coalesced_count = 0  # how many they were when they were last joined
-        self._masked_rows = 0  # rows of the last page that own deletions kept from filling its limit
+        self._scanned_rows = 0  # the number of rows found in `_spans`
+        self._coalesced_count = 0  # the length of `_spans` after it was last coalesced
+        # The rows fetched for the last page, if buffered deletes left that page short of its limit. Otherwise 0.
+        self._masked_rows = 0
 
-    # -- writes ------------------------------------------------------------------------------------------------------
+    # -- Writes ------------------------------------------------------------------------------------------------------
 
     def put(self, key: bytes, value: bytes) -> None:
-        """Write it at the commit. Raises BadInput, which names the limit."""
+        """Buffer a write until the commit. Raises BadInput if a limit is exceeded."""
         check_value(value)
         self._write(self._keyspace.range_key(key), value)
 
     def delete(self, key: bytes) -> None:
-        """Remove it at the commit, whether it is there or not."""
+        """Buffer a delete until the commit. The key need not exist."""
         self._write(self._keyspace.range_key(key), None)
 
     def write_many(self, changes: Mapping[bytes, bytes | None]) -> None:
-        """Write all these values and remove the keys that have none, at the commit. Raises BadInput for all or none."""
+        """Buffer several writes, where None means delete. If this raises BadInput, none of them is buffered."""
         key_of, writes = self._keyspace.range_key, self._mutable_writes()
-        own = {key_of(key): value for key, value in changes.items()}
+        new_writes = {key_of(key): value for key, value in changes.items()}
         size = 0
-        for value in own.values():
+        for value in new_writes.values():
             if value is not None:
                 check_value(value)
                 size += len(value)
-        before = [key for key in own if key in writes] if writes else []
-        size += sum(map(len, own)) - sum(len(key) + len(writes[key] or b"") for key in before)
-        self._reserve(len(own) - len(before), size)
+        overwritten = [key for key in new_writes if key in writes] if writes else []
+        size += sum(map(len, new_writes)) - sum(len(key) + len(writes[key] or b"") for key in overwritten)
+        self._reserve(len(new_writes) - len(overwritten), size)
         if self._savepoint is not None:
-            self._savepoint.record(own, writes)
-        writes.update(own)
+            self._savepoint.record(new_writes, writes)
+        writes.update(new_writes)
 
     @property
     def has_writes(self) -> bool:
-        """Is there anything to commit? Who has written nothing is done without it (C0)."""
+        """Whether there is anything to commit. A read-only transaction needs no commit (rule C0)."""
         return bool(self._writes)
 
     def rollback(self) -> None:
-        """Forget everything; nothing was ever sent."""
+        """End the transaction. Writes are only buffered, so there is nothing to undo in the cluster."""
         self.finished = True
 
     def with_savepoint(self, body: Coro[T]) -> Coro[T]:
-        """Run a part of it. If that raises, nothing that it wrote is to be written; what it read stays read."""
-        assert self._savepoint is None, "a part has no parts"
-        before = self._savepoint = Savepoint(self._write_bytes)
+        """Run `body`, and undo its writes if it raises. Its reads stay in the read set."""
+        assert self._savepoint is None, "savepoints cannot be nested"
+        savepoint = self._savepoint = Savepoint(self._write_bytes)
         try:
             return (yield from body)
         except BaseException:
-            self._write_bytes = before.restore(self._mutable_writes())
+            self._write_bytes = savepoint.restore(self._mutable_writes())
             raise
         finally:
             self._savepoint = None
@@ -189,32 +189,32 @@ class KvTransaction:
         writes[key] = value
 
     def _mutable_writes(self) -> Any:
-        """What is to be written, to be added to."""
+        """Return the write buffer, allocating it on first use."""
         if self._writes is NO_WRITES:
-            self._writes = {}  # most only look single keys up in it; the first scan puts it in order
+            self._writes = {}  # A dict is enough for point lookups. The first scan converts it to a SortedDict.
         return self._writes
 
     def _reserve(self, key_count: int, size: int) -> None:
-        """So many more keys and bytes are to be written. Raises BadInput."""
+        """Account for additional keys and bytes in the write buffer. Raises BadInput if they are not allowed."""
         self._require_open()
         if self._read_only:
-            raise BadInput("a snapshot is for reading only: write in a transaction, or by put and delete")
+            raise BadInput("a snapshot is read-only; write through the database or a transaction")
         if len(self._writes) + key_count > TRANSACTION_KEYS_MAX:
-            raise BadInput(f"a transaction writes at most {TRANSACTION_KEYS_MAX} keys")
+            raise BadInput(f"transaction too large: it can write at most {TRANSACTION_KEYS_MAX} keys")
         if self._write_bytes + size > TRANSACTION_BYTES_MAX:
-            raise BadInput(f"a transaction writes at most {TRANSACTION_BYTES_MAX} bytes")
+            raise BadInput(f"transaction too large: it can write at most {TRANSACTION_BYTES_MAX} bytes")
         self._write_bytes += size
 
     def _require_open(self) -> None:
         if self.finished:
-            raise BadInput("this transaction is over: begin another one")
+            raise BadInput("the transaction has already ended; begin a new one")
 
-    # -- reads -------------------------------------------------------------------------------------------------------
+    # -- Reads -------------------------------------------------------------------------------------------------------
 
     def get(self, key: bytes, prefetch: bytes | None = None) -> Coro[bytes | None]:
-        """The value, or None. Raises Aborted (the snapshot is gone) or Unavailable.
+        """Return the value of `key`, or None. Raises Unavailable, or Aborted if the snapshot is too old.
 
-        `ahead` is a key that is likely to be wanted next: if it lies in the same range, its value comes along.
+        `prefetch` is a key that will probably be read next. If it is in the same range, the same request fetches it.
         """
         self._require_open()
         range_key = self._keyspace.range_key(key)
@@ -226,13 +226,13 @@ class KvTransaction:
         router = self._router
         descriptor = router.range_cache.find(range_key) if self._leader_reads else None
         node = None if descriptor is None else router.range_cache.leaders.get(descriptor.group_id)
-        if descriptor is not None and node is not None:  # one Send, no further layer: most gets need no more
+        if descriptor is not None and node is not None:  # The fast path: most gets need only this one Send.
             read_ts, keys = self.start_ts, [range_key]
             if (
                 prefetch is not None
-                and descriptor.start <= (other := self._keyspace.range_key(prefetch)) < descriptor.end
+                and descriptor.start <= (prefetch_key := self._keyspace.range_key(prefetch)) < descriptor.end
             ):
-                keys.append(other)
+                keys.append(prefetch_key)
             reply = yield Send(
                 node,
                 descriptor.group_id,
@@ -249,7 +249,7 @@ class KvTransaction:
         return values[0]
 
     def _record_values(self, keys: list[bytes], values: tuple[bytes | None, ...]) -> bytes | None:
-        """The first value; the others have come ahead. The keys enter V."""
+        """Add `keys` to the read set, keep the prefetched values, and return the first value."""
         for key, value in zip(keys[1:], values[1:], strict=True):
             self._prefetched[key] = value
         if not self._read_only:
@@ -257,52 +257,54 @@ class KvTransaction:
         return values[0]
 
     def get_many(self, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
-        """The values, in the order of the keys; ranges are asked in parallel."""
+        """Return the values of `keys` in the same order. Ranges are read in parallel."""
         self._require_open()
-        asked = [self._keyspace.range_key(key) for key in keys]
+        range_keys = [self._keyspace.range_key(key) for key in keys]
         writes = self._writes
-        found: dict[bytes, bytes | None] = {key: writes[key] for key in asked if key in writes} if writes else {}
-        wanted = sorted({key for key in asked if key not in found})
+        value_by_key: dict[bytes, bytes | None] = (
+            {key: writes[key] for key in range_keys if key in writes} if writes else {}
+        )
+        missing = sorted({key for key in range_keys if key not in value_by_key})
         routes = (
-            self._router.range_cache.route_keys(wanted) if self._leader_reads and len(wanted) <= READ_KEYS_MAX else []
+            self._router.range_cache.route_keys(missing) if self._leader_reads and len(missing) <= READ_KEYS_MAX else []
         )
         if len(routes) > 1:
             yield from self.ensure_start_ts()
-            messages = [ReadRequest(tuple(wanted[some]), self.start_ts) for _, _, some in routes]
-            wanted = self._record_replies(
-                wanted, routes, (yield send_to_leaders(routes, messages, RPC_TIMEOUT_SECONDS)), found
+            messages = [ReadRequest(tuple(missing[part]), self.start_ts) for _, _, part in routes]
+            missing = self._record_replies(
+                missing, routes, (yield send_to_leaders(routes, messages, RPC_TIMEOUT_SECONDS)), value_by_key
             )
-        batches = yield from self._router.batch_by_range(wanted, bytes, unit_size, READ_KEYS_MAX)
+        batches = yield from self._router.batch_by_range(missing, bytes, unit_size, READ_KEYS_MAX)
         values: tuple[tuple[bytes | None, ...], ...] = ()
         if len(batches) == 1:
             values = ((yield from self._read(batches[0])),)
         elif batches:
             yield from self.ensure_start_ts()
             values = yield from Gather(tuple([self._read(batch) for batch in batches]))
-        for batch, some in zip(batches, values, strict=True):
-            found.update(zip(batch, some, strict=True))
-        return [found[key] for key in asked]
+        for batch, part in zip(batches, values, strict=True):
+            value_by_key.update(zip(batch, part, strict=True))
+        return [value_by_key[key] for key in range_keys]
 
     def _record_replies(
         self, keys: list[bytes], routes: list[KeyRoute], replies: tuple[Any, ...], values: dict[bytes, bytes | None]
     ) -> list[bytes]:
-        """The values that came, whose keys enter V; the keys that are to be asked for again."""
-        rest: list[bytes] = []
-        for (descriptor, node, some), reply in zip(routes, replies, strict=True):
-            own = keys[some]
-            if type(reply) is ReadResponse and len(reply.values) == len(own):
-                values.update(zip(own, reply.values, strict=True))
+        """Store successful replies in `values` and add their keys to the read set. Returns the keys to retry."""
+        retry_keys: list[bytes] = []
+        for (descriptor, node, key_slice), reply in zip(routes, replies, strict=True):
+            route_keys = keys[key_slice]
+            if type(reply) is ReadResponse and len(reply.values) == len(route_keys):
+                values.update(zip(route_keys, reply.values, strict=True))
                 if not self._read_only:
-                    self._reads.update(dict.fromkeys(own))
+                    self._reads.update(dict.fromkeys(route_keys))
             else:
                 self._router.record_failure(descriptor, node, reply)
-                rest += own
-        return rest
+                retry_keys += route_keys
+        return retry_keys
 
     def scan(
         self, start: bytes = b"", end: bytes | None = None, limit: int | None = None, reverse: bool = False
     ) -> Coro[list[Row]]:
-        """The rows with start <= key < end (None: to the last), at most `limit`, in key order or in reverse."""
+        """Return up to `limit` rows with start <= key < end. An `end` of None is unbounded."""
         rows: list[Row] = []
         while limit is None or len(rows) < limit:
             page = yield from self.scan_page(start, end, None if limit is None else limit - len(rows), reverse)
@@ -315,15 +317,15 @@ class KvTransaction:
     def scan_page(
         self, start: bytes = b"", end: bytes | None = None, limit: SupportsIndex | None = None, reverse: object = False
     ) -> Coro[ScanPage]:
-        """The next rows of a scan, as many as one message brings; maybe none although there are more."""
+        """Fetch one page of a scan with one request. A page may be empty even though more rows follow."""
         self._require_open()
         if limit is not None:
             try:
-                limit = int(index(limit))  # also a number of NumPy's
+                limit = int(index(limit))  # This also accepts NumPy integers.
             except TypeError:
-                raise BadInput(f"a scan's limit is a whole number, not {limit!r}") from None
+                raise BadInput(f"the scan limit must be an integer, not {limit!r}") from None
             if limit < 1:
-                raise BadInput(f"a scan's limit is at least 1, not {limit}")
+                raise BadInput(f"the scan limit must be at least 1, not {limit}")
         first, last = self._keyspace.range_bound(start), self._keyspace.range_bound(end)
         if first >= last:
             return ScanPage([], None)
@@ -342,7 +344,7 @@ class KvTransaction:
         if not self._read_only:
             self._spans.append((first, last))
             self._scanned_rows += len(reply.rows)
-        # seldom enough that a page costs the same however many they are
+        # Coalesce only after the list has doubled, so that the amortized cost per page stays constant.
         if len(self._spans) > 64 + 2 * self._coalesced_count:
             self._spans = list(coalesce_spans(self._spans))
             self._coalesced_count = len(self._spans)
@@ -351,34 +353,34 @@ class KvTransaction:
     def _overlay_writes(
         self, rows: Sequence[Row], first: bytes, last: bytes, reverse: bool, max_rows: int
     ) -> list[Row]:
-        """What is there, and what this attempt has written over it; behind `most` rows not all is looked at."""
-        own = self._writes
-        if not own:
+        """Merge the buffered writes into scanned rows. Only the first `max_rows` + 1 results are reliable."""
+        writes = self._writes
+        if not writes:
             return list(rows)
-        if type(own) is dict:
-            own = self._writes = SortedDict(own)
+        if type(writes) is dict:
+            writes = self._writes = SortedDict(writes)
         keys = []
-        for key in own.irange(first, last, (True, False), reverse):
+        for key in writes.irange(first, last, (True, False), reverse):
             keys.append(key)
-            max_rows -= own[key] is not None
+            max_rows -= writes[key] is not None
             if max_rows < 0:
                 break
         if not keys:
             return list(rows)
         merged: dict[bytes, bytes | None] = dict(rows)
-        merged.update((key, own[key]) for key in keys)
+        merged.update((key, writes[key]) for key in keys)
         return [(key, value) for key in sorted(merged, reverse=reverse) if (value := merged[key]) is not None]
 
     def ensure_start_ts(self) -> Coro[None]:
-        """Fetch S, if the first read has not done so."""
+        """Fetch `start_ts` from the oracle, unless a read has already assigned it."""
         if not self.start_ts:
             ts = yield from self._router.get_timestamps(1, self._timeout)
             if ts is None:
-                raise Unavailable("nobody gave a timestamp in time")
+                raise Unavailable(NO_TIMESTAMP_MESSAGE)
             self._accept_read_ts(ts)
 
     def _accept_read_ts(self, read_ts: int) -> bool:
-        """Was this read at S? The first read decides which that is."""
+        """Return whether a read was served at `start_ts`. The first read's timestamp becomes `start_ts`."""
         if not self.start_ts:
             self.start_ts = self.timestamp = read_ts
             self.priority = self.priority or read_ts
@@ -386,20 +388,22 @@ class KvTransaction:
         return read_ts == self.start_ts
 
     def _read(self, keys: tuple[bytes, ...], skip_fast_path: bool = False) -> Coro[tuple[bytes | None, ...]]:
-        """Keys of one range, as far as is known; they enter V."""
-        found: tuple[bytes | None, ...] = ()
-        rest = keys
-        while reply := (yield from self._query(rest[0], partial(ReadRequest, rest), len(rest) == 1, skip_fast_path)):
-            found += cast(tuple[bytes | None, ...], reply.values)
-            rest = keys[len(found) :]
-            if not rest:  # else they were too large to come in the same reply
+        """Read keys that are believed to be in one range, and add them to the read set."""
+        fetched: tuple[bytes | None, ...] = ()
+        remaining = keys
+        while reply := (
+            yield from self._query(remaining[0], partial(ReadRequest, remaining), len(remaining) == 1, skip_fast_path)
+        ):
+            fetched += cast(tuple[bytes | None, ...], reply.values)
+            remaining = keys[len(fetched) :]
+            if not remaining:  # Keys remain if their values did not fit in the reply.
                 if not self._read_only:
                     self._reads.update(dict.fromkeys(keys))
-                return found
+                return fetched
         yield from self.ensure_start_ts()
         batches = yield from self._router.batch_by_range(keys, bytes, unit_size, READ_KEYS_MAX)
         values = yield from Gather(tuple(self._read(batch) for batch in batches))
-        return tuple(value for some in values for value in some)
+        return tuple(value for batch_values in values for value in batch_values)
 
     def _query(
         self,
@@ -408,10 +412,11 @@ class KvTransaction:
         follow_range_change: bool = True,
         skip_fast_path: bool = False,
     ) -> Coro[Any]:
-        """One query at S; the first of all is asked at a tick that its node takes, which becomes S.
+        """Send one query at `start_ts` and return its reply.
 
-        None: not `follow`, and the keys may lie in several ranges now. Unless that was `tried`, a known leader is asked
-        by one Send, no further layer.
+        For the transaction's first query, the serving node fetches a timestamp, which becomes `start_ts`. Unless
+        `skip_fast_path` is set, a cached leader is tried first with a single Send. Returns None if
+        `follow_range_change` is false and the keys may have been split across ranges.
         """
         router = self._router
         descriptor = router.range_cache.find(key) if self._leader_reads and not skip_fast_path else None
@@ -446,14 +451,19 @@ class KvTransaction:
                 if self._accept_read_ts(reply.read_ts):
                     return reply
 
-    # -- the end -----------------------------------------------------------------------------------------------------
+    # -- Commit ------------------------------------------------------------------------------------------------------
 
     def commit(self) -> Coro[int]:
-        """C, or S of a transaction that wrote nothing (C0). Raises Aborted, OutcomeUnknown, Unavailable or BadInput."""
+        """Commit and return the commit timestamp, or `start_ts` if nothing was written (rule C0).
+
+        Raises Aborted, OutcomeUnknown, Unavailable or BadInput.
+        """
         self._require_open()
         self.finished = True
         if self._write_bytes > WRITE_SET_KEY_BYTES_MAX and sum(map(len, self._writes)) > WRITE_SET_KEY_BYTES_MAX:
-            raise BadInput(f"the keys that a transaction writes are at most {WRITE_SET_KEY_BYTES_MAX} bytes together")
+            raise BadInput(
+                f"transaction too large: the keys that it writes can total at most {WRITE_SET_KEY_BYTES_MAX} bytes"
+            )
         if not self._writes:
             return self.start_ts
         yield from self.ensure_start_ts()
@@ -461,12 +471,12 @@ class KvTransaction:
         if len(reads) > TRANSACTION_KEYS_MAX:
             spans, self._scanned_rows = spans + [(key, key + b"\x00") for key in reads], self._scanned_rows + len(reads)
             reads = {}
-        joined = coalesce_spans(spans) if spans else ()
+        coalesced = coalesce_spans(spans) if spans else ()
         commit_set = CommitSet(
             self.start_ts,
             self.priority,
             tuple(sorted(reads)),
-            joined,
+            coalesced,
             tuple(sorted(self._writes.items())),
             self._scanned_rows,
         )

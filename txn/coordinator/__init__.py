@@ -1,1 +1,7 @@
-"""The coordinator package."""
+"""Two-phase commit and intent resolution.
+
+- `coordinator`: the service that commits a multi-range transaction.
+- `commit_state`: the coordinator's state for one commit.
+- `chunk_buffer`: reassembly of commits that are too large for one message.
+- `intent_resolver`: resolution of intents, including recovery after a coordinator has failed.
+"""

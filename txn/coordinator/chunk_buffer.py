@@ -1,8 +1,4 @@
-"""The parts of a commit that is too large for one message: kept on its coordinator's node until the order comes.
-
-Owns how much is kept, and for how long. Does not own what becomes of the order (txn/coordinator/coordinator.py).
-Read next: txn/coordinator/commit_state.py.
-"""
+"""The coordinator's buffer for the chunks of commits that are too large for one message."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -15,13 +11,13 @@ from argosy.txn.coordinator.commit_state import CommitState, new_commit_state
 from argosy.txn.protocol.commit_request import CommitChunk, CommitRequest
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX, WRITE_SET_KEY_BYTES_MAX
 
-BUFFER_BYTES_MAX = 256 << 20  # kept on one node, for commits that are under way or have not come yet
-CHUNK_EXPIRY_SECONDS = 20.0  # for the next part, or the commit itself, to come
+BUFFER_BYTES_MAX = 256 << 20  # per node, for commits that are still arriving or are in progress
+CHUNK_EXPIRY_SECONDS = 20.0  # how long to wait for the next chunk or for the commit request
 
 
 @dataclass(slots=True)
 class _BufferedChunks:
-    """The parts of one commit by number, their bytes, and when the last one came."""
+    """The chunks of one commit by index, their total size, and the arrival time of the latest."""
 
     chunks: dict[int, CommitChunk] = field(default_factory=dict)
     size: int = 0
@@ -29,7 +25,7 @@ class _BufferedChunks:
 
 
 class ChunkBuffer:
-    """What has come ahead of commits, and has not been carried out."""
+    """A size-limited store of chunks, keyed by transaction id."""
 
     def __init__(self, now: Callable[[], float]) -> None:
         self._now = now
@@ -37,7 +33,7 @@ class ChunkBuffer:
         self._size = 0
 
     def on_chunk(self, request: Request) -> Coro[Any]:
-        """The service behind `Part`."""
+        """Handle a `CommitChunk` request. Replies Busy if the buffer is full."""
         chunk = cast(CommitChunk, request.message)
         size = len(request.body)
         buffer = self._buffers.get(chunk.txn_id)
@@ -54,9 +50,9 @@ class ChunkBuffer:
         return Done()
 
     def _expire_when_idle(self, txn_id: bytes) -> Coro[None]:
-        """A large commit may take long to come; what nobody goes on with is not kept.
+        """Drop a commit's chunks once no new chunk has arrived for CHUNK_EXPIRY_SECONDS.
 
-        Between its looks this flow holds nothing: it sleeps on when the commit has long ended.
+        This coroutine holds no reference to the chunks while it sleeps, because it may outlive the commit.
         """
         while txn_id in self._buffers:
             remaining = self._buffers[txn_id].updated_at + CHUNK_EXPIRY_SECONDS - self._now()
@@ -66,7 +62,7 @@ class ChunkBuffer:
                 yield Sleep(remaining)
 
     def execute(self, request: CommitRequest, commit: Callable[[CommitState], Coro[Any]]) -> Coro[Any]:
-        """Put the order and its parts together, and commit that; they count as kept until it is done."""
+        """Combine a request with its chunks and commit it. The chunks count against the limit until that ends."""
         buffer = self._buffers.pop(request.txn_id, _BufferedChunks())
         reply = yield from self._assemble_and_commit(request, buffer.chunks, commit)
         self._size -= buffer.size
@@ -75,16 +71,16 @@ class ChunkBuffer:
     def _assemble_and_commit(
         self, request: CommitRequest, chunks: dict[int, CommitChunk], commit: Callable[[CommitState], Coro[Any]]
     ) -> Coro[Any]:
-        if any(number not in chunks for number in range(request.chunk_count)):
-            return Refused("a part of this commit is not here: nothing was begun; send the parts again")
-        ordered = tuple([chunks[number] for number in range(request.chunk_count)])
+        if any(chunk_index not in chunks for chunk_index in range(request.chunk_count)):
+            return Refused("commit not started: a chunk is missing; send the chunks again")
+        ordered = tuple([chunks[chunk_index] for chunk_index in range(request.chunk_count)])
         txn = new_commit_state(request, self._now() + request.timeout, ordered)
         keys = txn.keys
         if any(keys[index] >= keys[index + 1] for index in range(len(keys) - 1)):
-            return Refused("the writes of a commit are not in key order: nothing was begun")
+            return Refused("commit not started: the writes are not in key order")
         if len(keys) > TRANSACTION_KEYS_MAX:
-            return Refused(f"a commit writes at most {TRANSACTION_KEYS_MAX} keys: nothing was begun")
+            return Refused(f"commit not started: a transaction can write at most {TRANSACTION_KEYS_MAX} keys")
         if sum(map(len, keys)) > WRITE_SET_KEY_BYTES_MAX:
-            return Refused(f"a commit's keys are at most {WRITE_SET_KEY_BYTES_MAX} bytes: nothing was begun")
-        yield Sleep(0.0)  # a step of its own: to cut them takes as long again
+            return Refused(f"commit not started: the written keys can total at most {WRITE_SET_KEY_BYTES_MAX} bytes")
+        yield Sleep(0.0)  # End this step, because batching the writes takes as long as assembling them did.
         return (yield from commit(txn))

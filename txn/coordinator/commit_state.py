@@ -1,8 +1,4 @@
-"""What a coordinator knows of one attempt to commit over several ranges.
-
-Owns the attempt's keys, which of them it has read, and the message for some of its writes (C3).
-Does not own its way (txn/coordinator/coordinator.py). Read next: txn/coordinator/coordinator.py.
-"""
+"""The coordinator's in-memory state for one two-phase commit."""
 
 from bisect import bisect_left
 from dataclasses import dataclass, field
@@ -12,18 +8,20 @@ from argosy.ranges.routing.batching import BATCH_BYTES_MAX, KEY_COST_BYTES
 from argosy.txn.protocol.commit_request import CommitChunk, CommitRequest
 from argosy.txn.requests.write import Prewrite
 
-SMALL_TXN_KEYS = 64  # each may have a message of its own at the same time
+SMALL_TXN_KEYS = 64  # Up to this many keys can each have their own message in flight at once.
 
-PrewriteItems = tuple[tuple[bytes, bytes | None, bool], ...]  # (key, value or None, is the key in V?)
+PrewriteItems = tuple[tuple[bytes, bytes | None, bool], ...]  # (key, value or None, whether the key was read)
 
 
 @dataclass(slots=True)
 class CommitState:
-    """One attempt on its way.
+    """The state of one two-phase commit.
 
-    `keys` are W, of which the first is the primary. `reads` and `spans` are V, and `inside` says that it lies in W.
-    `commits` are the C_k told so far. `over` is set once it cannot commit any more: what is still under way stops.
-    `unsure`: a copy of a Prewrite was not answered, so that a C_k told may not be the first that its key had (C4).
+    `keys` is the sorted write set, and its first key is the primary. `reads` and `spans` are the read set.
+    `key_commit_ts` holds the commit timestamp that each prewritten key was given.
+
+    `failure` is set once the transaction cannot commit, which stops the remaining prewrites. `ambiguous` is set if a
+    Prewrite attempt went unanswered. A key may then have had an earlier intent with a different timestamp (rule C4).
     """
 
     txn_id: bytes
@@ -41,11 +39,11 @@ class CommitState:
 
     @property
     def is_small(self) -> bool:
-        """May each range get what it is to write in one message, and all at once?"""
+        """Whether all writes can be sent at once, in one message per range."""
         return len(self.keys) <= SMALL_TXN_KEYS and sum(map(write_size, self.writes)) <= BATCH_BYTES_MAX
 
     def prewrite(self, writes: PrewriteItems, min_commit_ts: int) -> Prewrite:
-        """The message for some of its writes, which get no C_k below `least`."""
+        """Return the Prewrite for some of the writes. Only the message with the primary lists the write set."""
         primary = self.keys[0]
         keys = self.keys if writes[0][0] == primary else ()
         return Prewrite(
@@ -53,32 +51,32 @@ class CommitState:
         )
 
     def fail(self, reply: Any) -> None:
-        """It cannot commit any more, for this reason, or for that which another of its messages has met before."""
+        """Record the reply that prevents the commit. The first failure is kept."""
         self.failure = self.failure or reply
 
 
 def new_commit_state(request: CommitRequest, deadline: float, chunks: tuple[CommitChunk, ...] = ()) -> CommitState:
-    """The attempt that somebody orders; `parts` have come ahead of the order."""
-    rows: tuple[CommitChunk | CommitRequest, ...] = (*chunks, request)
-    reads = frozenset([key for each in rows for key in each.reads])
-    spans = tuple([span for each in rows for span in each.spans])
-    writes = [write for each in rows for write in each.writes]
+    """Build the state for a commit request and the chunks that preceded it."""
+    messages: tuple[CommitChunk | CommitRequest, ...] = (*chunks, request)
+    reads = frozenset([key for each in messages for key in each.reads])
+    spans = tuple([span for each in messages for span in each.spans])
+    writes = [write for each in messages for write in each.writes]
     keys = tuple([key for key, _ in writes])
-    known = set(reads.intersection(keys))
-    reads_in_write_set = not spans and len(known) == len(reads)
+    read_keys = set(reads.intersection(keys))
+    reads_in_write_set = not spans and len(read_keys) == len(reads)
     for start, end in spans:
-        known.update(keys[bisect_left(keys, start) : bisect_left(keys, end)])
-    marked = tuple([(key, value, key in known) for key, value in writes])
+        read_keys.update(keys[bisect_left(keys, start) : bisect_left(keys, end)])
+    items = tuple([(key, value, key in read_keys) for key, value in writes])
     return CommitState(
-        request.txn_id, request.start_ts, request.priority, deadline, keys, marked, reads, spans, reads_in_write_set
+        request.txn_id, request.start_ts, request.priority, deadline, keys, items, reads, spans, reads_in_write_set
     )
 
 
 def write_key(write: tuple[bytes, bytes | None, bool]) -> bytes:
-    """For who cuts writes into pieces."""
+    """Return the key of a write, for batching."""
     return write[0]
 
 
 def write_size(write: tuple[bytes, bytes | None, bool]) -> int:
-    """Likewise."""
+    """Return the cost of a write in bytes, for batching."""
     return len(write[0]) + len(write[1] or b"") + KEY_COST_BYTES

@@ -1,13 +1,17 @@
-"""Carrying one attempt to commit over several ranges (C3 to C6, F1 to F3).
+"""The coordinator of two-phase commits (rules C3 to C6 and F1 to F3).
 
-Owns the service behind `Commit`, run by one node, mostly that which leads the primary's range: the id's coordinator.
-The caller is told as soon as the fate is certain; settling follows behind its back, of many attempts at once where
-many are decided. Memory only: if the node dies, whoever meets an intent settles it. Does not own that
-(txn/coordinator/intent_resolver.py). Read next: txn/coordinator/intent_resolver.py.
+Every node offers this service, and a client normally picks the leader of the primary's range. The coordinator replies
+as soon as the outcome is certain, and resolves the intents in the background, batched across transactions. Its state is
+only in memory. If the node dies, any request that meets an intent resolves it (`txn/coordinator/intent_resolver.py`).
 
-    Prewrite to every range in parallel ── all Prewritten, C = max C_k ──┬─ V inside W, or surely C = S: committed (C4)
-        │ Locked by an older, time over ─▶ verdict aborted (F3)          └─ else Check V outside W at C, then the
-        │ Conflict, IsAborted           ─▶ aborted for ever                  verdict committed(C): committed (C5)
+After prewriting to all ranges in parallel, with commit_ts as the maximum over the keys:
+
+    Result of the prewrites                                      Next step
+    all succeeded; every read key is written, or commit_ts is    committed implicitly (C4)
+        start_ts and every attempt was answered
+    all succeeded, otherwise                                     refresh the reads, write a committed record (C5)
+    Locked by an older transaction, or timed out                 write an aborted record, and obey its reply (F3)
+    ReadConflict or TxnAborted                                   aborted; clean up in the background
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -47,32 +51,33 @@ from argosy.txn.protocol.replies import (
 from argosy.txn.requests.read import CheckTxnStatus, Refresh
 from argosy.txn.requests.resolve import PutTxnRecord
 
-REFRESH_KEYS_MAX = 4_096  # of one Check
-REFRESH_CONCURRENCY = 64  # of one attempt
-RESOLVE_ATTEMPTS = 8  # of the work behind the caller's back; after them it is left to whoever meets an intent
-RESOLVE_WORKERS_MAX = 2  # flows that settle; more attempts wait, and are then settled together
-RESOLVE_BATCH_TXNS = 256  # settled together
+REFRESH_KEYS_MAX = 4_096  # keys per Refresh request
+REFRESH_CONCURRENCY = 64  # concurrent Refresh requests per transaction
+RESOLVE_ATTEMPTS = 8  # After this many attempts, the intents are left to the requests that meet them.
+RESOLVE_WORKERS_MAX = 2  # While all workers are busy, transactions queue up and are then resolved together.
+RESOLVE_BATCH_TXNS = 256  # transactions per batch
 
 
 class TxnCoordinator:
-    """The coordinator of every attempt that was handed to this node.
+    """The coordinator of all commits that are sent to this node.
 
-    1. An attempt's Prewrites all carry the same id, S and W, and are sent by nobody else.
-    2. Aborted is told only after a verdict aborted, a reply Conflict or IsAborted, or the refusal of every copy of
-       one Prewrite; Committed only after every key answered Prewritten (C4), or after a verdict committed.
-    3. After F3's verdict was sent, only its reply counts.
+    1. All Prewrites of a transaction carry the same id, start_ts and write set, and only its coordinator sends them.
+    2. An abort is reported only after an aborted transaction record, a ReadConflict or TxnAborted reply, or the
+       definite rejection of every attempt of one Prewrite.
+    3. A commit is reported only after every key is prewritten (rule C4), or after a committed transaction record.
+    4. Once an aborted record has been requested, only the reply to that request decides the outcome (rule F3).
     """
 
     def __init__(self, router: Router, resolver: IntentResolver) -> None:
         self._router = router
         self._resolver = resolver
-        self._resolve_queue: list[tuple[FinalizedTxn, int]] = []  # with the tries that are left
-        self._resolving: set[bytes] = set()  # the ids of those, and of those that are being settled
+        self._resolve_queue: list[tuple[FinalizedTxn, int]] = []  # each with its remaining attempts
+        self._resolving: set[bytes] = set()  # the ids of transactions that are queued or being resolved
         self._resolve_workers = 0
         self._chunks = ChunkBuffer(router.now)
 
     def services(self) -> Mapping[type, Callable[[Request], Coro[Any]]]:
-        """What a node offers: message class -> flow."""
+        """Return the handlers that the node registers, by message class."""
         return {CommitRequest: self._on_commit, CommitChunk: self._chunks.on_chunk}
 
     def _on_commit(self, request: Request) -> Coro[Any]:
@@ -81,19 +86,19 @@ class TxnCoordinator:
             return self._chunks.execute(commit_request, self.commit)
         return self.commit(new_commit_state(commit_request, self._router.now() + commit_request.timeout))
 
-    # -- C3 to C5 ----------------------------------------------------------------------------------------------------
+    # -- Prewrite and refresh ----------------------------------------------------------------------------------------
 
     def commit(self, txn: CommitState) -> Coro[Any]:
-        """The whole way of an attempt; returns what its caller is told."""
+        """Run a two-phase commit and return the reply for the client."""
         routes = self._router.range_cache.route_keys(txn.keys) if txn.is_small else ()
         if routes:
-            messages = [txn.prewrite(txn.writes[some], txn.start_ts) for _, _, some in routes]
+            messages = [txn.prewrite(txn.writes[key_slice], txn.start_ts) for _, _, key_slice in routes]
             replies = yield send_to_leaders(
                 routes, messages, min(RPC_TIMEOUT_SECONDS, txn.deadline - self._router.now())
             )
-            rest = self._handle_first_replies(txn, routes, replies)
-            if rest:
-                yield from Gather(rest)
+            retries = self._handle_first_replies(txn, routes, replies)
+            if retries:
+                yield from Gather(retries)
         else:
             yield from run_in_batches(
                 self._router, txn.writes, write_key, write_size, partial(self._prewrite_batch, txn)
@@ -103,13 +108,16 @@ class TxnCoordinator:
             if kind is DiskFull and not txn.ambiguous and not txn.key_commit_ts:
                 return txn.failure  # No intent exists, and a transaction record would only use up the reserve.
             refused = kind in (StartTsTooOld, DiskFull) and not txn.ambiguous
-            if kind in (ReadConflict, TxnAborted) or refused:  # a key is never written
+            if kind in (ReadConflict, TxnAborted) or refused:  # At least one key can never be prewritten.
                 yield Spawn(self._clean_up_aborted(txn))
                 return txn.failure
             return (yield from self._abort(txn))
-        assert len(txn.key_commit_ts) == len(txn.keys), "an attempt that is not over has a C_k for every key"
+        assert len(txn.key_commit_ts) == len(txn.keys), (
+            "a commit that has not failed must have a commit_ts for every key"
+        )
         commit_ts = max(txn.key_commit_ts.values())
-        if txn.reads_in_write_set or (commit_ts == txn.start_ts and not txn.ambiguous):  # C4
+        # Implicit commit: the reads need no refresh (rule C4).
+        if txn.reads_in_write_set or (commit_ts == txn.start_ts and not txn.ambiguous):
             if len(txn.keys) > QUERY_INTENT_CONCURRENCY:
                 yield Spawn(self._finalize_large(txn, commit_ts))
             elif self._enqueue_resolution(txn, commit_ts):
@@ -120,33 +128,33 @@ class TxnCoordinator:
     def _handle_first_replies(
         self, txn: CommitState, routes: Sequence[KeyRoute], replies: Sequence[Any]
     ) -> tuple[Coro[Any], ...]:
-        """The C_k that first copies brought, and flows that go on where one was answered in another way."""
-        rest = []
-        for (descriptor, node, some), reply in zip(routes, replies, strict=True):
+        """Record the successful first prewrites, and return coroutines that continue the others."""
+        retries = []
+        for (descriptor, node, key_slice), reply in zip(routes, replies, strict=True):
             if type(reply) is PrewriteResponse:
-                txn.key_commit_ts.update(zip(txn.keys[some], reply.key_commit_ts, strict=True))
+                txn.key_commit_ts.update(zip(txn.keys[key_slice], reply.key_commit_ts, strict=True))
                 continue
             if reply is None or type(reply) in ROUTING_ERRORS:
                 txn.ambiguous = txn.ambiguous or reply is None
                 self._router.record_failure(descriptor, node, reply)
                 reply = MOVED
-            rest.append(self._prewrite_batch(txn, txn.writes[some], reply))
-        return tuple(rest)
+            retries.append(self._prewrite_batch(txn, txn.writes[key_slice], reply))
+        return tuple(retries)
 
     def _prewrite_batch(self, txn: CommitState, writes: PrewriteItems, reply: Any = None) -> Coro[None]:
-        """One message, sent again until it is answered for good (F1, F2); cut anew when the range has been.
+        """Send one Prewrite until it succeeds or the commit fails (rules F1 and F2). Rebatch it if the range changes.
 
-        `reply` is that to a first copy, if one was sent.
+        `reply` is the reply to an attempt that the caller has already sent, if any.
         """
         router, min_commit_ts, result = self._router, txn.start_ts, None
         rpc_timeout = batch_timeout(len(txn.keys))
         while txn.failure is None:
             if reply is None:
-                message, left = txn.prewrite(writes, min_commit_ts), txn.deadline - router.now()
+                message, remaining = txn.prewrite(writes, min_commit_ts), txn.deadline - router.now()
                 result = yield from router.call(
-                    writes[0][0], message, left, result=result, follow_range_change=False, rpc_timeout=rpc_timeout
+                    writes[0][0], message, remaining, result=result, follow_range_change=False, rpc_timeout=rpc_timeout
                 )
-                reply = result.reply or AmbiguousCommit()  # silence to the end
+                reply = result.reply or AmbiguousCommit()  # There was no reply before the deadline.
                 txn.ambiguous = txn.ambiguous or result.ambiguous > 0
             match reply:
                 case PrewriteResponse(key_commit_ts):
@@ -154,7 +162,7 @@ class TxnCoordinator:
                         txn.key_commit_ts[key] = commit_ts
                     return
                 case TimestampPushed():
-                    # again: where a client has made up times, no tick is ever late enough
+                    # Pause if pushed again. After a client has forged a future timestamp, no fresh one is high enough.
                     if min_commit_ts > txn.start_ts:
                         yield Sleep(RETRY_DELAY_SECONDS_MIN)
                     min_commit_ts = (yield from router.get_timestamps()) or min_commit_ts
@@ -168,14 +176,15 @@ class TxnCoordinator:
                 case _ if reply is MOVED:
                     yield from run_in_batches(router, writes, write_key, write_size, partial(self._prewrite_batch, txn))
                     return
-                case _:  # Conflict, IsAborted, TooOld, DiskFull, or silence
+                case _:  # ReadConflict, TxnAborted, StartTsTooOld, DiskFull, or no reply
                     txn.fail(reply)
             reply = None
 
     def _should_abort(self, txn: CommitState, intent: Intent) -> Coro[bool]:
-        """C6: the range has waited, for an older attempt no longer than the grace.
+        """Return whether to abort after a Locked reply, rather than keep waiting (wait-die, rule C6).
 
-        One whose fate is certain waits for nobody: it only takes its time to be settled.
+        The range has already waited for the grace period. A transaction aborts if the intent's owner is older and still
+        undecided. An owner whose outcome is decided waits for nothing, so waiting for it cannot deadlock.
         """
         if self._router.now() >= txn.deadline:
             return True
@@ -189,7 +198,7 @@ class TxnCoordinator:
         return False
 
     def _commit_explicitly(self, txn: CommitState, commit_ts: int) -> Coro[Any]:
-        """C5: the check of V outside W at C, then the verdict, which is the commit."""
+        """Refresh the read set at `commit_ts`, then commit by writing the transaction record (rule C5)."""
         refreshed = yield from self._refresh(txn, commit_ts)
         if type(refreshed) is ReadConflict:
             yield Spawn(self._clean_up_aborted(txn))
@@ -199,7 +208,7 @@ class TxnCoordinator:
         return (yield from self._finalize(txn, commit_ts))
 
     def _refresh(self, txn: CommitState, commit_ts: int) -> Coro[Any]:
-        """Done, or the first thing that speaks against it."""
+        """Refresh the reads that are outside the write set. Returns Done, or the first failure."""
         reads = sorted(txn.reads.difference(txn.keys))
         batches = yield from self._router.batch_by_range(reads, bytes, unit_size, REFRESH_KEYS_MAX)
         coroutines = [self._refresh_keys(txn, commit_ts, each) for each in batches]
@@ -221,7 +230,7 @@ class TxnCoordinator:
         return next((each for each in replies if type(each) is not Done), Done())
 
     def _refresh_span(self, txn: CommitState, commit_ts: int, start: bytes, end: bytes) -> Coro[Any]:
-        """Range by range, and a part at a time."""
+        """Refresh a span range by range, in steps of bounded size."""
         router = self._router
         while start < end:
             descriptor = router.range_cache.find(start)
@@ -243,20 +252,20 @@ class TxnCoordinator:
     def _send_refresh(self, txn: CommitState, key: bytes, message: Refresh) -> Coro[Any]:
         router = self._router
         while True:
-            left = txn.deadline - router.now()
-            result = yield from router.call(key, message, left, follow_range_change=False)
+            remaining = txn.deadline - router.now()
+            result = yield from router.call(key, message, remaining, follow_range_change=False)
             reply = result.reply
             if type(reply) is not Locked or (yield from self._should_abort(txn, reply.intent)):
                 return reply
 
-    # -- the end -----------------------------------------------------------------------------------------------------
+    # -- Transaction record and intent resolution --------------------------------------------------------------------
 
     def _abort(self, txn: CommitState) -> Coro[Any]:
-        """F3: from here on only the verdict's reply is believed."""
+        """Request an aborted record. The record decides the outcome, which may still be a commit (rule F3)."""
         return (yield from self._finalize(txn, 0))
 
     def _finalize(self, txn: CommitState, commit_ts: int) -> Coro[Any]:
-        """Write the verdict (0: aborted), tell what then stands, and settle behind the caller's back."""
+        """Write the transaction record (0 for aborted), queue the intents for resolution, and return the outcome."""
         final_ts = yield from self._write_txn_record(txn, commit_ts, explicit=commit_ts > 0)
         if final_ts is None:
             return AmbiguousCommit()
@@ -273,44 +282,53 @@ class TxnCoordinator:
         return result.reply.commit_ts if type(result.reply) is TxnRecordResponse else None
 
     def _finalize_large(self, txn: CommitState, commit_ts: int) -> Coro[None]:
-        """After C4. It needs no verdict, but whoever meets an intent would look at all keys to learn its fate."""
+        """Write a record for a large implicit commit, then resolve its intents.
+
+        The commit does not need the record (rule C4). Without it, a request that meets an intent would have to query
+        every key to learn the outcome.
+        """
         self._resolving.add(txn.txn_id)
         yield from self._write_txn_record(txn, commit_ts)
         if self._enqueue_resolution(txn, commit_ts):
             yield from self._resolve_worker()
 
     def _clean_up_aborted(self, txn: CommitState) -> Coro[None]:
-        """After a reply that is for ever: the verdict aborted, and the intents go.
+        """Write an aborted record after a permanent failure, and remove the intents.
 
-        It is committed only where a client has used an id twice: then nothing here is ours.
+        The record can say committed only if a client has reused a transaction id. The intents are then left alone.
         """
         final_ts = yield from self._write_txn_record(txn, 0)
         if final_ts == 0 and self._enqueue_resolution(txn, final_ts):
             yield from self._resolve_worker()
 
     def _enqueue_resolution(self, txn: CommitState, commit_ts: int) -> bool:
-        """It is to be settled; whether somebody has to begin with that, since too few are at it."""
+        """Queue a transaction's intents for resolution. Returns whether the caller should start another worker."""
         self._resolving.add(txn.txn_id)
         self._resolve_queue.append((FinalizedTxn(txn.keys, txn.txn_id, txn.start_ts, commit_ts), RESOLVE_ATTEMPTS))
         return self._resolve_workers < RESOLVE_WORKERS_MAX
 
     def _resolve_worker(self) -> Coro[None]:
-        """Behind the callers' backs: what is decided is settled, together where many come at once.
+        """Resolve the intents of queued transactions in batches, until the queue is empty.
 
-        Where a range of W is away only we know that all intents were there (C4): the verdict tells whoever meets one.
+        If a range is unavailable, only this coordinator may know that all prewrites succeeded (rule C4). After the
+        first failure it therefore writes a transaction record, so that the other intents can still be resolved.
         """
         self._resolve_workers += 1
         while self._resolve_queue:
-            some, self._resolve_queue = (
+            batch, self._resolve_queue = (
                 self._resolve_queue[:RESOLVE_BATCH_TXNS],
                 self._resolve_queue[RESOLVE_BATCH_TXNS:],
             )
-            left = {each.txn_id for each in (yield from self._resolver.resolve_all([each for each, _ in some]))}
-            again = [(each, tries - 1) for each, tries in some if each.txn_id in left and tries > 1]
-            for each, tries in again:
-                if each.commit_ts and tries == RESOLVE_ATTEMPTS - 1:
+            failed_ids = {each.txn_id for each in (yield from self._resolver.resolve_all([each for each, _ in batch]))}
+            retries = [
+                (each, attempts_left - 1)
+                for each, attempts_left in batch
+                if each.txn_id in failed_ids and attempts_left > 1
+            ]
+            for each, attempts_left in retries:
+                if each.commit_ts and attempts_left == RESOLVE_ATTEMPTS - 1:
                     yield Spawn(self._write_txn_record(each, each.commit_ts))
-            self._resolving.difference_update([each.txn_id for each, _ in some])
-            self._resolving.update([each.txn_id for each, _ in again])
-            self._resolve_queue += again
+            self._resolving.difference_update([each.txn_id for each, _ in batch])
+            self._resolving.update([each.txn_id for each, _ in retries])
+            self._resolve_queue += retries
         self._resolve_workers -= 1

@@ -1,15 +1,14 @@
-"""Settling somebody's intent (X1 to X5), and learning what became of an attempt.
+"""Intent resolution and transaction status recovery (rules X1 to X5).
 
-Owns `Settling`: flows that any node or client may run, many at once, again and again (X5). The waiter's own clock
-counts the owner's patience; no two clocks are compared. Does not own an attempt that is being carried out
-(txn/coordinator/coordinator.py) nor the commands (txn/requests/resolve.py). Read next: txn/coordinator/coordinator.py.
+Any node or client may run these coroutines, concurrently and repeatedly (rule X5). The liveness timeout is measured on
+the waiter's own clock, so no two clocks are compared.
 
-    X1 ask the primary's range for the verdict ── there ──▶ it is final: settle
-       none, intent stands ─▶ X2 ask every key of W ── all there, implicit ──▶ write committed(max C_k)
-                                 │ one missing              │ all there, explicit
-                                 ▼                          ▼
-                              X3 patience; bar the key   X3 patience; write aborted
-       none, no intent ────▶ X4 the same, the primary being the missing key
+    State of the transaction                       Action
+    the primary has a record or a version          resolve the intent accordingly (X1)
+    every key has an intent, implicit commit       write a committed record at the highest timestamp (X2)
+    every key has an intent, refresh required      wait for the liveness timeout, write an aborted record (X3)
+    a key has no intent                            wait, write a rollback record on that key, then abort (X3)
+    the primary has no intent                      the same, with the primary as the missing key (X4)
 """
 
 from collections import deque
@@ -42,19 +41,23 @@ from argosy.txn.protocol.replies import (
 from argosy.txn.requests.read import CheckTxnStatus, QueryIntent, ScanIntents
 from argosy.txn.requests.resolve import PutTxnRecord, ResolveIntents, RollbackKey
 
-STATUS_TIMEOUT_SECONDS = 15.0  # for learning one attempt's fate; who waits longer begins again at the first rule
-RESOLVE_TIMEOUT_SECONDS = 5.0  # for one message of a settler; longer than an election
-RESOLVE_RETRY_SECONDS = 0.1  # after a try that settled nothing
-RESOLVE_POLL_SECONDS = 0.02  # between two looks whether another flow is done with an attempt
-QUERY_INTENT_CONCURRENCY = 512  # keys of W asked at the same time
-KEYS_PER_LIVENESS_PERIOD = 30_000  # of W: for each so many the owner is given his time once more
-EAGER_RESOLVE_THRESHOLD = 16  # of W: the others are left to their owner, and if he died to whoever meets them
-ORPHANS_MAX = 64  # attempts remembered of which an intent was met after the one that names W had gone
+STATUS_TIMEOUT_SECONDS = 15.0  # for determining one transaction's status; a waiter then starts over
+RESOLVE_TIMEOUT_SECONDS = 5.0  # for one request of the resolver; longer than an election
+RESOLVE_RETRY_SECONDS = 0.1  # the pause after an attempt that resolved nothing
+RESOLVE_POLL_SECONDS = 0.02  # how often to check whether another coroutine has finished with a transaction
+QUERY_INTENT_CONCURRENCY = 512  # keys of the write set that are queried at once
+KEYS_PER_LIVENESS_PERIOD = 30_000  # The owner gets one more liveness timeout for each this many keys that it writes.
+# A write set larger than this is resolved as a whole. In a smaller one, the other intents are left to their owner or to
+# the requests that meet them.
+EAGER_RESOLVE_THRESHOLD = 16
+# How many transactions to remember that had an intent left after their primary intent, which lists the write set, was
+# gone.
+ORPHANS_MAX = 64
 
 
 @dataclass(frozen=True, slots=True)
 class FinalizedTxn:
-    """An attempt whose fate is certain: C, or 0 for aborted. `keys` are W, or what is known of it."""
+    """A transaction with a final outcome. `commit_ts` is 0 if it aborted. `keys` is the known part of its write set."""
 
     keys: tuple[bytes, ...]
     txn_id: bytes
@@ -62,12 +65,12 @@ class FinalizedTxn:
     commit_ts: int
 
 
-ResolveItem = tuple[bytes, FinalizedTxn]  # a key that is to be settled, and by which attempt
+ResolveItem = tuple[bytes, FinalizedTxn]  # a key to resolve, and the transaction that wrote it
 
 
 @dataclass(frozen=True, slots=True)
 class _WriteSetStatus:
-    """X2: the least key of W that has neither intent nor version (None: all have), and the largest C_k."""
+    """The lowest written key with neither an intent nor a version (or None), and the keys' highest timestamp."""
 
     missing_key: bytes | None
     commit_ts: int
@@ -82,12 +85,12 @@ def _item_size(item: ResolveItem) -> int:
 
 
 class IntentResolver:
-    """Settles through a router. `patience` is X3's: time, not safety.
+    """A resolver of other transactions' intents. `liveness_timeout` affects only latency, not safety (rule X3).
 
-    1. `_met` are the attempts for which a flow is at work here. Others that have met one of their intents wait for it:
-       it may learn the fate of 100,000 keys, and settle them all.
-    2. `_orphans` are the last attempts of which an intent was met here while nobody could name their W. Where it is the
-       only one its owner is just done; who meets another one looks for more of them.
+    1. `_in_progress` holds the transactions that a coroutine is resolving here. Others that meet an intent of the same
+       transaction wait for that coroutine, which may query and resolve 100,000 keys.
+    2. `_orphans` holds recent transactions whose intent was met when their write set was unknown. One such intent
+       usually means that its owner was just finishing. A second one triggers a scan for more.
     """
 
     def __init__(self, router: Router, liveness_timeout: float = TXN_LIVENESS_SECONDS) -> None:
@@ -97,9 +100,10 @@ class IntentResolver:
         self._orphans: deque[bytes] = deque(maxlen=ORPHANS_MAX)
 
     def resolve(self, intent: Intent) -> Coro[None]:
-        """Turn the intent into a version, or remove it; ends without having done so where nobody answers.
+        """Commit or remove an intent. Returns without doing so if a range does not respond.
 
-        Then the others of a large W, while whoever waits for this one goes on: a scan would meet one after the other.
+        For a large write set, this then resolves the other intents too, while the waiting request proceeds. A scan
+        would otherwise stop at each of them in turn.
         """
         txn_id = intent.txn_id
         while txn_id in self._in_progress:
@@ -117,15 +121,15 @@ class IntentResolver:
                 return
         finally:
             self._in_progress.discard(txn_id)
-        yield Sleep(RESOLVE_RETRY_SECONDS)  # who waits for this would begin at once again, and again
+        yield Sleep(RESOLVE_RETRY_SECONDS)  # Without a pause, the waiting request would retry in a tight loop.
 
     def _resolve_orphans(self, key: bytes, txn: FinalizedTxn) -> Coro[None]:
-        """Settle what else of the attempt stands in this range from the key on, as long as there is some."""
+        """Resolve the transaction's other intents in this range from `key` on, until a page contains none."""
         start: bytes | None = key
         while start is not None:
             reply = yield from self._call(start, ScanIntents(start, INTENT_SCAN_KEYS_MAX, txn.start_ts))
-            found = reply.intents if type(reply) is ScanIntentsResponse else ()
-            keys = tuple([each.key for each in found if each.txn_id == txn.txn_id])
+            intents = reply.intents if type(reply) is ScanIntentsResponse else ()
+            keys = tuple([each.key for each in intents if each.txn_id == txn.txn_id])
             if not keys or (yield from self.resolve_all([replace(txn, keys=keys)])):
                 return
             start = reply.resume_key
@@ -138,98 +142,97 @@ class IntentResolver:
         liveness_timeout: float = TXN_LIVENESS_SECONDS,
         timeout: float = STATUS_TIMEOUT_SECONDS,
     ) -> Coro[FinalizedTxn | None]:
-        """The attempt that began at `start` with its final verdict, written here if need be, and W while the primary's
-        intent stands.
+        """Return a transaction's final outcome, writing its transaction record if necessary.
 
-        None: somebody did not answer in about `seconds`, or the verdict was collected (F5). Nothing but a verdict is
-        ever believed.
+        The result includes the write set if the primary's intent still exists. Returns None if a range did not respond
+        within about `timeout`, or if the record may have been garbage collected (rule F5). The outcome always comes
+        from the primary's range, never from the intents alone.
         """
         router, started_at = self._router, self._router.now()
-        wait = min(WAIT_DIE_GRACE_SECONDS, liveness_timeout)  # an owner at work mostly needs no help
+        wait = min(WAIT_DIE_GRACE_SECONDS, liveness_timeout)  # A live owner usually finishes without help.
         while (remaining := started_at + timeout - router.now()) > 0:
             query = CheckTxnStatus(primary, txn_id, start_ts, wait)
             status = yield from self._call(primary, query, remaining, RPC_TIMEOUT_SECONDS + wait)
             if type(status) is not TxnStatusResponse:
                 return None
-            txn = FinalizedTxn(
-                () if status.intent is None else status.intent.write_keys, txn_id, start_ts, status.commit_ts or 0
-            )
+            intent = status.intent
+            txn = FinalizedTxn(() if intent is None else intent.write_keys, txn_id, start_ts, status.commit_ts or 0)
             if status.commit_ts is not None:
                 return txn
-            # many keys take long
+            # A large transaction gets more time.
             deadline = started_at + liveness_timeout * (1 + len(txn.keys) // KEYS_PER_LIVENESS_PERIOD)
-            patient = min(liveness_timeout, TXN_LIVENESS_SECONDS_MAX, max(0.0, deadline - router.now()))
-            if patient > 0 and len(txn.keys) > QUERY_INTENT_CONCURRENCY:
-                wait = patient  # its owner writes a verdict sooner than all of them are looked at
+            wait_left = min(liveness_timeout, TXN_LIVENESS_SECONDS_MAX, max(0.0, deadline - router.now()))
+            if wait_left > 0 and len(txn.keys) > QUERY_INTENT_CONCURRENCY:
+                wait = wait_left  # The owner will write a record sooner than all keys can be queried.
                 continue
-            seen = (
-                _WriteSetStatus(primary, 0)
-                if status.intent is None
-                else (yield from self._query_write_set(status.intent))
-            )
-            if seen is None:
+            write_set = _WriteSetStatus(primary, 0) if intent is None else (yield from self._query_write_set(intent))
+            if write_set is None:
                 return None
-            implicit = status.intent is not None and (status.intent.reads_in_write_set or seen.commit_ts == start_ts)
-            if seen.missing_key is None and implicit:  # X2
-                return (yield from self._write_txn_record(primary, replace(txn, commit_ts=seen.commit_ts)))
-            if patient > 0:
-                wait = patient
+            implicit = intent is not None and (intent.reads_in_write_set or write_set.commit_ts == start_ts)
+            if write_set.missing_key is None and implicit:  # The transaction is implicitly committed (rule X2).
+                return (yield from self._write_txn_record(primary, replace(txn, commit_ts=write_set.commit_ts)))
+            if wait_left > 0:
+                wait = wait_left
                 continue
-            if seen.missing_key is None:  # X3, explicit: only its owner could have committed it
+            if write_set.missing_key is None:  # Only the owner could have committed it explicitly (rule X3).
                 return (yield from self._write_txn_record(primary, txn))
-            # X3; X4 where it is the primary
-            rollback = RollbackKey(seen.missing_key, txn_id, start_ts, seen.missing_key == primary)
-            reply = yield from self._call(seen.missing_key, rollback)
+            # Prevent the missing prewrite (rule X3, or X4 for the primary).
+            rollback = RollbackKey(write_set.missing_key, txn_id, start_ts, write_set.missing_key == primary)
+            reply = yield from self._call(write_set.missing_key, rollback)
             if type(reply) is RolledBack:
                 return (yield from self._write_txn_record(primary, txn))
-            if type(reply) is not RollbackRefused:
+            if type(reply) is not RollbackRefused:  # A refusal means that the intent has arrived, so check again.
                 return None
-            # It has come meanwhile: look again.
         return None
 
     def resolve_all(self, txns: Sequence[FinalizedTxn]) -> Coro[list[FinalizedTxn]]:
-        """Settle the keys of attempts, one message a range for all of them; those of which somebody did not answer.
+        """Resolve the intents of several transactions, batched by range. Returns the transactions that failed.
 
-        The primary is the least key, so it goes last, after all others of its attempt are done (X4).
+        A transaction's primary, which is its first key, is resolved only after all its other keys (rule X4).
         """
-        others = [(key, each) for each in txns for key in each.keys[1:]]
-        failed = set((yield from self._resolve_items(others)) if others else ())
+        secondaries = [(key, each) for each in txns for key in each.keys[1:]]
+        failed = set((yield from self._resolve_items(secondaries)) if secondaries else ())
         primaries = [(each.keys[0], each) for each in txns if each.txn_id not in failed]
         failed.update((yield from self._resolve_items(primaries)))
         return [each for each in txns if each.txn_id in failed]
 
     def _resolve_items(self, items: list[ResolveItem]) -> Coro[list[bytes]]:
-        """The ids of attempts of which not all of these rows are settled."""
+        """Resolve the items, and return the ids of the transactions for which that failed."""
         items.sort(key=_item_key)
-        settle = partial(self._resolve_batch, rpc_timeout=batch_timeout(len(items)))
-        failed = yield from run_in_batches(self._router, items, _item_key, _item_size, settle)
+        resolve_batch = partial(self._resolve_batch, rpc_timeout=batch_timeout(len(items)))
+        failed = yield from run_in_batches(self._router, items, _item_key, _item_size, resolve_batch)
         return [txn_id for each in failed for txn_id in each]
 
     def _resolve_batch(self, items: Sequence[ResolveItem], rpc_timeout: float) -> Coro[list[bytes]]:
-        """One message; after a split, or where the safe point refuses one of them, one for each half, and so on.
+        """Resolve the items with one request, and return the ids of the transactions for which that failed.
 
-        `patience` is for all that goes with it, which may come before it in the same range.
+        The batch is halved recursively after a split, on a full disk, or if the safe point rejects one of its
+        transactions. `rpc_timeout` also covers the sibling batches, which may be ahead of this one in the same range.
         """
-        keys, commits = tuple([key for key, _ in items]), tuple([each.commit_ts for _, each in items])
-        starts = [each.start_ts for _, each in items]
-        message = ResolveIntents(keys, b"".join([each.txn_id for _, each in items]), commits, min(starts))
-        alone, timeout = len(items) == 1, RESOLVE_TIMEOUT_SECONDS + rpc_timeout
+        keys, commit_timestamps = tuple([key for key, _ in items]), tuple([each.commit_ts for _, each in items])
+        start_timestamps = [each.start_ts for _, each in items]
+        message = ResolveIntents(
+            keys, b"".join([each.txn_id for _, each in items]), commit_timestamps, min(start_timestamps)
+        )
+        is_single, timeout = len(items) == 1, RESOLVE_TIMEOUT_SECONDS + rpc_timeout
         result = yield from self._router.call(
-            items[0][0], message, timeout, follow_range_change=alone, rpc_timeout=rpc_timeout
+            items[0][0], message, timeout, follow_range_change=is_single, rpc_timeout=rpc_timeout
         )
         if type(result.reply) is Done:
             return []
-        if type(result.reply) is DiskFull and not alone:
+        if type(result.reply) is DiskFull and not is_single:
             first = yield from self._resolve_batch(items[: len(items) // 2], rpc_timeout)
             return first + (yield from self._resolve_batch(items[len(items) // 2 :], rpc_timeout))
-        if result.reply is MOVED or (type(result.reply) is StartTsTooOld and max(starts) > min(starts)):
+        if result.reply is MOVED or (
+            type(result.reply) is StartTsTooOld and max(start_timestamps) > min(start_timestamps)
+        ):
             halves = items[: len(items) // 2], items[len(items) // 2 :]
             failed = yield from Gather(tuple(self._resolve_batch(each, rpc_timeout) for each in halves))
             return [txn_id for each in failed for txn_id in each]
         return [each.txn_id for _, each in items]
 
     def _query_write_set(self, intent: Intent) -> Coro[_WriteSetStatus | None]:
-        """X2's look at every key of W."""
+        """Query every key of the primary intent's write set (rule X2). Returns None if a query fails."""
         commit_ts, keys = intent.commit_ts, [key for key in intent.write_keys if key != intent.primary]
         for index in range(0, len(keys), QUERY_INTENT_CONCURRENCY):
             batch = keys[index : index + QUERY_INTENT_CONCURRENCY]
@@ -242,11 +245,11 @@ class IntentResolver:
                 if not reply.commit_ts:
                     return _WriteSetStatus(key, 0)
                 commit_ts = max(commit_ts, reply.commit_ts)
-            yield Sleep(0.0)  # where all is known here, it is answered at once: so many are enough for a step
+            yield Sleep(0.0)  # End the step, because local ranges answer without yielding to the event loop.
         return _WriteSetStatus(None, commit_ts)
 
     def _write_txn_record(self, primary: bytes, txn: FinalizedTxn) -> Coro[FinalizedTxn | None]:
-        """Write a verdict through the log, and believe only what then stands."""
+        """Propose a transaction record, and return the outcome that is actually stored, or None on failure."""
         reply = yield from self._call(primary, PutTxnRecord(primary, txn.txn_id, txn.start_ts, txn.commit_ts, False))
         return replace(txn, commit_ts=reply.commit_ts) if type(reply) is TxnRecordResponse else None
 

@@ -1,1 +1,9 @@
-"""The evaluation package."""
+"""Evaluation of requests against a range's MVCC data and leader state.
+
+This code is separate from the request classes in `txn/requests/` so that mypyc can compile it. mypyc cannot compile
+modules that define msgspec structs.
+
+- `read`: point reads and scans.
+- `put`: autocommit puts.
+- `intents`: prewrites, waiting for intents, and intent resolution.
+"""

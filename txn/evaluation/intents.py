@@ -1,8 +1,4 @@
-"""Intents, where they land (C3) and where they are settled (X5), and who waits for one (C6).
-
-Apart from the messages that bring them (txn/requests/write.py, txn/requests/resolve.py), since those are never compiled. Does not own
-rows (ranges/state/mvcc.py) nor leader memory (ranges/state/timestamp_cache.py). Read next: txn/requests/resolve.py.
-"""
+"""Evaluation of prewrites (rule C3), waiting for intents (rule C6) and intent resolution (rule X5)."""
 
 from collections.abc import Callable, Hashable, Sequence
 from typing import Any
@@ -23,19 +19,20 @@ PrewriteFields = tuple[
 BatchBuilder = Callable[[Sequence[Any]], tuple[bytes, Any]]
 PrewriteError = TxnAborted | ReadConflict | Locked | TimestampPushed
 
-_ERROR_PRECEDENCE = (TxnAborted, ReadConflict, Locked, TimestampPushed)  # in the order in which they are told
+# If keys fail in different ways, the reply is the first of these.
+_ERROR_PRECEDENCE = (TxnAborted, ReadConflict, Locked, TimestampPushed)
 
 
-# -- waiting -------------------------------------------------------------------------------------------------------
+# -- Waiting ---------------------------------------------------------------------------------------------------------
 
 
 def is_older(priority: int, txn_id: bytes, intent: Intent) -> bool:
-    """C6: is this attempt older than the intent's, so that it may wait for it?"""
+    """Return whether this transaction is older than the intent's owner, and so may wait for it (rule C6)."""
     return (priority, txn_id) < (intent.priority, intent.txn_id)
 
 
 def locked_result(machine: RangeStateMachine, intent: Intent, timeout: float = INTENT_WAIT_SECONDS) -> ApplyResult:
-    """Refuse because of an intent; a leader holds the reply back until it has seen to the settling."""
+    """Return a Locked result. The leader delays the reply until the intent is resolved or `timeout` passes."""
     wait = None if machine.leader_state is None else machine.wait_for_intent(intent, timeout)
     return ApplyResult(Locked(intent), wait=wait)
 
@@ -43,20 +40,23 @@ def locked_result(machine: RangeStateMachine, intent: Intent, timeout: float = I
 def wait_or_die(
     machine: RangeStateMachine, intent: Intent, priority: int, txn_id: bytes, request: Request, now: float
 ) -> Answer | Wait:
-    """C6 for an attempt that holds intents: wait for a younger one; for an older one until the grace is over."""
+    """Apply wait-die for a transaction that holds intents (rule C6).
+
+    It waits for a younger owner. It waits for an older owner only during the grace period, and then gets Locked.
+    """
     if is_older(priority, txn_id, intent):
         return machine.wait_for_intent(intent)
     remaining = request.arrived_at + WAIT_DIE_GRACE_SECONDS - now
     return machine.wait_for_intent(intent, remaining) if remaining > 0 else Answer(Locked(intent))
 
 
-# -- landing -------------------------------------------------------------------------------------------------------
+# -- Prewrites -------------------------------------------------------------------------------------------------------
 
 
 def admit_prewrite(
     machine: RangeStateMachine, request: Request, now: float, prewrite: PrewriteFields, build_batch: BatchBuilder
 ) -> Proposal | Answer | Wait:
-    """F4, C6, a C_k for each key."""
+    """Admit a prewrite on the leader: check the GC bound (F4), wait for intents (C6), and choose each commit_ts."""
     txn_id, start_ts, priority, min_commit_ts, writes, _, _, _ = prewrite
     if machine.min_start_ts >= start_ts:
         return Answer(StartTsTooOld(0))
@@ -75,32 +75,32 @@ def admit_prewrite(
 
 
 def apply_prewrite(machine: RangeStateMachine, prewrite: PrewriteFields, key_commit_ts: Sequence[int]) -> ApplyResult:
-    """C3's checks in their order for each key; then all of its intents, or none. The reply is the C_k, or why not."""
+    """Check every key, then write all the intents or none (rule C3). The reply is their timestamps, or an error."""
     txn_id, start_ts, priority, _, writes, primary, keys, reads_in_write_set = prewrite
     if machine.min_start_ts >= start_ts:
         return ApplyResult(StartTsTooOld(0))
     aborted = machine.start <= primary < machine.end and machine.mvcc.get_txn_record(primary, txn_id) == 0
     assigned: list[int] = []
     errors: list[PrewriteError] = []
-    for (key, _, was_read), chosen in zip(writes, key_commit_ts, strict=True):
-        outcome = _check_key(machine, txn_id, start_ts, key, was_read, chosen, aborted)
+    for (key, _, was_read), commit_ts in zip(writes, key_commit_ts, strict=True):
+        outcome = _check_key(machine, txn_id, start_ts, key, was_read, commit_ts, aborted)
         if isinstance(outcome, int):
             assigned.append(outcome)
         else:
             errors.append(outcome)
     if errors:
         return _error_result(machine, priority, txn_id, min(errors, key=_error_rank))
-    for place, chosen in enumerate(key_commit_ts):
-        if not assigned[place]:
-            assigned[place] = chosen
-            key, value, _ = writes[place]
+    for index, commit_ts in enumerate(key_commit_ts):
+        if not assigned[index]:
+            assigned[index] = commit_ts
+            key, value, _ = writes[index]
             is_primary = key == primary
             intent = Intent(
                 key,
                 txn_id,
                 start_ts,
                 priority,
-                chosen,
+                commit_ts,
                 primary,
                 keys if is_primary else (),
                 reads_in_write_set and is_primary,
@@ -112,7 +112,7 @@ def apply_prewrite(machine: RangeStateMachine, prewrite: PrewriteFields, key_com
 def _check_key(
     machine: RangeStateMachine, txn_id: bytes, start_ts: int, key: bytes, was_read: bool, commit_ts: int, aborted: bool
 ) -> int | PrewriteError:
-    """What one key says: the C_k that it already has, 0 for a place to put the intent, or why not."""
+    """Return the key's timestamp if this transaction already wrote it, 0 if it can be written, or an error."""
     own_commit_ts, rolled_back, row, latest_ts = machine.mvcc.check_write(encode_key(key), txn_id, start_ts)
     if row is not None and row[:TXN_ID_BYTES] == txn_id:
         return decode_intent(key, row).commit_ts
@@ -144,7 +144,10 @@ def _error_rank(error: PrewriteError) -> int:
 def apply_prewrites(
     machine: RangeStateMachine, prewrites: Sequence[PrewriteFields], key_commit_ts: Sequence[int]
 ) -> ApplyResult:
-    """Each by itself, in order; `commits` are the C_k of all their keys. The reply holds that of each."""
+    """Apply a batch of prewrites independently, in order. The reply is the list of their replies.
+
+    `key_commit_ts` holds the timestamps of all their keys, concatenated.
+    """
     replies: list[Any] = []
     waits: dict[int, Wait] = {}
     first = 0
@@ -161,23 +164,28 @@ def apply_prewrites(
 def release_prewrites(
     leader_state: RangeLeaderState, prewrites: Sequence[PrewriteFields], key_commit_ts: Sequence[int]
 ) -> Sequence[bytes]:
-    """Give back all of their keys, each at its own C_k; those that somebody waits for."""
+    """Remove the keys of the prewrites from the in-flight writes. Returns the keys that have waiters."""
     keys = [key for prewrite in prewrites for key, _, _ in prewrite[4]]
-    return [key for key, chosen in zip(keys, key_commit_ts, strict=True) if leader_state.release_write(key, chosen)]
+    return [
+        key for key, commit_ts in zip(keys, key_commit_ts, strict=True) if leader_state.release_write(key, commit_ts)
+    ]
 
 
-# -- settling ------------------------------------------------------------------------------------------------------
+# -- Resolution ------------------------------------------------------------------------------------------------------
 
 
 def resolve_intents(
     machine: RangeStateMachine, keys: Sequence[bytes], txn_ids: bytes, key_commit_ts: Sequence[int]
 ) -> list[Hashable]:
-    """Intents become versions at their `commits`, or (0) go; whom to wake. One that is not there is settled already."""
-    wakes: list[Hashable] = []
-    place = 0
+    """Commit each intent at its timestamp, or remove it if that is 0. Returns the tokens of the waiters to wake.
+
+    A key without an intent of its transaction has already been resolved.
+    """
+    wake_tokens: list[Hashable] = []
+    offset = 0
     for key, commit_ts in zip(keys, key_commit_ts, strict=True):
-        txn_id = txn_ids[place : place + TXN_ID_BYTES]
-        place += TXN_ID_BYTES
+        txn_id = txn_ids[offset : offset + TXN_ID_BYTES]
+        offset += TXN_ID_BYTES
         if machine.mvcc.resolve_intent(key, txn_id, commit_ts):
-            wakes += machine.intent_wake_tokens(key, txn_id)
-    return wakes
+            wake_tokens += machine.intent_wake_tokens(key, txn_id)
+    return wake_tokens

@@ -1,8 +1,4 @@
-"""What a one-shot put does where it lands (C2a): its checks, in their order.
-
-Apart from the messages that bring puts (txn/requests/put.py), since those are never compiled. Does not own rows
-(ranges/state/mvcc.py) nor leader memory (ranges/state/timestamp_cache.py). Read next: txn/requests/put.py.
-"""
+"""Evaluation of autocommit puts and deletes (rule C2a)."""
 
 from collections import Counter
 from collections.abc import Callable, Sequence
@@ -25,7 +21,10 @@ def admit_put(
     key: bytes,
     build_batch: Callable[[Sequence[Any]], tuple[bytes, Any]],
 ) -> Proposal | Answer | Wait:
-    """F4 by `born`, C6, C_k; S and A are the request's tick."""
+    """Admit a put on the leader: check the GC bound (rule F4), wait for any intent, and choose commit_ts.
+
+    The request's timestamp serves as both start_ts and min_commit_ts. The GC bound is compared with `created_ts`.
+    """
     request_ts = request.ts
     if created_ts <= machine.min_start_ts and machine.min_start_ts:
         return Answer(StartTsTooOld(request_ts))
@@ -49,7 +48,7 @@ def apply_put(
     commit_ts: int,
     request_ts: int,
 ) -> ApplyResult:
-    """A put that is alone in its entry."""
+    """Apply a put that has its own log entry."""
     outcome = _evaluate_put(machine, txn_id, created_ts, key, value, commit_ts, None)
     return (
         ApplyResult(Committed(outcome) if outcome else StartTsTooOld(request_ts))
@@ -66,14 +65,14 @@ def apply_puts(
     keys: Sequence[bytes],
     values: Sequence[bytes | None],
 ) -> ApplyResult:
-    """Each by itself. The reply holds for each the C at which it stands, 0 if it is too old, or why not."""
+    """Apply a batch of puts independently. The reply lists each one's commit_ts, 0 if it is too old, or its error."""
     writers = _prefetch_writers(machine, created_timestamps, keys)
     replies: list[Any] = []
     waits: dict[int, Wait] = {}
-    for key, value, created_ts, chosen in zip(keys, values, created_timestamps, key_commit_ts, strict=True):
+    for key, value, created_ts, commit_ts in zip(keys, values, created_timestamps, key_commit_ts, strict=True):
         index = len(replies)
         txn_id = txn_ids[index * TXN_ID_BYTES : (index + 1) * TXN_ID_BYTES]
-        outcome = _evaluate_put(machine, txn_id, created_ts, key, value, chosen, writers.get(key))
+        outcome = _evaluate_put(machine, txn_id, created_ts, key, value, commit_ts, writers.get(key))
         if isinstance(outcome, int):
             replies.append(outcome)
         else:
@@ -86,7 +85,10 @@ def apply_puts(
 def _prefetch_writers(
     machine: RangeStateMachine, created_timestamps: Sequence[int], keys: Sequence[bytes]
 ) -> dict[bytes, dict[bytes, int]]:
-    """One look for all puts of a key: the more clients put it, the more versions has each to look through."""
+    """Look up the recent writers of each key that occurs more than once in the batch.
+
+    A hot key has many recent versions, and each put would otherwise search all of them for its own id.
+    """
     if len(set(keys)) == len(keys):
         return {}
     repeated = {key for key, count in Counter(keys).items() if count > 1}
@@ -105,9 +107,9 @@ def _evaluate_put(
     commit_ts: int,
     writers: dict[bytes, int] | None,
 ) -> int | ApplyResult:
-    """C2's checks in their order, where V is empty: the C at which the put stands, 0 if it is too old, or why not.
+    """Check and apply one put, in the order of rule C2. Returns its commit_ts, 0 if it is too old, or an error.
 
-    `writers` are the attempts whose versions were looked at already: all from `born` on.
+    `writers`, if given, maps the ids of all transactions that wrote the key since `created_ts` to their timestamps.
     """
     if created_ts <= machine.min_start_ts and machine.min_start_ts:
         return 0

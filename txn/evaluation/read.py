@@ -1,8 +1,4 @@
-"""What reads see where they land (R1 to R4): the values of some keys, and the rows of a span.
-
-Apart from the messages that ask (txn/requests/read.py), since those are never compiled. Does not own rows (ranges/state/mvcc.py)
-nor leader memory (ranges/state/timestamp_cache.py). Read next: txn/requests/read.py.
-"""
+"""Evaluation of point reads and scans against a range's MVCC data (rules R1 to R4)."""
 
 from dataclasses import dataclass
 
@@ -16,12 +12,15 @@ from argosy.txn.protocol.replies import ReadResponse
 
 
 def evaluate_read(machine: RangeStateMachine, request: Request, keys: tuple[bytes, ...], read_ts: int) -> Answer | Wait:
-    """R1 to R4 for each key, on the leader; in which order does not matter, since it is all one step (L4)."""
+    """Read keys on the leader: wait for in-flight writes and intents, and update the timestamp cache.
+
+    Rules R1 to R4 can be applied in any order here, because the function runs in one step (rule L4).
+    """
     leader_state = machine.active_leader_state
     request.keys_scanned = len(keys)
     result = read_values(machine, keys, read_ts)
-    looked_at = keys.index(result.key) + 1 if isinstance(result, Intent) else len(result)
-    for key in keys[:looked_at]:
+    keys_read = keys.index(result.key) + 1 if isinstance(result, Intent) else len(result)
+    for key in keys[:keys_read]:
         if leader_state.in_flight and leader_state.is_blocked(key, read_ts):
             return machine.wait_for_write(key)
         leader_state.record_read(key, read_ts)
@@ -29,7 +28,10 @@ def evaluate_read(machine: RangeStateMachine, request: Request, keys: tuple[byte
 
 
 def read_values(machine: RangeStateMachine, keys: tuple[bytes, ...], read_ts: int) -> tuple[bytes | None, ...] | Intent:
-    """R4 for the keys, or the first of them that fill a reply; an intent for which R3 has to be carried out first."""
+    """Return the values at `read_ts` (rule R4), or an intent that must be resolved first (rule R3).
+
+    The result covers only a prefix of `keys` if the values reach the size limit of a reply.
+    """
     result: list[bytes | None] = []
     bytes_left = READ_BYTES_MAX
     for key in keys:
@@ -46,7 +48,7 @@ def read_values(machine: RangeStateMachine, keys: tuple[bytes, ...], read_ts: in
 
 @dataclass(slots=True)
 class ScanResult:
-    """A scan on its way: the rows found, the intent that ended it, and where it is to go on."""
+    """The rows that a scan found, the intent that stopped it if any, and the key at which to resume."""
 
     rows: list[tuple[bytes, bytes]]
     intent: Intent | None = None
@@ -57,24 +59,26 @@ class ScanResult:
 def scan_span(
     machine: RangeStateMachine, first: bytes, last: bytes, read_ts: int, limit: int, bytes_max: int, reverse: bool
 ) -> ScanResult:
-    """R3 and R4 for the rows of a span, as far as one reply goes."""
+    """Scan a span at `read_ts` until it ends, a reply limit is reached, or an intent blocks it (rules R3, R4)."""
     limit = min(limit or SCAN_ROWS_MAX, SCAN_ROWS_MAX)
     bytes_left = min(bytes_max or SCAN_BYTES_MAX, SCAN_BYTES_MAX)
-    mvcc, result, before, keys_scanned = machine.mvcc, ScanResult([]), b"", 0
-    seek = version_suffix(read_ts)
-    for keys_scanned, (each, suffix, row) in enumerate(mvcc.scan_keys(encode_key(first), encode_key(last), reverse)):
+    mvcc, result, previous_prefix, keys_scanned = machine.mvcc, ScanResult([]), b"", 0
+    read_suffix = version_suffix(read_ts)
+    for keys_scanned, (prefix, suffix, row) in enumerate(mvcc.scan_keys(encode_key(first), encode_key(last), reverse)):
         if keys_scanned and (len(result.rows) >= limit or bytes_left <= 0 or keys_scanned >= SCAN_KEYS_VISITED_MAX):
-            result.resume_key = decode_key(before) if reverse else decode_key(each)
+            result.resume_key = decode_key(previous_prefix) if reverse else decode_key(prefix)
             break
-        before = each
-        key = decode_key(each)
-        if suffix[0] == VERSION_KIND and suffix >= seek:
-            intent, value = None, None if row[0] else row[VERSION_VALUE]  # nothing stands before what is asked for
+        previous_prefix = prefix
+        key = decode_key(prefix)
+        if suffix[0] == VERSION_KIND and suffix >= read_suffix:
+            # The key's first row is the visible version.
+            intent, value = None, None if row[0] else row[VERSION_VALUE]
         else:
-            intent, value = mvcc.get(each, read_ts)
+            intent, value = mvcc.get(prefix, read_ts)
         if intent is not None:
             result.intent = decode_intent(key, intent)
-            # The floor rises up to the intent, so that no younger one takes its place (R2 before R3).
+            # The timestamp cache must cover the intent's key, so that a newer intent cannot take its place (R2 before
+            # R3).
             result.resume_key = key if reverse else key + b"\x00"
             break
         if value is not None:

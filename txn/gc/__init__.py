@@ -1,1 +1,6 @@
-"""The gc package."""
+"""MVCC garbage collection, which runs on the placement driver's leader.
+
+- `safe_point`: the schedule, and the mapping from the retention period to a timestamp.
+- `worker`: one collection pass over all ranges.
+- `dropped_tables`: removal of the remaining rows of dropped SQL tables and indexes.
+"""

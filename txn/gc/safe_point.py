@@ -1,8 +1,8 @@
-"""What is old enough to be collected: which tick was the newest at which time of day.
+"""The garbage collection schedule, and the samples that map wall-clock time to timestamps.
 
-Owns the samples of that, a row of the system's own space, and when they are looked at: as soon as a node leads group 0,
-and then now and then. So also a database that is only ever open for moments gives back what it has kept for long
-enough. Does not own the collecting (txn/gc/worker.py). Read next: txn/gc/worker.py.
+The samples and the position of the current pass are persisted in one row of the system keyspace. A pass starts as soon
+as a node becomes the placement driver's leader, and then periodically. Otherwise a database that is only ever open
+briefly, or whose placement driver changes leader often, would never collect.
 """
 
 from collections.abc import Callable
@@ -21,15 +21,17 @@ from argosy.txn.gc.worker import GC_START, GcProgress, GcWorker
 from argosy.txn.protocol.config import Retention
 from argosy.txn.protocol.errors import ArgosyError
 
-SAMPLES_KEY = b"samples"  # their key
-SAMPLES_PER_RETENTION = 12  # about; the row is written with each, and what it was before is kept as long as all else
-CHECKPOINT_SECONDS = 0.25  # how often the place of a collection is written down
+SAMPLES_KEY = b"samples"  # the key of the samples in the system keyspace
+# The approximate number of samples per retention period. Each one rewrites the row, whose old versions are retained
+# like any others.
+SAMPLES_PER_RETENTION = 12
+CHECKPOINT_SECONDS = 0.25  # how often the position of a pass is persisted
 
 
 class GcSample(NamedTuple):
-    """The time of day, in seconds, at which a tick had been handed out.
+    """A timestamp, and a wall-clock time in seconds by which the oracle had issued it.
 
-    Where a collection up to it has begun, also in which cluster, and its place: these are written down only then.
+    Once a pass up to this timestamp has begun, the sample also stores the cluster id and the position of that pass.
     """
 
     time: float
@@ -41,8 +43,7 @@ class GcSample(NamedTuple):
 
 @dataclass(slots=True)
 class _GcPass:
-    """The samples as they are written down, those that are old enough and those that are not, and when the place of the
-    collection is to be written down next."""
+    """The state of one pass: the persisted samples, their split by age, and the time of the next checkpoint."""
 
     stored: list[GcSample]
     expired: list[GcSample]
@@ -51,14 +52,17 @@ class _GcPass:
 
 
 class SafePointTracker:
-    """Collects for a `Retention`, by a calendar: seconds since some moment that all nodes share, roughly.
+    """The task that samples timestamps and collects garbage up to the newest sample older than the retention period.
 
-    1. A sample's time was read after its tick had come: whoever got a smaller one had it by then (F5).
-    2. A sample goes only when all at or below its tick is collected, or a newer one is old enough.
-    3. One whose collection has begun comes first, and has its place with it: so a large database comes to the end, too,
-       though it is open for a second at a time. After a recovery ranges may know less: in that cluster it begins anew.
+    1. A sample's time is read after its timestamp has arrived, so every lower timestamp was issued before that time
+       (rule F5).
+    2. A sample is dropped only when the pass up to it has finished, or when a newer sample has expired.
+    3. A pass that has begun is resumed before any other. A large database therefore completes a pass even if it is open
+       for a second at a time. Loss-of-quorum recovery can undo progress, so a position is valid only for the cluster id
+       that stored it.
 
-    Nothing rests on the calendar but how long old versions are kept: where it is wrong, F5 aborts who reads them.
+    The nodes' wall clocks need to agree only roughly. They determine how long old versions are kept, and nothing else.
+    A wrong clock can abort a reader, but cannot give it a wrong result.
     """
 
     def __init__(
@@ -78,14 +82,14 @@ class SafePointTracker:
         self._dropped_tables = DroppedTableCleaner(self._database.with_keyspace(SQL_SPACE))
 
     def run(self, is_leader: Callable[[], bool]) -> Coro[None]:
-        """Collect from now on, while `here()` says that this node is the one to do it."""
+        """Run a pass at every GC interval for as long as `is_leader()` is true."""
         while is_leader():
-            with suppress(ArgosyError):  # nobody answers for the samples now
+            with suppress(ArgosyError):  # The samples are unavailable. The next pass tries again.
                 yield from self._run_pass()
             yield Sleep(self._retention.gc_interval_seconds)
 
     def _run_pass(self) -> Coro[None]:
-        """Collect up to the newest sample that is old enough; take a further one if the last is not of just now."""
+        """Collect up to the newest expired sample, and take a new sample if one is due."""
         stored = yield from self._database.get(SAMPLES_KEY)
         samples = [] if stored is None else [GcSample(*row) for row in decode_plain(stored)]
         now, seconds = self._wall_clock(), self._retention.seconds
@@ -93,7 +97,7 @@ class SafePointTracker:
         expired = [each for each in expired if each.cluster == self._cluster] or [
             GcSample(*each[:2]) for each in expired[-1:]
         ]
-        # no others: it was set back
+        # Samples from the future are dropped, because the clock has been set back.
         retained = [each for each in samples if now < each.time + seconds <= now + seconds]
         gc_pass = _GcPass(samples, expired, retained, self._router.now() + CHECKPOINT_SECONDS)
         if expired and (
@@ -108,10 +112,10 @@ class SafePointTracker:
             yield from self._save_samples(gc_pass.expired + retained)
 
     def _checkpoint(self, gc_pass: _GcPass, progress: GcProgress) -> Coro[None]:
-        """The collection has come to this place: write it down, if that was not done just now."""
+        """Persist the position of the pass, at most once per CHECKPOINT_SECONDS."""
         if self._router.now() >= gc_pass.checkpoint_at:
             gc_pass.expired = [GcSample(*gc_pass.expired[0][:2], self._cluster, *progress)]
-            with suppress(ArgosyError):  # the collection goes on: what was written before holds as well
+            with suppress(ArgosyError):  # The pass can continue, because the previous checkpoint is still valid.
                 yield from self._save_samples(gc_pass.expired + gc_pass.retained)
                 gc_pass.stored = gc_pass.expired + gc_pass.retained
             gc_pass.checkpoint_at = self._router.now() + CHECKPOINT_SECONDS

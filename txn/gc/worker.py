@@ -1,8 +1,8 @@
-"""Collecting what nobody needs any more (F5): verdicts and bars, superseded versions, deletions.
+"""One garbage collection pass over all ranges (rule F5).
 
-Owns the three steps over the whole key space. One collector runs, beside group 0's leader; two at once would do no
-harm, since `closed` and `safe` never fall. Does not own how far back to go (txn/gc/safe_point.py) nor what a range lets go
-(txn/requests/gc.py). Read next: txn/requests/gc.py.
+A pass removes overwritten versions, tombstones, transaction records and rollback records. It works in small pages,
+because a million keys in one step would stall the node for seconds. One worker runs, on the placement driver's leader.
+Two at once would be harmless, because `min_start_ts` and the safe point never decrease.
 """
 
 from collections.abc import Callable
@@ -20,14 +20,15 @@ from argosy.txn.protocol.replies import GcResponse, ScanIntentsResponse
 from argosy.txn.requests.gc import CollectGarbage, FindGarbage, RaiseMinStartTs, RaiseSafePoint
 from argosy.txn.requests.read import ScanIntents
 
-INTENT_BATCH_SIZE = 64  # intents asked for and settled at the same time
-RESOLVE_ROUNDS_MAX = 8  # looks at one place whose intents do not go
-RANGE_ATTEMPTS = 16  # of one range that keeps changing
-PAGE_PAUSE_SECONDS = 0.02  # between two pages of a walk: as long as one may take, so that others have half of the node
+INTENT_BATCH_SIZE = 64  # intents that are fetched and resolved at once
+RESOLVE_ROUNDS_MAX = 8  # attempts at one position whose intents remain unresolved
+RANGE_ATTEMPTS = 16  # attempts for one range that keeps changing
+# The pause between pages. It is about as long as a page takes, which leaves half of the node's time to other work.
+PAGE_PAUSE_SECONDS = 0.02
 
-GcProgress = tuple[int, bytes]  # a step, and the key up to which it is done
+GcProgress = tuple[int, bytes]  # the index of a step, and the key up to which it is complete
 GC_START = 0, MIN_KEY
-Throttle = Callable[[bytes], Coro[None]]  # between two pages of a step, which is done up to this key
+Throttle = Callable[[bytes], Coro[None]]  # called between pages, with the key up to which the step is complete
 
 
 def _ignore_progress(_: GcProgress) -> Coro[None]:
@@ -36,16 +37,17 @@ def _ignore_progress(_: GcProgress) -> Coro[None]:
 
 
 def _throttle(on_progress: Callable[[GcProgress], Coro[None]], step_index: int, done_key: bytes) -> Coro[None]:
-    yield Sleep(0.0)  # what is answered here comes within the step, whose time is that of its beginning
+    # Local ranges answer within the current step, whose clock is frozen, so end the step before timing the pause.
+    yield Sleep(0.0)
     yield Sleep(PAGE_PAUSE_SECONDS)
     yield from on_progress((step_index, done_key))
 
 
 class GcWorker:
-    """F5. A step begins only when the one before it has been done for every key.
+    """The executor of GC passes. Each step completes for all keys before the next step begins (rule F5).
 
-    1. What was done stays so, for no range ever takes anything at or below its `closed` again: so whoever is told the
-       place that another collection for the same time had come to may go on there.
+    Completed work stays valid, because a range never again accepts a write at or below its `min_start_ts`. A worker can
+    therefore resume at the position that another pass for the same safe point has reached.
     """
 
     def __init__(self, router: Router, resolver: IntentResolver) -> None:
@@ -58,13 +60,13 @@ class GcWorker:
         resume_from: GcProgress = GC_START,
         on_progress: Callable[[GcProgress], Coro[None]] = _ignore_progress,
     ) -> Coro[bool]:
-        """The three steps for everything at or below `until`. False: a step could not be finished everywhere.
+        """Collect garbage at or below `safe_point`. Returns False if a step could not be completed on some range.
 
-        It goes on where an earlier one had `begun`; `told` hears between any two pages how far it is.
+        The pass starts at `resume_from`, and reports its position to `on_progress` between pages.
         """
         steps = self._raise_min_start_ts, self._resolve_intents, self._raise_safe_point, self._remove_garbage
-        first, key = resume_from
-        for step_index in range(first, len(steps)):
+        first_step, key = resume_from
+        for step_index in range(first_step, len(steps)):
             step = partial(
                 steps[step_index], safe_point=safe_point, throttle=partial(_throttle, on_progress, step_index)
             )
@@ -77,7 +79,7 @@ class GcWorker:
         return True
 
     def _run_step_on_range(self, key: bytes, step: Callable[[bytes], Coro[bool]]) -> Coro[bytes | None]:
-        """Do a step for the whole range that holds `key`; its end, or None."""
+        """Run a step on the range that contains `key`. Returns the end of that range, or None on failure."""
         router = self._router
         for _ in range(RANGE_ATTEMPTS):
             descriptor = router.range_cache.find(key)
@@ -87,11 +89,11 @@ class GcWorker:
                 continue
             current = router.range_cache.find(key)
             if current is not None and current.range_version == descriptor.range_version:
-                return descriptor.end  # every message of the step was for this span
+                return descriptor.end  # The range did not change during the step.
         return None
 
     def _call(self, key: bytes, message: Any) -> Coro[Any]:
-        """A reply that holds for the whole span that is known now; MOVED where it is another."""
+        """Send a request to the cached range for `key`. Returns MOVED if that range has been split or merged."""
         result = yield from self._router.call(key, message, RESOLVE_TIMEOUT_SECONDS, follow_range_change=False)
         return result.reply
 
@@ -104,16 +106,16 @@ class GcWorker:
         return type(reply) is Done
 
     def _resolve_intents(self, key: bytes, safe_point: int, throttle: Throttle) -> Coro[bool]:
-        """Every intent with S at or below `until` in this range, from the key on; each is seen to be gone."""
+        """Resolve the range's intents with start_ts <= `safe_point`, from `key` on, and verify that they are gone."""
         cursor, rounds = key, 0
         while rounds < RESOLVE_ROUNDS_MAX:
             reply = yield from self._call(key, ScanIntents(cursor, INTENT_BATCH_SIZE, safe_point))
             if type(reply) is not ScanIntentsResponse:
                 return False
             if reply.intents:
-                # One of each attempt: with it goes what else there is of a large W.
-                first_of = {each.txn_id: each for each in reversed(reply.intents)}
-                yield from Gather(tuple(self._resolver.resolve(each) for each in first_of.values()))
+                # One intent per transaction is enough, because the resolver handles the rest of a large write set.
+                first_by_txn = {each.txn_id: each for each in reversed(reply.intents)}
+                yield from Gather(tuple(self._resolver.resolve(each) for each in first_by_txn.values()))
                 rounds = rounds + 1 if reply.intents[0].key == cursor else 0
                 cursor = reply.intents[0].key
             elif reply.resume_key is None:

@@ -1,1 +1,9 @@
-"""The protocol package."""
+"""Messages, errors and limits shared by clients, coordinators and ranges.
+
+- `commit_request`: the requests that a client sends to a coordinator.
+- `replies`: the replies of the commit protocol.
+- `errors`: the exceptions that applications see.
+- `config`: limits, timeouts and the retention period.
+- `validation`: checks on the fields of incoming messages.
+- `reclaiming`: the writes that a full disk must still accept.
+"""

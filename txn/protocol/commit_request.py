@@ -1,8 +1,6 @@
-"""What a caller says to the coordinator of its commit over several ranges; class tags 176 to 178.
+"""The requests by which a client hands a two-phase commit to a coordinator (rule C3).
 
-Owns `Commit` and `Part`, services of every node: the node that leads the primary's range is asked (C3). A commit is
-handed out once; a `Part` may be sent again. Does not own the commands that a coordinator sends (txn/requests/write.py).
-Read next: txn/coordinator/coordinator.py.
+A `CommitRequest` is delivered at most once. A `CommitChunk` may be resent.
 """
 
 from argosy.node.base.codec import Message
@@ -18,22 +16,24 @@ from argosy.txn.protocol.validation import (
     require,
 )
 
-CHUNK_BYTES_MAX = 2 << 20  # keys and values of one part; a frame and an entry hold it with room
+CHUNK_BYTES_MAX = 2 << 20  # keys and values per chunk; well below the limits of a frame and a log entry
 SMALL_COMMIT_KEYS = 512
 CHUNKS_MAX = 1 + 4 * TRANSACTION_BYTES_MAX // CHUNK_BYTES_MAX
 
 
 def _validate_commit_set(reads: object, spans: object, writes: tuple[tuple[bytes, bytes | None], ...]) -> None:
-    require(are_valid_keys(reads) and are_valid_spans(spans), "a commit's reads or spans are wrong")
-    require(are_valid_writes(writes), "a commit's keys and values are beyond the limits, or not in order")
+    require(are_valid_keys(reads) and are_valid_spans(spans), "a commit has invalid read keys or spans")
+    require(are_valid_writes(writes), "a commit's writes exceed the size limits or are not in key order")
 
 
 class CommitRequest(ServiceRequest, Message, frozen=True, tag=Tag.COMMIT_REQUEST):
-    """Service: carry this attempt through C3 to C5, and answer as soon as its fate is certain.
+    """A request to run a two-phase commit, answered as soon as the outcome is certain (rules C3 to C5).
 
-    The reads, spans and writes of `parts` earlier messages come before those given here; all writes together are in
-    key order. The coordinator gives up after `seconds`, by F3.
-    -> Committed, IsAborted, Conflict, DiskFull, OutcomeIsUnknown; Refused or Busy, when nothing was begun.
+    The reads, spans and writes of `chunk_count` earlier chunks precede those in this message, and all writes together
+    are in key order. The coordinator aborts after `timeout` seconds (rule F3).
+
+    Replies: Committed, TxnAborted, ReadConflict, StartTsTooOld, DiskFull or AmbiguousCommit. Refused and Busy mean that
+    the commit was not started.
     """
 
     txn_id: bytes
@@ -46,17 +46,18 @@ class CommitRequest(ServiceRequest, Message, frozen=True, tag=Tag.COMMIT_REQUEST
     writes: tuple[tuple[bytes, bytes | None], ...]
 
     def check(self) -> None:
-        """Its limits."""
+        """Validate the fields."""
         require(
             is_valid_txn_id(self.txn_id) and are_non_negative(self.start_ts, self.priority),
-            "a commit's id or times are wrong",
+            "a commit has an invalid transaction id or timestamp",
         )
         require(
-            type(self.timeout) in (int, float) and 0 < self.timeout <= COMMIT_SECONDS_MAX, "a commit has a deadline"
+            type(self.timeout) in (int, float) and 0 < self.timeout <= COMMIT_SECONDS_MAX,
+            f"a commit's timeout must be positive and at most {COMMIT_SECONDS_MAX:g} seconds",
         )
-        require(0 <= self.chunk_count <= CHUNKS_MAX, f"a commit has at most {CHUNKS_MAX} parts")
+        require(0 <= self.chunk_count <= CHUNKS_MAX, f"a commit can have at most {CHUNKS_MAX} chunks")
         _validate_commit_set(self.reads, self.spans, self.writes)
-        require(bool(self.writes), "a commit writes something")
+        require(bool(self.writes), "a commit must have at least one write")
 
     @property
     def is_small(self) -> bool:
@@ -70,9 +71,9 @@ class CommitRequest(ServiceRequest, Message, frozen=True, tag=Tag.COMMIT_REQUEST
 
 
 class CommitChunk(ServiceRequest, Message, frozen=True, tag=Tag.COMMIT_CHUNK):
-    """Service: keep this for the commit of `id`, of which it is the part `number`, counted from 0.
+    """A part of a large commit, which the coordinator buffers until the `CommitRequest` arrives.
 
-    -> Done, or Busy where too much is kept already.
+    `index` counts from 0. Replies: Done, or Busy if the coordinator's buffer is full.
     """
 
     txn_id: bytes
@@ -82,10 +83,13 @@ class CommitChunk(ServiceRequest, Message, frozen=True, tag=Tag.COMMIT_CHUNK):
     writes: tuple[tuple[bytes, bytes | None], ...]
 
     def check(self) -> None:
-        """Its limits."""
-        require(is_valid_txn_id(self.txn_id) and 0 <= self.index < CHUNKS_MAX, "a part's id or number is wrong")
+        """Validate the fields."""
+        require(
+            is_valid_txn_id(self.txn_id) and 0 <= self.index < CHUNKS_MAX,
+            "a commit chunk has an invalid transaction id or index",
+        )
         _validate_commit_set(self.reads, self.spans, self.writes)
 
 
 class AmbiguousCommit(Message, frozen=True, tag=Tag.AMBIGUOUS_COMMIT):
-    """The coordinator could not learn the fate in time; whoever asks later may."""
+    """The coordinator could not determine the outcome in time. A later status query may succeed."""

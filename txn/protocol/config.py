@@ -1,7 +1,6 @@
-"""Every constant of floor 3, with its unit in its name; relations between them are asserted here.
+"""Limits and timeouts of the transaction layer, and the configurable retention period.
 
-Owns numbers, and `Retention`, the one thing that may be set differently. Limits of single keys and values stand in
-ranges/base/config.py. Read next: txn/requests/write.py.
+The limits on single keys and values are in `ranges/base/config.py`.
 """
 
 from dataclasses import dataclass
@@ -10,27 +9,30 @@ from argosy.node.base.config import REQUEST_TIMEOUT_SECONDS
 
 TRANSACTION_KEYS_MAX = 100_000
 TRANSACTION_BYTES_MAX = 64 << 20
-WRITE_SET_KEY_BYTES_MAX = 5 << 20  # of one transaction: the intent on its primary names them all
-SPANS_MAX = 4_096  # spans that one message may check
+# The total size of a transaction's written keys, all of which its primary intent lists.
+WRITE_SET_KEY_BYTES_MAX = 5 << 20
+SPANS_MAX = 4_096  # read spans per message
 
-OPERATION_TIMEOUT_SECONDS = 10.0  # of an operation, where the user names none
-COMMIT_SECONDS_MAX = 90.0  # of a commit that takes many messages
-WAIT_DIE_GRACE_SECONDS = 0.05  # C6: how long an attempt that holds intents waits for an older one
-TXN_LIVENESS_SECONDS = 3.0  # X3: how long a settler lets an owner be at work; longer than a failover
-TXN_LIVENESS_SECONDS_MAX = 30.0  # what a message may ask for
+OPERATION_TIMEOUT_SECONDS = 10.0  # the default timeout of an operation
+COMMIT_SECONDS_MAX = 90.0  # the longest timeout of a chunked commit
+WAIT_DIE_GRACE_SECONDS = 0.05  # how long a transaction with intents waits for an older one (rule C6)
+# How long a resolver waits for an intent's owner before aborting it (rule X3). It is longer than a failover.
+TXN_LIVENESS_SECONDS = 3.0
+TXN_LIVENESS_SECONDS_MAX = 30.0  # the longest wait that a request may ask for
 
 RETENTION_SECONDS = 3_600.0
-GC_INTERVAL_SECONDS = 600.0  # at most; a sixth of a retention that is short
-GC_BATCH_ROWS = 2_000  # rows that one Collect may remove
-REFRESH_SPAN_KEYS_MAX = 16_384  # of V, that one step looks through; a Write is one on each replica
-INTENT_SCAN_KEYS_MAX = 4_096  # keys that one Intents looks at
+GC_INTERVAL_SECONDS = 600.0  # An upper bound. A short retention period uses a sixth of its length.
+GC_BATCH_ROWS = 2_000  # rows that one CollectGarbage command may remove
+# Keys of a read set that one step may check. Each replica applies a one-phase commit in one step.
+REFRESH_SPAN_KEYS_MAX = 16_384
+INTENT_SCAN_KEYS_MAX = 4_096  # keys that one ScanIntents query visits
 
 
 @dataclass(frozen=True, slots=True)
 class Retention:
-    """F5: for so long a snapshot can surely be read; and so often is collected what no such snapshot needs.
+    """The period for which a snapshot stays readable, and the garbage collection interval (rule F5).
 
-    The node that leads group 0 collects, so all nodes are told the same.
+    The placement driver's leader applies its own setting, so all nodes should be given the same one.
     """
 
     seconds: float = RETENTION_SECONDS
@@ -39,12 +41,13 @@ class Retention:
     def __post_init__(self) -> None:
         if not 0 < self.gc_interval_seconds < self.seconds:
             raise ValueError(
-                f"{self.seconds} seconds cannot be kept and collected every {self.gc_interval_seconds} seconds"
+                f"the retention period ({self.seconds} s) must be positive and longer than the garbage "
+                f"collection interval ({self.gc_interval_seconds} s)"
             )
 
     @property
     def max_staleness_seconds(self) -> float:
-        """No snapshot is older because it may be: it is still to be read."""
+        """The cap on a snapshot's staleness, which leaves most of the retention period for reading it."""
         return self.seconds / 6
 
 
@@ -52,12 +55,18 @@ DEFAULT_RETENTION = Retention()
 
 
 def retention_for(seconds: float) -> Retention:
-    """A retention of so many seconds, collected as often as becomes it. Raises ValueError, or TypeError."""
+    """Return a retention period of `seconds` with a suitable GC interval. Raises ValueError or TypeError."""
     if not isinstance(seconds, (int, float)):
-        raise TypeError(f"old versions are kept for a number of seconds, not for {seconds!r}")
+        raise TypeError(f"retention_seconds must be a number, not {seconds!r}")
     return Retention(seconds, min(GC_INTERVAL_SECONDS, seconds / 6))
 
 
-assert WAIT_DIE_GRACE_SECONDS < TXN_LIVENESS_SECONDS, "C6's grace is much shorter than X3's patience"
-assert TXN_LIVENESS_SECONDS < OPERATION_TIMEOUT_SECONDS, "a waiter outlasts the owner that it waits for"
-assert OPERATION_TIMEOUT_SECONDS <= REQUEST_TIMEOUT_SECONDS, "a node keeps a request as long as its caller waits"
+assert WAIT_DIE_GRACE_SECONDS < TXN_LIVENESS_SECONDS, (
+    "the wait-die grace period must be shorter than the liveness timeout"
+)
+assert TXN_LIVENESS_SECONDS < OPERATION_TIMEOUT_SECONDS, (
+    "a waiter must outlast the liveness timeout of the intent's owner"
+)
+assert OPERATION_TIMEOUT_SECONDS <= REQUEST_TIMEOUT_SECONDS, (
+    "a node must keep a request for as long as its caller waits"
+)

@@ -1,25 +1,26 @@
-"""What a user may meet: three outcomes that no operation can hide, and input that breaks a limit.
+"""The exceptions that database operations raise to applications.
 
-Owns the exceptions of the public face, and a text that several raise. Inside, expected outcomes are replies
-(txn/protocol/replies.py); they become one of these only where a caller is told. Does not own the errors of a node's start and
-stop (node/base/errors.py).
-Read next: txn/client/database.py.
+Internally, expected outcomes are replies (`txn/protocol/replies.py`). They become exceptions only at the client. Errors
+in starting and stopping a node are in `node/base/errors.py`.
 """
 
 SNAPSHOT_TOO_OLD_MESSAGE = (
-    "it reads a moment older than what is still kept, which is an hour unless the nodes were told otherwise "
-    "(retention_seconds): begin again, and do less in one transaction or scan, or have more kept"
+    "snapshot too old: it predates the retention period (retention_seconds, one hour by default); "
+    "retry with a shorter transaction or scan, or increase the retention period"
 )
+QUORUM_HINT = "check that a majority of the nodes is running and reachable"
+NO_TIMESTAMP_MESSAGE = f"timed out waiting for a timestamp from the placement driver; {QUORUM_HINT}"
 
 
 class ArgosyError(Exception):
-    """Every error of the database's operations."""
+    """The base class of the errors of database operations."""
 
 
 class Aborted(ArgosyError):
-    """It certainly did not happen, and nobody will ever see it. Trying again is safe.
+    """The transaction was aborted, and none of its writes will ever be visible. Retrying is safe.
 
-    `key` is what somebody else changed after it was read, if that is why.
+    If the cause was a conflict, `key` is a key that another transaction changed after this one read it. Otherwise `key`
+    is empty.
     """
 
     def __init__(self, why: str, key: bytes = b"") -> None:
@@ -28,16 +29,20 @@ class Aborted(ArgosyError):
 
 
 class OutcomeUnknown(ArgosyError):
-    """It may have happened, or may still: nobody answered in time who knew. Look before trying again."""
+    """The write may have been applied, or may be applied later.
+
+    No node that knew the outcome responded in time. Check the data before retrying, unless applying the write twice is
+    harmless.
+    """
 
 
 class Unavailable(ArgosyError):
-    """No leader answered in time, or the disks are full. Nothing was written."""
+    """No leader responded in time, the cluster is overloaded, or its disks are full. Nothing was written."""
 
 
 class BadInput(ArgosyError, ValueError):
-    """An argument breaks a limit, which the text names; nothing was sent."""
+    """An argument is invalid or exceeds a limit. Nothing was sent."""
 
 
 class BadType(BadInput, TypeError):
-    """An argument is of another type than the text says; nothing was sent."""
+    """An argument has the wrong type. Nothing was sent."""

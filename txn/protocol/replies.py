@@ -1,8 +1,8 @@
-"""What the commit protocol's commands and queries answer: expected outcomes, values.
+"""The replies to the commands and queries of the commit protocol.
 
-Owns the replies and what each says of the copy that it answers, and of others (F1, F3); class tags 144 to 175.
-A reply that "changed nothing" is definite for its copy alone. Does not own the refusals of every range
-(ranges/base/messages.py) or of every host (node/protocol/messages.py). Read next: txn/requests/write.py.
+A reply that says "nothing was written" speaks only for the RPC attempt that it answers. Another attempt of the same
+request may still be applied (rules F1 and F3). Routing errors are in `ranges/base/messages.py` and
+`node/protocol/messages.py`.
 """
 
 from typing import ClassVar
@@ -13,79 +13,92 @@ from argosy.ranges.base.messages import Intent
 
 
 class Committed(Message, frozen=True, tag=Tag.COMMITTED):
-    """The attempt is committed, and stands at `commit`."""
+    """The transaction is committed at `commit_ts`."""
 
     commit_ts: int
 
 
 class TxnAborted(Message, frozen=True, tag=Tag.TXN_ABORTED):
-    """A bar or a verdict says that this attempt never happens, whichever copy comes."""
+    """A rollback record or an aborted transaction record prevents every attempt of this transaction."""
 
 
 class Locked(Message, frozen=True, tag=Tag.LOCKED):
-    """Somebody's intent stands in the way. Changed nothing (F1): send again, or give way (C6)."""
+    """Another transaction's intent blocks the request. Nothing was written. Resend it or abort (rules F1, C6)."""
 
     intent: Intent
 
 
 class ReadConflict(Message, frozen=True, tag=Tag.READ_CONFLICT):
-    """`key` changed after the attempt read it. Changed nothing, and will be the answer for ever (F1)."""
+    """`key` changed after the transaction read it. Nothing was written.
+
+    For a Prewrite this is permanent. Another attempt of a one-phase commit may still succeed at start_ts (rule F1).
+    """
 
     key: bytes
 
 
 class TimestampPushed(Message, frozen=True, tag=Tag.TIMESTAMP_PUSHED):
-    """The timestamp is taken, or its sub-steps are used up. Changed nothing: send again with a fresh A (F1)."""
+    """The commit timestamp is too low, or its logical part is exhausted.
+
+    Nothing was written. Resend the request with a fresh min_commit_ts (rule F1).
+    """
 
 
 class OnePhaseRejected(Message, frozen=True, tag=Tag.ONE_PHASE_REJECTED):
-    """C2 cannot do it: part of V is elsewhere and C lies above S. Changed nothing; says nothing of other copies."""
+    """One-phase commit is not possible: commit_ts is above start_ts, and part of the read set is in another range.
+
+    The client must fall back to two-phase commit (rule C3). This attempt wrote nothing, but another may still be
+    applied.
+    """
 
 
 class StartTsTooOld(Message, frozen=True, tag=Tag.START_TS_TOO_OLD):
-    """F4: the attempt lies at or below `closed` or the safe point. `tick` is what was taken for a one-shot put."""
+    """The transaction began at or below the range's `min_start_ts` or safe point (rule F4).
+
+    For an autocommit put, `request_ts` is the fresh timestamp that the node fetched for it. Otherwise it is 0.
+    """
 
     request_ts: int
 
 
 class PrewriteResponse(Message, frozen=True, tag=Tag.PREWRITE_RESPONSE):
-    """Every key has its intent, or its version by this id: the C_k, in the order of the message's writes."""
+    """Every key has an intent or a version of this transaction. The timestamps are in the order of the writes."""
 
     key_commit_ts: tuple[int, ...]
 
 
 class RolledBack(Message, frozen=True, tag=Tag.ROLLED_BACK):
-    """The attempt may never write this key."""
+    """A rollback record exists, so the transaction can never write this key."""
 
 
 class RollbackRefused(Message, frozen=True, tag=Tag.ROLLBACK_REFUSED):
-    """The attempt has written this key: its version stands at `commit`, or (0) its intent stands."""
+    """The transaction has already written this key: as a version at `commit_ts`, or as an intent if that is 0."""
 
     commit_ts: int
 
 
 class TxnRecordResponse(Message, frozen=True, tag=Tag.TXN_RECORD_RESPONSE):
-    """The attempt's verdict, which is final: its C, or 0 for aborted."""
+    """The transaction's final outcome: its `commit_ts`, or 0 if it aborted."""
 
     commit_ts: int
 
 
 class IntentMissing(Message, frozen=True, tag=Tag.INTENT_MISSING):
-    """An explicit commit was not accepted: the primary's intent does not stand (C5)."""
+    """An explicit commit was rejected because the primary's intent does not exist (rule C5)."""
 
 
 class GcResponse(Message, frozen=True, tag=Tag.GC_RESPONSE):
-    """So many rows went; go on at `next`, or (None) this range is done."""
+    """The number of rows removed, and the key at which to continue. `resume_key` is None at the end of the range."""
 
     resume_key: bytes | None
     removed: int
 
 
-# -- of queries ----------------------------------------------------------------------------------------------------
+# -- Replies to queries ----------------------------------------------------------------------------------------------
 
 
 class ReadResponse(Message, frozen=True, tag=Tag.READ_RESPONSE):
-    """What the keys held at `at`, in the order of the read, or the first of them; None where there was nothing."""
+    """The values at `read_ts` in request order, with None for a missing key. A large read returns only a prefix."""
 
     read_ts: int
     values: tuple[bytes | None, ...]
@@ -93,7 +106,10 @@ class ReadResponse(Message, frozen=True, tag=Tag.READ_RESPONSE):
 
 
 class ScanResponse(Message, frozen=True, tag=Tag.SCAN_RESPONSE):
-    """What a scan found at `at`, in its order. `more`: the covered part is [start, more), reverse [more, end)."""
+    """The rows at `read_ts`, in scan order.
+
+    If `resume_key` is set, the scan covered only [start, resume_key), or [resume_key, end) in reverse.
+    """
 
     read_ts: int
     rows: tuple[tuple[bytes, bytes], ...]
@@ -102,33 +118,36 @@ class ScanResponse(Message, frozen=True, tag=Tag.SCAN_RESPONSE):
 
 
 class BelowSafePoint(Message, frozen=True, tag=Tag.BELOW_SAFE_POINT):
-    """The time lies below the safe point, where versions may be gone (F5, R4)."""
+    """The read timestamp is below the GC safe point, so its versions may be gone (rules R4, F5)."""
 
     safe_point: int
 
 
 class TxnStatusResponse(Message, frozen=True, tag=Tag.TXN_STATUS_RESPONSE):
-    """The verdict (C, 0 for aborted, None for none yet), and the primary's intent if it stands."""
+    """A transaction's status, and its primary intent if that exists.
+
+    `commit_ts` is positive if the transaction committed, 0 if it aborted, and None if it is undecided.
+    """
 
     commit_ts: int | None
     intent: Intent | None
 
 
 class QueryIntentResponse(Message, frozen=True, tag=Tag.QUERY_INTENT_RESPONSE):
-    """The attempt's mark on a key: C_k of its intent, C of its version, or 0 for neither."""
+    """The timestamp of the transaction's intent or version on a key, or 0 if it has neither."""
 
     commit_ts: int
     is_intent: bool
 
 
 class ScanIntentsResponse(Message, frozen=True, tag=Tag.SCAN_INTENTS_RESPONSE):
-    """Intents in key order; go on at `more`, or (None) the range is done."""
+    """Intents in key order, and the key at which to continue. `resume_key` is None at the end of the range."""
 
     intents: tuple[Intent, ...]
     resume_key: bytes | None
 
 
 class RefreshResume(Message, frozen=True, tag=Tag.REFRESH_RESUME):
-    """V holds up to this key, which is as far as was looked: ask for the rest."""
+    """The span is unchanged up to `resume_key`, where the step's key limit was reached. Refresh the rest next."""
 
     resume_key: bytes

@@ -1,7 +1,6 @@
-"""The limits of a message's fields: one from outside that breaks them is refused, so that no log ever holds it.
+"""Checks on the fields of incoming messages, so that an invalid request never reaches a Raft log.
 
-Owns the checks. Does not own the limits (ranges/base/config.py, txn/protocol/config.py), nor the types of fields, which the codec
-checks where bytes come from outside (node/base/codec.py). Read next: txn/requests/write.py.
+The codec (`node/base/codec.py`) has already checked the types of the fields.
 """
 
 from typing import Any
@@ -12,17 +11,17 @@ from argosy.txn.protocol.config import SPANS_MAX, TRANSACTION_KEYS_MAX
 
 
 def is_valid_txn_id(txn_id: bytes) -> bool:
-    """Can this be the name of an attempt?"""
+    """Return whether `txn_id` has the length of a transaction id."""
     return len(txn_id) == TXN_ID_BYTES
 
 
 def are_non_negative(*values: int) -> bool:
-    """Can these be timestamps, or counts?"""
+    """Return whether all values can be timestamps or counts."""
     return min(values) >= 0
 
 
 def are_valid_keys(keys: Any, ascending: bool = False) -> bool:
-    """Are these range keys, not too many, and in strict order if that is asked for?"""
+    """Return whether the range keys are valid, within the count limit, and strictly ascending if required."""
     previous = b""
     for key in keys:
         if not (0 < len(key) <= SHORT_KEY_BYTES_MAX or is_valid_key(key)) or (ascending and key <= previous):
@@ -32,7 +31,7 @@ def are_valid_keys(keys: Any, ascending: bool = False) -> bool:
 
 
 def are_valid_writes(writes: Any) -> bool:
-    """Are these rows of (key, its value or None for a deletion, …), not too many, in strict order of their keys?"""
+    """Return whether writes of the form (key, value or None, ...) are within the limits and strictly ascending."""
     for row in writes:
         if row[1] is not None and len(row[1]) > VALUE_BYTES_MAX:
             return False
@@ -40,7 +39,7 @@ def are_valid_writes(writes: Any) -> bool:
 
 
 def are_valid_spans(spans: Any) -> bool:
-    """Are these starts and ends of spans, and not too many?"""
+    """Return whether the spans have valid bounds and are within the count limit."""
     for start, end in spans:
         if not (is_valid_bound(start) and is_valid_bound(end)):
             return False
@@ -48,6 +47,6 @@ def are_valid_spans(spans: Any) -> bool:
 
 
 def require(condition: bool, message: str) -> None:
-    """Refuse a message that nobody should send; the codec makes `Malformed` of it."""
+    """Raise ValueError unless `condition` holds. The codec converts that error to `Malformed`."""
     if not condition:
         raise ValueError(message)

@@ -1,1 +1,13 @@
-"""The requests package."""
+"""The commands and queries that a range executes for transactions.
+
+A command is admitted on the leader (`admit`), which chooses its timestamps and registers its in-flight writes. Every
+replica then applies it from the log (`apply`), and the leader unregisters the writes (`release`). A query is answered
+in one step (`read`). `check` validates a message when it is decoded.
+
+- `read`: point reads, scans, refreshes and status queries.
+- `follower_read`: reads that any replica may serve.
+- `put`: autocommit puts and deletes.
+- `write`: one-phase commits and prewrites.
+- `resolve`: rollback records, transaction records and intent resolution.
+- `gc`: the steps of garbage collection.
+"""

@@ -1,16 +1,17 @@
-"""Reads that any replica may answer: what it asks of its leader, and what it then answers; class tags 163 and 164.
+"""Follower reads: the query that any replica may serve, and the read index request that it sends to the leader.
 
-Owns `Nearby`, around a `Read` or `Scan`, and `Permission`, the question. Does not own who waits for what, nor the
-argument for the index (node/replica/follower_reads.py), nor who is asked first (txn/client/replica_selector.py). Read next: node/replica/follower_reads.py.
+For a current read, the leader waits for in-flight writes and updates its timestamp cache for the requested keys (rules
+R1 and R2). It then names a log index, which the follower must apply before answering
+(`node/replica/follower_reads.py`).
 
-A read at T of some keys needs R1 and R2 at the leader for these keys. A read of the past, of which many follow at the
-same T, makes the whole range *quiet* at T instead: the leader's low-water mark rises to T, which costs nobody anything
-where T is old, and every write that it has let in at or below T is applied before it permits. From the index that it
-names on the replica answers all reads at or below T by itself: it needs no leader for them, and there may be none.
-What was quiet stays so, whoever leads later (L2), but it is said of one span: after a split or merge it is asked anew.
+A stale read expects more reads at the same timestamp, so it closes that timestamp for the whole range. The leader
+raises its low-water mark, which pushes no writer if the timestamp is old, and waits until all admitted writes at or
+below it are applied. From the named index on, the follower serves all reads at or below the closed timestamp alone,
+even if the range has no leader. A closed timestamp survives leader changes (rule L2), but must be requested again after
+a split or merge.
 
-R3 is the leader's: where an intent stands in the way the replica says "not yet", and the reader goes to the leader. R4
-is the replica's own: its `safe` rises no earlier than its versions go.
+Followers do not resolve intents (rule R3). They reply RangeNotReady, and the client goes to the leader. A follower
+checks its own safe point (rule R4), which rises before any of its versions are removed.
 """
 
 from collections.abc import Sequence
@@ -28,14 +29,16 @@ from argosy.txn.protocol.replies import BelowSafePoint
 from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, are_valid_spans, require
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 
-POINT_KEYS_MAX = 16  # a read of more keys asks for the span from its first to its last: few bytes, and one floor
+# A read of more keys asks for the enclosing span instead, which takes fewer bytes and one timestamp cache entry.
+POINT_KEYS_MAX = 16
 
 
 class FollowerQuery(FollowerReadRequest, RangeQuery, Message, frozen=True, tag=Tag.FOLLOWER_QUERY):
-    """A query whose time is settled as for the leader's (0: the tick that its node takes), to any replica.
+    """A point read or scan that any replica may serve. If its `read_ts` is 0, the serving node fetches a timestamp.
 
-    `past`: others of the same time will follow, so the range is made quiet.
-    -> what the query is answered; NotYet, NotLeader or StaleSpan where the leader has to be asked.
+    `stale_read` announces more reads at the same timestamp, so the replica asks the leader to close it.
+
+    Replies: those of the query, or RangeNotReady, NotLeader or EpochNotMatch if the client must ask the leader.
     """
 
     returns_rows: ClassVar[bool] = True
@@ -43,35 +46,42 @@ class FollowerQuery(FollowerReadRequest, RangeQuery, Message, frozen=True, tag=T
     stale_read: bool
 
     def check(self) -> None:
-        """Its limits, and the query's own."""
+        """Validate the fields and the wrapped query."""
         self.query.check()
-        require(self.query.read_ts > 0 or not self.stale_read, "the past is a stated time")
+        require(self.query.read_ts > 0 or not self.stale_read, "a stale read must specify its timestamp")
 
     @property
     def needs_timestamp(self) -> bool:  # type: ignore[override]
-        """Does its node take the time?"""
+        """Whether the serving node must fetch the read timestamp."""
         return self.query.needs_timestamp
 
     @property
     def is_long(self) -> bool:  # type: ignore[override]
-        """As the query is."""
+        """Whether the wrapped query may visit many keys."""
         return self.query.is_long
 
     def within(self, start: bytes, end: bytes) -> bool:
-        """As the query says."""
+        """Return whether the wrapped query belongs to the range [start, end)."""
         return self.query.within(start, end)
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
-        """At the leader it is the query itself."""
+        """Evaluate the wrapped query as an ordinary read on the leader."""
         return self.query.read(machine, request, now)
 
     def try_answer(self, machine: StateMachine, request: Request, granted: "FollowerReadIndex | None") -> Any:
-        """M1 and M3, then R4 at a replica that may; None where it has to ask first."""
+        """Serve the query from applied data, or return None if the replica must first get a read index.
+
+        The request is rejected if its range version is wrong or the range is frozen for a merge (rules M1 and M3).
+        """
         if not isinstance(machine, RangeStateMachine):
-            return Refused("only ranges are read nearby")
-        query, span = self.query, request.range_version
-        if span != machine.range_version or machine.frozen_merge_id or not query.within(machine.start, machine.end):
-            return machine.routing_error(span)
+            return Refused("follower reads are supported only on ranges")
+        query, range_version = self.query, request.range_version
+        if (
+            range_version != machine.range_version
+            or machine.frozen_merge_id
+            or not query.within(machine.start, machine.end)
+        ):
+            return machine.routing_error(range_version)
         read_ts = query.read_ts or request.ts
         if read_ts < machine.safe_point:
             return BelowSafePoint(machine.safe_point)
@@ -83,7 +93,7 @@ class FollowerQuery(FollowerReadRequest, RangeQuery, Message, frozen=True, tag=T
         return RangeNotReady() if reply is None else reply
 
     def read_index_request(self, machine: RangeStateMachine, requests: Sequence[Request]) -> "FollowerReadIndex":
-        """One question for all of them; where two ask for the same, the larger time counts for both."""
+        """Build one read index request for all waiting reads. A repeated key or span uses its highest timestamp."""
         keys: dict[bytes, int] = {}
         spans: dict[tuple[bytes, bytes], int] = {}
         closed_ts = 0
@@ -106,9 +116,10 @@ class FollowerQuery(FollowerReadRequest, RangeQuery, Message, frozen=True, tag=T
 
 
 class FollowerReadIndex(RangeQuery, Message, frozen=True, tag=Tag.FOLLOWER_READ_INDEX):
-    """A replica asks: R1 and R2 for these keys and spans, each at its own time, and for the whole range at `quiet`.
+    """A follower's request for a read index, after the leader has applied rules R1 and R2 on its behalf.
 
-    -> Permitted
+    Each key and span has its own read timestamp. `closed_ts` applies to the whole range. The reply is a read index
+    grant.
     """
 
     write_keys: tuple[tuple[bytes, int], ...]
@@ -116,24 +127,29 @@ class FollowerReadIndex(RangeQuery, Message, frozen=True, tag=Tag.FOLLOWER_READ_
     closed_ts: int
 
     def check(self) -> None:
-        """Its limits."""
-        require(are_valid_keys([key for key, _ in self.write_keys]), "a permission's keys are wrong")
-        require(are_valid_spans([(start, end) for start, end, _ in self.spans]), "a permission's spans are wrong")
-        times = [
+        """Validate the fields."""
+        require(are_valid_keys([key for key, _ in self.write_keys]), "a read index request has invalid keys")
+        require(
+            are_valid_spans([(start, end) for start, end, _ in self.spans]), "a read index request has invalid spans"
+        )
+        timestamps = [
             self.closed_ts,
             *(read_ts for _, read_ts in self.write_keys),
             *(read_ts for _, _, read_ts in self.spans),
         ]
-        require(are_non_negative(*times), "a permission's times are timestamps")
+        require(are_non_negative(*timestamps), "a read index request has a negative timestamp")
 
     def within(self, start: bytes, end: bytes) -> bool:
-        """Is all that it asks for here?"""
+        """Return whether all keys and spans are in [start, end)."""
         return all(start <= key < end for key, _ in self.write_keys) and all(
             start <= first < last <= end for first, last, _ in self.spans
         )
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait | GrantReadIndex:
-        """R2 before R1: no writer that comes while it waits is one more to wait for."""
+        """Update the timestamp cache, wait for in-flight writes, and grant the read index.
+
+        The cache is updated first (rule R2 before R1), so writes that arrive during the wait cannot prolong it.
+        """
         leader_state = machine.active_leader_state
         leader_state.raise_low_water_mark(self.closed_ts)
         for key, read_ts in self.write_keys:

@@ -1,8 +1,4 @@
-"""F5's commands: a range closes, its safe point rises, and what nobody needs any more goes.
-
-Owns `Close`, `RaiseSafe` and `Collect`; class tags 134 to 136. Does not own their order over all ranges
-(txn/gc/worker.py) nor what may go (ranges/state/mvcc.py). Read next: txn/gc/worker.py.
-"""
+"""The per-range requests of garbage collection (rule F5). `txn/gc/worker.py` sends them in order."""
 
 from collections.abc import Sequence
 
@@ -19,63 +15,68 @@ from argosy.txn.protocol.validation import require
 
 
 class GcCommand(RangeWide, RangeCommand):
-    """What F5's commands have in common."""
+    """The base class of garbage collection commands."""
 
     __slots__ = ()
     allowed_when_disk_full = True  # A full disk accepts these commands, because they are how space is recovered.
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
-        """Nothing to choose."""
+        """Propose the command, which needs no timestamp."""
         return machine.propose(request)
 
 
 class RaiseMinStartTs(GcCommand, Message, frozen=True, tag=Tag.RAISE_MIN_START_TS):
-    """F5's first step: this range takes no more Prewrite or Write with S at or below `until`. -> Done."""
+    """Step 1 of GC: the range rejects further writes with a start_ts at or below `timestamp`. The reply is Done."""
 
     timestamp: int
 
     def check(self) -> None:
-        """Its limits."""
-        require(self.timestamp >= 0, "closed is a timestamp")
+        """Validate the fields."""
+        require(self.timestamp >= 0, "min_start_ts must not be negative")
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
-        """It never falls."""
+        """Raise `min_start_ts`, which never decreases."""
         machine.raise_min_start_ts(self.timestamp)
         return ApplyResult(Done())
 
 
 class RaiseSafePoint(GcCommand, Message, frozen=True, tag=Tag.RAISE_SAFE_POINT):
-    """F5's third step: nothing with S at or below `until` is taken or served here any more. -> Done."""
+    """Step 3 of GC: the range stops serving transactions that began at or below `timestamp`. The reply is Done."""
 
     timestamp: int
 
     def check(self) -> None:
-        """Its limits."""
-        require(self.timestamp >= 0, "the safe point is a timestamp")
+        """Validate the fields."""
+        require(self.timestamp >= 0, "the safe point must not be negative")
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
-        """It never falls."""
+        """Raise the safe point, which never decreases."""
         machine.raise_safe_point(self.timestamp)
         return ApplyResult(Done())
 
 
 class CollectGarbage(GcCommand, Message, frozen=True, tag=Tag.COLLECT_GARBAGE):
-    """F5: remove what the safe point lets go, from the key `start` on (b"": from the range's first), in steps.
+    """Step 4 of GC: remove one page of the rows that the safe point has made obsolete.
 
-    At most about `limit` rows go, and as many keys are looked at. -> Collected.
+    The page begins at `start`, or at the start of the range if that is empty. The command visits about `limit` keys and
+    removes about `limit` rows at most. The reply is a GcResponse.
     """
 
     start: bytes
     limit: int
 
     def check(self) -> None:
-        """Its limits."""
-        require(self.start == b"" or is_valid_bound(self.start), "a collection starts at a key")
-        require(0 < self.limit <= GC_BATCH_ROWS, f"a limit is 1 to {GC_BATCH_ROWS} rows")
+        """Validate the fields."""
+        require(
+            self.start == b"" or is_valid_bound(self.start), "a garbage collection command has an invalid start key"
+        )
+        require(
+            0 < self.limit <= GC_BATCH_ROWS, f"a garbage collection limit must be between 1 and {GC_BATCH_ROWS} rows"
+        )
 
     @property
     def row_count(self) -> int:  # type: ignore[override]
@@ -85,35 +86,35 @@ class CollectGarbage(GcCommand, Message, frozen=True, tag=Tag.COLLECT_GARBAGE):
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
-        """Key by key."""
+        """Remove obsolete rows key by key, until the limit is reached."""
         mvcc, removed = machine.mvcc, 0
         first, last = encode_key(max(self.start, machine.start)), encode_key(machine.end)
-        # The walk ends before the first row goes: nobody walks over rows that change under him.
+        # List the candidates before removing anything, because the rows must not change during an iteration.
         prefixes, next_prefix = mvcc.gc_candidates(first, last, self.limit)
-        for each in prefixes:
-            deleted, done = mvcc.collect_garbage(each, machine.safe_point, self.limit - removed)
+        for prefix in prefixes:
+            deleted, done = mvcc.collect_garbage(prefix, machine.safe_point, self.limit - removed)
             removed += deleted
             if not done or removed >= self.limit:
-                return ApplyResult(GcResponse(decode_key(each), removed))
+                return ApplyResult(GcResponse(decode_key(prefix), removed))
         return ApplyResult(GcResponse(None if next_prefix is None else decode_key(next_prefix), removed))
 
 
 class FindGarbage(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.FIND_GARBAGE):
-    """Query for the next key, from `start` on, that may have rows to collect. The reply is a `Collected`.
+    """A query for the next key, from `start` on, that may have rows to collect. The reply is a GcResponse.
 
-    A nearly full disk accepts only small `Collect` commands, and this query skips the keys that need none.
+    A nearly full disk accepts only small `CollectGarbage` commands, and this query skips the keys that need none.
     """
 
     start: bytes
 
     def check(self) -> None:
         """Validate the key."""
-        require(is_valid_bound(self.start), "a search for garbage starts at a key")
+        require(is_valid_bound(self.start), "a garbage search has an invalid start key")
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer:
-        """Look at a bounded number of keys."""
+        """Search a bounded number of keys for the next candidate."""
         prefixes, next_prefix = machine.mvcc.gc_candidates(
             encode_key(max(self.start, machine.start)), encode_key(machine.end), GC_BATCH_ROWS
         )
-        found = prefixes[0] if prefixes else next_prefix
-        return Answer(GcResponse(None if found is None else decode_key(found), 0))
+        candidate = prefixes[0] if prefixes else next_prefix
+        return Answer(GcResponse(None if candidate is None else decode_key(candidate), 0))

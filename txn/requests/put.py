@@ -1,8 +1,4 @@
-"""One-shot puts (C2a): what a client sends, and how those of one step share a log entry.
-
-Owns `Put` and `Puts`; class tags 128 and 143. Does not own what they do (txn/evaluation/put.py), the other commands
-(txn/requests/write.py) nor how entries are shared (node/replica/proposal_batch.py). Read next: txn/evaluation/put.py.
-"""
+"""Autocommit puts and deletes (rule C2a), and the batch in which those of one step share a log entry."""
 
 from collections.abc import Iterator, Sequence
 from typing import ClassVar
@@ -16,36 +12,41 @@ from argosy.ranges.state.requests import RangeCommand
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
-from argosy.txn.evaluation import put as putting
+from argosy.txn.evaluation.put import admit_put, apply_put, apply_puts
 from argosy.txn.protocol.replies import Committed, StartTsTooOld
 
 
 class Put(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PUT):
-    """One-shot put, or delete where `value` is None (C2a). S and A are the tick that its node takes for the copy.
+    """An autocommit put, or a delete if `value` is None (rule C2a).
 
-    `born` is the largest tick that the client knew when it made the id, the same in every copy.
-    -> Committed, IsAborted, Locked, Pushed or TooOld.
+    The leader's node fetches a timestamp for each attempt, which serves as start_ts and min_commit_ts. `created_ts` is
+    the latest timestamp that the client knew when it generated the id, and is the same in every attempt.
+
+    Replies: Committed, TxnAborted, Locked, TimestampPushed or StartTsTooOld.
     """
 
     txn_id: bytes
     created_ts: int
     key: bytes
     value: bytes | None
-    expects_followup: ClassVar[bool] = True  # who puts one after the other comes again (node/replica/proposal_batch.py)
+    # A client usually sends its next put right after the reply (node/replica/proposal_batch.py).
+    expects_followup: ClassVar[bool] = True
     needs_timestamp: ClassVar[bool] = True
     row_count: ClassVar[int] = 1
 
     def check(self) -> None:
-        """Its limits."""
+        """Validate the fields."""
         key, value = self.key, self.value
-        # In the open, since every put passes here.
+        # The checks are inlined because every put passes through here.
         if (
             len(self.txn_id) != TXN_ID_BYTES
             or self.created_ts < 0
             or not (0 < len(key) <= SHORT_KEY_BYTES_MAX or is_valid_key(key))
             or (value is not None and len(value) > VALUE_BYTES_MAX)
         ):
-            raise ValueError("a put needs an id of 16 bytes, its born, and a key and value within their limits")
+            raise ValueError(
+                "a put needs a 16-byte id, a non-negative created_ts, and a key and value within the size limits"
+            )
 
     @property
     def only_deletes(self) -> bool:  # type: ignore[override]
@@ -58,32 +59,33 @@ class Put(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PUT):
         return self.key.startswith(SYSTEM_SPACE)
 
     def within(self, start: bytes, end: bytes) -> bool:
-        """Is its key here?"""
+        """Return whether the key is in [start, end)."""
         return start <= self.key < end
 
     def key_bounds(self) -> tuple[bytes, bytes]:
-        """Its key."""
+        """Return the key as both the lowest and the highest key."""
         return self.key, self.key
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
-        """F4 by `born`, C6, C_k."""
-        return putting.admit_put(machine, request, self.created_ts, self.key, batch_puts)
+        """Check the GC bound, wait for any intent, and choose the commit timestamp."""
+        return admit_put(machine, request, self.created_ts, self.key, batch_puts)
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
-        """Alone in its entry; else `Puts` does the same for all of them."""
-        return putting.apply_put(machine, self.txn_id, self.created_ts, self.key, self.value, commit_ts, request_ts)
+        """Apply a put that has its own log entry. `PutBatch` applies batched puts."""
+        return apply_put(machine, self.txn_id, self.created_ts, self.key, self.value, commit_ts, request_ts)
 
     def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
-        """Its key."""
+        """Unregister the in-flight write, and return its key if it has waiters."""
         return (self.key,) if leader_state.release_write(self.key, commit_ts) else ()
 
 
 class PutBatch(Message, frozen=True, tag=Tag.PUT_BATCH):
-    """Several one-shot puts of one step, in the log: a column each of ids, borns, C, keys and values.
+    """The log entry for several autocommit puts of one step, stored column by column.
 
-    They share an entry and nothing else: each is applied by itself, in order. Nobody sends this message.
+    The puts are applied independently and in order. This message appears only in the log, and is never sent as a
+    request.
     """
 
     txn_ids: bytes
@@ -94,19 +96,19 @@ class PutBatch(Message, frozen=True, tag=Tag.PUT_BATCH):
     expects_followup: ClassVar[bool] = True
 
     def within(self, start: bytes, end: bytes) -> bool:
-        """They were admitted under the entry's span version, so all of their keys are inside."""
+        """Return True. The puts were admitted under the entry's range version, so their keys are in the range."""
         return True
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
-        """Each by itself. The reply holds for each the C at which it stands, 0 if it is too old, or why not."""
-        return putting.apply_puts(
+        """Apply each put. The reply lists each one's commit_ts, 0 if it is too old, or its error."""
+        return apply_puts(
             machine, self.txn_ids, self.created_timestamps, self.key_commit_ts, self.write_keys, self.values
         )
 
     def split_results(self, applied: ApplyResult, batch: Sequence[Request]) -> Iterator[ApplyResult]:
-        """The reply of each; all are refused alike where the whole entry was (M1)."""
+        """Yield each put's result. If the whole entry was rejected (rule M1), all puts get that rejection."""
         replies, waits = applied.reply, applied.batch_waits
         if waits is None:
             yield from [applied] * len(batch)
@@ -118,16 +120,16 @@ class PutBatch(Message, frozen=True, tag=Tag.PUT_BATCH):
                 yield ApplyResult(reply, wait=waits.get(index))
 
     def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
-        """All of their keys, each at its own C."""
+        """Unregister the in-flight writes, and return the keys that have waiters."""
         return [
             key
-            for key, chosen in zip(self.write_keys, self.key_commit_ts, strict=True)
-            if leader_state.release_write(key, chosen)
+            for key, write_ts in zip(self.write_keys, self.key_commit_ts, strict=True)
+            if leader_state.release_write(key, write_ts)
         ]
 
 
 def batch_puts(admitted: Sequence[tuple[Proposal, Request]]) -> tuple[bytes, PutBatch]:
-    """The entry of admitted puts, and its message."""
+    """Combine admitted puts, and return the encoded log entry and its message."""
     puts: list[Put] = [request.message for _, request in admitted]  # type: ignore[misc]
     batch = PutBatch(
         b"".join([put.txn_id for put in puts]),

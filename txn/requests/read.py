@@ -1,8 +1,8 @@
-"""The queries of the commit protocol: what a range's leader answers in one step, after R1 to R4 or without them.
+"""The queries of the commit protocol, which a range's leader answers in one step.
 
-Owns their messages and the order of their checks; class tags 137 to 142. Reads raise floors (R2), look-ups of an
-attempt do not: whoever believes one acts through the log afterwards. Does not own the changes (txn/requests/write.py),
-nor the read round or lease that stands before `read` (node/replica/replica.py). Read next: txn/__init__.py.
+Reads and refreshes follow rules R1 to R4 and update the timestamp cache. Status queries do not, because their callers
+act on the answer only through the log. The replica confirms its leadership, by lease or ReadIndex, before it calls
+`read` (`node/replica/replica.py`).
 """
 
 from typing import ClassVar
@@ -18,9 +18,8 @@ from argosy.ranges.state.mvcc import decode_intent, intent_start_ts
 from argosy.ranges.state.requests import RangeQuery, RangeWide
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
-from argosy.txn.evaluation import read as sights
 from argosy.txn.evaluation.intents import wait_or_die
-from argosy.txn.evaluation.read import ScanResult
+from argosy.txn.evaluation.read import ScanResult, evaluate_read, read_values, scan_span
 from argosy.txn.protocol.config import INTENT_SCAN_KEYS_MAX, REFRESH_SPAN_KEYS_MAX, TXN_LIVENESS_SECONDS_MAX
 from argosy.txn.protocol.replies import (
     BelowSafePoint,
@@ -36,13 +35,14 @@ from argosy.txn.protocol.replies import (
 from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, are_valid_spans, is_valid_txn_id, require
 from argosy.txn.requests.write import refresh_read_set
 
-SHORT_READ_KEYS_MAX = 64  # of a read that is answered whatever else a step has to do
+SHORT_READ_KEYS_MAX = 64  # A read of up to this many keys is answered regardless of the step's scan budget.
 
 
 class ReadRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.READ_REQUEST):
-    """The values of these keys at `at`; 0 for a one-shot get, at the tick that its node takes for the copy (C2a).
+    """A point read of several keys at `read_ts`. If that is 0, the serving node fetches a timestamp (rule C2a).
 
-    -> Values, of the first keys only where all are too large for one reply, or BelowSafe.
+    Replies: ReadResponse, which covers only the first keys if the values are too large for one reply, or
+    BelowSafePoint.
     """
 
     write_keys: tuple[bytes, ...]
@@ -50,48 +50,50 @@ class ReadRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.READ_R
     returns_rows: ClassVar[bool] = True
 
     def check(self) -> None:
-        """Its limits."""
+        """Validate the fields."""
         keys = self.write_keys
         if self.read_ts < 0 or not 0 < len(keys) <= READ_KEYS_MAX or not are_valid_keys(keys):
-            raise ValueError(f"a read has 1 to {READ_KEYS_MAX} keys within the limits, and a time")
+            raise ValueError(f"a read needs 1 to {READ_KEYS_MAX} valid keys and a non-negative timestamp")
 
     @property
     def needs_timestamp(self) -> bool:  # type: ignore[override]
-        """Does its node take the time?"""
+        """Whether the serving node must fetch the read timestamp."""
         return not self.read_ts
 
     @property
     def is_long(self) -> bool:  # type: ignore[override]
-        """Are its keys many?"""
+        """Whether the read has enough keys to be subject to the step's scan budget."""
         return len(self.write_keys) > SHORT_READ_KEYS_MAX
 
     def within(self, start: bytes, end: bytes) -> bool:
-        """Are all of its keys here?"""
+        """Return whether all keys are in [start, end)."""
         return start <= min(self.write_keys) and max(self.write_keys) < end
 
     def key_bounds(self) -> tuple[bytes, bytes]:
-        """From its first key to its last."""
+        """Return the lowest and the highest key."""
         return min(self.write_keys), max(self.write_keys)
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
-        """R1 to R4 for each key."""
+        """Read the keys on the leader (rules R1 to R4)."""
         read_ts = self.read_ts or request.ts
         if read_ts < machine.safe_point:
             return Answer(BelowSafePoint(machine.safe_point))
-        return sights.evaluate_read(machine, request, self.write_keys, read_ts)
+        return evaluate_read(machine, request, self.write_keys, read_ts)
 
     def read_applied(self, machine: RangeStateMachine, request: Request) -> ReadResponse | None:
-        """R4 alone, from what is applied here; None where R3 has to be carried out first."""
+        """Read from applied data only, for a follower read (rule R4). Returns None if an intent blocks the read."""
         read_ts, request.keys_scanned = self.read_ts or request.ts, len(self.write_keys)
-        found = sights.read_values(machine, self.write_keys, read_ts)
-        return None if isinstance(found, Intent) else ReadResponse(read_ts, found)
+        result = read_values(machine, self.write_keys, read_ts)
+        return None if isinstance(result, Intent) else ReadResponse(read_ts, result)
 
 
 class ScanRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.SCAN_REQUEST):
-    """The rows of [start, end) at `at` (0: one-shot), as far as this range, `limit` rows (0: no wish) and the
-    bytes and rows that one reply may cost go; the limits are met exactly, and at least one key is covered.
+    """A scan of [start, end) at `read_ts`. If that is 0, the serving node fetches a timestamp.
 
-    -> Rows, whose `more` says which part is covered, or BelowSafe. Only that part's floor rises.
+    The scan stops at the end of the range, after `limit` rows or `bytes_max` bytes (0 for the default), or at the
+    limits of one reply. It always covers at least one key. Only the covered part enters the timestamp cache.
+
+    Replies: ScanResponse, whose `resume_key` marks the end of the covered part, or BelowSafePoint.
     """
 
     start: bytes
@@ -104,32 +106,32 @@ class ScanRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.SCAN_R
     returns_rows: ClassVar[bool] = True
 
     def check(self) -> None:
-        """Its limits."""
-        require(are_valid_spans(((self.start, self.end),)), "a scan's start or end is no key")
-        require(are_non_negative(self.read_ts, self.limit, self.bytes_max), "a scan's numbers are wrong")
-        require(self.start < self.end, "a scan goes from a key to a greater one")
+        """Validate the fields."""
+        require(are_valid_spans(((self.start, self.end),)), "a scan has an invalid start or end key")
+        require(are_non_negative(self.read_ts, self.limit, self.bytes_max), "a scan has a negative timestamp or limit")
+        require(self.start < self.end, "a scan's start key must be below its end key")
 
     @property
     def needs_timestamp(self) -> bool:  # type: ignore[override]
-        """Does its node take the time?"""
+        """Whether the serving node must fetch the read timestamp."""
         return not self.read_ts
 
     def within(self, start: bytes, end: bytes) -> bool:
-        """Does it begin here? The rest of it is the next range's."""
+        """Return whether the scan begins in [start, end). It may continue in another range."""
         return start < self.end <= end if self.reverse else start <= self.start < end
 
     def key_bounds(self) -> tuple[bytes, bytes]:
-        """Where it begins: how far it goes is not known before."""
+        """Return the key at which the scan begins as both bounds, because its extent is not known in advance."""
         return (self.end, self.end) if self.reverse else (self.start, self.start)
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
-        """R1 to R4 for the part that is covered."""
+        """Scan on the leader, applying rules R1 to R4 to the covered part."""
         read_ts = self.read_ts or request.ts
         if read_ts < machine.safe_point:
             return Answer(BelowSafePoint(machine.safe_point))
         leader_state = machine.active_leader_state
         first, last = self.clip_to_range(machine)
-        result = sights.scan_span(machine, first, last, read_ts, self.limit, self.bytes_max, self.reverse)
+        result = scan_span(machine, first, last, read_ts, self.limit, self.bytes_max, self.reverse)
         request.keys_scanned = result.keys_scanned
         if result.resume_key is not None:
             first, last = (result.resume_key, last) if self.reverse else (first, result.resume_key)
@@ -142,14 +144,14 @@ class ScanRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.SCAN_R
         return Answer(self._response(machine, result, read_ts))
 
     def read_applied(self, machine: RangeStateMachine, request: Request) -> ScanResponse | None:
-        """R4 alone, from what is applied here; None where R3 has to be carried out first."""
+        """Scan applied data only, for a follower read (rule R4). Returns None if an intent blocks the scan."""
         read_ts, (first, last) = self.read_ts or request.ts, self.clip_to_range(machine)
-        result = sights.scan_span(machine, first, last, read_ts, self.limit, self.bytes_max, self.reverse)
+        result = scan_span(machine, first, last, read_ts, self.limit, self.bytes_max, self.reverse)
         request.keys_scanned = result.keys_scanned
         return None if result.intent is not None else self._response(machine, result, read_ts)
 
     def clip_to_range(self, machine: RangeStateMachine) -> tuple[bytes, bytes]:
-        """What of it lies in this range."""
+        """Return the part of the span that lies in this range."""
         return max(self.start, machine.start), min(self.end, machine.end)
 
     def _response(self, machine: RangeStateMachine, result: ScanResult, read_ts: int) -> ScanResponse:
@@ -163,10 +165,10 @@ class ScanRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.SCAN_R
 
 
 class Refresh(RangeQuery, Message, frozen=True, tag=Tag.REFRESH):
-    """C5: does this part of V, which the attempt read at S, still hold at `at`, its C?
+    """A check that part of the read set has not changed between `start_ts` and `commit_ts` (rule C5).
 
-    -> Done; HoldsTo, where a span is too much for one step; Conflict; Locked, by an older attempt's intent after
-    C6's grace; or TooOld.
+    Replies: Done; RefreshResume if a span is too large for one step; ReadConflict; Locked if an older transaction's
+    intent outlasts the grace period (rule C6); or StartTsTooOld.
     """
 
     txn_id: bytes
@@ -177,26 +179,26 @@ class Refresh(RangeQuery, Message, frozen=True, tag=Tag.REFRESH):
     spans: tuple[tuple[bytes, bytes], ...]
 
     def check(self) -> None:
-        """Its limits."""
+        """Validate the fields."""
         require(
             is_valid_txn_id(self.txn_id) and are_non_negative(self.start_ts, self.priority, self.commit_ts),
-            "a check's id or times are wrong",
+            "a refresh has an invalid transaction id or timestamp",
         )
-        require(are_valid_keys(self.reads) and are_valid_spans(self.spans), "a check's reads or spans are wrong")
+        require(are_valid_keys(self.reads) and are_valid_spans(self.spans), "a refresh has invalid keys or spans")
 
     @property
     def is_long(self) -> bool:  # type: ignore[override]
-        """Are its keys many, or unknown?"""
+        """Whether the refresh may visit many keys."""
         return len(self.reads) > SHORT_READ_KEYS_MAX or bool(self.spans)
 
     def within(self, start: bytes, end: bytes) -> bool:
-        """Is all that it checks here?"""
+        """Return whether all keys and spans are in [start, end)."""
         return all(start <= key < end for key in self.reads) and all(
             start <= first and last <= end for first, last in self.spans
         )
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
-        """R1 to R3 with T = C, then no version in (S, C]."""
+        """Read at `commit_ts` (rules R1 to R3), and check that there is no version in (start_ts, commit_ts]."""
         if machine.safe_point >= self.start_ts:
             return Answer(StartTsTooOld(0))
         leader_state, read_ts = machine.active_leader_state, self.commit_ts
@@ -210,23 +212,24 @@ class Refresh(RangeQuery, Message, frozen=True, tag=Tag.REFRESH):
             if blocked is not None:
                 return machine.wait_for_write(blocked)
             leader_state.record_span_read(first, last, read_ts)
-        found = refresh_read_set(
+        result = refresh_read_set(
             machine, self.reads, self.spans, self.start_ts, read_ts, self.txn_id, REFRESH_SPAN_KEYS_MAX
         )
-        request.keys_scanned += found.keys_scanned
-        if found.intent is not None:
-            return wait_or_die(machine, found.intent, self.priority, self.txn_id, request, now)
-        if found.changed_key is not None:
-            return Answer(ReadConflict(found.changed_key))
-        return Answer(Done() if found.resume_key is None else RefreshResume(found.resume_key))
+        request.keys_scanned += result.keys_scanned
+        if result.intent is not None:
+            return wait_or_die(machine, result.intent, self.priority, self.txn_id, request, now)
+        if result.changed_key is not None:
+            return Answer(ReadConflict(result.changed_key))
+        return Answer(Done() if result.resume_key is None else RefreshResume(result.resume_key))
 
 
 class CheckTxnStatus(RangeQuery, Message, frozen=True, tag=Tag.CHECK_TXN_STATUS):
-    """X1: the attempt's verdict, and its primary's intent. Without a verdict it is waited for, `patience` seconds.
+    """A query for a transaction's status and its primary intent (rule X1).
 
-    A version by the attempt on its primary is a verdict, too.
+    The status comes from the transaction record, or from the transaction's version on the primary key. If there is
+    neither, the query waits up to `wait_seconds` for one.
 
-    -> FateIs or TooOld.
+    Replies: TxnStatusResponse or StartTsTooOld.
     """
 
     primary: bytes
@@ -235,25 +238,26 @@ class CheckTxnStatus(RangeQuery, Message, frozen=True, tag=Tag.CHECK_TXN_STATUS)
     wait_seconds: float
 
     def check(self) -> None:
-        """Its limits."""
+        """Validate the fields."""
         require(
             is_valid_key(self.primary) and is_valid_txn_id(self.txn_id) and self.start_ts >= 0,
-            "a fate's primary, id or S is wrong",
+            "a status query has an invalid primary key, transaction id or start_ts",
         )
         require(
-            0 <= self.wait_seconds <= TXN_LIVENESS_SECONDS_MAX, f"a patience is 0 to {TXN_LIVENESS_SECONDS_MAX} seconds"
+            0 <= self.wait_seconds <= TXN_LIVENESS_SECONDS_MAX,
+            f"a status query's wait must be between 0 and {TXN_LIVENESS_SECONDS_MAX} seconds",
         )
 
     def within(self, start: bytes, end: bytes) -> bool:
-        """Is the primary here?"""
+        """Return whether the primary key is in [start, end)."""
         return start <= self.primary < end
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
-        """What is, now or when patience is over."""
+        """Return the status as soon as it is decided or the wait is over."""
         if machine.safe_point >= self.start_ts:
             return Answer(StartTsTooOld(0))
         commit_ts = machine.mvcc.txn_status(self.primary, self.txn_id, self.start_ts)
-        # in this order: exact near the end, so that it comes to an end
+        # This order of operations is exact near the deadline, so rounding cannot prolong the wait forever.
         remaining = request.arrived_at + self.wait_seconds - now
         if commit_ts is None and remaining > 0:
             return machine.wait_for_txn(self.txn_id, remaining)
@@ -264,25 +268,28 @@ class CheckTxnStatus(RangeQuery, Message, frozen=True, tag=Tag.CHECK_TXN_STATUS)
 
 
 class QueryIntent(RangeQuery, Message, frozen=True, tag=Tag.QUERY_INTENT):
-    """X2's look and M4's question: has the attempt written this key? -> AttemptIs or TooOld."""
+    """A query for whether a transaction has written a key (rules X2 and M4).
+
+    Replies: QueryIntentResponse or StartTsTooOld.
+    """
 
     key: bytes
     txn_id: bytes
     start_ts: int
 
     def check(self) -> None:
-        """Its limits."""
+        """Validate the fields."""
         require(
             is_valid_key(self.key) and is_valid_txn_id(self.txn_id) and self.start_ts >= 0,
-            "an attempt's key, id or S is wrong",
+            "an intent query has an invalid key, transaction id or start_ts",
         )
 
     def within(self, start: bytes, end: bytes) -> bool:
-        """Is its key here?"""
+        """Return whether the key is in [start, end)."""
         return start <= self.key < end
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
-        """Its intent's C_k, else its version's timestamp, else neither."""
+        """Return the timestamp of the transaction's intent, else that of its version, else 0."""
         if machine.safe_point >= self.start_ts:
             return Answer(StartTsTooOld(0))
         intent = machine.mvcc.get_intent(self.key)
@@ -292,9 +299,9 @@ class QueryIntent(RangeQuery, Message, frozen=True, tag=Tag.QUERY_INTENT):
 
 
 class ScanIntents(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.SCAN_INTENTS):
-    """F5's second step: the intents with S at or below `until`, at most `limit`, from the key `start` on.
+    """A query for up to `limit` intents with start_ts <= `max_start_ts`, from `start` on (step 2 of GC, rule F5).
 
-    -> IntentsAre, whose `more` says where to go on, maybe without a single intent found.
+    The reply is a ScanIntentsResponse. It may have a `resume_key` even if it holds no intents.
     """
 
     start: bytes
@@ -302,19 +309,19 @@ class ScanIntents(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.SCAN_INTE
     max_start_ts: int
 
     def check(self) -> None:
-        """Its limits."""
-        require(self.start == b"" or is_valid_bound(self.start), "intents are looked for from a key on")
-        require(self.limit > 0, "a limit is at least 1")
-        require(self.max_start_ts >= 0, "intents are looked for up to a timestamp")
+        """Validate the fields."""
+        require(self.start == b"" or is_valid_bound(self.start), "an intent scan has an invalid start key")
+        require(self.limit > 0, "an intent scan's limit must be at least 1")
+        require(self.max_start_ts >= 0, "an intent scan's max_start_ts must not be negative")
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
-        """An intent is its key's first row."""
-        found: list[Intent] = []
+        """Collect intents by looking at the first row of each key, which is where an intent sorts."""
+        intents: list[Intent] = []
         first, last, size = encode_key(max(self.start, machine.start)), encode_key(machine.end), 0
-        for visits, (each, suffix, row) in enumerate(machine.mvcc.scan_keys(first, last)):
-            if visits >= INTENT_SCAN_KEYS_MAX or len(found) >= self.limit or size >= SCAN_BYTES_MAX:
-                return Answer(ScanIntentsResponse(tuple(found), decode_key(each)))
+        for visits, (prefix, suffix, row) in enumerate(machine.mvcc.scan_keys(first, last)):
+            if visits >= INTENT_SCAN_KEYS_MAX or len(intents) >= self.limit or size >= SCAN_BYTES_MAX:
+                return Answer(ScanIntentsResponse(tuple(intents), decode_key(prefix)))
             if suffix[0] == INTENT_KIND and intent_start_ts(row) <= self.max_start_ts:
-                found.append(decode_intent(decode_key(each), row))
-                size += len(row)  # that of a primary names all keys of its attempt
-        return Answer(ScanIntentsResponse(tuple(found), None))
+                intents.append(decode_intent(decode_key(prefix), row))
+                size += len(row)  # A primary intent can be large, because it lists the whole write set.
+        return Answer(ScanIntentsResponse(tuple(intents), None))

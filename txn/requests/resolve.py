@@ -1,7 +1,6 @@
-"""The commands that end an attempt: bars, verdicts, and intents that become versions or go.
+"""The commands that finish a transaction: rollback records, transaction records and intent resolution.
 
-Owns `Bar`, `Verdict` and `Settle`; class tags 131 to 133. Everybody may send them, and again (X5): what is written
-first is final. Does not own when to send which (txn/coordinator/intent_resolver.py, txn/coordinator/coordinator.py). Read next: txn/coordinator/intent_resolver.py.
+Any client or node may send them, any number of times. The first outcome written is final (rule X5).
 """
 
 from collections.abc import Sequence
@@ -20,31 +19,37 @@ from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, is_
 
 
 class ResolutionCommand(RangeCommand):
-    """What ends an attempt needs no timestamp; it is taken up to the safe point, also after `closed` (F4)."""
+    """The base class of commands that finish a transaction.
+
+    They need no timestamp. They are accepted below `min_start_ts`, but not at or below the safe point (rule F4).
+    """
 
     __slots__ = ()
-    allowed_when_disk_full = True  # it is taken where there is hardly any room left: others wait for it
+    allowed_when_disk_full = True  # A nearly full disk accepts these commands, because other requests wait for them.
     start_ts: int
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
-        """F4."""
+        """Propose the command, unless its transaction began at or below the safe point (rule F4)."""
         return Answer(StartTsTooOld(0)) if machine.safe_point >= self.start_ts else machine.propose(request)
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
-        """F4 again, then its own rule."""
+        """Check the safe point again, which may have risen since admission, and execute the command."""
         return ApplyResult(StartTsTooOld(0)) if machine.safe_point >= self.start_ts else self.execute(machine)
 
     def execute(self, machine: RangeStateMachine) -> ApplyResult:
-        """Change the rows."""
+        """Apply the command's changes to the range."""
         raise NotImplementedError
 
 
 class RollbackKey(ResolutionCommand, Message, frozen=True, tag=Tag.ROLLBACK_KEY):
-    """F3, X3, X4: the attempt shall never write `key`; on the primary that writes the verdict aborted, too.
+    """A command that writes a rollback record, so that the transaction can never write `key` (rules F3, X3, X4).
 
-    S is `born` for a one-shot put. -> Barred, BarRefused or TooOld.
+    With `is_primary`, it also writes an aborted transaction record. For an autocommit put, `start_ts` is its
+    `created_ts`.
+
+    Replies: RolledBack, RollbackRefused or StartTsTooOld.
     """
 
     key: bytes
@@ -53,18 +58,18 @@ class RollbackKey(ResolutionCommand, Message, frozen=True, tag=Tag.ROLLBACK_KEY)
     is_primary: bool
 
     def check(self) -> None:
-        """Its limits."""
+        """Validate the fields."""
         require(
             is_valid_key(self.key) and is_valid_txn_id(self.txn_id) and self.start_ts >= 0,
-            "a bar's key, id or S is wrong",
+            "a rollback has an invalid key, transaction id or start_ts",
         )
 
     def within(self, start: bytes, end: bytes) -> bool:
-        """Is its key here?"""
+        """Return whether the key is in [start, end)."""
         return start <= self.key < end
 
     def execute(self, machine: RangeStateMachine) -> ApplyResult:
-        """Refused where an intent or a version of this attempt is there."""
+        """Write the rollback record, unless the transaction already has an intent or a version on the key."""
         mvcc, txn_id = machine.mvcc, self.txn_id
         own_commit_ts, _, row, _ = mvcc.check_write(encode_key(self.key), txn_id, self.start_ts)
         if own_commit_ts:
@@ -79,10 +84,12 @@ class RollbackKey(ResolutionCommand, Message, frozen=True, tag=Tag.ROLLBACK_KEY)
 
 
 class PutTxnRecord(ResolutionCommand, Message, frozen=True, tag=Tag.PUT_TXN_RECORD):
-    """C5, F3, X2, X3: the attempt is committed at `commit`, or (0) aborted. The first verdict is final (X5).
+    """A command that records a transaction as committed at `commit_ts`, or as aborted if that is 0.
 
-    An `explicit` commit is accepted only while the primary's intent stands; and none at all where the primary has a
-    version by the attempt, which says that it is committed. -> VerdictIs, NoIntent or TooOld.
+    The first record is final (rule X5), and a version of the transaction on its primary key counts as a committed
+    record. An `explicit` commit is accepted only while the primary's intent exists (rule C5).
+
+    Replies: TxnRecordResponse, IntentMissing or StartTsTooOld.
     """
 
     primary: bytes
@@ -92,16 +99,21 @@ class PutTxnRecord(ResolutionCommand, Message, frozen=True, tag=Tag.PUT_TXN_RECO
     explicit: bool
 
     def check(self) -> None:
-        """Its limits."""
-        require(is_valid_key(self.primary) and is_valid_txn_id(self.txn_id), "a verdict's primary or id is wrong")
-        require(are_non_negative(self.start_ts, self.commit_ts), "a verdict's S or C is wrong")
+        """Validate the fields."""
+        require(
+            is_valid_key(self.primary) and is_valid_txn_id(self.txn_id),
+            "a transaction record has an invalid primary key or transaction id",
+        )
+        require(
+            are_non_negative(self.start_ts, self.commit_ts), "a transaction record has a negative start_ts or commit_ts"
+        )
 
     def within(self, start: bytes, end: bytes) -> bool:
-        """Is the primary here?"""
+        """Return whether the primary key is in [start, end)."""
         return start <= self.primary < end
 
     def execute(self, machine: RangeStateMachine) -> ApplyResult:
-        """The verdict that stands, else this one."""
+        """Return the existing outcome if there is one, otherwise write this record."""
         mvcc = machine.mvcc
         existing = mvcc.txn_status(self.primary, self.txn_id, self.start_ts)
         if existing is not None:
@@ -115,9 +127,12 @@ class PutTxnRecord(ResolutionCommand, Message, frozen=True, tag=Tag.PUT_TXN_RECO
 
 
 class ResolveIntents(ResolutionCommand, Message, frozen=True, tag=Tag.RESOLVE_INTENTS):
-    """Intents on these keys become versions at their `commits`, or (0) go: a column each, maybe of many attempts.
+    """A command that commits or removes the intents on several keys, possibly of different transactions.
 
-    `ids` are 16 bytes a key, one behind another; S is the least of the attempts'. -> Done or TooOld.
+    The fields are parallel columns. `txn_ids` holds 16 bytes per key, and a commit timestamp of 0 removes the intent.
+    `start_ts` is the lowest among the transactions.
+
+    Replies: Done or StartTsTooOld.
     """
 
     write_keys: tuple[bytes, ...]
@@ -126,14 +141,17 @@ class ResolveIntents(ResolutionCommand, Message, frozen=True, tag=Tag.RESOLVE_IN
     start_ts: int
 
     def check(self) -> None:
-        """Its limits."""
+        """Validate the fields."""
         count = len(self.write_keys)
-        require(count > 0 and are_valid_keys(self.write_keys), "what is settled are keys within the limits")
+        require(
+            count > 0 and are_valid_keys(self.write_keys),
+            "an intent resolution needs at least one key, and all keys must be valid",
+        )
         require(
             len(self.txn_ids) == count * TXN_ID_BYTES == len(self.key_commit_ts) * TXN_ID_BYTES,
-            "a settling's columns differ",
+            "an intent resolution needs one transaction id and one timestamp per key",
         )
-        require(are_non_negative(self.start_ts, *self.key_commit_ts), "a settling's times are wrong")
+        require(are_non_negative(self.start_ts, *self.key_commit_ts), "an intent resolution has a negative timestamp")
 
     @property
     def row_count(self) -> int:  # type: ignore[override]
@@ -141,9 +159,9 @@ class ResolveIntents(ResolutionCommand, Message, frozen=True, tag=Tag.RESOLVE_IN
         return len(self.write_keys)
 
     def within(self, start: bytes, end: bytes) -> bool:
-        """Are its keys here?"""
+        """Return whether all keys are in [start, end)."""
         return start <= min(self.write_keys) and max(self.write_keys) < end
 
     def execute(self, machine: RangeStateMachine) -> ApplyResult:
-        """Keys without an intent of their attempt are settled already (X5)."""
+        """Resolve the intents. A key without an intent of its transaction has already been resolved (rule X5)."""
         return ApplyResult(Done(), intents.resolve_intents(machine, self.write_keys, self.txn_ids, self.key_commit_ts))

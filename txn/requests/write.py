@@ -1,9 +1,7 @@
-"""The commands that write for transactions: writes to one range, intents in several (C2, C3).
+"""The commands that write for transactions: one-phase commits (rule C2) and prewrites (rule C3).
 
-Owns their messages and the order of their checks; class tags 129, 130 and 179. A command never raises and never
-reads a clock; of several copies one at most is carried out. Does not own one-shot puts (txn/requests/put.py), what ends an
-attempt (txn/requests/resolve.py), what a Prewrite does (txn/evaluation/intents.py), leader memory (ranges/state/timestamp_cache.py), rows (ranges/state/mvcc.py)
-or who sends what when (txn/coordinator/coordinator.py). Read next: txn/requests/put.py.
+Applying a command never raises and never reads a clock. If a command is sent several times, at most one attempt takes
+effect.
 """
 
 from collections.abc import Callable, Sequence
@@ -43,13 +41,15 @@ from argosy.txn.protocol.validation import (
     require,
 )
 
-# -- one range -----------------------------------------------------------------------------------------------------
+# -- One-phase commit ------------------------------------------------------------------------------------------------
 
 
 class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.ONE_PHASE_COMMIT):
-    """C2: all of W is in this range. `reads` and `spans` are V, `writes` are W in key order (None: delete).
+    """A command that commits a transaction whose writes are all in this range (rule C2).
 
-    -> Committed, IsAborted, Locked, Conflict, Pushed, Above or TooOld.
+    `reads` and `spans` are the read set. `writes` is in key order, and a value of None is a delete.
+
+    Replies: Committed, TxnAborted, Locked, ReadConflict, TimestampPushed, OnePhaseRejected or StartTsTooOld.
     """
 
     txn_id: bytes
@@ -61,14 +61,17 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
     writes: tuple[tuple[bytes, bytes | None], ...]
 
     def check(self) -> None:
-        """Its limits."""
+        """Validate the fields."""
         require(
             is_valid_txn_id(self.txn_id) and are_non_negative(self.start_ts, self.priority, self.min_commit_ts),
-            "a write's id or times are wrong",
+            "a one-phase commit has an invalid transaction id or timestamp",
         )
-        require(are_valid_keys(self.reads) and are_valid_spans(self.spans), "a write's reads or spans are wrong")
+        require(
+            are_valid_keys(self.reads) and are_valid_spans(self.spans),
+            "a one-phase commit has invalid read keys or spans",
+        )
         valid = bool(self.writes) and are_valid_writes(self.writes)
-        require(valid, "a write needs keys and values within the limits, in the order of the keys")
+        require(valid, "a one-phase commit needs writes that are within the size limits and in key order")
 
     @property
     def row_count(self) -> int:  # type: ignore[override]
@@ -81,33 +84,33 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
         return only_deletes(self.writes, complete=True)
 
     def within(self, start: bytes, end: bytes) -> bool:
-        """Is all of W here? V need not be."""
+        """Return whether all writes are in [start, end). The reads need not be."""
         return start <= self.writes[0][0] and self.writes[-1][0] < end
 
     def key_bounds(self) -> tuple[bytes, bytes]:
-        """From the first key of W to the last."""
+        """Return the lowest and the highest written key."""
         return self.writes[0][0], self.writes[-1][0]
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
-        """F4, C6, one C for all of W, Above, the floors of V."""
+        """Check the GC bound, wait for intents, choose one commit_ts for all writes, and record the reads at it."""
         if machine.min_start_ts >= self.start_ts:
             return Answer(StartTsTooOld(0))
-        leader_state, txn_id, chosen = machine.active_leader_state, self.txn_id, self.min_commit_ts
+        leader_state, txn_id, txn_commit_ts = machine.active_leader_state, self.txn_id, self.min_commit_ts
         for key, _ in self.writes:
             row, latest_ts = machine.mvcc.intent_and_latest(encode_key(key))
             if row is not None and row[:TXN_ID_BYTES] != txn_id:
-                # It holds no intent, so that no circle of waiters goes through it, whoever is older.
+                # This transaction holds no intents, so it can wait for any owner without risking a deadlock (rule C6).
                 return machine.wait_for_intent(decode_intent(key, row))
             commit_ts = leader_state.choose_commit_ts(key, self.min_commit_ts, self.start_ts, latest_ts)
             if not commit_ts:
                 return Answer(TimestampPushed())
-            chosen = max(chosen, commit_ts)
-        if chosen > self.start_ts and not self._reads_within(machine.start, machine.end):
+            txn_commit_ts = max(txn_commit_ts, commit_ts)
+        if txn_commit_ts > self.start_ts and not self._reads_within(machine.start, machine.end):
             return Answer(OnePhaseRejected())
-        self._record_reads(machine, chosen)
+        self._record_reads(machine, txn_commit_ts)
         for key, _ in self.writes:
-            leader_state.register_write(key, chosen)
-        return machine.propose(request, chosen)
+            leader_state.register_write(key, txn_commit_ts)
+        return machine.propose(request, txn_commit_ts)
 
     def _reads_within(self, start: bytes, end: bytes) -> bool:
         return all(start <= key < end for key in self.reads) and all(
@@ -115,7 +118,7 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
         )
 
     def _record_reads(self, machine: RangeStateMachine, commit_ts: int) -> None:
-        """V in this range is read at C."""
+        """Add the reads in this range to the timestamp cache at `commit_ts`."""
         leader_state = machine.active_leader_state
         for key in self.reads:
             if machine.start <= key < machine.end:
@@ -126,7 +129,7 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
-        """C2's checks in their order."""
+        """Run the checks of rule C2 in order, and write the versions if all of them pass."""
         if machine.min_start_ts >= self.start_ts:
             return ApplyResult(StartTsTooOld(0))
         mvcc, txn_id, first = machine.mvcc, self.txn_id, self.writes[0][0]
@@ -138,13 +141,13 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
         if row is not None and row[:TXN_ID_BYTES] != txn_id:
             return locked_result(machine, decode_intent(first, row))
         for key, _ in self.writes[1:]:
-            row, latest = mvcc.intent_and_latest(encode_key(key))
+            row, key_latest_ts = mvcc.intent_and_latest(encode_key(key))
             if row is not None and row[:TXN_ID_BYTES] != txn_id:
                 return locked_result(machine, decode_intent(key, row))
-            latest_ts = max(latest_ts, latest)
-        refused = self._refresh_reads(machine, commit_ts)
-        if refused is not None:
-            return refused
+            latest_ts = max(latest_ts, key_latest_ts)
+        rejection = self._refresh_reads(machine, commit_ts)
+        if rejection is not None:
+            return rejection
         if latest_ts >= commit_ts:
             return ApplyResult(TimestampPushed())
         for key, value in self.writes:
@@ -152,18 +155,18 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
         return ApplyResult(Committed(commit_ts))
 
     def _refresh_reads(self, machine: RangeStateMachine, commit_ts: int) -> ApplyResult | None:
-        """Locked or Conflict because of V, of which at C = S nothing needs to be looked at (C1)."""
+        """Return Locked or ReadConflict if the reads do not hold at `commit_ts`. At start_ts they always do (C1)."""
         if commit_ts == self.start_ts:
             return None
         valid = self._reads_within(machine.start, machine.end)
-        assert valid, "a write above its S was proposed though part of V is elsewhere: the answer is Above"
-        found = refresh_read_set(machine, self.reads, self.spans, self.start_ts, commit_ts, self.txn_id)
-        if found.intent is not None:
-            return locked_result(machine, found.intent)
-        return None if found.changed_key is None else ApplyResult(ReadConflict(found.changed_key))
+        assert valid, "a one-phase commit above its start_ts with reads in another range must be rejected at admission"
+        result = refresh_read_set(machine, self.reads, self.spans, self.start_ts, commit_ts, self.txn_id)
+        if result.intent is not None:
+            return locked_result(machine, result.intent)
+        return None if result.changed_key is None else ApplyResult(ReadConflict(result.changed_key))
 
     def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
-        """All of W."""
+        """Unregister the in-flight writes, and return the keys that have waiters."""
         return [key for key, _ in self.writes if leader_state.release_write(key, commit_ts)]
 
 
@@ -176,30 +179,37 @@ def refresh_read_set(
     txn_id: bytes,
     limit: int = maxsize,
 ) -> RefreshResult:
-    """What happened to this part of V, which is all in this range; of a span it looks at `most` keys."""
-    mvcc, changed, keys_scanned = machine.mvcc, None, 0
+    """Look for a blocking intent or a version in (start_ts, read_ts] among reads that are all in this range.
+
+    At most `limit` keys of each span are visited.
+    """
+    mvcc, changed_key, keys_scanned = machine.mvcc, None, 0
     for key in reads:
         intent = mvcc.get_intent(key)
         if intent is not None and intent.txn_id != txn_id and intent.commit_ts <= read_ts:
-            return RefreshResult(intent, changed)
-        if changed is None and mvcc.has_changed(key, start_ts, read_ts, txn_id):
-            changed = key
+            return RefreshResult(intent, changed_key)
+        if changed_key is None and mvcc.has_changed(key, start_ts, read_ts, txn_id):
+            changed_key = key
     for first, last in spans:
-        found = mvcc.refresh_span(first, last, start_ts, read_ts, txn_id, limit)
-        changed, keys_scanned = changed or found.changed_key, keys_scanned + found.keys_scanned
-        if found.intent is not None or found.resume_key is not None:
-            return RefreshResult(found.intent, changed, found.resume_key, keys_scanned)
-    return RefreshResult(None, changed, None, keys_scanned)
+        result = mvcc.refresh_span(first, last, start_ts, read_ts, txn_id, limit)
+        changed_key, keys_scanned = changed_key or result.changed_key, keys_scanned + result.keys_scanned
+        if result.intent is not None or result.resume_key is not None:
+            return RefreshResult(result.intent, changed_key, result.resume_key, keys_scanned)
+    return RefreshResult(None, changed_key, None, keys_scanned)
 
 
-# -- several ranges ------------------------------------------------------------------------------------------------
+# -- Two-phase commit ------------------------------------------------------------------------------------------------
 
 
 class Prewrite(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PREWRITE):
-    """C3: intents on these keys of W, all or none. Each of `writes` is (key, value or None, is the key in V?).
+    """A command that writes intents on some keys of a transaction, either all of them or none (rule C3).
 
-    `keys` are all of W where the primary is among the writes, else (). `inside`: V lies inside W.
-    -> Prewritten, or the first of IsAborted, Conflict, Locked, Pushed that any key gives; or TooOld.
+    Each of `writes` is (key, value or None, whether the key was read). `write_keys` is the whole write set if the
+    primary is among the writes, and is otherwise empty. `reads_in_write_set` is true if every key that was read is also
+    written.
+
+    Replies: PrewriteResponse, StartTsTooOld, or the first of TxnAborted, ReadConflict, Locked and TimestampPushed that
+    applies to any key.
     """
 
     txn_id: bytes
@@ -212,18 +222,24 @@ class Prewrite(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PREWRIT
     reads_in_write_set: bool
 
     def check(self) -> None:
-        """Its limits."""
+        """Validate the fields."""
         require(
             is_valid_txn_id(self.txn_id) and are_non_negative(self.start_ts, self.priority, self.min_commit_ts),
-            "a prewrite's id or times are wrong",
+            "a prewrite has an invalid transaction id or timestamp",
         )
         valid = bool(self.writes) and are_valid_writes(self.writes)
-        require(valid, "a prewrite needs keys and values within the limits, in the order of the keys")
-        require(is_valid_key(self.primary), "a prewrite's primary is wrong")
-        require(are_valid_keys(self.write_keys, ascending=True), "the keys of the attempt are wrong")
+        require(valid, "a prewrite needs writes that are within the size limits and in key order")
+        require(is_valid_key(self.primary), "a prewrite has an invalid primary key")
+        require(
+            are_valid_keys(self.write_keys, ascending=True),
+            "a prewrite's write set has invalid keys or is not in key order",
+        )
         keys = [key for key, _, _ in self.writes]
         valid = not self.write_keys or (self.write_keys[0] == self.primary == keys[0])
-        require(valid and bool(self.write_keys) == (self.primary in keys), "the primary, and only it, carries all keys")
+        require(
+            valid and bool(self.write_keys) == (self.primary in keys),
+            "a prewrite must list the write set if and only if it writes the primary key, which must come first",
+        )
 
     @property
     def row_count(self) -> int:  # type: ignore[override]
@@ -236,26 +252,26 @@ class Prewrite(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PREWRIT
         return only_deletes(self.writes, complete=False)
 
     def within(self, start: bytes, end: bytes) -> bool:
-        """Are its keys here?"""
+        """Return whether all writes are in [start, end)."""
         return start <= self.writes[0][0] and self.writes[-1][0] < end
 
     def key_bounds(self) -> tuple[bytes, bytes]:
-        """From the first key of W to the last."""
+        """Return the lowest and the highest written key."""
         return self.writes[0][0], self.writes[-1][0]
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
-        """F4, C6, a C_k for each key."""
+        """Check the GC bound, apply wait-die to existing intents, and choose each key's commit timestamp."""
         return intents.admit_prewrite(machine, request, now, _prewrite_fields(self), batch_prewrites)
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
-        """Alone in its entry; else `Prewrites` does the same for all of them."""
+        """Apply a prewrite that has its own log entry. `PrewriteBatch` applies batched prewrites."""
         applied = intents.apply_prewrite(machine, _prewrite_fields(self), key_commit_ts)
         return ApplyResult(_to_response(applied.reply), wait=applied.wait)
 
     def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
-        """Its keys, each at its own C_k."""
+        """Unregister the in-flight writes, and return the keys that have waiters."""
         return intents.release_prewrites(leader_state, (_prewrite_fields(self),), key_commit_ts)
 
 
@@ -263,47 +279,48 @@ _prewrite_fields: Callable[[Prewrite], intents.PrewriteFields] = attrgetter(*Pre
 
 
 def _to_response(reply: Any) -> Any:
-    """What the caller is told: the C_k as a message, a refusal as it is."""
+    """Wrap a tuple of commit timestamps in a PrewriteResponse. An error reply is returned unchanged."""
     return PrewriteResponse(reply) if type(reply) is tuple else reply
 
 
 class PrewriteBatch(Message, frozen=True, tag=Tag.PREWRITE_BATCH):
-    """The Prewrites of one step, in the log. `commits` are the C_k of all their keys, one behind another.
+    """The log entry for several prewrites of one step. `key_commit_ts` holds the timestamps of all their keys.
 
-    They share an entry and nothing else: each is applied by itself, in order. Nobody sends this message.
+    The prewrites are applied independently and in order. This message appears only in the log, and is never sent as a
+    request.
     """
 
     key_commit_ts: tuple[int, ...]
     prewrites: tuple[Prewrite, ...]
 
     def within(self, start: bytes, end: bytes) -> bool:
-        """They were admitted under the entry's span version, so all of their keys are inside."""
+        """Return True. The prewrites were admitted under the entry's range version, so their keys are in the range."""
         return True
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
-        """C3 for each."""
+        """Apply each prewrite."""
         return intents.apply_prewrites(machine, [_prewrite_fields(each) for each in self.prewrites], self.key_commit_ts)
 
     def split_results(self, applied: ApplyResult, batch: Sequence[Request]) -> Sequence[ApplyResult]:
-        """The reply of each; all are refused alike where the whole entry was (M1)."""
+        """Return each prewrite's result. If the whole entry was rejected (rule M1), all get that rejection."""
         waits = applied.batch_waits
         if waits is None:
             return [applied] * len(batch)
         return [ApplyResult(_to_response(reply), wait=waits.get(index)) for index, reply in enumerate(applied.reply)]
 
     def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
-        """All of their keys, each at its own C_k."""
+        """Unregister the in-flight writes, and return the keys that have waiters."""
         return intents.release_prewrites(
             leader_state, [_prewrite_fields(each) for each in self.prewrites], self.key_commit_ts
         )
 
 
 def batch_prewrites(admitted: Sequence[tuple[Proposal, Request]]) -> tuple[bytes, PrewriteBatch]:
-    """The entry of admitted Prewrites, and its message."""
-    first = len(pack_entry_header(0))  # the C_k stand behind what every stamp has
-    key_commit_ts = b"".join([proposal.header[first:] for proposal, _ in admitted])
+    """Combine admitted prewrites, and return the encoded log entry and its message."""
+    header_size = len(pack_entry_header(0))  # The per-key timestamps follow the fixed part of the header.
+    key_commit_ts = b"".join([proposal.header[header_size:] for proposal, _ in admitted])
     prewrites: list[Prewrite] = [request.message for _, request in admitted]  # type: ignore[misc]
     batch = PrewriteBatch(unpack(f">{len(key_commit_ts) // 8}Q", key_commit_ts), tuple(prewrites))
     return pack_entry_header(admitted[0][1].range_version) + encode(batch), batch

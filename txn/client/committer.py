@@ -145,24 +145,13 @@ class TxnCommitter:
         """Try a one-phase commit. Returns (txn_id, commit_ts), or (the id to use for two-phase commit, 0)."""
         router, first, start_ts = self._router, commit_set.writes[0][0], commit_set.start_ts
         result, min_commit_ts, contended = SendResult(), start_ts, False
-        rpc_timeout = write_timeout(len(commit_set.writes))
+        reads, spans, writes = commit_set.reads, commit_set.spans, commit_set.writes
+        rpc_timeout = write_timeout(len(writes))
         while True:
-            message = OnePhaseCommit(
-                txn_id,
-                start_ts,
-                commit_set.priority,
-                min_commit_ts,
-                commit_set.reads,
-                commit_set.spans,
-                commit_set.writes,
-            )
+            message = OnePhaseCommit(txn_id, start_ts, commit_set.priority, min_commit_ts, reads, spans, writes)
+            remaining = deadline - router.now()
             result = yield from router.call(
-                first,
-                message,
-                deadline - router.now(),
-                result=result,
-                follow_range_change=False,
-                rpc_timeout=rpc_timeout,
+                first, message, remaining, result=result, follow_range_change=False, rpc_timeout=rpc_timeout
             )
             reply = result.reply
             match reply:

@@ -1,9 +1,13 @@
-"""Argosy's story in one terminal, with real processes: `python -m bench.demo` (or `make demo`).
+"""A demo with real node processes: `make demo`, or `python -m argosy.bench.demo`.
 
-Three nodes form a cluster; 28,000 airports are loaded; ranges split and spread by themselves; money moves
-between accounts in different ranges all the while; one node is killed, a fourth takes over its replicas; at the
-end every airport and every coin is counted. The exit code is 1 if anything is lost or wrong.
+Three nodes form a cluster and load 28,000 airports. Ranges split and rebalance automatically, while clients transfer
+money between accounts in different ranges. One node is killed, and a fourth takes over its replicas. At the end, the
+demo verifies every airport and the total balance. The exit code is 1 if any data is lost or wrong.
 
-Owns the story. bench/demo/accounts.py moves the money, bench/demo/range_watcher.py takes down what becomes of each
-range, bench/demo/output.py prints. Read next: bench/demo/__main__.py.
+- `__main__`: the steps of the demo.
+- `airports`: the data set.
+- `accounts`: the accounts and the clients that transfer money.
+- `range_watcher`: a record of each range's replica and leader changes.
+- `summary`: the text of the final screen.
+- `output`: the printing of steps, tables and progress.
 """

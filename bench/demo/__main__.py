@@ -1,4 +1,4 @@
-"""The demo, step by step; see the package's chapter. Exit code 0: nothing was lost and nothing is wrong."""
+"""The steps of the demo. The exit code is 0 if no data was lost or changed."""
 
 import sys
 import time
@@ -9,6 +9,7 @@ import argosy
 from argosy.bench.demo import accounts, airports
 from argosy.bench.demo.output import Printer
 from argosy.bench.demo.range_watcher import RangeWatcher
+from argosy.bench.demo.summary import DemoResult
 from argosy.bench.harness.cluster import ProcessCluster, wait_for
 from argosy.bench.results.errors import BenchFailed
 from argosy.ranges.placement.protocol.admin import GetClusterStatus
@@ -21,128 +22,127 @@ SETTLE_SECONDS_MAX = 40.0
 TRANSFER_SECONDS = 2.0
 
 
-def load_airports(db: argosy.Database, rows: dict[bytes, bytes], printer: Printer) -> None:
-    """Write all airports, and say how fast it went."""
+def load_airports(db: argosy.Database, rows: dict[bytes, bytes], printer: Printer) -> float:
+    """Write all airports, and return the elapsed seconds."""
     started = time.monotonic()
     with printer.progress("airports", len(rows)) as counter:
         db.batch(counter.track(rows.items()))
     seconds = time.monotonic() - started
-    printer.print_line(
-        f"{len(rows):,} airports written in {seconds:.1f} s: {len(rows) / seconds:,.0f} a second, each synced"
-    )
+    printer.print_line(f"loaded {len(rows):,} airports in {seconds:.1f} s, synced to disk")
+    return seconds
 
 
 def wait_for_ranges(cluster: ProcessCluster, printer: Printer) -> None:
-    """Ranges split by size, and their leaders spread over the nodes, by themselves."""
+    """Wait until the cluster has split the data by size and spread the leaders over all nodes."""
 
-    def spread() -> bool:
-        found = cluster.ranges()
-        leaders = {each.leader for each in found if each.leader}
-        printer.print_progress(f"{len(found)} ranges, led from {len(leaders)} nodes")
-        return len(found) >= TARGET_RANGES and len(leaders) == NODES
+    def balanced() -> bool:
+        ranges = cluster.ranges()
+        leaders = {each.leader for each in ranges if each.leader}
+        printer.print_progress(f"ranges: {len(ranges)}, nodes with leaders: {len(leaders)}")
+        return len(ranges) >= TARGET_RANGES and len(leaders) == NODES
 
-    wait_for(f"{TARGET_RANGES} ranges led from {NODES} nodes", spread, SETTLE_SECONDS_MAX)
+    wait_for(f"{TARGET_RANGES} ranges with leaders on {NODES} nodes", balanced, SETTLE_SECONDS_MAX)
     cluster.wait_healthy(NODES, SETTLE_SECONDS_MAX)
-    found = cluster.ranges()
-    printer.print_ranges(f"{len(found)} ranges, split and spread by themselves", found)
+    ranges = cluster.ranges()
+    printer.print_ranges(f"{len(ranges)} ranges, split and balanced automatically", ranges)
 
 
-def kill_and_replace(cluster: ProcessCluster, printer: Printer) -> float:
-    """SIGKILL the node that leads most, let a fourth node join; the seconds until all is whole again."""
-    status = max(cluster.nodes(), key=lambda each: each.leaders)
-    cluster.kill(cluster.slot_of(status.node))
+def measure_transfers(stats: accounts.TransferStats, printer: Printer) -> float:
+    """Return the transfers per second over `TRANSFER_SECONDS`. Also resets the longest pause."""
+    committed_before, started = stats.committed, time.monotonic()
+    stats.take_longest_pause()
+    time.sleep(TRANSFER_SECONDS)
+    rate = (stats.committed - committed_before) / (time.monotonic() - started)
+    printer.print_line(f"{rate:,.0f} transfers per second; longest pause {stats.take_longest_pause():.2f} s")
+    return rate
+
+
+def kill_and_replace(cluster: ProcessCluster, printer: Printer) -> tuple[int, float]:
+    """Kill the node with the most leaders and add a new one. Returns the killed node's id and the recovery seconds."""
+    victim = max(cluster.nodes(), key=lambda each: each.leaders)
+    cluster.kill(cluster.slot_of(victim.node))
     started = time.monotonic()
-    printer.print_line(f"node {status.node}, which led {status.leaders} ranges, is killed with SIGKILL")
+    printer.print_line(f"killed node {victim.node}, the leader of {victim.leaders} ranges, with SIGKILL")
     cluster.add_node()
-    printer.print_line("a fourth node starts and joins")
+    printer.print_line("started a fourth node")
 
     def replaced() -> bool:
-        state, found = cluster.request(GetClusterStatus()), cluster.ranges()
-        left = sum(status.node in {each.node for each in one.descriptor.replicas} for one in found)
-        printer.print_progress(f"{left} of {len(found)} ranges still count on the dead node")
-        return state.under_replicated == 0 and state.unavailable == 0 and not state.active_operators and not left
+        status, ranges = cluster.request(GetClusterStatus()), cluster.ranges()
+        remaining = sum(victim.node in {replica.node for replica in each.descriptor.replicas} for each in ranges)
+        printer.print_progress(f"{remaining} of {len(ranges)} ranges have a replica on the dead node")
+        return not (status.under_replicated or status.unavailable or status.active_operators or remaining)
 
-    wait_for("every range whole again without the dead node", replaced, SETTLE_SECONDS_MAX)
-    return time.monotonic() - started
+    wait_for("the dead node's replicas to be replaced", replaced, SETTLE_SECONDS_MAX)
+    seconds = time.monotonic() - started
+    printer.print_line("every range has three live replicas again")
+    return victim.node, seconds
 
 
-def verify(db: argosy.Database, rows: dict[bytes, bytes], countries: list[str], printer: Printer) -> list[str]:
-    """Read everything back; what is lost or wrong."""
-    problems = []
-    found = dict(db.scan())
-    missing = sum(key not in found for key in rows)
-    changed = sum(found.get(key, value) != value for key, value in rows.items())
-    unexpected = len(found.keys() - rows.keys() - {accounts.account_key(each) for each in countries})
-    for count, text in (
-        (missing, "airports are lost"),
-        (changed, "airports are changed"),
-        (unexpected, "keys are strange"),
-    ):
-        if count:
-            problems.append(f"{count} {text}")
+def verify(db: argosy.Database, rows: dict[bytes, bytes], countries: list[str]) -> list[str]:
+    """Read all data back, and return a description of each kind of problem found."""
+    stored = dict(db.scan())
+    counts = {
+        "Missing airports": sum(key not in stored for key in rows),
+        "Changed airports": sum(stored.get(key, value) != value for key, value in rows.items()),
+        "Unexpected keys": len(stored.keys() - rows.keys() - {accounts.account_key(each) for each in countries}),
+    }
+    problems = [f"{label}: {count:,}" for label, count in counts.items() if count]
     expected, actual = len(countries) * accounts.OPENING_BALANCE, accounts.total_balance(db, countries)
     if actual != expected:
-        problems.append(f"the accounts hold {actual:,}, not {expected:,}")
-    if not problems:
-        printer.print_line(
-            f"all {len(rows):,} airports read back equal; {len(countries)} accounts hold {actual:,}, as at first"
-        )
+        problems.append(f"Total balance: {actual:,}, expected {expected:,}")
     return problems
 
 
-def run_demo(cluster: ProcessCluster, printer: Printer) -> list[str]:
-    """The whole story; what is lost or wrong at its end."""
+def run_demo(cluster: ProcessCluster, printer: Printer) -> DemoResult:
+    """Run all steps of the demo and return its outcome."""
     rows, countries = airports.rows(), airports.countries()
-    printer.print_line(f"three nodes start, each a process with a directory in {cluster.directory}")
+    printer.print_line(f"starting {NODES} node processes with data in {cluster.directory}")
     cluster.start(NODES, RULES)
-    printer.print_line(f"a cluster of {NODES} nodes: {', '.join(each.address for each in cluster.nodes())}")
+    printer.print_line(f"the cluster is up: {', '.join(each.address for each in cluster.nodes())}")
     watcher = RangeWatcher(cluster)
     watcher.start()
     with argosy.connect(cluster.address()) as db:
         accounts.open_accounts(db, countries)
         clients = accounts.TransferClients(cluster.address(), countries)
         clients.start()
-        printer.print_line(f"{accounts.CLIENTS} clients move money between {len(countries)} accounts from now on")
-        load_airports(db, rows, printer)
+        printer.print_line(f"started {accounts.CLIENTS} clients that transfer money between {len(countries)} accounts")
+        load_seconds = load_airports(db, rows, printer)
         wait_for_ranges(cluster, printer)
-        before, since = clients.stats.committed, time.monotonic()
-        clients.stats.take_longest_pause()
-        time.sleep(TRANSFER_SECONDS)
-        rate = (clients.stats.committed - before) / (time.monotonic() - since)
-        pause = clients.stats.take_longest_pause()
-        printer.print_line(
-            f"{rate:,.0f} transfers a second over {len(cluster.ranges())} ranges; longest pause {pause:.2f} s"
-        )
-        seconds = kill_and_replace(cluster, printer)
-        pause = clients.stats.take_longest_pause()
-        printer.print_line(
-            f"every range has three living replicas again, {seconds:.1f} s after; longest pause {pause:.2f} s"
-        )
+        transfers_per_second = measure_transfers(clients.stats, printer)
+        killed_node, recovery_seconds = kill_and_replace(cluster, printer)
+        pause_seconds = clients.stats.take_longest_pause()
         time.sleep(TRANSFER_SECONDS)
         clients.stop()
         watcher.stop()
-        tally = clients.stats
-        printer.print_line(
-            f"{tally.committed:,} transfers done, {tally.aborted} aborted, {tally.unknown} with unknown outcome, "
-            f"{tally.unavailable} not taken"
+        printer.print_histories("Replicas and leaders during the demo, by node id", watcher.histories)
+        printer.print_line("reading back all data")
+        return DemoResult(
+            airports=len(rows),
+            accounts=len(countries),
+            ranges=len(cluster.ranges()),
+            killed_node=killed_node,
+            load_seconds=load_seconds,
+            transfers_per_second=transfers_per_second,
+            pause_seconds=pause_seconds,
+            recovery_seconds=recovery_seconds,
+            transfers=clients.stats,
+            problems=verify(db, rows, countries),
         )
-        printer.print_histories("What became of each range", watcher.histories)
-        return verify(db, rows, countries, printer)
 
 
 @click.command()
-@click.option("--folder", type=click.Path(exists=True, file_okay=False), help="Where the directories go.")
+@click.option("--folder", type=click.Path(exists=True, file_okay=False), help="Create the data directories here.")
 def main(folder: str | None) -> None:
-    """Three nodes, 28,000 airports, moving money, a killed node, and a count at the end."""
+    """Start three nodes, load data, kill a node during transactions, and verify that nothing was lost."""
     printer = Printer()
     try:
         with ProcessCluster(folder) as cluster:
-            problems = run_demo(cluster, printer)
+            result = run_demo(cluster, printer)
     except (BenchFailed, argosy.Unavailable, argosy.OutcomeUnknown) as error:
-        problems = [str(error)]
-    for each in problems:
-        printer.print_line(f"WRONG: {each}")
-    sys.exit(1 if problems else 0)
+        printer.print_line(f"FAILED: {error}")
+        sys.exit(1)
+    printer.print_summary(result)
+    sys.exit(1 if result.problems else 0)
 
 
 if __name__ == "__main__":

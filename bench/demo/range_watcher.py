@@ -1,10 +1,8 @@
-"""What becomes of each range: a thread that asks group 0 twice a second and takes down what changed.
-
-Owns the chronicle. Does not own how it looks (bench/demo/output.py). Read next: bench/demo/__main__.py.
-"""
+"""A thread that polls the placement driver twice a second and records the changes to each range."""
 
 import threading
 import time
+from dataclasses import dataclass, field
 
 from argosy.bench.harness.cluster import ProcessCluster
 from argosy.bench.results.errors import BenchFailed
@@ -15,23 +13,41 @@ from argosy.txn.protocol.errors import Unavailable
 POLL_SECONDS = 0.5
 
 
+@dataclass(slots=True)
+class RangeHistory:
+    """The observed states of one range, in order and without consecutive duplicates.
+
+    `first_seen_at` is a `time.monotonic` value. `voters` and `leaders` hold node ids.
+    """
+
+    first_seen_at: float
+    voters: list[tuple[int, ...]] = field(default_factory=list)
+    leaders: list[int] = field(default_factory=list)
+
+    def observe(self, status: RangeStatus) -> None:
+        """Record the range's voters and leader if they have changed. An unknown leader is not a change."""
+        voters = tuple(sorted(each.node for each in status.descriptor.replicas if each.is_voter))
+        if self.voters[-1:] != [voters]:
+            self.voters.append(voters)
+        if status.leader and self.leaders[-1:] != [status.leader]:
+            self.leaders.append(status.leader)
+
+
 class RangeWatcher:
-    """`stories` maps a range's group to (seconds since the start, what happened), in order."""
+    """The polling thread. `histories` is keyed by group id, and is safe to read after `stop`."""
 
     def __init__(self, cluster: ProcessCluster) -> None:
         self._cluster = cluster
-        self._started = time.monotonic()
-        self._last_status: dict[int, RangeStatus] = {}
         self._stop = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
-        self.histories: dict[int, list[tuple[float, str]]] = {}
+        self.histories: dict[int, RangeHistory] = {}
 
     def start(self) -> None:
-        """Begin to watch."""
+        """Start polling."""
         self._thread.start()
 
     def stop(self) -> None:
-        """Look once more, and end."""
+        """Stop the thread and poll one last time."""
         self._stop.set()
         self._thread.join()
         self._poll()
@@ -44,30 +60,6 @@ class RangeWatcher:
         try:
             statuses = self._cluster.ranges()
         except (NodeError, Unavailable, BenchFailed):
-            return  # group 0 has no leader just now: what changed meanwhile shows at the next look
-        seconds = time.monotonic() - self._started
-        for each in statuses:
-            group_id = each.descriptor.group_id
-            history = self.histories.setdefault(group_id, [])
-            history += [(seconds, text) for text in describe_changes(self._last_status.get(group_id), each)]
-            self._last_status[group_id] = each
-
-
-def describe_changes(old: RangeStatus | None, new: RangeStatus) -> list[str]:
-    """What has happened to a range between two looks, in words."""
-    holders = " ".join(str(each.node) for each in new.descriptor.replicas)
-    if old is None:
-        return [f"begins on nodes {holders}"]
-    events = []
-    if (old.descriptor.start, old.descriptor.end) != (new.descriptor.start, new.descriptor.end):
-        events.append("splits")
-    before = {each.node for each in old.descriptor.replicas if each.is_voter}
-    after = {each.node for each in new.descriptor.replicas if each.is_voter}
-    gained, left = sorted(after - before), sorted(before - after)
-    if gained:
-        events.append(f"gains node {', '.join(map(str, gained))}")
-    if left:
-        events.append(f"leaves node {', '.join(map(str, left))}")
-    if new.leader not in (old.leader, 0):
-        events.append(f"led from {new.leader}")
-    return events
+            return  # The placement driver has no leader at the moment. The next poll sees the changes.
+        for status in statuses:
+            self.histories.setdefault(status.descriptor.group_id, RangeHistory(time.monotonic())).observe(status)

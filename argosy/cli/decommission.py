@@ -185,7 +185,7 @@ def format_plan(plan: NodePlanResponse) -> list[str]:
     silent = plan.dead or plan.silent_milliseconds > SUSPECT_SECONDS * 1000
     heartbeat = f", last heartbeat {output.format_duration(plan.silent_milliseconds)} ago" if silent else ""
     lines = [f"plan to {plan.operation} node {node} ({'dead' if plan.dead else plan.state}{heartbeat}):"]
-    leaders, replicas = format_count(plan.leader_counts, "leader"), format_count(plan.replica_counts, "replica")
+    leaders, replicas = format_count(plan.leader_count, "leader"), format_count(plan.replica_count, "replica")
     if plan.reason:
         return [*lines, f"  the node holds {leaders} and {replicas}", *_format_blockers(plan)]
     if is_drain:

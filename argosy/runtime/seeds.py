@@ -28,15 +28,15 @@ class SeedCheck:
     address in the list that answered, or a failed dial if none did. With a `conflict`, the check is never decided.
     """
 
-    def __init__(self, seeds: Sequence[str], links: Transport, now: float) -> None:
+    def __init__(self, seeds: Sequence[str], transport: Transport, now: float) -> None:
         self.conflict: str | None = None
         self.decided = False
         self.wake_at = inf
         self._seeds = seeds
-        self._links = links
+        self._transport = transport
         self._started = now
         # A negative node id accepts any node, and identifies the dial if it fails.
-        self._seed_index_by_link = {links.dial(-1 - index, address, now): index for index, address in enumerate(seeds)}
+        self._seed_index_by_connection = {transport.dial(-1 - index, address, now): index for index, address in enumerate(seeds)}
         self._pending = set(range(len(seeds)))
         self._clusters: dict[int, bytes] = {}
         self._connected: dict[int, Connected] = {}
@@ -44,7 +44,7 @@ class SeedCheck:
     @property
     def finished(self) -> bool:
         """Whether no further event can concern this check."""
-        return self.decided and not self._seed_index_by_link
+        return self.decided and not self._seed_index_by_connection
 
     @property
     def failed(self) -> bool:
@@ -67,20 +67,20 @@ class SeedCheck:
                 return False
             index = -1 - event.node
             self._pending.discard(index)
-            self._seed_index_by_link = {
-                link: other for link, other in self._seed_index_by_link.items() if other != index
+            self._seed_index_by_connection = {
+                conn_id: other for conn_id, other in self._seed_index_by_connection.items() if other != index
             }
             return True
-        if event.conn_id not in self._seed_index_by_link:
+        if event.conn_id not in self._seed_index_by_connection:
             return False
         if type(event) is Connected:
             self._on_connected(event, now)
         elif type(event) is Disconnected:
-            self._connected.pop(self._seed_index_by_link.pop(event.conn_id), None)
+            self._connected.pop(self._seed_index_by_connection.pop(event.conn_id), None)
         return True
 
     def _on_connected(self, event: Connected, now: float) -> None:
-        index = self._seed_index_by_link[event.conn_id]
+        index = self._seed_index_by_connection[event.conn_id]
         unknown = event.hello.cluster not in self._clusters.values()
         if not self._clusters:
             self.wake_at = now + max(GRACE_SECONDS, 2 * (now - self._started))
@@ -89,7 +89,7 @@ class SeedCheck:
         if not self.decided:
             self._connected[index] = event
             return
-        self._links.disconnect(event.conn_id)
+        self._transport.disconnect(event.conn_id)
         if unknown:
             _log.warning(
                 "%s. %s answered late, and this client does not use it", self._describe_conflict(), self._seeds[index]
@@ -100,9 +100,9 @@ class SeedCheck:
         if not self._connected:
             return Disconnected(FAILED_DIAL, SEED_NODE)
         chosen, *others = (event for _, event in sorted(self._connected.items()))
-        del self._seed_index_by_link[chosen.conn_id]
+        del self._seed_index_by_connection[chosen.conn_id]
         for event in others:
-            self._links.disconnect(event.conn_id)
+            self._transport.disconnect(event.conn_id)
         return chosen
 
     def _describe_conflict(self) -> str | None:

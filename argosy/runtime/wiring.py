@@ -46,7 +46,7 @@ class BootstrapData:
 
 
 def bootstrap_data(
-    cluster: bytes, address: str, rules: ClusterSettings | None = None, labels: tuple[tuple[str, str], ...] = ()
+    cluster: bytes, address: str, settings: ClusterSettings | None = None, labels: tuple[tuple[str, str], ...] = ()
 ) -> BootstrapData:
     """Return the data of a new cluster: the placement driver and one range over all keys, both only on node 1."""
     single_voter = Configuration(1, 2, (Member(1, FIRST_NODE),))
@@ -54,7 +54,7 @@ def bootstrap_data(
         PD_GROUP_ID: (1, initial_replica_state(single_voter, b"")),
         FIRST_RANGE: (1, initial_replica_state(single_voter, RangeState(MIN_KEY, MAX_KEY).pack())),
     }
-    return BootstrapData(tuple(bootstrap_rows(cluster, address, labels, rules)), replica_states)
+    return BootstrapData(tuple(bootstrap_rows(cluster, address, labels, settings)), replica_states)
 
 
 def build_store(

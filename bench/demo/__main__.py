@@ -16,7 +16,7 @@ from argosy.ranges.placement.protocol.admin import GetClusterStatus
 from argosy.ranges.placement.protocol.messages import ClusterSettings
 
 NODES = 3
-RULES = ClusterSettings(replicas=3, split_bytes=512 << 10, dead_milliseconds=3_000)
+CLUSTER_SETTINGS = ClusterSettings(replicas=3, split_bytes=512 << 10, dead_milliseconds=3_000)
 TARGET_RANGES = 8
 SETTLE_SECONDS_MAX = 40.0
 TRANSFER_SECONDS = 2.0
@@ -97,7 +97,7 @@ def run_demo(cluster: ProcessCluster, printer: Printer) -> DemoResult:
     """Run all steps of the demo and return its outcome."""
     rows, countries = airports.rows(), airports.countries()
     printer.print_line(f"starting {NODES} node processes with data in {cluster.directory}")
-    cluster.start(NODES, RULES)
+    cluster.start(NODES, CLUSTER_SETTINGS)
     printer.print_line(f"the cluster is up: {', '.join(each.address for each in cluster.nodes())}")
     watcher = RangeWatcher(cluster)
     watcher.start()

@@ -33,7 +33,7 @@ SETTLE_POLL_SECONDS = 0.25
 STABLE_SECONDS = 5.0  # Longer than a range's cooldown between two moves.
 SETTLE_SECONDS_MAX = 90.0
 # The split threshold is out of reach, so a benchmark keeps exactly the ranges that it creates.
-RULES = ClusterSettings(replicas=3, split_bytes=1 << 40)
+CLUSTER_SETTINGS = ClusterSettings(replicas=3, split_bytes=1 << 40)
 T = TypeVar("T")
 
 
@@ -73,19 +73,19 @@ class ProcessCluster:
             self._print_logs()
         kill_and_clean_up(self.processes, self.directory)
 
-    def start(self, count: int, rules: ClusterSettings | None = None) -> None:
+    def start(self, count: int, settings: ClusterSettings | None = None) -> None:
         """Start `count` nodes, and wait until the placement driver knows all of them and all ranges are healthy."""
         self.add_node()
         wait_for("the first node to respond", lambda: self.request(GetClusterStatus()))
-        if rules is not None:
-            self.request(SetSettings(rules))
+        if settings is not None:
+            self.request(SetSettings(settings))
         for _ in range(count - 1):
             self.add_node()
         self.wait_healthy(count)
 
-    def start_settled(self, count: int, keys: Sequence[bytes] = (), rules: ClusterSettings = RULES) -> None:
+    def start_settled(self, count: int, keys: Sequence[bytes] = (), settings: ClusterSettings = CLUSTER_SETTINGS) -> None:
         """Start `count` nodes, split at `keys`, and wait until leaders and replicas stop moving."""
-        self.start(count, rules)
+        self.start(count, settings)
         self.split_at(keys, SETTLE_SECONDS_MAX)
         self.wait_settled(len(keys) + 1)
         self.wait_healthy(count)

@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass
 
 from argosy.bench.harness import etcd, runner
-from argosy.bench.harness.cluster import RULES, ProcessCluster, wait_for
+from argosy.bench.harness.cluster import CLUSTER_SETTINGS, ProcessCluster, wait_for
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow, RunResult, ratio_row, summary_row
@@ -72,7 +72,7 @@ def _measure(
     workload = TransferWorkload(random.Random(params.seed), time.perf_counter, params.ranges, params.accounts)
     runs = []
     with ProcessCluster() as cluster:
-        cluster.start(params.nodes, RULES)
+        cluster.start(params.nodes, CLUSTER_SETTINGS)
         cluster.split_at(bank_split_keys(params.ranges))
         cluster.wait_healthy(params.nodes)
         leaders = spread_leaders(cluster, min(params.nodes, params.ranges))

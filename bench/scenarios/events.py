@@ -31,7 +31,7 @@ NODES = 4  # One more than the replication factor, so that a replica can move.
 RECORDS = 2_000
 VALUE_BYTES = 100
 CONNECTIONS = 4
-RULES = ClusterSettings(replicas=3, split_bytes=1 << 40, dead_milliseconds=3_000)
+CLUSTER_SETTINGS = ClusterSettings(replicas=3, split_bytes=1 << 40, dead_milliseconds=3_000)
 EVENT_SECONDS_MAX = 60.0
 BUCKET_SECONDS = 0.1
 T = TypeVar("T")
@@ -178,7 +178,7 @@ def run(params: EventsParams, progress: ProgressFn) -> list[ResultRow]:
     workload = SteadyWorkload(random.Random(params.seed))
     with ProcessCluster() as cluster:
         progress(f"events: starting {NODES} nodes with {params.ranges} ranges")
-        cluster.start_settled(NODES, split_keys(params.ranges), RULES)
+        cluster.start_settled(NODES, split_keys(params.ranges), CLUSTER_SETTINGS)
         runner.prepare(cluster, workload)
         scenario = EventScenario(cluster, params, progress)
         samples = runner.run_paced(cluster, workload, CONNECTIONS, params.per_second, scenario.run)

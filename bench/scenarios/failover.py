@@ -7,7 +7,7 @@ import time
 from statistics import median
 
 import argosy
-from argosy.bench.harness.cluster import RULES, ProcessCluster, wait_for
+from argosy.bench.harness.cluster import CLUSTER_SETTINGS, ProcessCluster, wait_for
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.statistics import ResultRow
 from argosy.ranges.base.keys import USER_SPACE
@@ -50,7 +50,7 @@ def run(trials: int, progress: ProgressFn) -> list[ResultRow]:
     """Run the trials and return their result row."""
     with ProcessCluster() as cluster:
         progress(f"starting {NODES} nodes")
-        cluster.start(NODES, RULES)
+        cluster.start(NODES, CLUSTER_SETTINGS)
         with argosy.connect(cluster.address()) as db:
             durations = []
             for number in range(trials):

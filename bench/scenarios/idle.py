@@ -7,7 +7,7 @@ range with a write, and a hundred ranges with a write and a read each.
 import time
 
 import argosy
-from argosy.bench.harness.cluster import RULES, ProcessCluster
+from argosy.bench.harness.cluster import CLUSTER_SETTINGS, ProcessCluster
 from argosy.bench.harness.processes import anonymous_bytes, cpu_seconds, resident_bytes
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
@@ -25,7 +25,7 @@ def run(ranges: int, seconds: float, progress: ProgressFn) -> list[ResultRow]:
     """Run the benchmark and return its result row."""
     with ProcessCluster() as cluster:
         progress(f"starting {NODES} nodes")
-        cluster.start(NODES, RULES)
+        cluster.start(NODES, CLUSTER_SETTINGS)
         time.sleep(SETTLE_SECONDS)
         memory_before = _memory_usage(cluster)
         keys = split_keys(ranges)

@@ -62,7 +62,7 @@ class PlacementModel:
         self.node_views[node] = NodeView(node, self.node_views[node].host, "up", SILENT_SECONDS)
         for group_id in range(len(self.cluster_view)):
             placement = self.cluster_view.placement(group_id)
-            if placement is not None and placement.set_leader == node:
+            if placement is not None and placement.leader == node:
                 self._set_leader(group_id, self._rng.choice([each for each in placement.voters if each != node]))
 
     def step(self) -> int:
@@ -105,7 +105,7 @@ class PlacementModel:
         leaders: Counter[int] = Counter()
         partners: defaultdict[int, set[int]] = defaultdict(set)
         for placement, members in self.cluster_view.groups_by_placement.items():
-            leaders[placement.set_leader] += len(members)
+            leaders[placement.leader] += len(members)
             for node in placement.voters:
                 replicas[node] += len(members)
                 partners[node].update(placement.voters)
@@ -146,14 +146,14 @@ class PlacementModel:
         if placement is None or not isinstance(operator, ChangeReplicas | MoveLeader):
             raise BenchFailed(f"the scheduler proposed the unnecessary operator {operator}")
         if isinstance(operator, MoveLeader):
-            return placement._replace(set_leader=operator.node)
-        return Placement(operator.voters, (), placement.set_leader if placement.set_leader in operator.voters else 0)
+            return placement._replace(leader=operator.node)
+        return Placement(operator.voters, (), placement.leader if placement.leader in operator.voters else 0)
 
     def _apply(self, operator: Operator) -> None:
         placement = self.cluster_view.placement(operator.group_id)
         if isinstance(operator, ChangeReplicas) and placement is not None:
             self.cluster_view.set_members(operator.group_id, operator.voters)
-            if placement.set_leader not in operator.voters:
+            if placement.leader not in operator.voters:
                 self._set_leader(operator.group_id, next(node for node in operator.voters if node in placement.voters))
         elif isinstance(operator, MoveLeader):
             self._set_leader(operator.group_id, operator.node)

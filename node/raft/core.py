@@ -39,7 +39,7 @@ from argosy.node.raft.messages import (
     VoteRequest,
 )
 from argosy.node.raft.progress import LeaderState
-from argosy.node.raft.quiescence import send_heartbeat
+from argosy.node.raft.quiescence import contact_follower
 
 _new_tuple: Final[Any] = tuple.__new__  # This builds a HardState in half the time of its constructor.
 
@@ -377,8 +377,8 @@ INPUT_HANDLERS: dict[type, Callable[[Raft, Any], str | None]] = {
     m.SupportGranted: quiescence.on_support_granted,
     m.SupportWithdrawn: lease.on_support_withdrawn,
     m.SnapshotSent: leader.on_snapshot_sent,
-    m.SnapshotApplied: follower.on_restored,
-    m.SnapshotRejected: follower.on_not_restored,
+    m.SnapshotApplied: follower.on_snapshot_applied,
+    m.SnapshotRejected: follower.on_snapshot_rejected,
     m.Compact: Raft.on_compact,
     m.Unquiesce: quiescence.on_unquiesce,
     m.Campaign: candidate.on_campaign,
@@ -447,7 +447,7 @@ def _accept_election_message(raft: "Raft", source: int, message: RaftMessage) ->
         leader_state = raft.leader_state
         progress = leader_state.progress_of(source) if leader_state is not None else None
         if leader_state is not None and progress is not None:
-            send_heartbeat(raft, leader_state, progress)  # The candidate does not know that there is a leader.
+            contact_follower(raft, leader_state, progress)  # The candidate does not know that there is a leader.
         return False
     if not _has_recent_leader(raft, source):
         return True

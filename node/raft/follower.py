@@ -121,7 +121,7 @@ def on_snapshot_offer(raft: "Raft", source: int, message: SnapshotOffer) -> None
     raft.uncommon_ready().snapshot = message
 
 
-def on_restored(raft: "Raft", event: SnapshotApplied) -> None:
+def on_snapshot_applied(raft: "Raft", event: SnapshotApplied) -> None:
     """Restart the log at an applied snapshot, whose configuration replaces all earlier ones."""
     base = event.base
     assert base.index > raft.applied, "snapshot must be ahead of the applied index"
@@ -136,7 +136,7 @@ def on_restored(raft: "Raft", event: SnapshotApplied) -> None:
         raft.send_after_append(raft.leader, AppendReply(raft.term, base.index, current_support_epoch(raft)))
 
 
-def on_not_restored(raft: "Raft", _: SnapshotRejected) -> None:
+def on_snapshot_rejected(raft: "Raft", _: SnapshotRejected) -> None:
     """Forget a rejected snapshot. The unchanged log rejects the next Append, so the leader offers another."""
     raft.pending_snapshot = None
 

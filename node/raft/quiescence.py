@@ -71,12 +71,12 @@ def on_support_granted(raft: "Raft", event: SupportGranted) -> None:
     if leader is not None:
         for progress in leader.followers:
             if progress.member.node == event.node and progress.support_epoch != event.support_epoch:
-                send_heartbeat(raft, leader, progress)
+                contact_follower(raft, leader, progress)
     elif not raft.leader and not raft.quiesced and raft.fortified_leader is None and has_quorum_support(raft):
         schedule_campaign(raft, group_count=raft.support.active_groups)
 
 
-def send_heartbeat(raft: "Raft", leader: "LeaderState", progress: "Progress") -> None:
+def contact_follower(raft: "Raft", leader: "LeaderState", progress: "Progress") -> None:
     """Contact one follower. A quiesced group stays quiesced unless the follower is missing entries."""
     target = progress.member.replica_id
     if raft.quiesced and progress.match == raft.log.last_index:
@@ -124,7 +124,7 @@ def on_probe_leader(raft: "Raft", source: int, message: ProbeLeader) -> None:
     if leader is not None and raft.term == message.term:
         progress = leader.progress_of(source)
         if progress is not None:
-            send_heartbeat(raft, leader, progress)
+            contact_follower(raft, leader, progress)
     elif raft.term >= message.term:
         raft.send(source, SteppedDown(message.term))
 

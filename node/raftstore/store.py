@@ -335,10 +335,10 @@ class Store(StoreContext):
             self.dispatcher.on_client_closed(event.conn_id)
         self.reply_budget.update(SendBacklog(event.conn_id, 0, self.now))
 
-    def _on_receiving(self, event: PartialFrame) -> None:
+    def _on_partial_frame(self, event: PartialFrame) -> None:
         self.outbox.detector.on_partial_frame(event.conn_id, self.now)
 
-    def _on_unsent(self, event: SendBacklog) -> None:
+    def _on_send_backlog(self, event: SendBacklog) -> None:
         self.reply_budget.update(event)
 
     def _on_log_synced(self, event: LogSynced) -> None:
@@ -359,7 +359,7 @@ class Store(StoreContext):
     def _on_restored(self, event: SnapshotRestored) -> None:
         self.snapshots.on_restored(event.group_id)
 
-    def _on_failed(self, event: DiskFailed) -> None:
+    def _on_disk_failed(self, event: DiskFailed) -> None:
         self.stop_reason = f"node {self.identity.node} stops: {event.reason}"
 
     # -- services for replicas and coroutines ------------------------------------------------------------------------
@@ -450,12 +450,12 @@ _HANDLERS: dict[type, Callable[[Store, Any], None]] = {
     Frame: handle_frame,
     Connected: Store._on_connected,
     Disconnected: Store._on_disconnected,
-    PartialFrame: Store._on_receiving,
-    SendBacklog: Store._on_unsent,
+    PartialFrame: Store._on_partial_frame,
+    SendBacklog: Store._on_send_backlog,
     LogSynced: Store._on_log_synced,
     StateFlushed: Store._on_state_flushed,
     SnapshotExported: Store._on_snapshot_exported,
     DigestComputed: Store._on_digest,
     SnapshotRestored: Store._on_restored,
-    DiskFailed: Store._on_failed,
+    DiskFailed: Store._on_disk_failed,
 }

@@ -36,7 +36,7 @@ def handle_admin_request(replica: "Replica", request: "Request") -> Any:
         case GetProgress():
             return _get_progress(replica)
         case GetDurableState():
-            return _get_durable_index(replica)
+            return _get_durable_state(replica)
         case _:
             return Refused(f"{type(request.message).__name__} is not a request")
 
@@ -93,7 +93,7 @@ def _get_progress(replica: "Replica") -> Any:
     return ProgressResponse(replica.raft.last_entry_id.index, rows)
 
 
-def _get_durable_index(replica: "Replica") -> DurableStateResponse:
+def _get_durable_state(replica: "Replica") -> DurableStateResponse:
     """Report the replica's flushed index. Start a flush if it lags, so that the caller's next poll succeeds soon."""
     is_flushed = replica.flushed_index >= replica.raft.applied
     if not is_flushed:

@@ -65,14 +65,14 @@ class ReplicaManager:
         store: StoreContext,
         log_store: LogStorePort,
         state: StateStorePort,
-        assembly: StoreHooks,
+        hooks: StoreHooks,
         liveness: ReplicaLiveness,
         rng: Callable[[], float],
     ) -> None:
         self._store = store
         self._log_store = log_store
         self._state = state
-        self._assembly = assembly
+        self._hooks = hooks
         self._liveness = liveness
         self._rng = rng
         self._settings = raft_settings(store.settings)
@@ -183,7 +183,7 @@ class ReplicaManager:
             self._settings if group_id else self._pd_settings, self._rng, store.now, self._liveness.table,
         )  # fmt: skip
         state_machine = (
-            None if machine_state is None else self._assembly.create_machine(group_id, machine_state, self._state)
+            None if machine_state is None else self._hooks.create_machine(group_id, machine_state, self._state)
         )
         replica = Replica(store, group_id, replica_id, raft, state_machine)
         previous = self.by_group.get(group_id)

@@ -79,11 +79,11 @@ class SnapshotManager:
         peers: PeerConnections,
         replicas: ReplicaManager,
         state: StateStorePort,
-        assembly: StoreHooks,
+        hooks: StoreHooks,
     ) -> None:
         self._store = store
         self._peers = peers
-        self._assembly = assembly
+        self._hooks = hooks
         self._replicas = replicas
         self._state = state
         self._exports: dict[int, _OutgoingSnapshot] = {}  # By export id.
@@ -236,7 +236,7 @@ class SnapshotManager:
             replica.raft.step(SnapshotRejected())
             return
         _, configuration, machine_state, _ = decode_replica_state(incoming.replica_state)
-        state_machine = self._assembly.create_machine(group_id, machine_state, self._state)
+        state_machine = self._hooks.create_machine(group_id, machine_state, self._state)
         first, last = state_machine.span()
         others = [
             pair

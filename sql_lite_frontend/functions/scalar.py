@@ -22,7 +22,7 @@ from argosy.sql.base.values import (
 )
 from argosy.sql.functions import date_time
 
-TEXT_BYTES_MAX = 1 << 20  # longest text that a function may build, counted in characters
+TEXT_CHARS_MAX = 1 << 20  # longest text that a function may build, counted in characters
 ROUND_PLACES_MAX = 300
 
 INT, NUM, REAL, TEXT, BLOB = Type.INTEGER, Type.NUMERIC, Type.REAL, Type.TEXT, Type.BLOB
@@ -69,8 +69,8 @@ def sign(value: Any) -> int:
 
 def _check_length(count: int) -> None:
     """Raise 22003 if a text of `count` characters would be too long."""
-    if count > TEXT_BYTES_MAX:
-        raise SqlError("22003", f"function result exceeds the limit of {TEXT_BYTES_MAX} characters")
+    if count > TEXT_CHARS_MAX:
+        raise SqlError("22003", f"function result exceeds the limit of {TEXT_CHARS_MAX} characters")
 
 
 def check_text_length(text: str) -> str:

@@ -105,11 +105,11 @@ class FollowerQuery(FollowerReadRequest, RangeQuery, Message, frozen=True, tag=T
             elif isinstance(query, ScanRequest):
                 span = query.clip_to_range(machine)
                 spans[span] = max(read_ts, spans.get(span, 0))
-            elif len(query.write_keys) > POINT_KEYS_MAX:
-                span = (min(query.write_keys), max(query.write_keys) + b"\x00")
+            elif len(query.keys) > POINT_KEYS_MAX:
+                span = (min(query.keys), max(query.keys) + b"\x00")
                 spans[span] = max(read_ts, spans.get(span, 0))
             else:
-                keys.update((key, max(read_ts, keys.get(key, 0))) for key in query.write_keys)
+                keys.update((key, max(read_ts, keys.get(key, 0))) for key in query.keys)
         return FollowerReadIndex(
             tuple(keys.items()), tuple((*span, read_ts) for span, read_ts in spans.items()), closed_ts
         )
@@ -122,26 +122,26 @@ class FollowerReadIndex(RangeQuery, Message, frozen=True, tag=Tag.FOLLOWER_READ_
     grant.
     """
 
-    write_keys: tuple[tuple[bytes, int], ...]
+    keys: tuple[tuple[bytes, int], ...]
     spans: tuple[tuple[bytes, bytes, int], ...]
     closed_ts: int
 
     def check(self) -> None:
         """Validate the fields."""
-        require(are_valid_keys([key for key, _ in self.write_keys]), "a read index request has invalid keys")
+        require(are_valid_keys([key for key, _ in self.keys]), "a read index request has invalid keys")
         require(
             are_valid_spans([(start, end) for start, end, _ in self.spans]), "a read index request has invalid spans"
         )
         timestamps = [
             self.closed_ts,
-            *(read_ts for _, read_ts in self.write_keys),
+            *(read_ts for _, read_ts in self.keys),
             *(read_ts for _, _, read_ts in self.spans),
         ]
         require(are_non_negative(*timestamps), "a read index request has a negative timestamp")
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether all keys and spans are in [start, end)."""
-        return all(start <= key < end for key, _ in self.write_keys) and all(
+        return all(start <= key < end for key, _ in self.keys) and all(
             start <= first < last <= end for first, last, _ in self.spans
         )
 
@@ -152,7 +152,7 @@ class FollowerReadIndex(RangeQuery, Message, frozen=True, tag=Tag.FOLLOWER_READ_
         """
         leader_state = machine.active_leader_state
         leader_state.raise_low_water_mark(self.closed_ts)
-        for key, read_ts in self.write_keys:
+        for key, read_ts in self.keys:
             leader_state.record_read(key, read_ts)
         for first, last, read_ts in self.spans:
             leader_state.record_span_read(first, last, read_ts)
@@ -160,7 +160,7 @@ class FollowerReadIndex(RangeQuery, Message, frozen=True, tag=Tag.FOLLOWER_READ_
             blocked = leader_state.first_blocked_key(first, last, read_ts)
             if blocked is not None:
                 return machine.wait_for_write(blocked)
-        for key, read_ts in self.write_keys:
+        for key, read_ts in self.keys:
             if leader_state.is_blocked(key, read_ts):
                 return machine.wait_for_write(key)
         return GrantReadIndex()

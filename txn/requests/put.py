@@ -91,7 +91,7 @@ class PutBatch(Message, frozen=True, tag=Tag.PUT_BATCH):
     txn_ids: bytes
     created_timestamps: tuple[int, ...]
     key_commit_ts: tuple[int, ...]
-    write_keys: tuple[bytes, ...]
+    keys: tuple[bytes, ...]
     values: tuple[bytes | None, ...]
     expects_followup: ClassVar[bool] = True
 
@@ -104,7 +104,7 @@ class PutBatch(Message, frozen=True, tag=Tag.PUT_BATCH):
     ) -> ApplyResult:
         """Apply each put. The reply lists each one's commit_ts, 0 if it is too old, or its error."""
         return apply_puts(
-            machine, self.txn_ids, self.created_timestamps, self.key_commit_ts, self.write_keys, self.values
+            machine, self.txn_ids, self.created_timestamps, self.key_commit_ts, self.keys, self.values
         )
 
     def split_results(self, applied: ApplyResult, batch: Sequence[Request]) -> Iterator[ApplyResult]:
@@ -123,7 +123,7 @@ class PutBatch(Message, frozen=True, tag=Tag.PUT_BATCH):
         """Unregister the in-flight writes, and return the keys that have waiters."""
         return [
             key
-            for key, write_ts in zip(self.write_keys, self.key_commit_ts, strict=True)
+            for key, write_ts in zip(self.keys, self.key_commit_ts, strict=True)
             if leader_state.release_write(key, write_ts)
         ]
 

@@ -45,13 +45,13 @@ class ReadRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.READ_R
     BelowSafePoint.
     """
 
-    write_keys: tuple[bytes, ...]
+    keys: tuple[bytes, ...]
     read_ts: int
     returns_rows: ClassVar[bool] = True
 
     def check(self) -> None:
         """Validate the fields."""
-        keys = self.write_keys
+        keys = self.keys
         if self.read_ts < 0 or not 0 < len(keys) <= READ_KEYS_MAX or not are_valid_keys(keys):
             raise ValueError(f"a read needs 1 to {READ_KEYS_MAX} valid keys and a non-negative timestamp")
 
@@ -63,27 +63,27 @@ class ReadRequest(RangeQuery, KeyedRequest, Message, frozen=True, tag=Tag.READ_R
     @property
     def is_long(self) -> bool:  # type: ignore[override]
         """Whether the read has enough keys to be subject to the step's scan budget."""
-        return len(self.write_keys) > SHORT_READ_KEYS_MAX
+        return len(self.keys) > SHORT_READ_KEYS_MAX
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether all keys are in [start, end)."""
-        return start <= min(self.write_keys) and max(self.write_keys) < end
+        return start <= min(self.keys) and max(self.keys) < end
 
     def key_bounds(self) -> tuple[bytes, bytes]:
         """Return the lowest and the highest key."""
-        return min(self.write_keys), max(self.write_keys)
+        return min(self.keys), max(self.keys)
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Read the keys on the leader (rules R1 to R4)."""
         read_ts = self.read_ts or request.ts
         if read_ts < machine.safe_point:
             return Answer(BelowSafePoint(machine.safe_point))
-        return evaluate_read(machine, request, self.write_keys, read_ts)
+        return evaluate_read(machine, request, self.keys, read_ts)
 
     def read_applied(self, machine: RangeStateMachine, request: Request) -> ReadResponse | None:
         """Read from applied data only, for a follower read (rule R4). Returns None if an intent blocks the read."""
-        read_ts, request.keys_scanned = self.read_ts or request.ts, len(self.write_keys)
-        result = read_values(machine, self.write_keys, read_ts)
+        read_ts, request.keys_scanned = self.read_ts or request.ts, len(self.keys)
+        result = read_values(machine, self.keys, read_ts)
         return None if isinstance(result, Intent) else ReadResponse(read_ts, result)
 
 

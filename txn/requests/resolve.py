@@ -135,16 +135,16 @@ class ResolveIntents(ResolutionCommand, Message, frozen=True, tag=Tag.RESOLVE_IN
     Replies: Done or StartTsTooOld.
     """
 
-    write_keys: tuple[bytes, ...]
+    keys: tuple[bytes, ...]
     txn_ids: bytes
     key_commit_ts: tuple[int, ...]
     start_ts: int
 
     def check(self) -> None:
         """Validate the fields."""
-        count = len(self.write_keys)
+        count = len(self.keys)
         require(
-            count > 0 and are_valid_keys(self.write_keys),
+            count > 0 and are_valid_keys(self.keys),
             "an intent resolution needs at least one key, and all keys must be valid",
         )
         require(
@@ -156,12 +156,12 @@ class ResolveIntents(ResolutionCommand, Message, frozen=True, tag=Tag.RESOLVE_IN
     @property
     def row_count(self) -> int:  # type: ignore[override]
         """The number of rows that it may change (node/admission/disk.py)."""
-        return len(self.write_keys)
+        return len(self.keys)
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether all keys are in [start, end)."""
-        return start <= min(self.write_keys) and max(self.write_keys) < end
+        return start <= min(self.keys) and max(self.keys) < end
 
     def execute(self, machine: RangeStateMachine) -> ApplyResult:
         """Resolve the intents. A key without an intent of its transaction has already been resolved (rule X5)."""
-        return ApplyResult(Done(), intents.resolve_intents(machine, self.write_keys, self.txn_ids, self.key_commit_ts))
+        return ApplyResult(Done(), intents.resolve_intents(machine, self.keys, self.txn_ids, self.key_commit_ts))

@@ -144,7 +144,7 @@ NODE_PROBES = (
         "node: snapshot must restart", "argosy.node.raft.leader:on_snapshot_sent", lambda args, _: args[1].base is None
     ),
     CoverageProbe("node: snapshot installed", "argosy.node.replica.snapshots:SnapshotManager.on_restored"),
-    CoverageProbe("node: offered snapshot not installed", "argosy.node.raft.follower:on_not_restored"),
+    CoverageProbe("node: offered snapshot not installed", "argosy.node.raft.follower:on_snapshot_rejected"),
     CoverageProbe(
         "node: follower read requests a read index", "argosy.node.replica.follower_reads:FollowerReads._request_grant"
     ),
@@ -168,7 +168,7 @@ NODE_PROBES = (
         "argosy.node.replica.leader_drain:_pick_transfer_target",
         _result_is_true,
     ),
-    CoverageProbe("node: disk error stops the node", "argosy.node.raftstore.store:Store._on_failed"),
+    CoverageProbe("node: disk error stops the node", "argosy.node.raftstore.store:Store._on_disk_failed"),
     CoverageProbe(
         "node: batched commands released",
         "argosy.node.raftstore.dispatcher:Dispatcher.release_batches",

@@ -50,7 +50,7 @@ CLUSTER_ID = b"simulated world."
 THINK_SECONDS = (0.15, 0.15, 0.03)  # mean time between a client's operations; short in some runs
 DEADLINE_SECONDS = (1.0, 3.0, 10.0)  # Client timeouts. Short ones cause more unknown outcomes.
 FOLLOWER_READ_PROBABILITY = 0.3  # fraction of clients that read from the nearest replica
-APPLY_LATER_BYTES = (0, 2048)
+DEFERRED_APPLY_BYTES = (0, 2048)
 # With a short log, a replica needs a snapshot after a brief absence.
 LOG_RETENTION_ENTRIES = (LOG_RETAINED_ENTRIES, LOG_RETAINED_ENTRIES, 20)
 # With a short wait, a request that meets an intent aborts transactions that are still running.
@@ -326,7 +326,7 @@ def _random_settings(rng: Random, clock_rate_error: float, seed: int, leases: bo
         election_seconds_min=rng.choice(ELECTION_SECONDS),
         clock_rate_error=clock_rate_error,
         leases=leases,
-        deferred_apply_bytes=APPLY_LATER_BYTES[seed % 2],
+        deferred_apply_bytes=DEFERRED_APPLY_BYTES[seed % 2],
         entries_per_append_max=limits.choice(ENTRIES_PER_APPEND),
         log_retained_entries=limits.choice(LOG_RETENTION_ENTRIES),
         scrub_seconds=limits.choice(SCRUB_SECONDS),

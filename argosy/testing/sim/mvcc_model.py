@@ -210,7 +210,7 @@ class MvccModel:
         history = _VersionHistory(versions)
         for message, response in self._reads:
             if type(message) is ReadRequest:
-                history.check_values(zip(message.write_keys, response.values, strict=True), response.read_ts)
+                history.check_values(zip(message.keys, response.values, strict=True), response.read_ts)
             elif type(message) is ScanRequest:
                 first, last = message.start, message.end
                 if response.resume_key is not None:

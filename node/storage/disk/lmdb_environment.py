@@ -30,7 +30,7 @@ DATA_FILE: Final = "data.mdb"
 MAP_BYTES: Final = 1 << 40  # The map is sparse: it costs address space, but neither memory nor disk space.
 GROWTH_BYTES_MIN: Final = 16 << 20  # Every map exceeds its file by at least this much.
 STATE_MAP_DIVISOR: Final = 3
-JOURNAL_MAP_DIVISOR: Final = 4
+LOG_MAP_DIVISOR: Final = 4
 META_PAGES: Final = 2
 CONVERTED_BYTES_PER_COMMIT: Final = 16 << 20
 

@@ -25,7 +25,7 @@ from argosy.node.base.fork import fork_registry
 from argosy.node.protocol.events import DiskFailed, LogRecord, LogSynced, RecoveredLog
 from argosy.node.storage.disk.integrity import ID_KEY, check_environment, ensure_environment_id, write_environment_id
 from argosy.node.storage.disk.lmdb_environment import (
-    JOURNAL_MAP_DIVISOR,
+    LOG_MAP_DIVISOR,
     convert_format,
     describe_error,
     map_size,
@@ -44,7 +44,7 @@ from argosy.node.storage.log.index import GARBAGE_BYTES_MIN, LogIndex, RecordWri
 from argosy.node.storage.log.record import EntryRun, decode_record, encode_record, record_key
 from argosy.node.storage.log.wal import WAL_BYTES, WriteAheadLog
 
-MOVED_SHARE = 8  # The WAL grows if a checkpoint has to write more than this fraction of the WAL's size.
+WAL_GROWTH_DIVISOR = 8  # The WAL grows if a checkpoint has to write more than this fraction of the WAL's size.
 
 
 class PendingWrite(NamedTuple):
@@ -109,7 +109,7 @@ class LogStore:
             make_directory(self._path)
             convert_format(self._path, (None,))
             expected_id = check_environment(self._path, check_leaves=True)
-            self._environment = open_environment(self._path, map_bytes or map_size(self._path, JOURNAL_MAP_DIVISOR))
+            self._environment = open_environment(self._path, map_bytes or map_size(self._path, LOG_MAP_DIVISOR))
         except (lmdb.Error, OSError) as error:
             raise DiskError(f"the Raft log {self._path} cannot be opened: {describe_error(error)}") from error
         flags = self._environment.flags()
@@ -335,7 +335,7 @@ class LogStore:
         self._wal.checkpoint(self._checkpointed)
         self._wal.reset()
         self._usage = measure_usage(self._environment, ())
-        if size > self._wal.size // MOVED_SHARE and self.space.can_spare(self._wal.size):
+        if size > self._wal.size // WAL_GROWTH_DIVISOR and self.space.can_spare(self._wal.size):
             self._wal.grow()  # In a larger WAL, most entries are compacted before a checkpoint has to move them.
 
     def _build_batch(self, compactions: Mapping[int, int], writes: Sequence[PendingWrite]) -> tuple[LogBatch, int]:

@@ -70,7 +70,7 @@ def _move_leader_operator(catalog: ClusterCatalog, group_id: int, node: int) -> 
         return Refused(f"range {group_id} has no voting replica on node {node}")
     if catalog.nodes[node].state == "draining":
         return Refused(f"node {node} is draining and cannot become a leader; run `argosy undrain {node}` first")
-    return None if placement.set_leader == node else _refuse_if_suspect(catalog, {node}) or MoveLeader(group_id, node)
+    return None if placement.leader == node else _refuse_if_suspect(catalog, {node}) or MoveLeader(group_id, node)
 
 
 def _refuse_if_suspect(catalog: ClusterCatalog, needed: set[int]) -> Refused | None:

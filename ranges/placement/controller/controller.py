@@ -372,7 +372,7 @@ def _target_placements(context: LeaderContext, operator: Operator) -> dict[int, 
         case ChangeReplicas(group_id, voters) | RemoveDamaged(group_id, voters) if placement is not None:
             return {group_id: placement.with_voters(voters)}
         case MoveLeader(group_id, node) if placement is not None:
-            return {group_id: placement._replace(set_leader=node)}
+            return {group_id: placement._replace(leader=node)}
         case MergeRanges(group_id, left):
             return {group_id: context.placement(left), left: None}
     return {operator.group_id: None}

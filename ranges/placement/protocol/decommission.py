@@ -50,8 +50,8 @@ class NodePlanResponse(Message, frozen=True, tag=Tag.NODE_PLAN_RESPONSE):
     state: str
     dead: bool
     silent_milliseconds: int
-    replica_counts: int
-    leader_counts: int
+    replica_count: int
+    leader_count: int
     bytes: int
     unreported_ranges: int
     targets: tuple[tuple[int, int, int], ...]

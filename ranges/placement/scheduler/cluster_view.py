@@ -122,7 +122,7 @@ class ClusterView:
         if placement is None or not damaged:
             return placement
         voters = tuple([-node if node in damaged else node for node in placement.voters])
-        return Placement(voters, placement.learners, 0 if placement.set_leader in damaged else placement.set_leader)
+        return Placement(voters, placement.learners, 0 if placement.leader in damaged else placement.leader)
 
     def is_mergeable(self, group_id: int) -> bool:
         """Return whether the range is small, has no load and is not reserved by an operator."""
@@ -278,7 +278,7 @@ class ClusterView:
         result._ranges.update({group_id: info.copy_without_neighbors() for group_id, info in self._ranges.items()})
         for group_id in self.target_placements.keys() & self._ranges.keys():
             info, target = result._ranges[group_id], self.target_placements[group_id]
-            info.stats = info.stats._replace(leader=target.set_leader)
+            info.stats = info.stats._replace(leader=target.leader)
             result.set_members(group_id, target.voters, target.learners)
         result.update_nodes(nodes, self.now)
         result.quarantined = self.quarantined

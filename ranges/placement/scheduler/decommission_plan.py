@@ -58,7 +58,7 @@ def plan_node_operation(cluster_view: ClusterView, node: int, operation: str) ->
     placements = hypothetical.index.by_node.get(node, set())
     held_groups = [hypothetical.groups_by_placement[placement] for placement in placements]
     led_counts = [
-        len(hypothetical.groups_by_placement[placement]) for placement in placements if node == placement.set_leader
+        len(hypothetical.groups_by_placement[placement]) for placement in placements if node == placement.leader
     ]
     yield NodePlanResponse(
         node,
@@ -84,7 +84,7 @@ def _recipients(cluster_view: ClusterView, node: int, operator: Operator) -> lis
     placement = cluster_view.placement(operator.group_id)
     assert placement is not None, "an operator's group must be known"
     match operator:
-        case MoveLeader(_, target) if placement.set_leader == node:
+        case MoveLeader(_, target) if placement.leader == node:
             return [(target, 0)]
         case ChangeReplicas(group_id, voters) if node in placement.nodes:
             return [(target, cluster_view.stats(group_id).size) for target in set(voters) - set(placement.voters)]
@@ -116,7 +116,7 @@ def _blocked_groups(projection: ProjectedView, node: int, operation: str) -> dic
         unplanned = members - projection.target_placements.keys()
         if operation == "drain":
             reason = _drain_blocker(projection, placement, node)
-            blocking = set(members) if reason else unplanned if placement.set_leader == node else set()
+            blocking = set(members) if reason else unplanned if placement.leader == node else set()
             reason = reason or "none of its other replicas can become the leader"
         else:
             still_on_node = {

@@ -45,7 +45,7 @@ def list_nodes(cluster_view: ClusterView, rows: Mapping[int, NodeRecord]) -> Lis
     for placement, members in actual_placements(cluster_view):
         for node in placement.nodes:
             replicas[node] += len(members)
-        leaders[placement.set_leader] += len(members)
+        leaders[placement.leader] += len(members)
     return ListNodesResponse(
         tuple(
             NodeStatus(
@@ -90,8 +90,8 @@ def drain_progress(cluster_view: ClusterView, row: NodeRecord | NodeView) -> Dra
             continue
         replicas += 1
         size += cluster_view.stats(group_id).size
-        leaders += actual.set_leader == row.node
-        leaderless += actual.set_leader == 0
+        leaders += actual.leader == row.node
+        leaderless += actual.leader == 0
     return DrainProgressResponse(row.state, replicas, size, leaders, leaderless)
 
 
@@ -191,7 +191,7 @@ def _count_unhealthy_groups(cluster_view: ClusterView, alive: set[int]) -> tuple
 
 def _count_leaderless(placement: Placement, members: set[int], alive: set[int]) -> int:
     """Count the ranges whose leader is down or unknown. The placement driver has a leader, since it is answering."""
-    return 0 if placement.set_leader in alive else len(members - {PD_GROUP_ID})
+    return 0 if placement.leader in alive else len(members - {PD_GROUP_ID})
 
 
 def lookup_routes(

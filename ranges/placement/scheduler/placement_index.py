@@ -20,7 +20,7 @@ class Placement(NamedTuple):
 
     voters: tuple[int, ...]
     learners: tuple[int, ...] = ()
-    set_leader: int = 0
+    leader: int = 0
 
     @property
     def nodes(self) -> tuple[int, ...]:
@@ -29,7 +29,7 @@ class Placement(NamedTuple):
 
     def with_voters(self, voters: tuple[int, ...]) -> "Placement":
         """Return a placement with these voters and no learners. The leader is kept if it remains a voter."""
-        return Placement(voters, (), self.set_leader if self.set_leader in voters else 0)
+        return Placement(voters, (), self.leader if self.leader in voters else 0)
 
     def spare_voters(self, alive: Container[int]) -> int:
         """Return how many more voters can fail before the majority is lost. It is negative if it is already lost."""
@@ -71,8 +71,8 @@ class NodeCounts:
             if partner_delta:
                 for node in pair:
                     partners[node] += partner_delta
-        if placement.set_leader:
-            self.leaders[placement.set_leader] += group_count
+        if placement.leader:
+            self.leaders[placement.leader] += group_count
 
 
 class PlacementIndex:
@@ -208,8 +208,8 @@ def _shape(placement: Placement) -> tuple[int, int]:
 
 def _leader_pairs(placement: Placement) -> list[tuple[int, int]]:
     return (
-        [(placement.set_leader, node) for node in placement.voters if node != placement.set_leader]
-        if placement.set_leader
+        [(placement.leader, node) for node in placement.voters if node != placement.leader]
+        if placement.leader
         else []
     )
 

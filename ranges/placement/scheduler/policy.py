@@ -188,7 +188,7 @@ def _new_leader(projection: ProjectedView, placement: Placement) -> int:
     """Return the voter that should take over from a draining leader, or 0 if the leader stays."""
     candidates = (
         [node for node in placement.voters if node in projection.targets]
-        if placement.set_leader in projection.draining
+        if placement.leader in projection.draining
         else []
     )
     return min(candidates, key=lambda node: (projection.leaders[node], node), default=0)
@@ -208,7 +208,7 @@ def _target_voters(projection: ProjectedView, placement: Placement) -> tuple[int
     """Return the best voters for a group, keeping as many of the current ones as possible."""
     keep = [node for node in placement.voters if not projection.is_leaving(node)]
     while len(keep) > projection.desired_voters(placement):
-        keep.remove(_voter_to_remove(projection, tuple(keep), placement.set_leader))
+        keep.remove(_voter_to_remove(projection, tuple(keep), placement.leader))
     while len(keep) < projection.desired_voters(placement):
         node = projection.best_target(tuple(keep), placement.learners)
         if node is None:
@@ -248,7 +248,7 @@ def _diversified_voters(projection: ProjectedView, placement: Placement) -> tupl
     colocation = projection.colocation(placement.voters)
     if not colocation or not projection.can_change(placement):
         return None
-    source = _voter_to_remove(projection, placement.voters, placement.set_leader)
+    source = _voter_to_remove(projection, placement.voters, placement.leader)
     rest = tuple(node for node in placement.voters if node != source)
     target = projection.best_target(rest)
     if target is None or projection.colocation((*rest, target)) >= colocation:
@@ -294,7 +294,7 @@ def _balance_between(projection: ProjectedView, source: int, target: int) -> Ope
         rest = tuple(node for node in placement.voters if node != source)
         if projection.colocation((*rest, target)) > projection.colocation(placement.voters):
             continue
-        rank = (*projection.new_partners(target, rest), placement.set_leader == source, placement)
+        rank = (*projection.new_partners(target, rest), placement.leader == source, placement)
         if best is not None and rank >= best[0]:
             continue
         group_id = projection.next_free_group(placement)

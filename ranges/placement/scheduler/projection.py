@@ -168,7 +168,7 @@ class ProjectedView:
 
     def plan_leader(self, group_id: int, placement: Placement, node: int) -> MoveLeader:
         """Plan to transfer the group's leadership to the node."""
-        self._reserve(group_id, placement, placement._replace(set_leader=node))
+        self._reserve(group_id, placement, placement._replace(leader=node))
         return MoveLeader(group_id, node)
 
     def plan_split(self, group_id: int, by_load: bool = False) -> SplitBySize | SplitByLoad:

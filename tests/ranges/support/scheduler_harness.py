@@ -37,7 +37,7 @@ class SchedulerHarness:
         self.set_node(node, self.cluster_view.nodes[node].host, self.cluster_view.nodes[node].state, 1e6)
         for placement, groups in list(self.cluster_view.groups_by_placement.items()):
             live = [each for each in placement.voters if self.is_live(each)]
-            if placement.set_leader == node and live:
+            if placement.leader == node and live:
                 for group_id in list(groups):
                     self.set_leader(group_id, live[group_id % len(live)])
 
@@ -75,7 +75,7 @@ class SchedulerHarness:
         assert placement is not None
         if isinstance(operator, ChangeReplicas):
             self.cluster_view.set_members(operator.group_id, operator.voters)
-            if placement.set_leader not in operator.voters:
+            if placement.leader not in operator.voters:
                 live = [node for node in operator.voters if self.is_live(node)]
                 self.set_leader(operator.group_id, live[0])
         elif isinstance(operator, MoveLeader):
@@ -87,8 +87,8 @@ class SchedulerHarness:
             self.set_leader(operator.left, self.cluster_view.stats(operator.left).leader, size)
         else:
             half = self.cluster_view.stats(operator.group_id).size // 2
-            self.set_leader(operator.group_id, placement.set_leader, half)
-            self.add_range(self.next_group_id, *placement.voters, leader=placement.set_leader, size=half)
+            self.set_leader(operator.group_id, placement.leader, half)
+            self.add_range(self.next_group_id, *placement.voters, leader=placement.leader, size=half)
             self.next_group_id += 1
 
     def run_until_stable(self, max_steps: int = 1000) -> list[Operator]:
@@ -110,7 +110,7 @@ class SchedulerHarness:
     def leader_counts(self) -> Counter[int]:
         counts: Counter[int] = Counter()
         for placement, groups in self.cluster_view.groups_by_placement.items():
-            counts[placement.set_leader] += len(groups - {PD_GROUP_ID})
+            counts[placement.leader] += len(groups - {PD_GROUP_ID})
         return counts
 
     def partners(self) -> dict[int, set[int]]:

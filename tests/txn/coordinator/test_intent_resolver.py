@@ -320,7 +320,7 @@ def test_a_split_takes_no_message_for_each_of_many_keys():
         if type(send.message) is ResolveIntents:
             return (
                 EpochNotMatch(sides)
-                if send.message.write_keys[0] < keys[700] <= send.message.write_keys[-1]
+                if send.message.keys[0] < keys[700] <= send.message.keys[-1]
                 else Done()
             )
         return None

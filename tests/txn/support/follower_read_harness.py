@@ -147,7 +147,7 @@ class FollowerReadHarness(ScriptHarness):
     def _send(self, request_id: int, instruction: Send) -> None:
         self.read_index_requests.append((request_id, instruction))
         asked: FollowerReadIndex = decode(encode(instruction.message))
-        words = [f"{format_key(key)} at {format_ts(read_ts)}" for key, read_ts in asked.write_keys]
+        words = [f"{format_key(key)} at {format_ts(read_ts)}" for key, read_ts in asked.keys]
         words += [
             f"{format_key(start)}-{format_key(end)} at {format_ts(read_ts)}" for start, end, read_ts in asked.spans
         ]

@@ -45,7 +45,7 @@ def test_a_plan_counts_what_moves_and_what_may_die() -> None:
     toy.add_range(2, 2, 3, 4, size=1000)
     found = planned(toy, 1, "decommission")
     assert (found.reason, found.blocked, found.unreported_ranges) == ("", (), 0)
-    assert (found.replica_counts, found.leader_counts, found.bytes) == (2, 2, 100)
+    assert (found.replica_count, found.leader_count, found.bytes) == (2, 2, 100)
     assert found.targets == ((4, 2, 100),)
     assert (found.state, found.dead, found.fault_tolerance, found.fault_tolerance_after) == ("up", False, 1, 1)
 
@@ -55,14 +55,14 @@ def test_what_moves_beside_the_nodes_own_replicas_counts_for_who_may_die() -> No
     toy.add_range(0, 1, 2, 3, 5)
     toy.set_node(1, silent_seconds=1e6)
     found = planned(toy, 4, "decommission")
-    assert (found.replica_counts, found.fault_tolerance, found.fault_tolerance_after) == (0, 0, 1), (
+    assert (found.replica_count, found.fault_tolerance, found.fault_tolerance_after) == (0, 0, 1), (
         "three nodes are to hold it then"
     )
 
 
 def test_three_nodes_with_three_replicas_let_none_go() -> None:
     found = planned(even(3), 3, "decommission")
-    assert (found.blocked_count, found.blocked[0][0], found.replica_counts) == (5, PD_GROUP_ID, 5)
+    assert (found.blocked_count, found.blocked[0][0], found.replica_count) == (5, PD_GROUP_ID, 5)
     assert found.reason == (
         "node 3 cannot be decommissioned (5 groups, the first is group 0): it is to have 3 replicas, and 2 nodes may "
         "hold them: add a node, or have fewer replicas by `argosy rules --replicas`"
@@ -105,7 +105,7 @@ def test_a_dead_node_goes_as_well() -> None:
     toy.kill(2)
     found = planned(toy, 2, "decommission")
     assert (found.reason, found.dead, found.fault_tolerance, found.fault_tolerance_after) == ("", True, 0, 1)
-    assert found.replica_counts == toy.replica_counts()[2] + 1
+    assert found.replica_count == toy.replica_counts()[2] + 1
 
 
 def test_a_group_without_a_live_majority_hinders() -> None:
@@ -130,8 +130,8 @@ def test_a_move_under_way_counts_as_done() -> None:
     toy = SchedulerHarness(4)
     toy.add_range(1, 1, 2, 3)
     toy.cluster_view.begin_operator(1, Placement((2, 3, 4), (), 2))
-    assert planned(toy, 1, "decommission").replica_counts == 0
-    assert planned(toy, 4, "decommission").replica_counts == 1
+    assert planned(toy, 1, "decommission").replica_count == 0
+    assert planned(toy, 4, "decommission").replica_count == 1
 
 
 def test_a_plan_looks_at_a_picture_of_its_own() -> None:
@@ -154,7 +154,7 @@ def test_a_long_plan_pauses_on_its_way() -> None:
     toy = SchedulerHarness(4)
     toy.add_ranges(1000, 1, 2, 3)
     *steps, found = plan_node_operation(toy.cluster_view, 1, "decommission")
-    assert len(steps) == 1000 // PLAN_OPERATORS_PER_STEP and found is not None and found.replica_counts == 1000
+    assert len(steps) == 1000 // PLAN_OPERATORS_PER_STEP and found is not None and found.replica_count == 1000
 
 
 # -- drain -----------------------------------------------------------------------------------------------------------
@@ -164,7 +164,7 @@ def test_a_drain_hands_leaders_on_and_moves_nothing() -> None:
     toy = even(4)
     found = planned(toy, 1, "drain")
     assert (found.reason, found.fault_tolerance, found.fault_tolerance_after, found.bytes) == ("", 1, 0, 0)
-    assert found.leader_counts == toy.leader_counts()[1] + 1 == sum(count for _, count, _ in found.targets)
+    assert found.leader_count == toy.leader_counts()[1] + 1 == sum(count for _, count, _ in found.targets)
 
 
 def test_a_node_that_a_range_stops_with_is_not_drained() -> None:
@@ -210,7 +210,7 @@ def test_what_drains_gets_no_leader_and_no_replica() -> None:
     toy.run_until_stable()
     before = toy.replica_counts()
     assert before[4] == 12
-    assert {cell.set_leader for cell in toy.cluster_view.groups_by_placement} == {1, 2, 3}
+    assert {cell.leader for cell in toy.cluster_view.groups_by_placement} == {1, 2, 3}
     toy.set_state(4, "up")
     toy.run_until_stable()
     assert toy.leader_counts()[4] > 0
@@ -279,7 +279,7 @@ def test_a_decommission_does_what_its_plan_says(toy: SchedulerHarness, data: st.
         assert held or "only node" in found.reason
         return
     assert not held and not set(left.values()) - {1}
-    assert (left.total(), copied) == (found.replica_counts, found.bytes)
+    assert (left.total(), copied) == (found.replica_count, found.bytes)
     assert (
         max(0, spare_voters(picture.groups_by_placement, alive_nodes(picture) - {node})) == found.fault_tolerance_after
     )
@@ -298,9 +298,9 @@ def test_a_drain_does_what_its_plan_says(toy: SchedulerHarness, data: st.DataObj
     moves = toy.run_until_stable()
     if found.reason:
         return
-    assert not [cell for cell in picture.groups_by_placement if cell.set_leader == node]
+    assert not [cell for cell in picture.groups_by_placement if cell.leader == node]
     assert not [move for move in moves if isinstance(move, ChangeReplicas) and node in move.voters]
-    assert len([move for move in moves if isinstance(move, MoveLeader)]) >= found.leader_counts
+    assert len([move for move in moves if isinstance(move, MoveLeader)]) >= found.leader_count
     toy.set_node(node, silent_seconds=10)
     assert max(0, spare_voters(picture.groups_by_placement, alive_nodes(picture))) == found.fault_tolerance_after
     for other in [view.node for view in picture.nodes.values() if view.state == "draining"]:

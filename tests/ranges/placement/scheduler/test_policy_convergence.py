@@ -128,4 +128,4 @@ def test_a_healthy_cluster_ends_even(nodes: int, replicas: int, ranges: list[tup
     leaders = toy.leader_counts()
     gap = max(1, len(ranges) // nodes * LEADER_TOLERANCE_PERCENT // 100)
     for cell in toy.cluster_view.groups_by_placement:
-        assert all(leaders[cell.set_leader] - leaders[node] <= gap for node in cell.voters)
+        assert all(leaders[cell.leader] - leaders[node] <= gap for node in cell.voters)

@@ -36,7 +36,9 @@ class SeedCheck:
         self._transport = transport
         self._started = now
         # A negative node id accepts any node, and identifies the dial if it fails.
-        self._seed_index_by_connection = {transport.dial(-1 - index, address, now): index for index, address in enumerate(seeds)}
+        self._seed_index_by_connection = {
+            transport.dial(-1 - index, address, now): index for index, address in enumerate(seeds)
+        }
         self._pending = set(range(len(seeds)))
         self._clusters: dict[int, bytes] = {}
         self._connected: dict[int, Connected] = {}

@@ -83,7 +83,9 @@ class ProcessCluster:
             self.add_node()
         self.wait_healthy(count)
 
-    def start_settled(self, count: int, keys: Sequence[bytes] = (), settings: ClusterSettings = CLUSTER_SETTINGS) -> None:
+    def start_settled(
+        self, count: int, keys: Sequence[bytes] = (), settings: ClusterSettings = CLUSTER_SETTINGS
+    ) -> None:
         """Start `count` nodes, split at `keys`, and wait until leaders and replicas stop moving."""
         self.start(count, settings)
         self.split_at(keys, SETTLE_SECONDS_MAX)

@@ -12,4 +12,4 @@ def escape_control_chars(text: str) -> str:
 
 def format_groups(group_ids: Iterable[int]) -> str:
     """Name Raft groups as users know them."""
-    return ", ".join([f"range {each}" if each else "the cluster catalog" for each in sorted(group_ids)])
+    return ", ".join([f"range {each}" if each else "the placement driver" for each in sorted(group_ids)])

@@ -137,9 +137,7 @@ class KvDatabase:
         reply = yield instruction
         values = self.values_from_reply(reply)
         descriptor = (
-            self.router.range_cache.find(cast(ReadRequest, instruction.message).keys[0])
-            if values is None
-            else None
+            self.router.range_cache.find(cast(ReadRequest, instruction.message).keys[0]) if values is None else None
         )
         if descriptor is not None:
             self.router.record_failure(descriptor, instruction.node, reply)

@@ -103,9 +103,7 @@ class PutBatch(Message, frozen=True, tag=Tag.PUT_BATCH):
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
         """Apply each put. The reply lists each one's commit_ts, 0 if it is too old, or its error."""
-        return apply_puts(
-            machine, self.txn_ids, self.created_timestamps, self.key_commit_ts, self.keys, self.values
-        )
+        return apply_puts(machine, self.txn_ids, self.created_timestamps, self.key_commit_ts, self.keys, self.values)
 
     def split_results(self, applied: ApplyResult, batch: Sequence[Request]) -> Iterator[ApplyResult]:
         """Yield each put's result. If the whole entry was rejected (rule M1), all puts get that rejection."""

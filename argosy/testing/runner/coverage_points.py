@@ -1,6 +1,6 @@
 """The coverage probes that a soak should reach, grouped by layer.
 
-A probe's name is its layer and the event. The cited rules are stated in txn/__init__.py and node/liveness/support.py.
+A probe's name is its layer and the event. The cited rules are stated in docs/internals.
 """
 
 from collections.abc import Sequence

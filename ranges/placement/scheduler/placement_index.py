@@ -208,9 +208,7 @@ def _shape(placement: Placement) -> tuple[int, int]:
 
 def _leader_pairs(placement: Placement) -> list[tuple[int, int]]:
     return (
-        [(placement.leader, node) for node in placement.voters if node != placement.leader]
-        if placement.leader
-        else []
+        [(placement.leader, node) for node in placement.voters if node != placement.leader] if placement.leader else []
     )
 
 

@@ -318,11 +318,7 @@ def test_a_split_takes_no_message_for_each_of_many_keys():
 
     def answer(send):
         if type(send.message) is ResolveIntents:
-            return (
-                EpochNotMatch(sides)
-                if send.message.keys[0] < keys[700] <= send.message.keys[-1]
-                else Done()
-            )
+            return EpochNotMatch(sides) if send.message.keys[0] < keys[700] <= send.message.keys[-1] else Done()
         return None
 
     stage = RouterHarness(answer)

@@ -1,4 +1,4 @@
-"""What all suites share: the flag that rewrites golden scripts, an interrupt that interrupts, and compiled modules."""
+"""Command-line options and process settings that all test suites share."""
 
 import os
 import signal
@@ -9,26 +9,30 @@ import pytest
 
 ROOT = str(Path(__file__).parent.parent)
 if ROOT not in sys.path:
-    sys.path.insert(0, ROOT)  # so that suites import `tests.golden` however pytest was started
+    sys.path.insert(0, ROOT)  # Suites can then import `tests.golden` however pytest was started.
 
-if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:  # as a shell has it for what runs behind, and its children too
+# A shell makes background jobs ignore SIGINT. Child processes would inherit that, and tests send them SIGINT.
+if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
-if sys.dont_write_bytecode:  # as images of containers have it: each of the hundreds of processes would compile it all
+# Container images often disable bytecode files. Each of the hundreds of child processes would then compile every
+# module.
+if sys.dont_write_bytecode:
     sys.dont_write_bytecode = False
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    config.pluginmanager.import_plugin("tests.simulator.totals")  # who leads the workers reads no conftest below
+    # The xdist controller does not load the conftest files of subdirectories.
+    config.pluginmanager.import_plugin("tests.simulator.totals")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--rewrite", action="store_true", help="write into golden scripts what they print now")
-    parser.addoption("--examples", type=int, help="so many random examples, other ones each time")
+    parser.addoption("--rewrite", action="store_true", help="write the current output into the golden scripts")
+    parser.addoption("--examples", type=int, help="run this many random examples, different ones each time")
 
 
 @pytest.fixture
 def rewrite(request: pytest.FixtureRequest) -> bool:
-    """Whether golden scripts are to be rewritten instead of compared."""
+    """Return whether golden scripts are rewritten instead of compared."""
     return bool(request.config.getoption("--rewrite"))

@@ -1,8 +1,8 @@
-"""Golden scripts: commands, `---`, what they print; `pytest --rewrite` writes what is printed now.
+"""The parser and runner of golden scripts. `pytest --rewrite` replaces their expected output with the current one.
 
-Owns the reading, running and rewriting of `*.txt` scripts. A suite supplies verbs, at most fifteen: functions that
-take a `Command` and return the lines it prints. A script is blocks with an empty line between: lines of commands,
-`---`, lines of output. `#` begins a comment; `quiet` before a command hides what it prints. Read next: tests/raft.
+A script is a `*.txt` file of blocks that are separated by empty lines. A block has lines of commands, then `---`, then
+the expected output. `#` starts a comment, and `quiet` before a command hides its output. A suite supplies at most
+fifteen verbs: functions that take a `Command` and return the lines that it prints.
 """
 
 import re
@@ -23,11 +23,11 @@ class Command:
     options: Mapping[str, str] = field(default_factory=dict)
 
     def number(self, place: int) -> int:
-        """The word at a place as a number; a leading letter, as in n3, is skipped."""
+        """Return the word at this position as a number. A leading `n`, as in n3, is skipped."""
         return int(self.words[place].lstrip("n"))
 
     def numbers(self, name: str) -> tuple[int, ...]:
-        """The option `name=1,2,3` as numbers; empty if it is not there."""
+        """Return the option `name=1,2,3` as numbers, or an empty tuple if it is absent."""
         return tuple(int(each.lstrip("n")) for each in self.options.get(name, "").split(",") if each)
 
 
@@ -36,27 +36,27 @@ Verb = Callable[[Command], Iterable[str] | None]
 
 @dataclass
 class Block:
-    """Comments, commands, and the lines expected of them."""
+    """The comments, commands and expected output of one block."""
 
     comments: list[str]
     commands: list[str]
     expected: list[str]
 
     def text(self, output: list[str]) -> str:
-        """The block as it stands in a script with this output."""
+        """Return the text of the block with this output."""
         lines = [*self.comments, *self.commands]
         return "\n".join([*lines, RULE, *output] if self.commands else lines) + "\n"
 
 
 def scripts(folder: Path) -> list[Path]:
-    """The golden scripts of a folder, by name."""
-    found = sorted(folder.glob("*.txt"))
-    assert found, f"{folder} holds no golden script"
-    return found
+    """Return the golden scripts in a folder, sorted by name."""
+    paths = sorted(folder.glob("*.txt"))
+    assert paths, f"{folder} holds no golden script"
+    return paths
 
 
 def parse_command(line: str) -> Command:
-    """Split a line of commands into its verb, words and options; what is in double quotes is one word."""
+    """Split a command into its verb, words and options. Text in double quotes is one word."""
     verb, *rest = re.findall(r'(?:[^\s"]|"[^"]*")+', line)
     words = [each for each in rest if not re.match(r"[A-Za-z_]\w*=", each)]
     options = [each.split("=", 1) for each in rest if each not in words]
@@ -64,7 +64,7 @@ def parse_command(line: str) -> Command:
 
 
 def parse(text: str) -> list[Block]:
-    """The blocks of a script. A block without commands is a comment of its own."""
+    """Return the blocks of a script. A block may consist of comments only."""
     blocks = []
     for part in text.strip("\n").split("\n\n"):
         lines = part.strip("\n").split("\n")
@@ -78,12 +78,12 @@ def parse(text: str) -> list[Block]:
 
 
 def run_block(block: Block, verbs: Mapping[str, Verb]) -> list[str]:
-    """Carry the commands of a block out; everything they print, one string per line."""
+    """Execute the commands of a block, and return their output lines."""
     output: list[str] = []
     for line in block.commands:
         quiet = line.startswith("quiet ")
         command = parse_command(line.removeprefix("quiet "))
-        assert command.verb in verbs, f"{command.verb!r} is none of {', '.join(sorted(verbs))}"
+        assert command.verb in verbs, f"unknown verb {command.verb!r}; expected one of {', '.join(sorted(verbs))}"
         printed = verbs[command.verb](command) or ()
         lines = [each for text in printed for each in text.split("\n")]
         assert all(lines), "an empty line would end the block"
@@ -93,7 +93,7 @@ def run_block(block: Block, verbs: Mapping[str, Verb]) -> list[str]:
 
 def run_script(path: Path, verbs: Mapping[str, Verb], rewrite: bool) -> None:
     """Run a script and compare, or rewrite it. Stops at the first block that differs."""
-    assert len(verbs) <= VERBS_MAX, f"{len(verbs)} verbs are a language; at most {VERBS_MAX}"
+    assert len(verbs) <= VERBS_MAX, f"a suite has at most {VERBS_MAX} verbs, not {len(verbs)}"
     blocks = parse(path.read_text(encoding="utf-8"))
     texts = []
     for block in blocks:

@@ -1,11 +1,11 @@
-"""What something costs, counted in lines of Python that run, not in time."""
+"""A measure of cost that does not depend on the machine's speed: the number of Python lines executed."""
 
 import sys
 from collections.abc import Callable
 
 
 def lines_of(act: Callable[[], object]) -> int:
-    """How many lines of Python run: what work is, without a clock."""
+    """Call `act`, and return the number of Python lines that it executes."""
     count = 0
 
     def line(frame: object, event: str, argument: object) -> object:

@@ -51,7 +51,7 @@ def final_reads(rows: dict[str, bytes], range_count: int, begin: float, end: flo
     effects: list[dict] = []
     steps = []
     for number in range(1, range_count + 1):
-        effects += [{"register": {"key": key, "saw": text_of(rows.get(key))}} for key in register_keys(number)]
+        effects += [{"register": {"key": key, "observed": text_of(rows.get(key))}} for key in register_keys(number)]
         start, stop = list_span(number)
         steps.append(["scan", start, stop, [[key, items_of(rows[key])] for key in rows if start <= key < stop]])
     effects.append({"steps": steps})
@@ -97,23 +97,23 @@ class Caller:
         self._record("unknown")
 
     async def get(self, key: str) -> None:
-        self._effects = {"register": {"key": key, "saw": text_of(await self._db.get(key))}}
+        self._effects = {"register": {"key": key, "observed": text_of(await self._db.get(key))}}
 
     async def put(self, key: str) -> None:
         value = str(next(self._unique))
-        self._announce(register={"key": key, "wrote": value})
+        self._announce(register={"key": key, "written": value})
         await self._db.put(key, value)
 
     async def delete(self, key: str) -> None:
-        self._announce(register={"key": key, "wrote": None})
+        self._announce(register={"key": key, "written": None})
         await self._db.delete(key)
 
     async def swap(self, key: str) -> None:
         value = str(next(self._unique))
         async with self._db.transaction() as tx:
-            saw = text_of(await tx.get(key))
+            observed = text_of(await tx.get(key))
             tx.put(key, value)
-            self._announce(register={"key": key, "saw": saw, "wrote": value})
+            self._announce(register={"key": key, "observed": observed, "written": value})
 
     async def transact(self, plan: list[tuple[str, int]], name: str) -> None:
         """Run one transaction. Each entry of `plan` is an action (read, append or scan) and the number of a range."""

@@ -26,7 +26,7 @@ from argosy.testing.checkers.serializability import (
 class Record:
     """One operation of one caller.
 
-    A register operation has `register`, with the keys "key" and at least one of "saw" and "wrote". A transaction has
+    A register operation has `register`, with "key" and at least one of "observed" and "written". A transaction has
     `steps`: ["read", key, items], ["append", key, item] or ["scan", start, end, [[key, items], ...]].
     `probe` names the probe that issued the operation, and is empty for the contended workload.
     """

@@ -50,7 +50,7 @@ def test_a_probe_is_stalled_until_it_succeeds_or_its_client_is_killed():
 
 
 def test_a_half_written_line_is_read_once_it_is_complete(tmp_path):
-    first, second, path = register(1, 1, wrote="a"), transaction(2, 2, ["append", LEFT, 1]), tmp_path / "history"
+    first, second, path = register(1, 1, written="a"), transaction(2, 2, ["append", LEFT, 1]), tmp_path / "history"
     reader = HistoryReader(path)
     path.write_bytes(first.line() + second.line()[:20])
     assert reader.read() == [first]
@@ -61,17 +61,24 @@ def test_a_half_written_line_is_read_once_it_is_complete(tmp_path):
 
 @pytest.mark.parametrize("applied", [True, False])
 def test_the_writes_of_a_killed_client_may_or_may_not_happen(applied):
-    announced = [register(1, 1, "unknown", wrote="a"), transaction(2, 1, ["append", LEFT, 7], outcome="unknown")]
+    announced = [register(1, 1, "unknown", written="a"), transaction(2, 1, ["append", LEFT, 7], outcome="unknown")]
     history.check([*announced, *final_reads({REGISTER: b"a", LEFT: b"7"} if applied else {}, 2, 5, 6)])
 
 
 @pytest.mark.parametrize(
     ("records", "anomaly"),
     [
-        ([register(1, 1, wrote="a"), register(1, 2, wrote=None), register(2, 3, saw="a")], "not linearizable"),
-        ([register(1, 1, "unknown", wrote="a"), register(1, 1, wrote="a"), *final_reads({}, 2, 5, 6)], "linearizable"),
+        ([register(1, 1, written="a"), register(1, 2, written=None), register(2, 3, observed="a")], "not linearizable"),
         (
-            [register(1, 1, "unknown", wrote="a"), register(1, 1, "failed", wrote="a"), register(2, 2, saw="a")],
+            [register(1, 1, "unknown", written="a"), register(1, 1, written="a"), *final_reads({}, 2, 5, 6)],
+            "linearizable",
+        ),
+        (
+            [
+                register(1, 1, "unknown", written="a"),
+                register(1, 1, "failed", written="a"),
+                register(2, 2, observed="a"),
+            ],
             "not linearizable",
         ),
         (

@@ -16,7 +16,9 @@ from tests.compat import archives, contract, json_output, message_formats, publi
 
 
 @click.group(context_settings={"help_option_names": ["-h", "--help"]})
-@click.option("--python", metavar="PATH", help="Use the release installed in this interpreter instead of the checkout.")
+@click.option(
+    "--python", metavar="PATH", help="Use the release installed in this interpreter. Its modules must match the tests."
+)
 @click.pass_context
 def main(context: click.Context, python: str | None) -> None:
     """Record data directories and interfaces for the compatibility tests."""

@@ -80,7 +80,7 @@ def describe_cli(folder: Path) -> Contract:
 def _admin_outputs(cluster: Cluster) -> dict[str, Any]:
     cluster.retry("rules", "--merge-bytes", 0)
     outputs = {command: cluster.retry(command) for command in ("nodes", "ranges", "rules")}
-    with patch.object(AdminSession, "ask", _with_transient_lists(AdminSession.request)):
+    with patch.object(AdminSession, "request", _with_transient_lists(AdminSession.request)):
         outputs["status"] = cluster.ask("status", status=None)
         for command in ("drain", "decommission"):
             outputs[f"{command} --plan"] = cluster.ask(command, 3, "--plan", status=None)

@@ -19,7 +19,7 @@ MODULES = (argosy, argosy.dbapi, argosy.testing)
 PROTOCOL_METHODS = {"__getitem__", "__setitem__", "__delitem__", "__contains__"}
 PROTOCOL_METHODS |= {"__enter__", "__exit__", "__iter__", "__next__"}
 # These attributes have no underscore because other modules of Argosy use them. They are not documented.
-INTERNAL = {"router", "runner", "require_open", "carry_out", "known", "fetch"}
+INTERNAL = {"router", "runner", "require_open", "carry_out", "run_statement", "known", "execute_nowait", "fetch"}
 
 
 def describe() -> Contract:

@@ -1,7 +1,6 @@
-"""Style as a test: what a reader may rely on in every file, checked by machine.
+"""Project conventions that ruff, mypy and import-linter do not check.
 
-Owns the checks that no linter has: sizes, owners of imports, dead code, references in prose, sleeping tests.
-Each takes the project's folder and gives a list of findings, `path:line: what`. `python -m tests.tidy`
-runs them all. Does not own formatting, types or floors: ruff, mypy and import-linter do.
-Read next: tests/tidy/owners.py.
+The checks cover function length, which modules may import which libraries, dead code, references in prose, and tests
+that sleep. Each takes the project's root and returns a list of findings as `path:line: text`. `python -m tests.tidy`
+runs them all.
 """

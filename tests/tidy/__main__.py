@@ -1,4 +1,4 @@
-"""Run every check over the project and list all that was found; exit code 1 if there was anything."""
+"""Runs all checks and prints their findings. The exit status is 1 if there are any."""
 
 import sys
 from pathlib import Path
@@ -12,14 +12,14 @@ CHECKS = (
     imports.root_name_imports,
     dead.dead_code,
     prose.broken_references,
+    prose.broken_links,
     prose.unfinished_words,
-    prose.unlisted_traps,
     prose.sleeping_tests,
 )
 
 
 def main() -> int:
-    """Print all findings; return the exit code."""
+    """Print all findings, and return the exit status."""
     root = Path(__file__).resolve().parents[2]
     findings = [finding for check in CHECKS for finding in check(root)]
     for finding in findings:

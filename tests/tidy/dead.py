@@ -1,7 +1,4 @@
-"""Code that nothing reaches: vulture's findings in the packages, where tests count as callers.
-
-Owns the list of names that only somebody outside calls, each with its reason.
-"""
+"""Finds unused code in the packages with vulture. Tests count as callers."""
 
 from pathlib import Path
 
@@ -10,18 +7,21 @@ from vulture import Vulture
 from tests.tidy.sources import modules
 
 CONFIDENCE = 60  # percent
-DECORATORS = ["@main.*", "@keys.*", "@pytest.fixture"]  # called by click, the prompt and pytest
+# click, prompt_toolkit and pytest call functions with these decorators.
+DECORATORS = ["@click.*", "@*.command", "@keys.*", "@pytest.fixture"]
 
+# Names that are used only from outside the project, with the reason.
 OUTSIDE = {
-    "__getattr__": "Python calls it for names of a module that are imported late",
+    "__getattr__": "Python calls it for the lazily imported names of a module",
     "__dir__": "Python calls it for `dir(argosy)`",
     "pytest_*": "pytest calls its hooks by their names",
-    "list_commands": "click asks a group for it",
-    "start_clock": "trio asks a clock for it",
-    "deadline_to_sleep_time": "trio asks a clock for it",
-    "__class__": "assigning it changes what an object is",
+    "list_commands": "click calls it",
+    "format_commands": "click calls it",
+    "Clusters": "an alias of a released name",
+    "start_clock": "trio calls it",
+    "deadline_to_sleep_time": "trio calls it",
+    "__class__": "assigning it changes an object's class",
     "num_tickets": "the ssl module reads it",
-    "SYSTEM": "a space of keys that is reserved",
     "HEX_STRINGS": "sqlglot's tokenizer reads it",
     "NESTED_TYPE_TOKENS": "sqlglot's parser reads it",
     "COMMANDS": "sqlglot's tokenizer reads it",
@@ -31,23 +31,23 @@ OUTSIDE = {
     "_parse_update": "sqlglot's parser calls it",
     "_parse_equality": "sqlglot's parser calls it",
     "prec": "the decimal module reads it",
-    "COORDINATION": "a space of keys that is reserved",
-    "RECORD_KIND": "a kind of row in the order that the format fixes",
+    "COORDINATION_SPACE": "a reserved key space",
+    "RECORD_KIND": "a row kind whose position the storage format fixes",
 }
 
 
 def dead_code(root: Path) -> list[str]:
-    """Functions, classes, attributes and statements that nothing uses."""
+    """Find functions, classes, attributes and statements that nothing uses."""
     vulture = Vulture(ignore_names=[*OUTSIDE, "on_*"], ignore_decorators=DECORATORS)
     vulture.scavenge([str(path) for _, path in modules(root)])
-    found = []
+    findings = []
     for item in vulture.get_unused_code(min_confidence=CONFIDENCE):
         name = Path(item.filename).resolve().relative_to(root.resolve()).as_posix()
-        if not name.startswith("tests/") and not _is_empty_flow(Path(item.filename), item.first_lineno):
-            found.append(f"{name}:{item.first_lineno}: {item.message}")
-    return found
+        if not name.startswith("tests/") and not _is_empty_coroutine(Path(item.filename), item.first_lineno):
+            findings.append(f"{name}:{item.first_lineno}: {item.message}")
+    return findings
 
 
-def _is_empty_flow(path: Path, line: int) -> bool:
-    """A lone `yield` behind a `return` makes a function a flow that does nothing."""
+def _is_empty_coroutine(path: Path, line: int) -> bool:
+    """Return whether the line is a lone `yield`, which after a `return` makes a function an empty coroutine."""
     return path.read_text(encoding="utf-8").splitlines()[line - 1].strip() == "yield"

@@ -1,4 +1,4 @@
-"""Each library and each system module has its owner; the Raft core has only the standard library."""
+"""Checks which modules import which libraries, and that the project imports itself through `argosy`."""
 
 import ast
 import sys
@@ -11,7 +11,7 @@ from tests.tidy.sources import LINKED_FOLDERS, PACKAGES, modules, parse
 
 
 def imported(tree: ast.Module) -> Iterator[tuple[int, str]]:
-    """(line, full module name) of every import, wherever it stands."""
+    """Yield the line and full module name of every import, including those inside functions."""
     for node in ast.walk(tree):
         if isinstance(node, ast.Import):
             for name in node.names:
@@ -21,33 +21,33 @@ def imported(tree: ast.Module) -> Iterator[tuple[int, str]]:
 
 
 def foreign_imports(root: Path) -> list[str]:
-    """Imports of a library or system module outside its owners, and libraries that nobody owns."""
-    found = []
+    """Find imports of a library outside the modules that own it, and of libraries that have no owner."""
+    findings = []
     for name, path in modules(root, *PACKAGES):
         for line, module in imported(parse(path)):
             top = module.split(".")[0]
             if top in PACKAGES:
                 continue
             if module.startswith("."):
-                found.append(f"{name}:{line}: relative import: write the whole name")
+                findings.append(f"{name}:{line}: relative import: write the full name")
             elif top not in OWNERS:
                 if top not in sys.stdlib_module_names:
-                    found.append(f"{name}:{line}: {top} has no owner: decide it in tests/tidy/owners.py")
+                    findings.append(f"{name}:{line}: {top} has no owner: add it to tests/tidy/owners.py")
             elif not any(fnmatchcase(name, pattern) for pattern in OWNERS[top]):
-                owners = ", ".join(OWNERS[top]) or "nobody"
-                found.append(f"{name}:{line}: imports {top}, which belongs to {owners}")
-    return found
+                owners = ", ".join(OWNERS[top]) or "no module"
+                findings.append(f"{name}:{line}: imports {top}, which belongs to {owners}")
+    return findings
 
 
 def core_imports(root: Path) -> list[str]:
-    """Floor 0 imports the standard library and itself."""
-    found = []
+    """Find imports of the Raft core that are neither its own modules nor the standard library."""
+    findings = []
     for name, path in modules(root, "node/raft"):
         for line, module in imported(parse(path)):
             inside = module == "argosy.node.raft" or module.startswith("argosy.node.raft.")
             if not inside and module.split(".")[0] not in sys.stdlib_module_names:
-                found.append(f"{name}:{line}: floor 0 imports {module}: only the standard library is below it")
-    return found
+                findings.append(f"{name}:{line}: the Raft core imports {module}: it may use only the standard library")
+    return findings
 
 
 def root_name_imports(root: Path) -> list[str]:

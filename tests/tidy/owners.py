@@ -1,7 +1,7 @@
-"""Who may import what: one owner for each third-party library and each system module.
+"""The modules that may import each third-party library and each system module.
 
-A pattern is a path, with `*` for anything. A third-party library that is not in the table is a finding:
-a new dependency is decided here. Standard modules that touch nothing outside the process are free.
+A pattern is a path, with `*` as a wildcard. A new dependency must be added to this table. Standard modules that have no
+effect outside the process may be imported anywhere.
 """
 
 COMMAND_LINE = ("argosy/cli/*", "bench/*")
@@ -49,13 +49,20 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "threading": (
         "node/storage/log/store.py",
         "node/base/fork.py",
+        "node/base/interrupts.py",
+        "node/transport/resolver.py",
         "node/drivers/*",
         "argosy/runtime/remote.py",
         "argosy/dbapi/connection.py",
         SHELL,
         "bench/*",
     ),
-    "queue": ("node/storage/log/store.py", "node/drivers/*", "argosy/testing/sim/real_log_store.py"),
+    "queue": (
+        "node/storage/log/store.py",
+        "node/transport/resolver.py",
+        "node/drivers/*",
+        "argosy/testing/sim/real_log_store.py",
+    ),
     "multiprocessing": (),
     "concurrent": (),
     "asyncio": (),
@@ -68,7 +75,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         SHELL,
         *COMMAND_LINE,
     ),
-    # time and chance
+    # time and randomness
     "time": ("node/base/clock.py", "bench/*"),
     "datetime": (
         "node/base/clock.py",
@@ -87,7 +94,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     ),
     "secrets": (),
     "uuid": (),
-    # what takes code from outside, or tempts to
+    # modules that can execute data as code, and another database
     "pickle": (),
     "shelve": (),
     "marshal": (),

@@ -1,32 +1,29 @@
-"""Prose that points at code points at code that exists; nothing is left half done; tests do not sleep."""
+"""Checks that references and links resolve, that no work is marked as unfinished, and that tests do not sleep."""
 
 import ast
 import re
 from pathlib import Path
 
-from tests.tidy.sources import PACKAGES, modules, parse
+from tests.tidy.sources import modules, parse
 
-PAGES = ("README.md", "ARCHITECTURE.md")
 REFERENCE = re.compile(r"(?<![\w/.-])((?:\w+/)+\w+\.py)(?::([A-Za-z_]\w*(?:\.\w+)*))?")
 UNFINISHED = re.compile(r"\b(TO" + r"DO|FIX" + r"ME|XX" + r"X|HA" + r"CK)\b")
-TRAPS = re.compile(r"\btraps:? (\d+(?:, \d+)*)")
-LISTED = re.compile(r"^\| (\d+) \| ", re.MULTILINE)
+LINK = re.compile(r"\]\((?!\w+:)([^)#]*)(?:#([^)]*))?\)")
+HEADING = re.compile(r"^#+ (.*)", re.MULTILINE)
 SLEEPERS = ("time.sleep", "trio.sleep", "asyncio.sleep")
 # real processes; simulated time
 MAY_SLEEP = ("tests/live/", "tests/chaos/", "tests/argosy/testing/test_async_cluster.py")
 
 
 def broken_references(root: Path) -> list[str]:
-    """`path.py` and `path.py:Symbol.name` in pages, docstrings and comments that do not resolve."""
-    found = []
-    texts = [(name, root / name) for name in PAGES if (root / name).exists()]
-    texts += modules(root, *PACKAGES, "tests")
-    for name, path in texts:
+    """Find `path.py` and `path.py:Symbol.name` in pages, docstrings and comments that do not resolve."""
+    findings = []
+    for name, path in [*_pages(root), *modules(root)]:
         for number, line in enumerate(path.read_text(encoding="utf-8").splitlines(), 1):
             for match in REFERENCE.finditer(line):
                 if not _about_examples(name) and not _resolves(root, match[1], match[2]):
-                    found.append(f"{name}:{number}: {match[0]} does not exist")
-    return found
+                    findings.append(f"{name}:{number}: {match[0]} does not exist")
+    return findings
 
 
 def _about_examples(name: str) -> bool:
@@ -57,36 +54,45 @@ def _names(node: ast.stmt) -> list[str]:
 
 
 def unfinished_words(root: Path) -> list[str]:
-    """Marks of work that somebody meant to do later."""
-    found = []
+    """Find markers of unfinished work."""
+    findings = []
     for name, path in modules(root):
         for number, line in enumerate(path.read_text(encoding="utf-8").splitlines(), 1):
             match = UNFINISHED.search(line)
             if match:
-                found.append(f"{name}:{number}: {match[0]}: do it, or open an issue")
-    return found
+                findings.append(f"{name}:{number}: {match[0]}: finish the work, or track it outside the code")
+    return findings
 
 
-def unlisted_traps(root: Path) -> list[str]:
-    """Traps that are cited by a number which ARCHITECTURE.md does not list."""
-    page = root / PAGES[1]
-    listed = set(LISTED.findall(page.read_text(encoding="utf-8"))) if page.exists() else set()
-    found = []
-    for name, path in modules(root, *PACKAGES, "tests"):
+def broken_links(root: Path) -> list[str]:
+    """Find links between pages whose file or heading does not exist."""
+    findings = []
+    for name, path in _pages(root):
         for number, line in enumerate(path.read_text(encoding="utf-8").splitlines(), 1):
-            cited = [each for match in TRAPS.finditer(line) for each in match[1].split(", ")]
-            if not _about_examples(name):
-                found += [f"{name}:{number}: no trap {each} in {PAGES[1]}" for each in cited if each not in listed]
-    return found
+            for match in LINK.finditer(line):
+                target = path.parent / match[1] if match[1] else path
+                if not target.exists() or (match[2] and match[2] not in _anchors(target)):
+                    findings.append(f"{name}:{number}: {match[0][2:-1]} does not exist")
+    return findings
+
+
+def _pages(root: Path) -> list[tuple[str, Path]]:
+    paths = [*root.glob("*.md"), *root.glob("docs/**/*.md")]
+    return [(path.relative_to(root).as_posix(), path) for path in sorted(paths)]
+
+
+def _anchors(page: Path) -> set[str]:
+    headings = HEADING.findall(page.read_text(encoding="utf-8"))
+    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
 def sleeping_tests(root: Path) -> list[str]:
-    """Tests that let time pass for real: they are slow, and depend on the machine's speed."""
-    found = []
+    """Find tests that sleep, which makes them slow and dependent on the machine's speed."""
+    findings = []
     for name, path in modules(root, "tests"):
         if name.startswith(MAY_SLEEP):
             continue
         for node in ast.walk(parse(path)):
             if isinstance(node, ast.Call) and ast.unparse(node.func) in SLEEPERS:
-                found.append(f"{name}:{node.lineno}: {ast.unparse(node.func)} in a test: wait for the condition")
-    return found
+                findings.append(f"{name}:{node.lineno}: {ast.unparse(node.func)} in a test: wait for the condition")
+    return findings

@@ -9,12 +9,14 @@ FUNCTION_LINES_MAX = 50
 
 
 def long_functions(root: Path) -> list[str]:
-    """Functions over the limit, in the packages."""
-    found = []
+    """Find functions in the packages that exceed the limit."""
+    findings = []
     for name, path in modules(root, *PACKAGES):
         for node in ast.walk(parse(path)):
             if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
                 lines = (node.end_lineno or node.lineno) - node.lineno + 1
                 if lines > FUNCTION_LINES_MAX:
-                    found.append(f"{name}:{node.lineno}: {node.name} has {lines} lines, at most {FUNCTION_LINES_MAX}")
-    return found
+                    findings.append(
+                        f"{name}:{node.lineno}: {node.name} has {lines} lines, at most {FUNCTION_LINES_MAX}"
+                    )
+    return findings

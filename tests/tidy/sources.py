@@ -1,4 +1,4 @@
-"""Which files the checks look at, parsed once per run."""
+"""The files that the checks read, parsed once per run."""
 
 import ast
 from collections.abc import Iterator
@@ -11,7 +11,7 @@ PACKAGES = ("argosy", *LINKED_FOLDERS)
 
 
 def modules(root: Path, *folders: str) -> Iterator[tuple[str, Path]]:
-    """(path relative to root with slashes, path) of every Python file in these folders, sorted."""
+    """Yield the relative name and the path of every Python file in these folders, sorted."""
     for folder in folders or (*PACKAGES, "tests"):
         for path in sorted((root / folder).rglob("*.py")):
             yield path.relative_to(root).as_posix(), path
@@ -23,5 +23,5 @@ def _parse(path: Path, _stamp: int) -> ast.Module:
 
 
 def parse(path: Path) -> ast.Module:
-    """The syntax tree of a file, from memory if the file has not changed."""
+    """Return the syntax tree of a file. It is cached until the file changes."""
     return _parse(path, path.stat().st_mtime_ns)

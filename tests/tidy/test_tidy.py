@@ -1,15 +1,14 @@
-"""Each check bites: a small project with one fault, and the finding that it must give."""
+"""Each check reports a fault in a small project that has one, and accepts the correct form."""
 
 import shutil
 import subprocess
 import sys
-import tomllib
 from pathlib import Path
 
 import pytest
 
 from tests.tidy import dead, imports, prose, sizes
-from tests.tidy.sources import PACKAGES
+from tests.tidy.sources import LINKED_FOLDERS, PACKAGES, modules
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -31,20 +30,22 @@ CASES = [
     ),
     (imports.foreign_imports, "txn/new.py", "import numpy\n", "numpy has no owner"),
     (imports.foreign_imports, "txn/near.py", "from . import new\n", "relative import"),
-    (imports.core_imports, "node/raft/core.py", "from argosy.node.base import codec\n", "floor 0 imports node"),
-    (imports.core_imports, "node/raft/log.py", "import sortedcontainers\n", "floor 0 imports sortedcontainers"),
+    (imports.core_imports, "node/raft/core.py", "from argosy.node.base import codec\n", "core imports argosy.node"),
+    (imports.core_imports, "node/raft/log.py", "import sortedcontainers\n", "core imports sortedcontainers"),
     (prose.broken_references, "README.md", "see node/absent.py\n", "node/absent.py does not exist"),
-    (prose.broken_references, "txn/a.py", '"""Read next: txn/a.py:Gone."""\n', "txn/a.py:Gone does not exist"),
+    (prose.broken_references, "docs/internals/a.md", "see node/absent.py\n", "node/absent.py does not exist"),
+    (prose.broken_references, "txn/a.py", '"""See txn/a.py:Gone."""\n', "txn/a.py:Gone does not exist"),
+    (prose.broken_links, "docs/a.md", "[b](b.md)\n", "b.md does not exist"),
+    (prose.broken_links, "docs/a.md", "# Title\n[b](a.md#other)\n", "a.md#other does not exist"),
     (prose.broken_references, "txn/a.py", "class A:\n    x = 1\n# txn/a.py:A.y\n", "txn/a.py:A.y does not exist"),
-    (prose.unfinished_words, "txn/a.py", "# TO" + "DO: later\n", "open an issue"),
-    (prose.unlisted_traps, "txn/a.py", '"""As it says (traps 1, 99)."""\n', "no trap 99 in ARCHITECTURE.md"),
+    (prose.unfinished_words, "txn/a.py", "# TO" + "DO: later\n", "finish the work"),
     (prose.sleeping_tests, "tests/txn/test_a.py", "import time\ntime.sleep(1)\n", "time.sleep in a test"),
     (imports.root_name_imports, "tests/test_a.py", "import " + "txn.errors\n", "imports txn.errors"),
 ]
 
 
 @pytest.mark.parametrize(("check", "name", "text", "finding"), CASES)
-def test_a_fault_is_found(tmp_path, check, name, text, finding):
+def test_fault_is_reported(tmp_path, check, name, text, finding):
     write(tmp_path, name, text)
     assert any(finding in each for each in check(tmp_path))
 
@@ -54,61 +55,65 @@ GOOD = [
     (imports.foreign_imports, "node/base/codec.py", "import cbor2\nimport struct\n"),
     (imports.core_imports, "node/raft/core.py", "from argosy.node.raft import log\nimport heapq\n"),
     (prose.broken_references, "txn/a.py", '"""See txn/a.py:A.y."""\nclass A:\n    y: int = 1\n'),
+    (prose.broken_links, "docs/a.md", "# The `--at` flag\n[b](#the---at-flag) [c](https://example.org)\n"),
     (prose.sleeping_tests, "tests/live/test_a.py", "import time\ntime.sleep(1)\n"),
 ]
 
 
 @pytest.mark.parametrize(("check", "name", "text"), GOOD)
-def test_what_is_allowed_is_not_found(tmp_path, check, name, text):
+def test_allowed_code_is_not_reported(tmp_path, check, name, text):
     write(tmp_path, name, text)
     assert check(tmp_path) == []
 
 
 def skeleton(root: Path) -> None:
-    for package in PACKAGES:
-        write(root, f"{package}/__init__.py", "")
-    for module in ("host", "group"):
-        write(root, f"node/{module}.py", "")
-    write(root, "node/raft/__init__.py", "")
+    """Create the project's modules as empty files, with its import contracts."""
+    for name, _ in modules(ROOT, *PACKAGES):
+        write(root, name, "")
+    for link in (ROOT / "argosy").iterdir():
+        if link.is_symlink():
+            (root / "argosy" / link.name).symlink_to(link.readlink())
     shutil.copy(ROOT / "pyproject.toml", root / "pyproject.toml")
 
 
 def lint_imports(root: Path) -> str:
     command = [str(Path(sys.executable).parent / "lint-imports"), "--no-cache"]
-    return subprocess.run(command, cwd=root, capture_output=True, text=True, timeout=60, check=False).stdout
+    done = subprocess.run(command, cwd=root, capture_output=True, text=True, timeout=60, check=False)
+    return " ".join(done.stdout.split())
 
 
 @pytest.mark.parametrize(
     ("name", "text", "finding"),
     [
-        ("node/raftstore/store.py", "import ranges\n", "node is not allowed to import ranges"),
-        ("ranges/__init__.py", "from argosy import x\n", "ranges is not allowed to import argosy"),
+        ("node/raftstore/store.py", "import argosy.ranges\n", "argosy.node is not allowed to import argosy.ranges"),
+        ("ranges/__init__.py", "import argosy.api\n", "argosy.ranges is not allowed to import argosy.api"),
         (
-            "node/raft/__init__.py",
-            "import argosy.node.raftstore.store\n",
-            "argosy.node.raft is not allowed to import argosy.node.raftstore.store",
+            "node/replica/replica.py",
+            "if TYPE_CHECKING:\n    import argosy.node.raftstore.store\n",
+            "argosy.node.replica is not allowed to import argosy.node.raftstore",
         ),
-        ("txn/__init__.py", "import ranges\n", "2 kept, 0 broken"),
+        ("txn/unlisted/__init__.py", "", "not listed as layers: - argosy.txn.unlisted"),
+        ("txn/__init__.py", "import argosy.ranges\n", "kept, 0 broken"),
     ],
 )
-def test_the_floors_hold(tmp_path, name, text, finding):
+def test_layer_contracts_are_enforced(tmp_path, name, text, finding):
     skeleton(tmp_path)
     write(tmp_path, name, text)
     assert finding in lint_imports(tmp_path)
 
 
-def test_dead_code_is_found(tmp_path):
+def test_dead_code_is_reported(tmp_path):
     write(tmp_path, "txn/a.py", "def nobody_calls():\n    return 1\n\ndef test_calls():\n    return 2\n")
     write(tmp_path, "tests/test_a.py", "from txn import a\n\ndef unused_in_tests():\n    return a.test_calls()\n")
     assert dead.dead_code(tmp_path) == ["txn/a.py:1: unused function 'nobody_calls'"]
 
 
-def test_an_empty_flow_is_not_dead(tmp_path):
+def test_empty_coroutine_is_not_dead_code(tmp_path):
     write(tmp_path, "txn/a.py", "def flow():\n    return\n    yield\n\nflow()\n")
     assert dead.dead_code(tmp_path) == []
 
 
-def test_every_package_of_the_project_is_looked_at():
-    settings = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]
-    assert set(settings["importlinter"]["root_packages"]) == set(PACKAGES)
-    assert set(settings["mypy"]["files"]) == set(PACKAGES)
+def test_every_root_folder_is_linked_into_argosy():
+    """mypy and import-linter check only the `argosy` package."""
+    targets = {link.readlink().as_posix() for link in (ROOT / "argosy").iterdir() if link.is_symlink()}
+    assert targets == {f"../{folder}" for folder in LINKED_FOLDERS}

@@ -16,8 +16,8 @@ MAP_BYTES = 256 << 20
 Contents = dict[bytes, dict[bytes, bytes]]
 
 
-def open_environment(folder: Path) -> Any:
-    return lmdb.open(str(folder), map_size=MAP_BYTES, max_dbs=len(NAMES), sync=False, metasync=False)
+def open_environment(directory: Path) -> Any:
+    return lmdb.open(str(directory), map_size=MAP_BYTES, max_dbs=len(NAMES), sync=False, metasync=False)
 
 
 class History:
@@ -31,7 +31,7 @@ class History:
         self.contents = contents
         self._environment = environment
         self._rng = rng
-        self._scale = scale  # the most operations in one step
+        self._scale = scale  # The maximum number of operations in one step.
         self._databases = {name: environment.open_db(name or None) for name in contents}
         self._key_bytes = rng.choice((4, 40, 511))
         self._reader: Any = None
@@ -105,10 +105,10 @@ class History:
         return self._rng.randbytes(1) * self._rng.randrange(limit)
 
 
-def start_history(folder: Path, rng: Random, scale: int) -> History:
+def start_history(directory: Path, rng: Random, scale: int) -> History:
     """Create an environment like a log store (only the main database) or like a state store (named databases)."""
     names = rng.choice(((b"",), NAMES, (b"", *NAMES)))
-    return History(open_environment(folder), rng, {name: {} for name in names}, scale)
+    return History(open_environment(directory), rng, {name: {} for name in names}, scale)
 
 
 def read_contents(environment: Any, names: list[bytes]) -> Contents:
@@ -140,9 +140,9 @@ def _distance(one: bytes, other: bytes) -> int:
     return (int.from_bytes(one) ^ int.from_bytes(other)).bit_count()
 
 
-def assert_usable(folder: Path, rng: Random, snapshots: list[Contents]) -> None:
+def assert_usable(directory: Path, rng: Random, snapshots: list[Contents]) -> None:
     """Assert that a file with one flipped bit differs from one of `snapshots` in at most one row, and takes writes."""
-    with closing(open_environment(folder)) as environment:
+    with closing(open_environment(directory)) as environment:
         names = stored_names(environment, snapshots[0])
         contents = read_contents(environment, names)
         assert any(_differs_in_one_row(contents, snapshot) for snapshot in snapshots), "rows were lost or changed"
@@ -150,10 +150,10 @@ def assert_usable(folder: Path, rng: Random, snapshots: list[Contents]) -> None:
         for _ in range(6):
             history.commit()
         assert read_contents(environment, names) == history.contents, "a write damaged other rows"
-    check_pages(folder / "data.mdb", check_leaves=True)
+    check_pages(directory / "data.mdb", check_leaves=True)
 
 
-def _differs_in_one_row(found: Contents, expected: Contents) -> bool:
-    pairs = list(zip(found.values(), expected.values(), strict=True))
+def _differs_in_one_row(actual: Contents, expected: Contents) -> bool:
+    pairs = list(zip(actual.values(), expected.values(), strict=True))
     same_counts = all(len(one) == len(other) for one, other in pairs)
     return same_counts and sum(len(one.items() - other.items()) for one, other in pairs) <= 1

@@ -62,7 +62,7 @@ def _describe_exit(status: int, case_cpu_seconds: float) -> str:
 
 
 def _run_cases(target: Any, seeds: range, seconds: float, case_cpu_seconds: float, scratch: Path, passed: Any) -> None:
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # the parent ends this process
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # The parent ends this process.
     faulthandler.enable()
     faulthandler.register(signal.SIGPROF, chain=True)
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))

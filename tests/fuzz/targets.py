@@ -39,7 +39,7 @@ from argosy.sql.storage.row_encoding import row_layout
 from tests.fuzz import lmdb_files
 from tests.fuzz.inputs import blob, mutate, mutate_tree, natural, plain, several, text, typed
 
-# A target takes the case's random source and a scratch folder that all cases of a run share.
+# A target takes the case's random source and a scratch directory that all cases of a run share.
 Target = Callable[[Random, Path], None]
 type_info = cache(inspect.type_info)
 read_any = codec.typed_decoder(Any)
@@ -49,8 +49,8 @@ def with_checksum(body: bytes) -> bytes:
     return crc32(body).to_bytes(4, "big") + body
 
 
-def entries(rng: Random, least: int = 0) -> list[raft.Entry]:
-    terms = sorted(natural(rng) for _ in range(rng.randint(least, 4)))
+def entries(rng: Random, min_count: int = 0) -> list[raft.Entry]:
+    terms = sorted(natural(rng) for _ in range(rng.randint(min_count, 4)))
     return [raft.Entry(term, int(rng.choice(list(raft.EntryKind))), blob(rng)) for term in terms]
 
 
@@ -75,33 +75,33 @@ def frames(rng: Random, _: Path) -> None:
         for kind in kinds
     ]
     stream = b"".join(frame.encode_frame(kind, payload) for kind, payload in sent)
-    assert _feed_in_pieces(rng, stream) == sent
+    assert _feed_in_parts(rng, stream) == sent
     with suppress(Malformed):
-        assert all(each in sent for each in _feed_in_pieces(rng, mutate(rng, stream)))
+        assert all(each in sent for each in _feed_in_parts(rng, mutate(rng, stream)))
     kind, payload = sent[0]
     for body in (
         mutate(rng, frame.encode_payload(kind, payload)),
         frame.encode_payload(kind, mutate_tree(rng, payload)),
     ):
         with suppress(Malformed):
-            _feed_in_pieces(rng, frame.HEADER.pack(frame.VERSION, kind, len(body), crc32(body, kind)) + body)
+            _feed_in_parts(rng, frame.HEADER.pack(frame.VERSION, kind, len(body), crc32(body, kind)) + body)
 
 
-def _feed_in_pieces(rng: Random, stream: bytes) -> list[tuple[int, Any]]:
+def _feed_in_parts(rng: Random, stream: bytes) -> list[tuple[int, Any]]:
     decoder = frame.FrameDecoder()
     cuts = sorted(rng.randint(0, len(stream)) for _ in range(rng.randrange(5)))
-    pieces = (stream[start:end] for start, end in zip([0, *cuts], [*cuts, len(stream)], strict=True))
-    return [each for piece in pieces for each in decoder.feed(piece)]
+    parts = (stream[start:end] for start, end in zip([0, *cuts], [*cuts, len(stream)], strict=True))
+    return [each for part in parts for each in decoder.feed(part)]
 
 
 @cache
 def _message_classes() -> list[type]:
-    found, pending = set(), [codec.Message]
+    classes, pending = set(), [codec.Message]
     while pending:
         subclasses = pending.pop().__subclasses__()
-        found.update(subclasses)
+        classes.update(subclasses)
         pending += subclasses
-    return sorted(found, key=lambda cls: (cls.__module__, cls.__qualname__))
+    return sorted(classes, key=lambda cls: (cls.__module__, cls.__qualname__))
 
 
 def messages(rng: Random, _: Path) -> None:
@@ -163,8 +163,8 @@ def handshakes(rng: Random, _: Path) -> None:
 
 def wal_file(rng: Random, scratch: Path) -> None:
     """A damaged WAL yields a prefix of its records, or is refused."""
-    name, written = rng.randbytes(16), []
-    with closing(WriteAheadLog(scratch, name, 16 * PAGE_BYTES, must_exist=False)) as wal:
+    store_id, written = rng.randbytes(16), []
+    with closing(WriteAheadLog(scratch, store_id, 16 * PAGE_BYTES, must_exist=False)) as wal:
         assert list(wal.read(0)) == []
         for _ in range(rng.randint(1, 3)):
             records = [blob(rng, 3000) for _ in range(rng.randint(1, 3))]
@@ -172,7 +172,7 @@ def wal_file(rng: Random, scratch: Path) -> None:
             written += records
 
     def read() -> list[bytes]:
-        with closing(WriteAheadLog(scratch, name, 0, must_exist=True)) as wal:
+        with closing(WriteAheadLog(scratch, store_id, 0, must_exist=True)) as wal:
             return [record for _, record in wal.read(0)]
 
     assert read() == written
@@ -182,35 +182,35 @@ def wal_file(rng: Random, scratch: Path) -> None:
         end = start + rng.choice((60, 200, PAGE_BYTES))
         (scratch / "front").write_bytes(stored[:start] + mutate(rng, stored[start:end]) + stored[end:])
         with suppress(DiskError):
-            found = read()
-            assert found == written[: len(found)]
+            recovered = read()
+            assert recovered == written[: len(recovered)]
 
 
 def wal_records(rng: Random, _: Path) -> None:
     def record(group: int) -> GroupRecord:
-        hard, base = (natural(rng), natural(rng), natural(rng)), (natural(rng), natural(rng))
-        return GroupRecord(group, rng.choice((hard, None)), natural(rng), entries(rng), rng.choice((base, None)))
+        hard_state, base = (natural(rng), natural(rng), natural(rng)), (natural(rng), natural(rng))
+        return GroupRecord(group, rng.choice((hard_state, None)), natural(rng), entries(rng), rng.choice((base, None)))
 
     groups = [record(group) for group in range(rng.randint(1, 3))]
-    body, changes = encode_group_records(groups), LogBatch({})
-    changes.add_record(2, body)
-    assert changes.items() == groups
+    body, batch = encode_group_records(groups), LogBatch({})
+    batch.add_record(2, body)
+    assert batch.items() == groups
     for damaged in (mutate(rng, body), codec.encode(mutate_tree(rng, read_any(body)))):
         with suppress(DiskError):
-            changes = LogBatch({})
-            changes.add_record(2, damaged)
-            changes.apply_to({})
+            batch = LogBatch({})
+            batch.add_record(2, damaged)
+            batch.apply_to({})
 
 
 def log_records(rng: Random, _: Path) -> None:
-    number, runs = natural(rng), several(rng, lambda: entries(rng, least=1))
+    number, runs = natural(rng), several(rng, lambda: entries(rng, min_count=1))
     headers = list(several(rng, lambda: GroupHeader(*(natural(rng) for _ in range(8)), rng.random() < 0.5)))
-    pieces = [make_entry_run(natural(rng), natural(rng), natural(rng), run) for run in runs]
-    key, stored = record_key(number), encode_record(number, headers, pieces)
-    assert decode_record(key, stored) == (headers, pieces)
-    assert tuple(piece.entries() for piece in decode_record(key, stored)[1]) == runs
+    entry_runs = [make_entry_run(natural(rng), natural(rng), natural(rng), run) for run in runs]
+    key, stored = record_key(number), encode_record(number, headers, entry_runs)
+    assert decode_record(key, stored) == (headers, entry_runs)
+    assert tuple(entry_run.entries() for entry_run in decode_record(key, stored)[1]) == runs
     with suppress(DiskError):
-        assert decode_record(key, mutate(rng, stored)) == (headers, pieces)
+        assert decode_record(key, mutate(rng, stored)) == (headers, entry_runs)
     for body in (mutate(rng, stored[4:]), codec.encode_plain(mutate_tree(rng, codec.decode_plain(stored[4:])))):
         with suppress(DiskError):
             decode_record(key, with_checksum(body))
@@ -225,9 +225,9 @@ def snapshot_chunks(rng: Random, _: Path) -> None:
         assert decode_chunk(mutate(rng, chunk), b"m", b"n") == columns
     for body in (mutate(rng, chunk[4:]), codec.encode(mutate_tree(rng, columns))):
         with suppress(Malformed):
-            lengths, found, values = decode_chunk(with_checksum(body), b"m", b"n")
-            assert len(lengths) == len(found) == len(values)
-            assert all(b"m" <= key < b"n" for key in found)
+            lengths, decoded_keys, values = decode_chunk(with_checksum(body), b"m", b"n")
+            assert len(lengths) == len(decoded_keys) == len(values)
+            assert all(b"m" <= key < b"n" for key in decoded_keys)
 
 
 def mvcc_keys(rng: Random, _: Path) -> None:
@@ -245,7 +245,7 @@ def mvcc_keys(rng: Random, _: Path) -> None:
 
 def _sql_value(rng: Random, kind: Type) -> Any:
     sign = rng.choice((1, -1))
-    moment = datetime.min + rng.choice((0, 1, rng.random())) * timedelta(days=3_652_058, microseconds=999_999)
+    timestamp = datetime.min + rng.choice((0, 1, rng.random())) * timedelta(days=3_652_058, microseconds=999_999)
     values = {
         Type.BOOLEAN: sign > 0,
         Type.INTEGER: rng.choice((natural(rng), -natural(rng), -natural(rng) - 1)),
@@ -253,8 +253,8 @@ def _sql_value(rng: Random, kind: Type) -> Any:
         Type.NUMERIC: Decimal(f"{sign * rng.choice((natural(rng), 10, 100, 10**38 - 1))}e{rng.randint(-3, 3)}"),
         Type.TEXT: text(rng),
         Type.BLOB: blob(rng),
-        Type.DATE: date.fromordinal(moment.toordinal()),
-        Type.TIMESTAMP: moment,
+        Type.DATE: date.fromordinal(timestamp.toordinal()),
+        Type.TIMESTAMP: timestamp,
     }
     return None if rng.random() < 0.15 else values[kind]
 
@@ -280,32 +280,32 @@ def sql_rows(rng: Random, _: Path) -> None:
     types = _sql_types(rng, 20)
     row = [_sql_value(rng, kind) for kind in types]
     wanted = rng.sample(range(len(types)), rng.randint(1, len(types)))
-    fields = [Field(f"c{place}", types[place], True, position=place) for place in wanted]
-    (found,) = compile_decoder(row_layout(types), fields, None)([(b"", row_layout(types).encode(row))], ())
-    assert repr(found) == repr(tuple(row[place] for place in wanted))
+    fields = [Field(f"c{position}", types[position], True, position=position) for position in wanted]
+    (decoded,) = compile_decoder(row_layout(types), fields, None)([(b"", row_layout(types).encode(row))], ())
+    assert repr(decoded) == repr(tuple(row[position] for position in wanted))
 
 
 def lmdb_histories(rng: Random, scratch: Path) -> None:
     """The page check accepts every file that LMDB writes."""
-    folder = scratch / "history"
-    shutil.rmtree(folder, ignore_errors=True)
-    with closing(lmdb_files.start_history(folder, rng, rng.choice((10, 100, 600)))) as history:
+    directory = scratch / "history"
+    shutil.rmtree(directory, ignore_errors=True)
+    with closing(lmdb_files.start_history(directory, rng, rng.choice((10, 100, 600)))) as history:
         for _ in range(40):
-            check_pages(folder / "data.mdb", check_leaves=False)
-            check_pages(folder / "data.mdb", check_leaves=True)
+            check_pages(directory / "data.mdb", check_leaves=False)
+            check_pages(directory / "data.mdb", check_leaves=True)
             history.commit()
 
 
 @cache
 def _healthy_file(seed: int, scratch: Path) -> tuple[bytes, int, list[lmdb_files.Contents]]:
     """Return a file, its page size, and the contents of the two snapshots that its meta pages describe."""
-    folder = scratch / f"healthy{seed}"
-    with closing(lmdb_files.start_history(folder, Random(seed), 60)) as history:
+    directory = scratch / f"healthy{seed}"
+    with closing(lmdb_files.start_history(directory, Random(seed), 60)) as history:
         snapshots = [history.contents]
         for _ in range(25):
             history.commit()
             snapshots += [history.contents] if history.contents != snapshots[-1] else []
-    stored = (folder / "data.mdb").read_bytes()
+    stored = (directory / "data.mdb").read_bytes()
     return stored, unpack_from("=I", stored, 40)[0], snapshots[-2:]
 
 
@@ -321,13 +321,13 @@ def _structural_offset(rng: Random, stored: bytes, page_bytes: int) -> int:
     return page + min(page_bytes - 1, node + rng.randrange(rng.choice((8, 16, 64))))
 
 
-def _passes(folder: Path, stored: bytes) -> bool:
-    folder.mkdir(exist_ok=True)
-    (folder / "data.mdb").write_bytes(stored)
+def _passes(directory: Path, stored: bytes) -> bool:
+    directory.mkdir(exist_ok=True)
+    (directory / "data.mdb").write_bytes(stored)
     with suppress(CorruptPageError):
-        check_pages(folder / "data.mdb", check_leaves=False)
+        check_pages(directory / "data.mdb", check_leaves=False)
     with suppress(CorruptPageError):
-        check_pages(folder / "data.mdb", check_leaves=True)
+        check_pages(directory / "data.mdb", check_leaves=True)
         return True
     return False
 
@@ -345,7 +345,7 @@ def lmdb_bit_flips(rng: Random, scratch: Path) -> None:
 
 
 def lmdb_garbage(rng: Random, scratch: Path) -> None:
-    """The page check raises only `Torn`, whatever the file holds."""
+    """The page check raises only `CorruptPageError`, whatever the file holds."""
     stored, page_bytes, _ = _healthy_file(rng.randrange(8), scratch)
     damaged = bytearray(stored)
     for _ in range(rng.choice((1, 3, 30))):

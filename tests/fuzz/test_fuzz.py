@@ -20,7 +20,7 @@ CASES_OF = FILE_CASES | {"plain-values": 5000, "messages": 3000}
 
 
 @pytest.mark.parametrize("name", TARGETS)
-def test_target(name: str) -> None:
+def test_target_passes_with_fixed_seeds(name: str) -> None:
     cases = CASES_OF.get(name, CASES)
     result = runner.run(TARGETS[name], seed=0, cases=cases)
     assert result == runner.Result(cases, ""), f"python -m tests.fuzz --target {name} --seed {result.passed} --cases 1"

@@ -1,4 +1,4 @@
-"""What several tests of a node start from."""
+"""Fixtures shared by the node tests."""
 
 from collections.abc import Iterator
 
@@ -9,6 +9,7 @@ from tests.node.support.loopback import LoopbackNetwork
 
 @pytest.fixture
 def wired() -> Iterator[LoopbackNetwork]:
-    made = LoopbackNetwork()
-    yield made
-    made.close()
+    """Yield a loopback network, and close its endpoints afterwards."""
+    network = LoopbackNetwork()
+    yield network
+    network.close()

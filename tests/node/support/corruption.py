@@ -1,4 +1,4 @@
-"""Ways to damage the data file of a state store, at the place where a given row is stored."""
+"""Helpers that damage the data file of a state store at the position of a given row."""
 
 import os
 from pathlib import Path
@@ -10,12 +10,11 @@ from argosy.node.storage.disk.lmdb_btree import KEYS_END, TreeReader
 from argosy.node.storage.disk.lmdb_pages import BRANCH
 from argosy.node.storage.integrity.inspection import open_data_file
 from argosy.node.storage.state.digests import DigestingRowWriter
-from argosy.node.storage.state.format import ROWS_TREE, TREES, StateTrees
-from argosy.node.storage.state.format import encode_row as pack_row
+from argosy.node.storage.state.format import ROWS_TREE, TREES, StateTrees, encode_row
 
 
 def locate(state_path: Path, prefix: bytes, tree: bytes = ROWS_TREE):
-    """Return the leaf and the place in it of the first row whose key starts with `prefix`."""
+    """Return the leaf page and the slot of the first row whose key starts with `prefix`."""
     with open_data_file(state_path) as fd:
         reader = TreeReader(fd)
         for page in reader.leaves(reader.tree(tree), b"", KEYS_END):
@@ -58,7 +57,7 @@ def zero_page(state_path: Path, prefix: bytes) -> None:
 
 
 def lose_row(state_path: Path, prefix: bytes) -> None:
-    """Remove a row and leave a valid tree, as a write that the disk has lost does."""
+    """Remove a row and leave a valid tree, as a lost disk write does."""
     page, slot = locate(state_path, prefix)
     with (
         lmdb.open(str(state_path), max_dbs=len(TREES), map_size=1 << 30) as environment,
@@ -68,7 +67,7 @@ def lose_row(state_path: Path, prefix: bytes) -> None:
 
 
 def move_separator(state_path: Path, change) -> bytes:
-    """Replace a key in the root page by `change(key)`, which has the same length. Returns the key as it was."""
+    """Replace a key in the root page by `change(key)`, which has the same length. Returns the original key."""
     with open_data_file(state_path) as fd:
         reader = TreeReader(fd)
         root = reader._read_page(reader.tree(ROWS_TREE).root, BRANCH)
@@ -79,11 +78,11 @@ def move_separator(state_path: Path, change) -> bytes:
 
 
 def forge_value(state_path: Path, prefix: bytes) -> None:
-    """Store a wrong value with a right checksum and digest, as a fault in memory would."""
+    """Store a wrong value with a valid checksum and digest, as a memory fault would."""
     page, slot = locate(state_path, prefix)
     key, (offset, size, _) = page.keys[slot], page.nodes[slot]
     trees = StateTrees(state_path, readonly=False)
     with trees.environment.begin(write=True) as transaction:
         value = page.data[offset + 1 : offset + size - 4] + b"!"
-        DigestingRowWriter(trees, transaction).write([(key, pack_row(key, page.data[offset], value))])
+        DigestingRowWriter(trees, transaction).write([(key, encode_row(key, page.data[offset], value))])
     trees.environment.close()

@@ -1,7 +1,7 @@
-"""A child process in which the kernel refuses every fsync and fdatasync with EIO, run as `python -m`.
+"""Scenarios that run in a child process in which the kernel fails every fsync and fdatasync with EIO.
 
-So what claims to be durable must fail here; if it succeeds, nobody asked the disk. Linux on x86-64 and ARM64 only:
-`supported` says whether it works here.
+A durable write must fail there. If it succeeds, the code did not sync. This works only on Linux on x86-64 and ARM64;
+tests check `supported`.
 """
 
 import ctypes
@@ -18,29 +18,30 @@ SYSCALLS = {"x86_64": (317, 74, 75), "aarch64": (277, 82, 83)}  # seccomp, fsync
 supported = sys.platform == "linux" and platform.machine() in SYSCALLS
 
 
-def refuse_sync() -> None:
-    """From now on, in every thread: fsync and fdatasync fail with EIO (a seccomp filter)."""
+def fail_all_syncs() -> None:
+    """Install a seccomp filter that makes fsync and fdatasync fail with EIO in every thread."""
     seccomp, fsync, fdatasync = SYSCALLS[platform.machine()]
-    refused = 0x00050000 | errno.EIO  # SECCOMP_RET_ERRNO
+    return_eio = 0x00050000 | errno.EIO  # SECCOMP_RET_ERRNO
     program = b"".join(
         struct.pack("HBBI", *each)
         for each in (
-            (0x20, 0, 0, 0),  # load the number of the system call
+            (0x20, 0, 0, 0),  # Load the system call number.
             (0x15, 2, 0, fsync),
             (0x15, 1, 0, fdatasync),
             (0x06, 0, 0, 0x7FFF0000),  # SECCOMP_RET_ALLOW
-            (0x06, 0, 0, refused),
+            (0x06, 0, 0, return_eio),
         )
     )
-    held = ctypes.create_string_buffer(program)
-    filter_of_process = struct.pack("HxxxxxxP", len(program) // 8, ctypes.addressof(held))
+    buffer = ctypes.create_string_buffer(program)
+    sock_fprog = struct.pack("HxxxxxxP", len(program) // 8, ctypes.addressof(buffer))
     libc = ctypes.CDLL(None, use_errno=True)
     assert libc.prctl(38, 1, 0, 0, 0) == 0, "PR_SET_NO_NEW_PRIVS"
-    assert libc.syscall(seccomp, 1, 1, filter_of_process) == 0, f"seccomp: {ctypes.get_errno()}"  # all threads
+    # The flag applies the filter to all threads.
+    assert libc.syscall(seccomp, 1, 1, sock_fprog) == 0, f"seccomp: {ctypes.get_errno()}"
 
 
-def run(scenario: str, path: Path) -> list[str]:
-    """The lines that a scenario prints in a child."""
+def run_with_failing_fsync(scenario: str, path: Path) -> list[str]:
+    """Run a scenario in a child process, and return the lines that it prints."""
     command = [sys.executable, "-m", "tests.node.support.failing_fsync", scenario, str(path)]
     return subprocess.run(command, cwd=ROOT, check=True, capture_output=True, text=True).stdout.splitlines()
 
@@ -54,7 +55,7 @@ def log_store_scenario(path: Path) -> None:
     log_store.recover()
     log_store.submit(LogRecord(1, [GroupRecord(1, (1, 1, 0))]))
     print(events.get())
-    refuse_sync()
+    fail_all_syncs()
     log_store.submit(LogRecord(2, [GroupRecord(1, (2, 1, 0))]))
     print(events.get())
     log_store.submit(LogRecord(3, [GroupRecord(1, (3, 1, 0))]))
@@ -68,7 +69,7 @@ def writer_scenario(path: Path) -> None:
 
     committer = StateCommitter(path)
     print(committer.handle((WriterCommand.DESTROY, 1, 7, b"tombstone", None)))
-    refuse_sync()
+    fail_all_syncs()
     for command in ((WriterCommand.ROWS, 2, (1,), (1,), (b"m",), b"\1", (b"kt",), (b"v",)), (WriterCommand.COMMIT, 3)):
         try:
             print(committer.handle(command))
@@ -81,7 +82,7 @@ def identity_scenario(path: Path) -> None:
     from argosy.node.storage.disk.data_dir import StoredIdentity, open_data_dir
 
     directory = open_data_dir(path)
-    refuse_sync()
+    fail_all_syncs()
     try:
         directory.write_identity(StoredIdentity(b"c" * 16, 1, 1, b"", ""))
     except DirectoryError as error:
@@ -90,6 +91,5 @@ def identity_scenario(path: Path) -> None:
 
 
 if __name__ == "__main__":
-    {"journal": log_store_scenario, "writer": writer_scenario, "identity": identity_scenario}[sys.argv[1]](
-        Path(sys.argv[2])
-    )
+    scenarios = {"log_store": log_store_scenario, "writer": writer_scenario, "identity": identity_scenario}
+    scenarios[sys.argv[1]](Path(sys.argv[2]))

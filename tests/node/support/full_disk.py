@@ -1,4 +1,4 @@
-"""A disk that takes no more, for one process: no file may grow beyond a size (RLIMIT_FSIZE), until it is lifted."""
+"""Simulates a full disk for one process by limiting the size of its files (RLIMIT_FSIZE)."""
 
 import resource
 from collections.abc import Iterator
@@ -6,7 +6,7 @@ from contextlib import contextmanager, suppress
 
 
 def limit_file_size(pid: int, size: int) -> None:
-    """From now on the process (0: this one) cannot write beyond this size of any file; -1: as far as it may."""
+    """Limit the file size for the process `pid`, or for this process if `pid` is 0. A size of -1 lifts the limit."""
     _, hard = resource.prlimit(pid, resource.RLIMIT_FSIZE)
     resource.prlimit(pid, resource.RLIMIT_FSIZE, (hard if size < 0 else size, hard))
 

@@ -1,4 +1,4 @@
-"""Links on real loopback sockets under a clock that tests move: several ends, turned until something is so."""
+"""Transports that are connected by real loopback sockets and run under a clock that the test controls."""
 
 from collections.abc import Callable
 from typing import Any
@@ -10,7 +10,7 @@ from argosy.node.transport.tls import TlsContexts
 from argosy.node.transport.transport import Transport
 
 ROUNDS_MAX = 2_000
-POLL_SECONDS = 0.01  # of one poll that finds nothing; nothing is decided by it
+POLL_SECONDS = 0.01  # The timeout of one idle poll. No test result depends on it.
 
 
 def node_hello(node: int, incarnation: int = 1, cluster: bytes = b"c") -> Hello:
@@ -22,12 +22,12 @@ def client_hello(cluster: bytes = b"") -> Hello:
 
 
 def raft_row(body: bytes) -> Any:
-    """An Append with one entry, as a row of a frame."""
+    """Return an `Append` with one entry, encoded as a row of a Raft frame."""
     return encode_raft_row(5, 1, 2, Append(7, EntryId(9, 6), (Entry(7, 0, body),), 8))
 
 
 class LoopbackEndpoint:
-    """One process's links, and all that they told."""
+    """One process's transport, with the events and log lines that it has produced."""
 
     def __init__(self, hello: Hello, tls: TlsContexts | None = None, **options: Any) -> None:
         self.hello = hello
@@ -44,7 +44,7 @@ class LoopbackEndpoint:
         return [each for each in self.events if type(each) is kind]
 
     def connections(self) -> dict[int, int]:
-        """Link -> node of those that stand."""
+        """Return the peer's node id for each open connection."""
         connections: dict[int, int] = {}
         for event in self.events:
             if type(event) is Connected:
@@ -58,7 +58,7 @@ class LoopbackEndpoint:
 
 
 class LoopbackNetwork:
-    """Ends that are turned together."""
+    """A set of endpoints that are polled together."""
 
     def __init__(self) -> None:
         self.now = 100.0
@@ -70,11 +70,11 @@ class LoopbackNetwork:
         return endpoint
 
     def pair(self) -> tuple[LoopbackEndpoint, LoopbackEndpoint, int, int]:
-        """Node 1 with a client: (node, client, link at the node, link at the client)."""
+        """Connect a client to node 1. Returns both endpoints, then the node's and the client's connection id."""
         node, client = self.add_endpoint(node_hello(1)), self.add_endpoint(client_hello())
-        number = client.transport.dial(1, node.listen(), self.now)
+        conn_id = client.transport.dial(1, node.listen(), self.now)
         self.run_until(lambda: node.connections() and client.connections())
-        return node, client, next(iter(node.connections())), number
+        return node, client, next(iter(node.connections())), conn_id
 
     def poll(self, seconds: float = 0.0) -> None:
         for endpoint in self.endpoints:
@@ -86,15 +86,15 @@ class LoopbackNetwork:
             if condition():
                 return
             self.poll(POLL_SECONDS)
-        raise AssertionError("it did not come about")
+        raise AssertionError(f"the condition was not met within {ROUNDS_MAX} polls")
 
     def run_until_idle(self) -> None:
-        """Turn until nothing more happens."""
-        quiet = 0
-        while quiet < 5:
+        """Poll until no more events arrive."""
+        idle_polls = 0
+        while idle_polls < 5:
             before = sum(len(endpoint.events) for endpoint in self.endpoints)
             self.poll(POLL_SECONDS / 5)
-            quiet = quiet + 1 if sum(len(endpoint.events) for endpoint in self.endpoints) == before else 0
+            idle_polls = idle_polls + 1 if sum(len(endpoint.events) for endpoint in self.endpoints) == before else 0
 
     def close(self) -> None:
         for endpoint in self.endpoints:

@@ -1,4 +1,4 @@
-"""What the tests of the state apply to it, and how they wait for what follows."""
+"""Helpers that apply entries to a state store, read it back and wait for its events."""
 
 import select
 from typing import Any
@@ -10,7 +10,7 @@ FULL_SPAN = (b"", b"\xff")
 
 
 def wait_for(state: StateStore, kind: type, count: int = 1) -> list[Any]:
-    """Pump when the descriptors say so, as a driver does, until so many events of a kind have come."""
+    """Pump the store whenever its descriptors are ready, as a driver does, until `count` events of `kind` arrive."""
     events = state.pump()
     while sum(isinstance(event, kind) for event in events) < count:
         assert not any(isinstance(event, DiskFailed) for event in events), events
@@ -21,7 +21,7 @@ def wait_for(state: StateStore, kind: type, count: int = 1) -> list[Any]:
 
 
 def no_inline_export(*_: object) -> None:
-    """In place of `copy_small`: whatever is dumped counts as large, and a child copies it."""
+    """Replace `export_inline`, so that every snapshot counts as large and a child process exports it."""
 
 
 def scan_all(state: StateStore) -> list[tuple[bytes, bytes, bytes]]:
@@ -35,7 +35,7 @@ def scan_all(state: StateStore) -> list[tuple[bytes, bytes, bytes]]:
 
 
 def apply_entry(state: StateStore, index: int, replica_state: bytes | None = None, group_id: int = 1) -> None:
-    """The batch of one entry: it replaces one row, adds one, and removes one."""
+    """Apply the batch of one entry, which replaces one row, adds one and deletes one."""
     state.put(b"last", b"\1", b"%d" % index)
     state.put(b"all", b"%3d" % index, b"%d" % index)
     state.delete(b"all", b"%3d" % (index - 3))

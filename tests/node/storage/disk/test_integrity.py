@@ -1,4 +1,4 @@
-"""Files that were cut off, overwritten, emptied, exchanged or taken away: named at the start, and left as they are."""
+"""A truncated, overwritten, emptied, swapped or missing file is reported at startup and left unchanged."""
 
 import os
 import random
@@ -20,28 +20,28 @@ from argosy.node.storage.disk.lmdb_pages import BRANCH, HEADER_BYTES, LEAF, Corr
 from argosy.node.storage.integrity.inspection import inspect_state
 from argosy.node.storage.log.store import LogStore
 from argosy.node.storage.state.store import StateStore
-from tests.node.storage.log.test_log_store import Opened, entries
+from tests.node.storage.log.test_log_store import LogHarness, entries
 from tests.node.support.state_helpers import apply_entry, scan_all
 
 PAGE = 4096
 
 
-def make_journal(path: Path, groups: int = 2) -> dict[int, RecoveredLog]:
-    opened = Opened(path, wal_bytes=0)
+def make_log(path: Path, groups: int = 2) -> dict[int, RecoveredLog]:
+    harness = LogHarness(path, wal_bytes=0)
     for number in range(1, 40):
-        opened.write(*(GroupRecord(group, (1, 0, number), number, entries(number, 1, 900)) for group in range(groups)))
-    opened.journal.compact(0, 30)
-    opened.write(GroupRecord(0, (2, 0, 39), 40, entries(40, 3, 20_000)))
-    opened.journal.close()
-    return read_journal(path)
+        harness.write(*(GroupRecord(group, (1, 0, number), number, entries(number, 1, 900)) for group in range(groups)))
+    harness.log_store.compact(0, 30)
+    harness.write(GroupRecord(0, (2, 0, 39), 40, entries(40, 3, 20_000)))
+    harness.log_store.close()
+    return read_log(path)
 
 
-def read_journal(path: Path) -> dict[int, RecoveredLog]:
-    journal = LogStore(path, print)
+def read_log(path: Path) -> dict[int, RecoveredLog]:
+    log_store = LogStore(path, print)
     try:
-        return journal.recover()
+        return log_store.recover()
     finally:
-        journal.close()
+        log_store.close()
 
 
 def make_state(path: Path) -> None:
@@ -65,23 +65,23 @@ def read_state(path: Path) -> list[tuple[bytes, bytes, bytes]]:
 
 def read(path: Path) -> None:
     if path.name == "journal":
-        read_journal(path)
+        read_log(path)
     else:
         read_state(path)
 
 
 @pytest.fixture(params=["journal", "state"])
-def place(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Path]:
+def store_path(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Path]:
     path = tmp_path / str(request.param)
     if request.param == "journal":
-        make_journal(path)
+        make_log(path)
     else:
         make_state(path)
     yield path
 
 
-def refused(path: Path, *parts: str) -> str:
-    """It does not open, says where and what to do, and leaves the file as it was."""
+def assert_rejected(path: Path, *parts: str) -> str:
+    """Assert that opening fails with the path and recovery advice, and leaves the file unchanged."""
     file = path / "data.mdb"
     before = file.read_bytes() if file.exists() else None
     with pytest.raises(DiskError) as caught:
@@ -95,67 +95,67 @@ def refused(path: Path, *parts: str) -> str:
     return text
 
 
-def test_a_whole_file_opens_again_and_again(place: Path) -> None:
-    read(place)
-    read(place)
+def test_intact_file_opens_repeatedly(store_path: Path) -> None:
+    read(store_path)
+    read(store_path)
 
 
 @pytest.mark.parametrize("size", [1, PAGE, 2 * PAGE, 3 * PAGE + 100])
-def test_a_file_that_was_cut_off(place: Path, size: int) -> None:
-    os.truncate(place / "data.mdb", size)
-    refused(place, "data.mdb is corrupt", "truncated")
+def test_truncated_file_is_rejected(store_path: Path, size: int) -> None:
+    os.truncate(store_path / "data.mdb", size)
+    assert_rejected(store_path, "data.mdb is corrupt", "truncated")
 
 
-def test_the_last_page_is_missing(place: Path) -> None:
-    size = (place / "data.mdb").stat().st_size
-    os.truncate(place / "data.mdb", size - 1)
-    refused(place, "truncated")
+def test_file_with_incomplete_last_page_is_rejected(store_path: Path) -> None:
+    size = (store_path / "data.mdb").stat().st_size
+    os.truncate(store_path / "data.mdb", size - 1)
+    assert_rejected(store_path, "truncated")
 
 
-def test_a_file_that_was_emptied(place: Path) -> None:
-    os.truncate(place / "data.mdb", 0)
-    refused(place, "data.mdb is empty")
+def test_emptied_file_is_rejected(store_path: Path) -> None:
+    os.truncate(store_path / "data.mdb", 0)
+    assert_rejected(store_path, "data.mdb is empty")
 
 
-def test_a_file_that_is_missing(place: Path) -> None:
-    (place / "data.mdb").unlink()
-    refused(place, "data.mdb is missing")
-    shutil.rmtree(place)
-    refused(place, "data.mdb is missing")
+def test_missing_file_or_directory_is_rejected(store_path: Path) -> None:
+    (store_path / "data.mdb").unlink()
+    assert_rejected(store_path, "data.mdb is missing")
+    shutil.rmtree(store_path)
+    assert_rejected(store_path, "data.mdb is missing")
 
 
-def test_a_foreign_file(place: Path) -> None:
-    (place / "data.mdb").write_bytes(b"#!/bin/sh\n" * 2000)
-    refused(place, "no LMDB file")
+def test_non_lmdb_file_is_rejected(store_path: Path) -> None:
+    (store_path / "data.mdb").write_bytes(b"#!/bin/sh\n" * 2000)
+    assert_rejected(store_path, "not an LMDB file")
 
 
-def test_the_file_of_another_directory(place: Path, tmp_path: Path) -> None:
+def test_file_from_another_data_directory_is_rejected(store_path: Path, tmp_path: Path) -> None:
     (tmp_path / "other").mkdir()
-    other = tmp_path / "other" / place.name
-    if place.name == "journal":
-        make_journal(other, groups=1)
+    other = tmp_path / "other" / store_path.name
+    if store_path.name == "journal":
+        make_log(other, groups=1)
     else:
         make_state(other)
-    shutil.copy(other / "data.mdb", place / "data.mdb")
-    refused(place, "its id does not match")
+    shutil.copy(other / "data.mdb", store_path / "data.mdb")
+    assert_rejected(store_path, "its id does not match")
     read(other)
 
 
-def test_a_directory_from_before_there_were_ids_gets_one(place: Path) -> None:
-    id_path(place).unlink()
-    read(place)
-    assert id_path(place).stat().st_mode & 0o777 == 0o600
-    os.truncate(place / "data.mdb", 0)
-    refused(place, "data.mdb is empty")
+def test_environment_without_an_id_file_gets_one(store_path: Path) -> None:
+    id_path(store_path).unlink()
+    read(store_path)
+    assert id_path(store_path).stat().st_mode & 0o777 == 0o600
+    os.truncate(store_path / "data.mdb", 0)
+    assert_rejected(store_path, "data.mdb is empty")
 
 
-def test_an_id_that_is_torn(place: Path) -> None:
-    id_path(place).write_bytes(b"short")
-    with pytest.raises(NodeError, match=f"{place.name}.id is corrupt"):
-        read(place)
+def test_corrupt_id_file_is_rejected(store_path: Path) -> None:
+    id_path(store_path).write_bytes(b"short")
+    with pytest.raises(NodeError, match=f"{store_path.name}.id is corrupt"):
+        read(store_path)
 
 
-def test_a_mark_with_a_changed_bit_is_found_at_the_start(tmp_path: Path) -> None:
+def test_bit_flip_in_replica_state_is_detected_at_startup(tmp_path: Path) -> None:
     make_state(tmp_path / "state")
     file = tmp_path / "state" / "data.mdb"
     stored = bytearray(file.read_bytes())
@@ -171,36 +171,36 @@ def test_a_mark_with_a_changed_bit_is_found_at_the_start(tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_a_journal_with_any_damage_is_what_it_was_or_refused(tmp_path: Path, seed: int) -> None:
-    """In a child each time: what LMDB makes of a bad page may end the process."""
-    chance = random.Random(seed)
+def test_randomly_damaged_log_is_read_intact_or_rejected(tmp_path: Path, seed: int) -> None:
+    """Each read runs in a child process, because a bad page may crash LMDB."""
+    rng = random.Random(seed)
     path = tmp_path / "journal"
-    logs = make_journal(path)
-    whole = (path / "data.mdb").read_bytes()
+    logs = make_log(path)
+    original = (path / "data.mdb").read_bytes()
     outcomes = {0: 0, 1: 0}
     for _ in range(60):
-        damaged = bytearray(whole)
-        page = chance.randrange(2, len(whole) // PAGE) * PAGE
-        match chance.randrange(3):
+        damaged = bytearray(original)
+        page = rng.randrange(2, len(original) // PAGE) * PAGE
+        match rng.randrange(3):
             case 0:
-                damaged[page + chance.randrange(PAGE)] ^= 1 << chance.randrange(8)
+                damaged[page + rng.randrange(PAGE)] ^= 1 << rng.randrange(8)
             case 1:
-                damaged[page + chance.randrange(40)] ^= 1 << chance.randrange(8)
+                damaged[page + rng.randrange(40)] ^= 1 << rng.randrange(8)
             case 2:
                 damaged[page : page + PAGE] = bytes(PAGE)
         (path / "data.mdb").write_bytes(damaged)
         outcomes[read_in_child(path, logs)] += 1
-    assert all(outcomes.values()), "damage was found, and damage to what nobody needs was not"
+    assert all(outcomes.values()), "some damage must be detected, and some must hit unused bytes"
 
 
 def read_in_child(path: Path, logs: dict[int, RecoveredLog]) -> int:
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore", DeprecationWarning)  # of forking with threads
+        warnings.simplefilter("ignore", DeprecationWarning)  # Python warns about forking with threads.
         child = os.fork()
     if child == 0:
         status = 9
         try:
-            status = 0 if read_journal(path) == logs else 8
+            status = 0 if read_log(path) == logs else 8
         except DiskError:
             status = 1
         finally:
@@ -208,11 +208,11 @@ def read_in_child(path: Path, logs: dict[int, RecoveredLog]) -> int:
     return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
 
 
-def test_pages_that_lead_in_a_circle(tmp_path: Path) -> None:
-    opened = Opened(tmp_path / "journal", wal_bytes=0)
+def test_cycle_of_branch_pages_is_detected(tmp_path: Path) -> None:
+    harness = LogHarness(tmp_path / "journal", wal_bytes=0)
     for number in range(1, 100):
-        opened.write(GroupRecord(1, (1, 0, number), number, entries(number, 1, 200)))
-    opened.journal.close()
+        harness.write(GroupRecord(1, (1, 0, number), number, entries(number, 1, 200)))
+    harness.log_store.close()
     file = tmp_path / "journal" / "data.mdb"
     check_pages(file, check_leaves=True)
     stored = bytearray(file.read_bytes())
@@ -225,23 +225,23 @@ def test_pages_that_lead_in_a_circle(tmp_path: Path) -> None:
         check_pages(file, check_leaves=True)
 
 
-def test_pages_that_were_never_written_are_missed_by_nobody(tmp_path: Path) -> None:
-    """LMDB leaves them out where one transaction takes them and gives them back."""
-    short = 0
+def test_unwritten_pages_past_the_end_are_accepted(tmp_path: Path) -> None:
+    """LMDB does not write pages that one transaction both allocates and frees."""
+    short_files = 0
     with lmdb.open(str(tmp_path), map_size=1 << 30, sync=False) as environment:
-        for turn in range(0, 60, 2):
+        for step in range(0, 60, 2):
             with environment.begin(write=True) as transaction:
-                for number in (turn, turn + 1):
-                    transaction.put(number.to_bytes(8, "big"), bytes(3000 * (turn % 5)), append=True)
-                for number in (turn + 1, turn - 4):
+                for number in (step, step + 1):
+                    transaction.put(number.to_bytes(8, "big"), bytes(3000 * (step % 5)), append=True)
+                for number in (step + 1, step - 4):
                     transaction.delete(max(number, 0).to_bytes(8, "big"))
             file = tmp_path / "data.mdb"
             check_pages(file, check_leaves=True)
-            short += file.stat().st_size < (environment.info()["last_pgno"] + 1) * PAGE
-    assert short, "the file ended before a page that is counted"
+            short_files += file.stat().st_size < (environment.info()["last_pgno"] + 1) * PAGE
+    assert short_files, "the file must end before its last allocated page at least once"
 
 
-def test_a_free_list_on_pages_of_its_own(tmp_path: Path) -> None:
+def test_free_list_on_overflow_pages_is_checked(tmp_path: Path) -> None:
     keys = [number.to_bytes(8, "big") for number in range(2_000)]
     with lmdb.open(str(tmp_path), map_size=1 << 30, sync=False) as environment:
         with environment.begin(write=True) as transaction:
@@ -257,8 +257,8 @@ def test_a_free_list_on_pages_of_its_own(tmp_path: Path) -> None:
         check_pages(file, check_leaves=True)
 
 
-def test_a_page_that_hides_its_last_record(tmp_path: Path) -> None:
-    make_journal(tmp_path / "journal")
+def test_leaf_that_hides_its_last_record_is_rejected(tmp_path: Path) -> None:
+    make_log(tmp_path / "journal")
     file = tmp_path / "journal" / "data.mdb"
     stored = bytearray(file.read_bytes())
     for page in range(2 * PAGE, len(stored), PAGE):
@@ -266,13 +266,13 @@ def test_a_page_that_hides_its_last_record(tmp_path: Path) -> None:
         if stored[page + 10 : page + 12] == LEAF.to_bytes(2, sys.byteorder) and lower > HEADER_BYTES + 2:
             stored[page + 12 : page + 14] = (lower - 2).to_bytes(2, sys.byteorder)
     file.write_bytes(stored)
-    refused(tmp_path / "journal", "leave a gap")
+    assert_rejected(tmp_path / "journal", "leave a gap")
 
 
-# -- the directory -----------------------------------------------------------------------------------------------
+# -- the data directory ----------------------------------------------------------------------------------------------
 
 
-def test_an_identity_that_is_missing_is_not_a_new_node(tmp_path: Path) -> None:
+def test_missing_identity_is_not_treated_as_a_new_node(tmp_path: Path) -> None:
     directory = open_data_dir(tmp_path / "n")
     directory.write_identity(StoredIdentity(b"c" * 16, 3, 1, b"", "127.0.0.1:4000"))
     LogStore(directory.log_path, print).close()
@@ -283,37 +283,33 @@ def test_an_identity_that_is_missing_is_not_a_new_node(tmp_path: Path) -> None:
         open_data_dir(tmp_path / "n")
 
 
-def test_new_routes_that_cannot_be_written_do_not_stop_the_node(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_failure_to_store_new_routes_is_not_fatal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     directory = open_data_dir(tmp_path / "n")
     first = StoredIdentity(b"c" * 16, 3, 1, b"", "127.0.0.1:4000")
     directory.write_identity(first)
     moved = StoredIdentity(b"c" * 16, 3, 1, b"", "127.0.0.1:4000", ((1, "127.0.0.1:4001"),))
 
-    def full(descriptor: int) -> None:
+    def disk_full(descriptor: int) -> None:
         raise OSError(28, "No space left on device")
 
-    monkeypatch.setattr(os, "fsync", full)
+    monkeypatch.setattr(os, "fsync", disk_full)
     directory.write_identity(moved)
     assert directory.identity == moved
     with pytest.raises(DirectoryError, match="No space left"):
         directory.write_identity(StoredIdentity(b"c" * 16, 3, 2, b"", "127.0.0.1:4000"))
     directory.close()
     monkeypatch.undo()
-    again = open_data_dir(tmp_path / "n")
-    assert again.identity is not None
-    assert again.identity.routes == ()
-    again.close()
+    reopened = open_data_dir(tmp_path / "n")
+    assert reopened.identity is not None
+    assert reopened.identity.routes == ()
+    reopened.close()
 
 
-def test_a_lock_into_which_no_name_can_be_written_is_one_all_the_same(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def full(descriptor: int, content: bytes, place: int) -> int:
+def test_lock_holds_when_the_pid_cannot_be_written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def disk_full(descriptor: int, content: bytes, offset: int) -> int:
         raise OSError(28, "No space left on device")
 
-    monkeypatch.setattr(os, "pwrite", full)
+    monkeypatch.setattr(os, "pwrite", disk_full)
     directory = open_data_dir(tmp_path / "n")
     with pytest.raises(DirectoryError, match="in use"):
         open_data_dir(tmp_path / "n")

@@ -23,19 +23,19 @@ def run(script: str, data: Path, limit_mib: int = 0, **variables: str) -> subpro
     return subprocess.run(command, env=os.environ | variables, capture_output=True, text=True, timeout=120, check=False)
 
 
-def test_the_environment_variable_does_not_change_the_file_format(tmp_path: Path):
-    done = run(WRITE, tmp_path, LMDB_DEFAULT_LIB_VERSION="1")
-    assert (done.returncode, done.stderr) == (0, "")
+def test_lmdb_version_variable_does_not_change_the_file_format(tmp_path: Path):
+    result = run(WRITE, tmp_path, LMDB_DEFAULT_LIB_VERSION="1")
+    assert (result.returncode, result.stderr) == (0, "")
     for part in ("journal", "state"):
         check_pages(tmp_path / part / "data.mdb", check_leaves=True)
     with argosy.open(tmp_path) as db:
         assert db["key"] == b"value"
 
 
-def rewrite_in_format_3(folder: Path, names: tuple[bytes | None, ...]) -> None:
-    other = folder.with_name("other")
+def rewrite_in_format_3(directory: Path, names: tuple[bytes | None, ...]) -> None:
+    other = directory.with_name("other")
     with (
-        lmdb.open(str(folder), max_dbs=3) as source,
+        lmdb.open(str(directory), max_dbs=3) as source,
         lmdb.open(str(other), max_dbs=3, map_size=1 << 30, lib_version=1) as target,
     ):
         for name in names:
@@ -44,7 +44,7 @@ def rewrite_in_format_3(folder: Path, names: tuple[bytes | None, ...]) -> None:
             with target.begin(write=True, db=target.open_db(name)) as writing:
                 writing.cursor().putmulti(rows)
     for file in other.iterdir():
-        file.replace(folder / file.name)
+        file.replace(directory / file.name)
     other.rmdir()
 
 
@@ -57,7 +57,7 @@ def format_3(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def test_a_directory_in_format_3_is_converted_once(format_3: Path, caplog):
+def test_directory_in_format_3_is_converted_once(format_3: Path, caplog):
     (format_3 / "state" / "converted").mkdir()
     (format_3 / "state" / "converted" / "data.mdb").write_bytes(b"left by an interrupted conversion")
     for conversions in (1, 0):
@@ -67,7 +67,7 @@ def test_a_directory_in_format_3_is_converted_once(format_3: Path, caplog):
         assert caplog.text.count("journal/data.mdb from LMDB data format 3") == conversions
 
 
-def test_a_truncated_file_in_format_3_is_reported_and_left_alone(format_3: Path):
+def test_truncated_format_3_file_is_reported_and_unchanged(format_3: Path):
     file = format_3 / "state" / "data.mdb"
     os.truncate(file, file.stat().st_size // 2)
     before = file.read_bytes()
@@ -76,26 +76,27 @@ def test_a_truncated_file_in_format_3_is_reported_and_left_alone(format_3: Path)
     assert file.read_bytes() == before
 
 
-def test_a_directory_opens_under_an_address_space_limit(tmp_path: Path):
+def test_directory_opens_under_an_address_space_limit(tmp_path: Path):
     with argosy.open(tmp_path / "old") as db:  # Its meta pages record the full map size.
         db["other"] = "value"
     for name in ("old", "new"):
-        done = run(WRITE, tmp_path / name, limit_mib=1024)
-        assert (done.returncode, done.stderr) == (0, "")
+        result = run(WRITE, tmp_path / name, limit_mib=1024)
+        assert (result.returncode, result.stderr) == (0, "")
 
 
 FILL = """
 import argosy, sys
-from argosy.node.storage.state import writer_client as feed
-feed.map_size = lambda *_: 4 << 20
+from argosy.node.storage.state import writer_client
+assert callable(writer_client.map_size)
+writer_client.map_size = lambda *_: 4 << 20
 with argosy.open(sys.argv[1]) as db:
     for number in range(8):
         db[str(number)] = bytes(1 << 20)
 """
 
 
-def test_a_full_map_names_the_limit_and_loses_nothing(tmp_path: Path):
-    done = run(FILL, tmp_path, limit_mib=1024)
-    assert "outgrown its memory map under `ulimit -v 1048576`" in done.stderr
+def test_full_map_reports_the_limit_and_loses_nothing(tmp_path: Path):
+    result = run(FILL, tmp_path, limit_mib=1024)
+    assert "outgrown its memory map under `ulimit -v 1048576`" in result.stderr
     with argosy.open(tmp_path) as db:
         assert db["0"] == bytes(1 << 20)

@@ -1,4 +1,4 @@
-"""The LMDB page check accepts every file that LMDB writes, and names each kind of damage."""
+"""The LMDB page check accepts every file that LMDB writes, and reports each kind of damage."""
 
 import random
 import struct
@@ -18,16 +18,16 @@ PAGE_SIZE, FREE_LIST, MAIN, LAST_PAGE, TRANSACTION = 40, 40, 88, 136, 144
 PADDING, FLAGS, DEPTH, ENTRIES, ROOT = 0, 4, 6, 32, 40
 
 
-def check_both_ways(folder: Path) -> None:
-    check_pages(folder / "data.mdb", check_leaves=False)
-    check_pages(folder / "data.mdb", check_leaves=True)
+def check_quick_and_full(directory: Path) -> None:
+    check_pages(directory / "data.mdb", check_leaves=False)
+    check_pages(directory / "data.mdb", check_leaves=True)
 
 
 @pytest.mark.parametrize("seed", range(12))
 def test_every_commit_of_a_random_history_is_accepted(tmp_path: Path, seed: int) -> None:
     with closing(start_history(tmp_path, random.Random(seed), scale=(10, 100, 400)[seed % 3])) as history:
         for _ in range(40):
-            check_both_ways(tmp_path)
+            check_quick_and_full(tmp_path)
             history.commit()
     with lmdb.open(str(tmp_path), max_dbs=2) as environment:
         assert read_contents(environment, list(history.contents)) == history.contents
@@ -39,7 +39,7 @@ def test_an_overflow_run_that_is_longer_than_its_value_is_accepted(tmp_path: Pat
             transaction.put(b"key", bytes(500_000))
             transaction.put(b"key", b"short")
         assert environment.stat()["overflow_pages"] > 1
-    check_both_ways(tmp_path)
+    check_quick_and_full(tmp_path)
 
 
 def test_small_commits_after_a_large_delete_are_accepted(tmp_path: Path) -> None:
@@ -66,7 +66,7 @@ def test_a_copy_is_accepted(tmp_path: Path, compact: bool) -> None:
     (tmp_path / "copy").mkdir()
     with lmdb.open(str(tmp_path / "original"), max_dbs=2) as environment:
         environment.copy(str(tmp_path / "copy"), compact=compact)
-    check_both_ways(tmp_path / "copy")
+    check_quick_and_full(tmp_path / "copy")
 
 
 def test_a_file_is_accepted_during_commits_while_a_reader_is_open(tmp_path: Path) -> None:
@@ -90,9 +90,9 @@ def test_a_file_is_accepted_during_commits_while_a_reader_is_open(tmp_path: Path
 class Image:
     """The bytes of a file with one named database of two levels, and the positions of its parts."""
 
-    def __init__(self, folder: Path) -> None:
-        self.file = folder / "data.mdb"
-        with lmdb.open(str(folder), max_dbs=1, sync=False) as environment:
+    def __init__(self, directory: Path) -> None:
+        self.file = directory / "data.mdb"
+        with lmdb.open(str(directory), max_dbs=1, sync=False) as environment:
             rows = environment.open_db(b"rows")
             for batch in range(4):
                 with environment.begin(write=True, db=rows) as transaction:
@@ -183,7 +183,7 @@ DAMAGE: dict[str, tuple[Callable[[Image], None], str]] = {
 
 
 @pytest.mark.parametrize("name", DAMAGE)
-def test_damage_is_named(tmp_path: Path, name: str) -> None:
+def test_each_kind_of_damage_is_reported(tmp_path: Path, name: str) -> None:
     damage, message = DAMAGE[name]
     image = Image(tmp_path)
     image.check()

@@ -16,25 +16,25 @@ from tests.node.support import corruption
 from tests.node.support.state_helpers import FULL_SPAN, no_inline_export, wait_for
 
 COUNT = 1500
-TAIL = b"\1"
+SUFFIX = b"\1"
 VALUE = b"value" * 8
 
 
-def head(number: int) -> bytes:
+def prefix(number: int) -> bytes:
     return b"k%04d" % number
 
 
-VICTIM = head(700)
+VICTIM = prefix(700)
 DAMAGE = [corruption.flip_value, corruption.flip_key, corruption.drop_rows, corruption.zero_page, corruption.lose_row]
 READS = {
-    "get": lambda state: state.get(VICTIM, TAIL),
+    "get": lambda state: state.get(VICTIM, SUFFIX),
     "first": lambda state: state.first_row(VICTIM),
     "rows": lambda state: list(state.rows(VICTIM)),
-    "scan": lambda state: list(state.scan(head(2), head(COUNT))),
-    "scan of one key": lambda state: list(state.scan(VICTIM, head(701))),
-    "reverse scan": lambda state: list(state.scan(head(2), head(COUNT - 2), reverse=True)),
-    "reverse scan of one key": lambda state: list(state.scan(VICTIM, head(701), reverse=True)),
-    "snapshot": lambda state: state.export_snapshot(1, 1, VICTIM, head(701)),
+    "scan": lambda state: list(state.scan(prefix(2), prefix(COUNT))),
+    "scan of one key": lambda state: list(state.scan(VICTIM, prefix(701))),
+    "reverse scan": lambda state: list(state.scan(prefix(2), prefix(COUNT - 2), reverse=True)),
+    "reverse scan of one key": lambda state: list(state.scan(VICTIM, prefix(701), reverse=True)),
+    "snapshot": lambda state: state.export_snapshot(1, 1, VICTIM, prefix(701)),
 }
 
 
@@ -42,7 +42,7 @@ READS = {
 def template(tmp_path_factory) -> Path:
     path = tmp_path_factory.mktemp("template") / "state"
     state = StateStore(path, print)
-    state.bootstrap([(head(number), TAIL, VALUE) for number in range(0, COUNT, 2)], {1: (1, b"mark")})
+    state.bootstrap([(prefix(number), SUFFIX, VALUE) for number in range(0, COUNT, 2)], {1: (1, b"mark")})
     state.close()
     return path
 
@@ -53,7 +53,7 @@ def path(template, tmp_path) -> Path:
 
 
 @pytest.fixture
-def opened(path):
+def open_store(path):
     states, events = [], []
 
     def open_state() -> StateStore:
@@ -66,94 +66,95 @@ def opened(path):
         each.close()
 
 
-def read_again(state: StateStore) -> StateStore:
-    """Undo the failure of a read, so that one writer process serves many cases."""
+def clear_failure(state: StateStore) -> StateStore:
+    """Clear the store's failure, so that one writer process serves many cases."""
+    assert isinstance(state._failure, str)
     state._failure = ""
     return state
 
 
-@pytest.mark.parametrize("harm", DAMAGE)
-def test_damage_from_before_the_start_is_never_served(path, opened, harm):
-    harm(path, VICTIM)
-    state = opened()
-    assert state.get(head(2), TAIL) == VALUE
+@pytest.mark.parametrize("damage", DAMAGE)
+def test_damage_before_startup_is_never_served(path, open_store, damage):
+    damage(path, VICTIM)
+    state = open_store()
+    assert state.get(prefix(2), SUFFIX) == VALUE
     assert not is_suspect(path)
     for read in READS.values():
         with pytest.raises(CorruptionError, match=r"is corrupt: .* `argosy check --data"):
-            read(read_again(state))
+            read(clear_failure(state))
     assert is_suspect(path)
     with pytest.raises(DiskError):
-        state.get(head(2), TAIL)
+        state.get(prefix(2), SUFFIX)
 
 
 @pytest.mark.parametrize("mask", [1, 2, 4, 0x10, 0x40])
-def test_a_key_that_changes_while_the_node_runs_hides_no_row(path, opened, mask):
-    state = opened()
+def test_key_corrupted_at_run_time_hides_no_row(path, open_store, mask):
+    state = open_store()
     assert state.verify(b"", KEYS_END, 1000) == (KEYS_END, COUNT // 2)
-    assert state.first_row(VICTIM) == (TAIL, VALUE)  # The same seek lands elsewhere below, and is checked again.
+    assert state.first_row(VICTIM) == (SUFFIX, VALUE)  # The same seek lands elsewhere below, and is checked again.
     corruption.flip_key(path, VICTIM, mask)
     for read in READS.values():
         with pytest.raises(CorruptionError):
-            read(read_again(state))
+            read(clear_failure(state))
 
 
 @pytest.mark.parametrize("shift", [-6, 6])
-def test_a_changed_separator_hides_no_row(path, opened, shift):
-    state = opened()
+def test_corrupt_separator_key_hides_no_row(path, open_store, shift):
+    state = open_store()
     state.verify(b"", KEYS_END, 1000)
-    middle = int(corruption.move_separator(path, lambda key: head(int(key[1:5]) + shift) + TAIL)[1:5])
+    middle = int(corruption.move_separator(path, lambda key: prefix(int(key[1:5]) + shift) + SUFFIX)[1:5])
     with pytest.raises(CorruptionError, match="out of order"):
-        state.get(head(middle + shift // 3), TAIL)
+        state.get(prefix(middle + shift // 3), SUFFIX)
     assert inspect_state(path).lost.spans() == []
 
 
-@pytest.mark.parametrize("harm", DAMAGE)
-def test_the_scrub_finds_damage_in_rows_that_were_verified_before(path, opened, harm):
-    state = opened()
+@pytest.mark.parametrize("damage", DAMAGE)
+def test_scrub_finds_damage_in_previously_verified_rows(path, open_store, damage):
+    state = open_store()
     state.verify(b"", KEYS_END, 1000)
-    if harm is corruption.lose_row:  # LMDB opens an environment only once in a process.
-        harm = corruption.drop_rows
-    harm(path, VICTIM)
+    if damage is corruption.lose_row:  # LMDB opens an environment only once in a process.
+        damage = corruption.drop_rows
+    damage(path, VICTIM)
     with pytest.raises(CorruptionError):
         state.verify(b"", KEYS_END, 1000)
-    assert [type(each) for each in opened.events] == [DiskFailed]
+    assert [type(each) for each in open_store.events] == [DiskFailed]
 
 
-def test_a_large_snapshot_with_a_lost_row_is_not_exported(path, opened, monkeypatch):
+def test_large_snapshot_with_a_lost_row_is_not_exported(path, open_store, monkeypatch):
     monkeypatch.setattr("argosy.node.storage.state.store.export_inline", no_inline_export)
     corruption.lose_row(path, VICTIM)
-    state = opened()
+    state = open_store()
     state.export_snapshot(1, 1, *FULL_SPAN)
     with pytest.raises(AssertionError, match="snapshot failed verification"):
         wait_for(state, DigestComputed)
     assert state.is_corrupt
 
 
-def test_a_digest_describes_the_rows_at_its_index(opened):
-    state = opened()
+def test_digest_describes_the_rows_at_its_index(open_store):
+    state = open_store()
     for index, value in enumerate((VALUE, b"other", VALUE), 2):
-        state.put(VICTIM, TAIL, value)
+        state.put(VICTIM, SUFFIX, value)
         state.commit_batch(1, index, None)
-        state.digest(1, index, head(100), head(1100))
+        state.digest(1, index, prefix(100), prefix(1100))
     first, second, third = [each for each in wait_for(state, DigestComputed, 3) if type(each) is DigestComputed]
     assert [each.applied for each in (first, second, third)] == [2, 3, 4]
     assert first.digest == third.digest != second.digest
     assert first.digest[0] == 500
 
 
-def test_a_condemned_replica_is_remembered(path, opened):
-    opened().mark_diverged(1, 3)
+def test_diverged_replica_is_recorded_on_disk(path, open_store):
+    open_store().mark_diverged(1, 3)
     assert diverged_replicas(path) == [(1, 3)]
-    assert [type(each) for each in opened.events] == [DiskFailed]
+    assert [type(each) for each in open_store.events] == [DiskFailed]
 
 
-def test_a_sound_store_passes_the_inspection(path):
-    found = inspect_state(path)
-    assert (found.problem, found.rows, found.lost.spans()) == ("", COUNT // 2, [])
+def test_intact_store_passes_the_inspection(path):
+    inspection = inspect_state(path)
+    assert (inspection.problem, inspection.rows, inspection.lost.spans()) == ("", COUNT // 2, [])
 
 
 @pytest.mark.parametrize(
-    ("harm", "keys_max"),
+    ("damage", "keys_max"),
     [
         (corruption.flip_value, 1),
         (corruption.flip_key, 4),
@@ -162,17 +163,17 @@ def test_a_sound_store_passes_the_inspection(path):
         (corruption.lose_row, 256),
     ],
 )
-def test_an_inspection_finds_the_lost_keys_and_few_others(path, harm, keys_max):
-    harm(path, VICTIM)
-    found = inspect_state(path)
-    lost = [number for number in range(COUNT) if found.lost.containing(head(number) + TAIL)]
-    assert found.problem
+def test_inspection_finds_the_lost_keys_and_few_others(path, damage, keys_max):
+    damage(path, VICTIM)
+    inspection = inspect_state(path)
+    lost = [number for number in range(COUNT) if inspection.lost.containing(prefix(number) + SUFFIX)]
+    assert inspection.problem
     assert 700 in lost
     assert len(lost) <= keys_max
 
 
-def test_a_damaged_digest_loses_no_key(path):
+def test_damaged_digest_loses_no_key(path):
     corruption.flip_value(path, b"sk", DIGESTS_TREE)
-    found = inspect_state(path)
-    assert "wrong checksum" in found.problem
-    assert found.lost.spans() == []
+    inspection = inspect_state(path)
+    assert "wrong checksum" in inspection.problem
+    assert inspection.lost.spans() == []

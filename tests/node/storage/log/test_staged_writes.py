@@ -1,4 +1,4 @@
-"""Records that a caller writes to the journal in its own thread: in order, durable, and none lost at an interrupt."""
+"""Staged records, which the caller writes in its own thread, stay ordered and durable and survive an interrupt."""
 
 import threading
 from collections.abc import Iterator, Sequence
@@ -13,44 +13,44 @@ from argosy.node.storage.log import wal
 from argosy.node.storage.log.store import LogStore, PendingWrite
 
 
-class Kept:
-    """A journal, what it told from its thread, and which threads committed which records."""
+class StagingHarness:
+    """A log store that records which thread appends which records, and can fail before or after the caller's append."""
 
-    def __init__(self, place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-        self.place = place
+    def __init__(self, path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.path = path
         self.closed = False
-        self.told: SimpleQueue[object] = SimpleQueue()
-        self.journal = LogStore(place, self.told.put, 1 << 30)
-        self.journal.recover()
-        self.commits: list[tuple[bool, list[int]]] = []  # (in this thread, sequences)
-        self.before: BaseException | None = None
-        self.after: BaseException | None = None
-        put, own = self.journal._append_to_wal, threading.get_ident()
+        self.events: SimpleQueue[object] = SimpleQueue()
+        self.log_store = LogStore(path, self.events.put, 1 << 30)
+        self.log_store.recover()
+        self.commits: list[tuple[bool, list[int]]] = []  # (by the caller's thread, sequences)
+        self.error_before: BaseException | None = None
+        self.error_after: BaseException | None = None
+        append, caller_thread = self.log_store._append_to_wal, threading.get_ident()
 
-        def committed(works: Sequence[PendingWrite]) -> bool:
-            here = threading.get_ident() == own
-            if here and self.before is not None:
-                raise self.before
-            done = put(works)
-            self.commits.append((here, [each.sequence for each in works]))
-            if here and self.after is not None:
-                raise self.after
-            return done
+        def recording_append(writes: Sequence[PendingWrite]) -> bool:
+            in_caller = threading.get_ident() == caller_thread
+            if in_caller and self.error_before is not None:
+                raise self.error_before
+            appended = append(writes)
+            self.commits.append((in_caller, [each.sequence for each in writes]))
+            if in_caller and self.error_after is not None:
+                raise self.error_after
+            return appended
 
-        monkeypatch.setattr(self.journal, "_append_to_wal", committed)
+        monkeypatch.setattr(self.log_store, "_append_to_wal", recording_append)
 
     def close(self) -> None:
         if not self.closed:
             self.closed = True
-            self.journal.close()
+            self.log_store.close()
 
-    def held(self) -> list[bytes]:
-        """The bodies that are found when it is opened again."""
+    def recovered_bodies(self) -> list[bytes]:
+        """Reopen the log store and return the bodies of the recovered entries."""
         self.close()
-        again = LogStore(self.place, self.told.put, 1 << 30)
-        found = again.recover()
-        again.close()
-        return [entry.body for entry in found[1].entries]
+        reopened = LogStore(self.path, self.events.put, 1 << 30)
+        logs = reopened.recover()
+        reopened.close()
+        return [entry.body for entry in logs[1].entries]
 
 
 def record(number: int) -> LogRecord:
@@ -58,78 +58,78 @@ def record(number: int) -> LogRecord:
 
 
 @pytest.fixture
-def kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Kept]:
-    made = Kept(tmp_path / "journal", monkeypatch)
-    yield made
-    made.close()
+def harness(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[StagingHarness]:
+    harness = StagingHarness(tmp_path / "journal", monkeypatch)
+    yield harness
+    harness.close()
 
 
-def test_what_is_kept_is_written_by_the_caller(kept: Kept) -> None:
-    assert kept.journal.write_staged() is None
-    assert kept.journal.stage(record(1))
-    assert not kept.commits
-    assert kept.journal.write_staged() == LogSynced(1)
-    assert kept.journal.write_staged() is None
-    assert kept.commits == [(True, [1])]
-    assert kept.held() == [b"1"]
+def test_staged_record_is_written_by_the_caller(harness: StagingHarness) -> None:
+    assert harness.log_store.write_staged() is None
+    assert harness.log_store.stage(record(1))
+    assert not harness.commits
+    assert harness.log_store.write_staged() == LogSynced(1)
+    assert harness.log_store.write_staged() is None
+    assert harness.commits == [(True, [1])]
+    assert harness.recovered_bodies() == [b"1"]
 
 
-def test_what_is_kept_is_written_before_what_is_submitted_later(kept: Kept) -> None:
-    assert kept.journal.stage(record(1))
-    kept.journal.submit(record(2))
-    assert kept.journal.write_staged() is None
-    while kept.told.get() != LogSynced(2):
+def test_staged_record_is_written_before_later_submissions(harness: StagingHarness) -> None:
+    assert harness.log_store.stage(record(1))
+    harness.log_store.submit(record(2))
+    assert harness.log_store.write_staged() is None
+    while harness.events.get() != LogSynced(2):
         pass
-    assert kept.journal.stage(record(3)), "the thread is idle again"
-    assert kept.journal.write_staged() == LogSynced(3)
-    assert kept.held() == [b"1", b"2", b"3"]
+    assert harness.log_store.stage(record(3)), "the background thread must be idle again"
+    assert harness.log_store.write_staged() == LogSynced(3)
+    assert harness.recovered_bodies() == [b"1", b"2", b"3"]
 
 
-def test_nothing_is_kept_while_the_thread_has_something_to_write(kept: Kept) -> None:
-    busy, free = threading.Event(), threading.Event()
-    put = kept.journal._append_to_wal
+def test_nothing_is_staged_while_the_background_thread_is_busy(harness: StagingHarness) -> None:
+    busy, release = threading.Event(), threading.Event()
+    append = harness.log_store._append_to_wal
 
-    def slow(works: Sequence[PendingWrite]) -> bool:
+    def slow_append(writes: Sequence[PendingWrite]) -> bool:
         busy.set()
-        assert free.wait(60)
-        return put(works)
+        assert release.wait(60)
+        return append(writes)
 
-    kept.journal._append_to_wal = slow  # type: ignore[method-assign]
-    kept.journal.submit(record(1))
+    harness.log_store._append_to_wal = slow_append  # type: ignore[method-assign]
+    harness.log_store.submit(record(1))
     assert busy.wait(60)
-    is_kept = kept.journal.stage(record(2))
-    free.set()
-    assert not is_kept
-    assert kept.held() == [b"1", b"2"]
-    assert all(not here for here, _ in kept.commits)
+    is_staged = harness.log_store.stage(record(2))
+    release.set()
+    assert not is_staged
+    assert harness.recovered_bodies() == [b"1", b"2"]
+    assert all(not in_caller for in_caller, _ in harness.commits)
 
 
-def test_closing_writes_what_is_kept(kept: Kept) -> None:
-    assert kept.journal.stage(record(1))
-    assert kept.held() == [b"1"]
+def test_close_writes_the_staged_record(harness: StagingHarness) -> None:
+    assert harness.log_store.stage(record(1))
+    assert harness.recovered_bodies() == [b"1"]
 
 
-def test_an_interrupt_before_the_commit_leaves_the_record_to_the_thread(kept: Kept) -> None:
-    kept.before = KeyboardInterrupt()
-    assert kept.journal.stage(record(1))
+def test_interrupt_before_commit_hands_record_to_background_thread(harness: StagingHarness) -> None:
+    harness.error_before = KeyboardInterrupt()
+    assert harness.log_store.stage(record(1))
     with pytest.raises(KeyboardInterrupt):
-        kept.journal.write_staged()
-    assert kept.told.get() == LogSynced(1)
-    assert kept.commits == [(False, [1])]
+        harness.log_store.write_staged()
+    assert harness.events.get() == LogSynced(1)
+    assert harness.commits == [(False, [1])]
 
 
-def test_an_interrupt_after_the_commit_is_no_reason_to_write_again(kept: Kept) -> None:
-    kept.after = KeyboardInterrupt()
-    assert kept.journal.stage(record(1))
+def test_interrupt_after_commit_does_not_repeat_the_write(harness: StagingHarness) -> None:
+    harness.error_after = KeyboardInterrupt()
+    assert harness.log_store.stage(record(1))
     with pytest.raises(KeyboardInterrupt):
-        kept.journal.write_staged()
-    assert kept.told.get() == LogSynced(1)
-    assert kept.commits == [(True, [1])]
-    assert kept.held() == [b"1"]
+        harness.log_store.write_staged()
+    assert harness.events.get() == LogSynced(1)
+    assert harness.commits == [(True, [1])]
+    assert harness.recovered_bodies() == [b"1"]
 
 
-def test_an_interrupt_before_the_commit_is_noted_writes_nothing_twice(
-    kept: Kept, monkeypatch: pytest.MonkeyPatch
+def test_interrupt_right_after_sync_does_not_duplicate_the_record(
+    harness: StagingHarness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     sync = wal._sync
 
@@ -139,42 +139,42 @@ def test_an_interrupt_before_the_commit_is_noted_writes_nothing_twice(
         raise KeyboardInterrupt
 
     monkeypatch.setattr(wal, "_sync", interrupted)
-    assert kept.journal.stage(record(1))
+    assert harness.log_store.stage(record(1))
     with pytest.raises(KeyboardInterrupt):
-        kept.journal.write_staged()
-    assert kept.told.get() == LogSynced(1)
-    assert kept.journal.stage(record(2))
-    assert kept.journal.write_staged() == LogSynced(2)
-    assert kept.held() == [b"1", b"2"]
+        harness.log_store.write_staged()
+    assert harness.events.get() == LogSynced(1)
+    assert harness.log_store.stage(record(2))
+    assert harness.log_store.write_staged() == LogSynced(2)
+    assert harness.recovered_bodies() == [b"1", b"2"]
 
 
-def test_what_the_front_has_no_room_for_is_left_to_the_thread(kept: Kept, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert kept.journal.stage(record(1))
-    assert kept.journal.write_staged() == LogSynced(1)
-    with monkeypatch.context() as full:
-        full.setattr(kept.journal._wal, "append", lambda first, records: False)
-        assert kept.journal.stage(record(2))
-        assert kept.journal.write_staged() is None
-        assert kept.told.get() == LogSynced(2)
-    assert kept.journal.stage(record(3))
-    assert kept.journal.write_staged() == LogSynced(3)
-    assert kept.held() == [b"1", b"2", b"3"]
+def test_full_wal_hands_record_to_background_thread(harness: StagingHarness, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert harness.log_store.stage(record(1))
+    assert harness.log_store.write_staged() == LogSynced(1)
+    with monkeypatch.context() as patch:
+        patch.setattr(harness.log_store._wal, "append", lambda first, records: False)
+        assert harness.log_store.stage(record(2))
+        assert harness.log_store.write_staged() is None
+        assert harness.events.get() == LogSynced(2)
+    assert harness.log_store.stage(record(3))
+    assert harness.log_store.write_staged() == LogSynced(3)
+    assert harness.recovered_bodies() == [b"1", b"2", b"3"]
 
 
-def test_a_full_disk_is_waited_for_by_the_thread(kept: Kept) -> None:
-    kept.before = OSError(28, "full")
-    assert kept.journal.stage(record(1))
-    assert kept.journal.write_staged() is None
-    assert kept.told.get() == LogSynced(1)
+def test_full_disk_is_retried_by_the_background_thread(harness: StagingHarness) -> None:
+    harness.error_before = OSError(28, "full")
+    assert harness.log_store.stage(record(1))
+    assert harness.log_store.write_staged() is None
+    assert harness.events.get() == LogSynced(1)
 
 
-def test_the_first_error_is_final(kept: Kept) -> None:
-    kept.before = OSError(5, "broken")
-    assert kept.journal.stage(record(1))
-    failed = kept.journal.write_staged()
+def test_first_write_error_is_fatal(harness: StagingHarness) -> None:
+    harness.error_before = OSError(5, "broken")
+    assert harness.log_store.stage(record(1))
+    failed = harness.log_store.write_staged()
     assert isinstance(failed, DiskFailed)
     assert "cannot be written" in failed.reason
-    kept.before = None
-    kept.journal.submit(record(2))
-    kept.close()
-    assert not kept.commits, "nothing is written afterwards"
+    harness.error_before = None
+    harness.log_store.submit(record(2))
+    harness.close()
+    assert not harness.commits, "nothing may be written after an error"

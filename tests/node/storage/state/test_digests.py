@@ -20,19 +20,19 @@ class Store:
 
     def __init__(self, path: Path) -> None:
         self.path, self.rows = path, {}
-        layout = StateTrees(path, readonly=False)
-        with layout.environment.begin(write=True) as transaction:
-            transaction.put(b"f", b"argosy state 4", db=layout.metadata)
-            transaction.put(*encode_digest(b"", EMPTY_DIGEST), db=layout.digests)
-        layout.environment.close()
+        trees = StateTrees(path, readonly=False)
+        with trees.environment.begin(write=True) as transaction:
+            transaction.put(b"f", b"argosy state 4", db=trees.metadata)
+            transaction.put(*encode_digest(b"", EMPTY_DIGEST), db=trees.digests)
+        trees.environment.close()
 
-    def with_writer(self, act):
-        layout = StateTrees(self.path, readonly=False)
+    def with_writer(self, action):
+        trees = StateTrees(self.path, readonly=False)
         try:
-            with layout.environment.begin(write=True) as transaction:
-                return act(DigestingRowWriter(layout, transaction))
+            with trees.environment.begin(write=True) as transaction:
+                return action(DigestingRowWriter(trees, transaction))
         finally:
-            layout.environment.close()
+            trees.environment.close()
 
     def write(self, changes: dict[bytes, bytes | None]) -> None:
         stored = {key: None if value is None else encode_row(key, 0, value) for key, value in changes.items()}
@@ -68,13 +68,13 @@ def test_digests_follow_any_history_of_writes(tmp_path, monkeypatch, seed):
         assert rows == sorted(store.rows.items())
         assert all(each.digest.rows <= 8 for each in segments)
         assert all(each.digest.rows for each in segments[1:])
-        wanted = compute_digest([row for row in rows if first <= row[0] < last], "")
-        assert store.with_writer(lambda writer, span=(first, last): writer.span_digest(*span)) == wanted
+        expected = compute_digest([row for row in rows if first <= row[0] < last], "")
+        assert store.with_writer(lambda writer, span=(first, last): writer.span_digest(*span)) == expected
     store.clear(b"", KEYS_END)
     assert store.verified() == ([], [(b"", KEYS_END, EMPTY_DIGEST)])
 
 
-def test_keys_of_the_greatest_length_are_stored(tmp_path):
+def test_keys_of_maximum_length_are_stored(tmp_path):
     store = Store(tmp_path)
     store.write({key(number).ljust(511, b"x"): b"" for number in range(600)})
     store.write({key(300).ljust(511, b"x"): None})
@@ -83,9 +83,9 @@ def test_keys_of_the_greatest_length_are_stored(tmp_path):
 
 @pytest.fixture
 def store(tmp_path):
-    made = Store(tmp_path)
-    made.write({key(number): b"value" for number in range(0, 400, 2)})
-    return made
+    store = Store(tmp_path)
+    store.write({key(number): b"value" for number in range(0, 400, 2)})
+    return store
 
 
 def test_a_lost_row_stays_detectable_after_more_writes(store):

@@ -1,4 +1,4 @@
-"""Deaths: of the writer, of a dump's child, of the node; none of them loses or doubles anything."""
+"""A crash of the writer, of a snapshot export or of the node neither loses nor duplicates data."""
 
 import ctypes
 import fcntl
@@ -26,35 +26,35 @@ PR_SET_CHILD_SUBREAPER = 36
 
 
 @pytest.fixture
-def place(tmp_path: Path) -> Path:
+def path(tmp_path: Path) -> Path:
     return tmp_path / "state"
 
 
 @pytest.fixture
-def state(place: Path) -> Iterator[StateStore]:
-    opened = StateStore(place, print)
-    yield opened
-    opened.close(flush=False)
+def state(path: Path) -> Iterator[StateStore]:
+    store = StateStore(path, print)
+    yield store
+    store.close(flush=False)
 
 
-def test_a_writer_that_is_killed_is_started_and_fed_again(state: StateStore) -> None:
+def test_killed_writer_is_restarted_and_frames_are_resent(state: StateStore) -> None:
     apply_entry(state, 1)
     state.wait_flushed()
     for index in range(2, 6):
         apply_entry(state, index)
         state.flush()
-        old = state._writer.pid
-        os.kill(old, signal.SIGKILL)
+        old_pid = state._writer.pid
+        os.kill(old_pid, signal.SIGKILL)
         assert wait_for(state, StateFlushed)[-1] == StateFlushed(((1, index),))
-        assert state._writer.pid != old
+        assert state._writer.pid != old_pid
         assert scan_all(state) == expected_rows(index)
 
 
-def test_a_writer_hears_signals_that_its_nodes_program_blocks(place: Path) -> None:
-    """Its timer's, too, without which it would gather rows for ever."""
+def test_writer_does_not_inherit_blocked_signals(path: Path) -> None:
+    """The writer needs its timer signal. Without it, the writer would buffer rows indefinitely."""
     before = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
     try:
-        state = StateStore(place, print)
+        state = StateStore(path, print)
     finally:
         signal.pthread_sigmask(signal.SIG_SETMASK, before)
     status = Path(f"/proc/{state._writer.pid}/status").read_text()
@@ -62,12 +62,13 @@ def test_a_writer_hears_signals_that_its_nodes_program_blocks(place: Path) -> No
     assert "SigBlk:\t0000000000000000\n" in status
 
 
-def test_what_a_killed_writer_had_committed_is_not_committed_again(place: Path) -> None:
-    state = StateStore(place, print)
+def test_commit_of_a_killed_writer_is_not_repeated(path: Path) -> None:
+    state = StateStore(path, print)
     apply_entry(state, 1)
     state.flush()
-    state._writer._write()  # and no read: a quick writer's answer would be taken, and then waited for
-    select.select(state.filenos(), [], [])  # the first generation is committed; nobody has heard of it yet
+    # Write without reading. A read could consume a fast writer's response, and `select` would then block.
+    state._writer._write()
+    select.select(state.filenos(), [], [])  # The first memtable is committed, but the response is unread.
     apply_entry(state, 2)
     state.flush()
     os.kill(state._writer.pid, signal.SIGKILL)
@@ -77,7 +78,7 @@ def test_what_a_killed_writer_had_committed_is_not_committed_again(place: Path) 
     state.close()
 
 
-def test_writers_that_die_again_and_again_stop_the_node(state: StateStore, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_repeated_writer_crashes_stop_the_node(state: StateStore, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(writer_client, "RESTARTS_MAX", 1)
     monkeypatch.setattr(sys, "executable", "/bin/false")
     os.kill(state._writer.pid, signal.SIGKILL)
@@ -86,29 +87,29 @@ def test_writers_that_die_again_and_again_stop_the_node(state: StateStore, monke
     assert state.pump() == []
 
 
-def test_deaths_of_writers_that_had_nothing_to_do_are_not_added_up(state: StateStore) -> None:
+def test_crashes_of_idle_writers_do_not_count_toward_the_limit(state: StateStore) -> None:
     apply_entry(state, 1)
     state.wait_flushed()
     for _ in range(writer_client.RESTARTS_MAX + 1):
         os.kill(state._writer.pid, signal.SIGKILL)
         assert state._writer.poll(wait=True) == []
-        assert state._writer.poll(wait=True) != [], "the next one greets"
+        assert state._writer.poll(wait=True) != [], "the new writer must announce itself"
     apply_entry(state, 2)
     assert state.wait_flushed() == [StateFlushed(((1, 2),))]
 
 
-def test_a_dump_whose_child_is_killed_is_begun_again(state: StateStore, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_killed_snapshot_export_is_restarted(state: StateStore, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(state_module, "export_inline", no_inline_export)
     apply_entry(state, 1, b"m")
     state.wait_flushed()
     state.export_snapshot(1, 1, *FULL_SPAN)
     state._exports[0]._child.kill()
-    (dumped,) = (each for each in wait_for(state, SnapshotExported) if isinstance(each, SnapshotExported))
-    assert dumped.index == 1
-    assert len(dumped.chunks) == 1
+    (exported,) = (each for each in wait_for(state, SnapshotExported) if isinstance(each, SnapshotExported))
+    assert exported.index == 1
+    assert len(exported.chunks) == 1
 
 
-def test_a_restore_is_sent_again_to_a_new_writer(state: StateStore) -> None:
+def test_restore_is_resent_to_a_new_writer(state: StateStore) -> None:
     apply_entry(state, 1)
     state.wait_flushed()
     os.kill(state._writer.pid, signal.SIGSTOP)
@@ -119,105 +120,111 @@ def test_a_restore_is_sent_again_to_a_new_writer(state: StateStore) -> None:
     assert scan_all(state) == [(b"k", b"\1", b"v")]
 
 
-NODE = """
+NODE_SCRIPT = """
 import sys
 sys.path.insert(0, sys.argv[2])
-from argosy.node.storage.state.store import State
-from tests.node.support.state_helpers import write
-state = State(sys.argv[1], print)
-print(state._feed.process, flush=True)
-index = max((index for index, _ in state.marks().values()), default=0)
+from argosy.node.storage.state.store import StateStore
+from tests.node.support.state_helpers import apply_entry
+state = StateStore(sys.argv[1], print)
+print(state._writer.pid, flush=True)
+index = max((index for index, _ in state.replica_states().values()), default=0)
 while True:
     index += 1
-    write(state, index, b"m%d" % index)
+    apply_entry(state, index, b"m%d" % index)
     if index % 5 == 0:
         state.flush()
     for event in state.pump():
-        print(event.marks[0][1], flush=True)
+        print(event.applied_indexes[0][1], flush=True)
 """
 
 
-def running(process: int) -> bool:
-    """False for a process that has ended, even if nobody has waited for it."""
+def is_running(pid: int) -> bool:
+    """Return whether a process is running. A zombie does not count."""
     try:
-        return Path(f"/proc/{process}/cmdline").read_bytes() != b""
+        return Path(f"/proc/{pid}/cmdline").read_bytes() != b""
     except FileNotFoundError:
         return False
 
 
-def test_a_killed_node_leaves_rows_that_match_its_mark(place: Path) -> None:
-    done = 0
+def test_rows_match_the_applied_index_after_a_node_kill(path: Path) -> None:
+    last_index = 0
     for _ in range(2):
-        child = subprocess.Popen([sys.executable, "-c", NODE, str(place), str(ROOT)], stdout=subprocess.PIPE, text=True)
+        child = subprocess.Popen(
+            [sys.executable, "-c", NODE_SCRIPT, str(path), str(ROOT)], stdout=subprocess.PIPE, text=True
+        )
         assert child.stdout is not None
         lines = [child.stdout.readline() for _ in range(4)]
         child.kill()
         child.wait()
         child.stdout.close()
-        told = int(lines[-1])
-        assert told > done
-        again = StateStore(place, print)  # waits for the old writer, which ends by itself
-        assert not running(int(lines[0]))
-        index, mark = again.replica_states()[1]
-        assert index >= told
-        assert mark == b"m%d" % index
-        assert scan_all(again) == expected_rows(index)
-        again.close()
-        done = index
+        flushed_index = int(lines[-1])
+        assert flushed_index > last_index
+        reopened = StateStore(path, print)  # This waits for the old writer, which exits by itself.
+        assert not is_running(int(lines[0]))
+        index, replica_state = reopened.replica_states()[1]
+        assert index >= flushed_index
+        assert replica_state == b"m%d" % index
+        assert scan_all(reopened) == expected_rows(index)
+        reopened.close()
+        last_index = index
 
 
 @pytest.fixture
-def orphans() -> Iterator[None]:
-    """Processes whose parents die become ours: else the system would end those that are stopped, by SIGHUP."""
-    control = ctypes.CDLL(None).prctl
-    control(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+def adopt_orphans() -> Iterator[None]:
+    """Make this process adopt orphans. Otherwise the kernel would end a stopped orphan with SIGHUP."""
+    prctl = ctypes.CDLL(None).prctl
+    prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     yield
-    control(PR_SET_CHILD_SUBREAPER, 0, 0, 0, 0)
+    prctl(PR_SET_CHILD_SUBREAPER, 0, 0, 0, 0)
 
 
-def test_a_state_waits_until_the_old_writer_has_ended(
-    place: Path, monkeypatch: pytest.MonkeyPatch, orphans: None
+def test_open_waits_until_the_old_writer_has_exited(
+    path: Path, monkeypatch: pytest.MonkeyPatch, adopt_orphans: None
 ) -> None:
-    child = subprocess.Popen([sys.executable, "-c", NODE, str(place), str(ROOT)], stdout=subprocess.PIPE, text=True)
+    child = subprocess.Popen(
+        [sys.executable, "-c", NODE_SCRIPT, str(path), str(ROOT)], stdout=subprocess.PIPE, text=True
+    )
     assert child.stdout is not None
-    old = int(child.stdout.readline())
-    os.kill(old, signal.SIGSTOP)
+    old_pid = int(child.stdout.readline())
+    os.kill(old_pid, signal.SIGSTOP)
     child.kill()
     child.wait()
     child.stdout.close()
-    os.waitpid(old, os.WUNTRACED)  # it has stopped
+    os.waitpid(old_pid, os.WUNTRACED)  # Wait until the writer has stopped.
     waited: list[bool] = []
 
     def flock(descriptor: int, operation: int) -> None:
         with pytest.raises(BlockingIOError):
-            take(descriptor, operation | fcntl.LOCK_NB)
-        os.kill(old, signal.SIGCONT)
-        take(descriptor, operation)
-        waited.append(running(old))
+            real_flock(descriptor, operation | fcntl.LOCK_NB)
+        os.kill(old_pid, signal.SIGCONT)
+        real_flock(descriptor, operation)
+        waited.append(is_running(old_pid))
 
-    take = fcntl.flock
+    real_flock = fcntl.flock
     monkeypatch.setattr(fcntl, "flock", flock)
     try:
-        StateStore(place, print).close()
+        StateStore(path, print).close()
     finally:
-        os.kill(old, signal.SIGKILL)
-        os.waitpid(old, 0)
+        os.kill(old_pid, signal.SIGKILL)
+        os.waitpid(old_pid, 0)
     assert waited == [False]
 
 
-def test_the_writer_ignores_the_interrupt_of_the_terminal(state: StateStore) -> None:
-    old = state._writer.pid
-    assert os.getpgid(old) == old, "it would end of one that came while it starts"
-    os.kill(old, signal.SIGINT)
+def test_writer_ignores_sigint_from_the_terminal(state: StateStore) -> None:
+    old_pid = state._writer.pid
+    assert os.getpgid(old_pid) == old_pid, (
+        "the writer needs its own process group, or a SIGINT during its startup would kill it"
+    )
+    os.kill(old_pid, signal.SIGINT)
     apply_entry(state, 1)
     assert state.wait_flushed() == [StateFlushed(((1, 1),))]
-    assert state._writer.pid == old
+    assert state._writer.pid == old_pid
 
 
-def test_a_forked_child_cannot_touch_the_state(state: StateStore) -> None:
+def test_forked_child_cannot_access_the_state_store(state: StateStore) -> None:
     apply_entry(state, 1)
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore", DeprecationWarning)  # of forking with threads
+        warnings.simplefilter("ignore", DeprecationWarning)  # Python warns about forking with threads.
         child = os.fork()
     if child == 0:
         try:
@@ -229,14 +236,14 @@ def test_a_forked_child_cannot_touch_the_state(state: StateStore) -> None:
     assert state.wait_flushed() == [StateFlushed(((1, 1),))]
 
 
-def test_a_forked_child_that_closes_the_state_leaves_the_parents_reads_alone(state: StateStore) -> None:
+def test_close_in_forked_child_does_not_affect_parent_reads(state: StateStore) -> None:
     for index in (1, 2):
         apply_entry(state, index)
-        state.wait_flushed()  # ends the read that was begun before
+        state.wait_flushed()  # This ends the previous read transaction.
         if index == 1:
             assert scan_all(state) == expected_rows(1)
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore", DeprecationWarning)  # of forking with threads
+        warnings.simplefilter("ignore", DeprecationWarning)  # Python warns about forking with threads.
         child = os.fork()
     if child == 0:
         state.close(flush=False)

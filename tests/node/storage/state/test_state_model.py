@@ -1,4 +1,4 @@
-"""The state, its writer and its disk against a dict; and after a crash, each group's rows against its own mark."""
+"""Model-based tests of the state store with its writer. After a crash, each group's rows match its applied index."""
 
 import os
 import signal
@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
-from hypothesis import strategies as some
+from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from argosy.node.protocol.events import StateFlushed
@@ -18,32 +18,32 @@ from argosy.node.storage.state.store import StateStore
 
 GROUPS = {1: [b"%c\0\1" % letter for letter in b"abcd"], 2: [b"%c\0\1" % letter for letter in b"efgh"]}
 SPANS = {1: (b"a", b"e"), 2: (b"e", b"i")}
-TAILS = [b"\1", b"\3aa", b"\3ab", b"\3b"]
+SUFFIXES = [b"\1", b"\3aa", b"\3ab", b"\3b"]
 VALUES = [b"", b"x", b"y", None]
 Rows = dict[tuple[bytes, bytes], bytes]
 
-opened: list[StateStore] = []
+shared_store: list[StateStore] = []
 
 
 @pytest.fixture(scope="module", autouse=True)
-def only_one_writer() -> Iterator[None]:
-    """One state serves all examples, since a process takes longer to start than an example to run."""
-    with tempfile.TemporaryDirectory() as folder:
-        opened.append(StateStore(Path(folder) / "state", print))
+def open_shared_store() -> Iterator[None]:
+    """Share one store among all examples, because starting a writer takes longer than running an example."""
+    with tempfile.TemporaryDirectory() as directory:
+        shared_store.append(StateStore(Path(directory) / "state", print))
         yield
-        opened.pop().close(flush=False)
+        shared_store.pop().close(flush=False)
 
 
-class Machine(RuleBasedStateMachine):
+class StateStoreMachine(RuleBasedStateMachine):
     @initialize()
-    def begin(self) -> None:
+    def set_up(self) -> None:
         self.patch = pytest.MonkeyPatch()
         self.patch.setattr(memtable, "UNSORTED_PREFIXES_MAX", 2)
         self.patch.setattr(memtable, "SCAN_WINDOW_INITIAL", 1)
         self.patch.setattr(reader, "REVERSE_STEP_ROWS_MAX", 2)
         self.patch.setattr(state_module, "FRAME_ROWS", 3)
         self.patch.setattr(state_module, "FLUSH_ROWS", 7)
-        self.state = opened[0]
+        self.state = shared_store[0]
         for group in GROUPS:
             self.state.destroy_group(group, b"", (b"", b"\xff"))
         self.state.wait_flushed()
@@ -57,25 +57,25 @@ class Machine(RuleBasedStateMachine):
             self.patch.undo()
 
     @rule(
-        group=some.integers(1, 2),
-        changes=some.lists(some.tuples(some.integers(0, 3), some.sampled_from(TAILS), some.sampled_from(VALUES))),
-        mark=some.booleans(),
+        group=st.integers(1, 2),
+        changes=st.lists(st.tuples(st.integers(0, 3), st.sampled_from(SUFFIXES), st.sampled_from(VALUES))),
+        replica_state=st.booleans(),
     )  # fmt: skip
-    def apply(self, group: int, changes: list[tuple[int, bytes, bytes | None]], mark: bool) -> None:
+    def apply(self, group: int, changes: list[tuple[int, bytes, bytes | None]], replica_state: bool) -> None:
         rows, history = self.rows[group], self.history[group]
-        for place, tail, value in changes:
-            head = GROUPS[group][place]
-            self.state.first_row(head)  # as a command looks before it writes
+        for position, suffix, value in changes:
+            prefix = GROUPS[group][position]
+            self.state.first_row(prefix)  # A command reads a key before it writes it.
             if value is None:
-                self.state.delete(head, tail)
-                rows.pop((head, tail), None)
+                self.state.delete(prefix, suffix)
+                rows.pop((prefix, suffix), None)
             else:
-                self.state.put(head, tail, value)
-                rows[head, tail] = value
+                self.state.put(prefix, suffix, value)
+                rows[prefix, suffix] = value
         index = len(history)
-        new = b"%d" % index if mark else history[-1][1]
-        self.state.commit_batch(group, index, new if mark else None)
-        history.append((dict(rows), new))
+        stored_state = b"%d" % index if replica_state else history[-1][1]
+        self.state.commit_batch(group, index, stored_state if replica_state else None)
+        history.append((dict(rows), stored_state))
 
     @rule()
     def flush(self) -> None:
@@ -83,15 +83,15 @@ class Machine(RuleBasedStateMachine):
 
     @rule()
     def pump(self) -> None:
-        self.take(self.state.pump())
+        self.record_flushes(self.state.pump())
 
     @rule()
     def wait(self) -> None:
-        self.take(self.state.wait_flushed())
+        self.record_flushes(self.state.wait_flushed())
         assert self.flushed == {group: len(history) - 1 for group, history in self.history.items()}
         assert self.state.load() == 0
 
-    def take(self, events: list[object]) -> None:
+    def record_flushes(self, events: list[object]) -> None:
         for event in events:
             assert isinstance(event, StateFlushed)
             for group, index in event.applied_indexes:
@@ -105,50 +105,52 @@ class Machine(RuleBasedStateMachine):
         os.kill(self.state._writer.pid, signal.SIGKILL)
 
     @precondition(lambda self: hasattr(self, "crashes") and self.crashes < 2)
-    @rule(kill=some.booleans())
+    @rule(kill=st.booleans())
     def crash(self, kill: bool) -> None:
         self.crashes += 1
         if kill:
             os.kill(self.state._writer.pid, signal.SIGKILL)
         self.state.close(flush=False)
-        opened[0] = self.state = StateStore(self.state._path, print)
-        for group, (index, mark) in self.state.replica_states().items():
-            assert index >= self.flushed[group], "what was told to be durable is there"
+        shared_store[0] = self.state = StateStore(self.state._path, print)
+        for group, (index, replica_state) in self.state.replica_states().items():
+            assert index >= self.flushed[group], "a flush that was reported must be durable"
             rows, expected = self.history[group][index]
-            assert mark == expected
+            assert replica_state == expected
             del self.history[group][index + 1 :]
             self.rows[group] = dict(rows)
             self.flushed[group] = index
 
     @precondition(lambda self: hasattr(self, "state"))
     @invariant()
-    def same(self) -> None:
+    def matches_model(self) -> None:
         self.state.check_invariants()
         model = sorted([*self.rows[1].items(), *self.rows[2].items()])
-        assert list(self.state.scan(b"", b"\xff")) == [(*place, value) for place, value in model]
+        assert list(self.state.scan(b"", b"\xff")) == [(*key, value) for key, value in model]
 
-    @rule(first=some.sampled_from(b"abcdefghij"), last=some.sampled_from(b"abcdefghij"))
+    @rule(first=st.sampled_from(b"abcdefghij"), last=st.sampled_from(b"abcdefghij"))
     def scan(self, first: int, last: int) -> None:
         begin, end = b"%c" % first, b"%c" % last
         model = sorted([*self.rows[1].items(), *self.rows[2].items()])
-        inside = [(*place, value) for place, value in model if begin <= place[0] < end]
+        inside = [(*key, value) for key, value in model if begin <= key[0] < end]
         assert list(self.state.scan(begin, end)) == inside
-        down = sorted(inside, key=lambda row: row[1])
-        down.sort(key=lambda row: row[0], reverse=True)
-        assert list(self.state.scan(begin, end, reverse=True)) == down
+        descending = sorted(inside, key=lambda row: row[1])
+        descending.sort(key=lambda row: row[0], reverse=True)
+        assert list(self.state.scan(begin, end, reverse=True)) == descending
 
-    @rule(group=some.integers(1, 2), place=some.integers(0, 3), start=some.sampled_from([*TAILS, b"", b"\3ac", b"\4"]))
-    def look(self, group: int, place: int, start: bytes) -> None:
-        head, rows = GROUPS[group][place], self.rows[group]
-        expected = sorted((tail, value) for (each, tail), value in rows.items() if each == head and tail >= start)
-        assert list(self.state.rows(head, start)) == expected
-        assert self.state.first_row(head) == min(
-            ((tail, rows[head, tail]) for each, tail in rows if each == head), default=None
+    @rule(group=st.integers(1, 2), position=st.integers(0, 3), start=st.sampled_from([*SUFFIXES, b"", b"\3ac", b"\4"]))
+    def seek(self, group: int, position: int, start: bytes) -> None:
+        prefix, rows = GROUPS[group][position], self.rows[group]
+        expected = sorted(
+            (suffix, value) for (each, suffix), value in rows.items() if each == prefix and suffix >= start
         )
-        assert self.state.get(head, start) == rows.get((head, start))
+        assert list(self.state.rows(prefix, start)) == expected
+        assert self.state.first_row(prefix) == min(
+            ((suffix, rows[prefix, suffix]) for each, suffix in rows if each == prefix), default=None
+        )
+        assert self.state.get(prefix, start) == rows.get((prefix, start))
 
 
-Machine.TestCase.settings = settings(
+StateStoreMachine.TestCase.settings = settings(
     max_examples=15, stateful_step_count=25, deadline=None, suppress_health_check=[HealthCheck.too_slow]
 )
-TestState = Machine.TestCase
+TestStateStore = StateStoreMachine.TestCase

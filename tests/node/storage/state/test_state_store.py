@@ -1,4 +1,4 @@
-"""The state with its real writer process: reads, acknowledgements, deaths, snapshots, refusals."""
+"""The state store with its real writer process: reads, flushes, snapshots and errors."""
 
 import os
 import signal
@@ -18,33 +18,33 @@ from tests.work import lines_of
 
 
 @pytest.fixture
-def place(tmp_path: Path) -> Path:
+def path(tmp_path: Path) -> Path:
     return tmp_path / "state"
 
 
 @pytest.fixture
-def told() -> list[Any]:
-    """What the state says outside of `pump`."""
+def reported() -> list[Any]:
+    """Collect the events that the store reports outside `pump`."""
     return []
 
 
 @pytest.fixture
-def state(place: Path, told: list[Any]) -> Iterator[StateStore]:
-    opened = StateStore(place, told.append)
-    yield opened
-    opened.close(flush=False)
+def state(path: Path, reported: list[Any]) -> Iterator[StateStore]:
+    store = StateStore(path, reported.append)
+    yield store
+    store.close(flush=False)
 
 
-def test_a_fresh_state_is_empty(state: StateStore, place: Path) -> None:
+def test_new_store_is_empty_and_private(state: StateStore, path: Path) -> None:
     assert state.replica_states() == {}
     assert scan_all(state) == []
     assert state.get(b"a", b"b") is None
     assert state.load() == 0
-    assert place.stat().st_mode & 0o777 == 0o700
-    assert {each.stat().st_mode & 0o777 for each in place.iterdir()} == {0o600}
+    assert path.stat().st_mode & 0o777 == 0o700
+    assert {each.stat().st_mode & 0o777 for each in path.iterdir()} == {0o600}
 
 
-def test_rows_are_read_before_and_after_they_are_durable(state: StateStore) -> None:
+def test_rows_are_readable_before_and_after_a_flush(state: StateStore) -> None:
     for index in range(1, 8):
         apply_entry(state, index, b"m%d" % index)
         assert scan_all(state) == expected_rows(index)
@@ -54,41 +54,39 @@ def test_rows_are_read_before_and_after_they_are_durable(state: StateStore) -> N
             assert state.load() == 0
 
 
-def test_bootstrap_is_durable_at_once(place: Path) -> None:
-    state = StateStore(place, print)
+def test_bootstrap_is_durable_immediately(path: Path) -> None:
+    state = StateStore(path, print)
     state.bootstrap([(b"a", b"\1", b"x"), (b"b", b"\1", b"y")], {0: (0, b"control"), 1: (5, b"range")})
     assert state.replica_states() == {0: (0, b"control"), 1: (5, b"range")}
     os.kill(state._writer.pid, signal.SIGKILL)
     state.close(flush=False)
-    again = StateStore(place, print)
-    assert again.replica_states() == {0: (0, b"control"), 1: (5, b"range")}
-    assert scan_all(again) == [(b"a", b"\1", b"x"), (b"b", b"\1", b"y")]
-    again.close()
+    reopened = StateStore(path, print)
+    assert reopened.replica_states() == {0: (0, b"control"), 1: (5, b"range")}
+    assert scan_all(reopened) == [(b"a", b"\1", b"x"), (b"b", b"\1", b"y")]
+    reopened.close()
 
 
-def test_a_mark_stays_until_another_is_given(place: Path) -> None:
-    state = StateStore(place, print)
+def test_replica_state_is_kept_until_it_is_replaced(path: Path) -> None:
+    state = StateStore(path, print)
     apply_entry(state, 1, b"first")
     apply_entry(state, 2)
     state.wait_flushed()
     apply_entry(state, 3)
     state.close(flush=True)
-    again = StateStore(place, print)
-    assert again.replica_states() == {1: (3, b"first")}
-    assert scan_all(again) == expected_rows(3)
-    again.close()
+    reopened = StateStore(path, print)
+    assert reopened.replica_states() == {1: (3, b"first")}
+    assert scan_all(reopened) == expected_rows(3)
+    reopened.close()
 
 
-def test_the_writer_asks_for_the_commit_when_rows_have_waited(state: StateStore) -> None:
+def test_writer_requests_a_flush_after_rows_have_waited(state: StateStore) -> None:
     apply_entry(state, 1)
     state.pump()
     apply_entry(state, 2)
     assert wait_for(state, StateFlushed) == [StateFlushed(((1, 2),))]
 
 
-def test_a_large_generation_is_committed_without_being_asked(
-    state: StateStore, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_large_memtable_is_flushed_automatically(state: StateStore, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(state_module, "FLUSH_ROWS", 6)
     monkeypatch.setattr(state_module, "FRAME_ROWS", 4)
     for index in range(1, 4):
@@ -104,7 +102,7 @@ def test_a_large_generation_is_committed_without_being_asked(
     assert scan_all(state) == expected_rows(4)
 
 
-def test_the_pipe_never_blocks_and_the_load_rises(state: StateStore) -> None:
+def test_stalled_writer_raises_the_load_without_blocking(state: StateStore) -> None:
     value = bytes(1 << 20)
     for index in range(1, 12):
         os.kill(state._writer.pid, signal.SIGSTOP)
@@ -120,8 +118,8 @@ def test_the_pipe_never_blocks_and_the_load_rises(state: StateStore) -> None:
     assert len(list(state.rows(b"large", b"  9"))) == 3
 
 
-def test_a_disk_error_of_the_writer_stops_the_node(place: Path) -> None:
-    state = StateStore(place, print)
+def test_writer_error_stops_the_node(path: Path) -> None:
+    state = StateStore(path, print)
     state.restore(1, 1, b"m", b"a", b"b", [b"not a chunk"])
     (failed,) = wait_for(state, DiskFailed)
     assert "wrong checksum" in failed.reason
@@ -132,28 +130,28 @@ def test_a_disk_error_of_the_writer_stops_the_node(place: Path) -> None:
 
 @pytest.mark.parametrize(
     ("table", "key", "value", "message"),
-    [(b"marks", b"f", b"argosy state 5", "argosy state 5"), (b"rows", b"key", b"value", "without a name")],
+    [(b"marks", b"f", b"argosy state 5", "argosy state 5"), (b"rows", b"key", b"value", "no format marker")],
 )
-def test_a_state_of_another_form_is_not_opened(
-    place: Path, table: bytes, key: bytes, value: bytes, message: str
+def test_store_with_an_unknown_format_is_rejected(
+    path: Path, table: bytes, key: bytes, value: bytes, message: str
 ) -> None:
-    place.mkdir()
-    with lmdb.open(str(place), max_dbs=2) as environment:
+    path.mkdir()
+    with lmdb.open(str(path), max_dbs=2) as environment:
         database = environment.open_db(table)
         with environment.begin(write=True, db=database) as transaction:
             transaction.put(key, value)
     with pytest.raises(DiskError, match=message):
-        StateStore(place, print)
+        StateStore(path, print)
 
 
-def test_a_foreign_file_is_not_opened(place: Path) -> None:
-    place.mkdir()
-    (place / "data.mdb").write_bytes(b"foreign" * 4000)
-    with pytest.raises(DiskError, match="it is no LMDB file"):
-        StateStore(place, print)
+def test_non_lmdb_file_is_rejected(path: Path) -> None:
+    path.mkdir()
+    (path / "data.mdb").write_bytes(b"foreign" * 4000)
+    with pytest.raises(DiskError, match="this is not an LMDB file"):
+        StateStore(path, print)
 
 
-def test_the_read_transaction_is_given_up_at_each_commit(state: StateStore) -> None:
+def test_read_transaction_is_released_at_each_commit(state: StateStore) -> None:
     for index in range(1, 80):
         state.put(b"page%d" % (index % 7), b"\1", bytes(3000))
         state.commit_batch(1, index, None)
@@ -166,8 +164,8 @@ def test_the_read_transaction_is_given_up_at_each_commit(state: StateStore) -> N
 
 
 @pytest.mark.parametrize("large", [False, True])
-def test_a_dump_holds_what_is_durable_and_restores_elsewhere(
-    state: StateStore, told: list[Any], tmp_path: Path, monkeypatch: pytest.MonkeyPatch, large: bool
+def test_snapshot_holds_durable_rows_and_restores_into_another_store(
+    state: StateStore, reported: list[Any], tmp_path: Path, monkeypatch: pytest.MonkeyPatch, large: bool
 ) -> None:
     if large:
         monkeypatch.setattr(state_module, "export_inline", no_inline_export)
@@ -179,42 +177,44 @@ def test_a_dump_holds_what_is_durable_and_restores_elsewhere(
     apply_entry(state, 6)
     state.export_snapshot(9, 1, b"a", b"z")
     state.export_snapshot(10, 1, b"b", b"c")
-    found = wait_for(state, SnapshotExported, 2) if large else told
-    # what was written last may be durable by now
-    dumped, empty = [each for each in found if type(each) is SnapshotExported]
-    assert (dumped.export_id, dumped.index, dumped.replica_state) == (9, 5, b"mark5")
+    events = wait_for(state, SnapshotExported, 2) if large else reported
+    # The last write may have been flushed meanwhile, so ignore other events.
+    exported, empty = [each for each in events if type(each) is SnapshotExported]
+    assert (exported.export_id, exported.index, exported.replica_state) == (9, 5, b"mark5")
     assert (empty.export_id, len(empty.chunks)) == (10, 0)
     other = StateStore(tmp_path / "other", print)
     other.put(b"b", b"\1", b"of the span's old replica")
     other.put(b"~", b"\1", b"beside")
     other.commit_batch(7, 3, b"old")
-    other.restore(1, dumped.index, dumped.replica_state, b"a", b"z", dumped.chunks, tombstones=[(7, b"tombstone")])
+    other.restore(
+        1, exported.index, exported.replica_state, b"a", b"z", exported.chunks, tombstones=[(7, b"tombstone")]
+    )
     assert other.wait_flushed() == [StateFlushed(((7, 3),)), SnapshotRestored(1)]
     assert scan_all(other) == [*expected_rows(5), (b"~", b"\1", b"beside")]
     other.close()
-    again = StateStore(tmp_path / "other", print)
-    assert again.replica_states() == {1: (5, b"mark5"), 7: (0, b"tombstone")}
-    assert scan_all(again) == [*expected_rows(5), (b"~", b"\1", b"beside")]
-    again.close()
+    reopened = StateStore(tmp_path / "other", print)
+    assert reopened.replica_states() == {1: (5, b"mark5"), 7: (0, b"tombstone")}
+    assert scan_all(reopened) == [*expected_rows(5), (b"~", b"\1", b"beside")]
+    reopened.close()
 
 
-def test_a_dump_of_many_rows_comes_in_chunks(state: StateStore) -> None:
+def test_large_snapshot_is_split_into_chunks(state: StateStore) -> None:
     for number in range(40):
         state.put(b"%2d" % number, b"\1", bytes(100_000))
     state.commit_batch(1, 1, b"m")
     state.wait_flushed()
     state.export_snapshot(1, 1, *FULL_SPAN)
-    (dumped,) = (each for each in wait_for(state, SnapshotExported) if isinstance(each, SnapshotExported))
-    assert len(dumped.chunks) == 4
-    assert all(len(chunk) < 1_200_000 for chunk in dumped.chunks)
+    (exported,) = (each for each in wait_for(state, SnapshotExported) if isinstance(each, SnapshotExported))
+    assert len(exported.chunks) == 4
+    assert all(len(chunk) < 1_200_000 for chunk in exported.chunks)
     before = scan_all(state)
-    state.restore(1, 1, b"m", *FULL_SPAN, dumped.chunks[:])
+    state.restore(1, 1, b"m", *FULL_SPAN, exported.chunks[:])
     assert state.wait_flushed() == [SnapshotRestored(1)]
     assert scan_all(state) == before
 
 
-def test_a_forgotten_group_leaves_a_tombstone(place: Path) -> None:
-    state = StateStore(place, print)
+def test_destroyed_group_leaves_a_tombstone(path: Path) -> None:
+    state = StateStore(path, print)
     apply_entry(state, 4, b"m")
     state.put(b"zzz", b"\1", b"another's")
     state.commit_batch(2, 1, b"other")
@@ -222,33 +222,33 @@ def test_a_forgotten_group_leaves_a_tombstone(place: Path) -> None:
     assert state.wait_flushed() == [StateFlushed(((1, 4), (2, 1))), StateFlushed(((1, 0),))]
     assert scan_all(state) == [(b"zzz", b"\1", b"another's")]
     state.close()
-    again = StateStore(place, print)
-    assert again.replica_states() == {1: (0, b"tombstone"), 2: (1, b"other")}
-    again.close()
+    reopened = StateStore(path, print)
+    assert reopened.replica_states() == {1: (0, b"tombstone"), 2: (1, b"other")}
+    reopened.close()
 
 
-def test_rows_written_after_a_walk_stand_among_those_below(state: StateStore) -> None:
-    for tail in (b"\3d", b"\3b"):
-        state.put(b"a", tail, tail)
+def test_rows_written_after_a_read_merge_with_disk_rows(state: StateStore) -> None:
+    for suffix in (b"\3d", b"\3b"):
+        state.put(b"a", suffix, suffix)
     state.commit_batch(1, 1, b"m")
     state.wait_flushed()
     assert next(state.rows(b"a")) == (b"\3b", b"\3b")
     state.put(b"a", b"\3a", b"new")
     state.put(b"a", b"\1", b"first")
-    assert [tail for tail, _ in state.rows(b"a")] == [b"\1", b"\3a", b"\3b", b"\3d"]
+    assert [suffix for suffix, _ in state.rows(b"a")] == [b"\1", b"\3a", b"\3b", b"\3d"]
     assert state.first_row(b"a") == (b"\1", b"first")
     state.put(b"a", b"\3c", b"between")
     state.delete(b"a", b"\3b")
     state.delete(b"a", b"\1")
     assert state.first_row(b"a") == (b"\3a", b"new")
-    assert [tail for tail, _ in state.rows(b"a")] == [b"\3a", b"\3c", b"\3d"]
+    assert [suffix for suffix, _ in state.rows(b"a")] == [b"\3a", b"\3c", b"\3d"]
     assert list(state.rows(b"b")) == []
     state.put(b"b", b"\3x", b"x")
     state.commit_batch(1, 2, None)
     assert list(state.rows(b"b")) == [(b"\3x", b"x")]
 
 
-def test_the_first_row_may_lie_below_what_was_written_after_a_walk(state: StateStore) -> None:
+def test_first_row_comes_from_disk_despite_a_later_write(state: StateStore) -> None:
     state.put(b"a", b"\3b", b"below")
     state.commit_batch(1, 1, b"m")
     state.wait_flushed()
@@ -258,10 +258,10 @@ def test_the_first_row_may_lie_below_what_was_written_after_a_walk(state: StateS
     assert state.first_row(b"a") == (b"\3b", b"below")
 
 
-def test_the_first_row_is_found_in_a_generation_that_is_on_its_way_to_the_disk(state: StateStore) -> None:
-    for head in (b"a", b"b"):
-        assert state.first_row(head) is None
-        state.put(head, b"\3b", head)
+def test_first_row_is_found_in_an_immutable_memtable(state: StateStore) -> None:
+    for prefix in (b"a", b"b"):
+        assert state.first_row(prefix) is None
+        state.put(prefix, b"\3b", prefix)
     state.delete(b"b", b"\3b")
     state.commit_batch(1, 1, b"m")
     state.flush()
@@ -271,18 +271,18 @@ def test_the_first_row_is_found_in_a_generation_that_is_on_its_way_to_the_disk(s
     assert state.first_row(b"a") == (b"\3b", b"a")
     state.put(b"a", b"\3a", b"earlier")
     assert state.first_row(b"a") == (b"\3a", b"earlier")
-    assert [tail for tail, _ in state.rows(b"a")] == [b"\3a", b"\3b", b"\3c"]
+    assert [suffix for suffix, _ in state.rows(b"a")] == [b"\3a", b"\3b", b"\3c"]
     state.commit_batch(1, 2, None)
 
 
-def test_what_stands_above_the_disk_is_read_without_it(state: StateStore, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A key that many write has its newest versions there, and each write looks at these."""
+def test_memtable_rows_before_disk_rows_need_no_disk_read(state: StateStore, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A hot key has its newest versions in the memtable, and every write reads them."""
     state.put(b"a", b"\3", b"old")
     state.commit_batch(1, 1, b"m")
     state.wait_flushed()
     assert state.first_row(b"a") == (b"\3", b"old")
-    for tail in (b"\2", b"\1"):
-        state.put(b"a", tail, b"new")
+    for suffix in (b"\2", b"\1"):
+        state.put(b"a", suffix, b"new")
     state.commit_batch(1, 2, None)
     with monkeypatch.context() as patched:
         patched.setattr(StateStore, "_first_disk_row", None)
@@ -291,46 +291,46 @@ def test_what_stands_above_the_disk_is_read_without_it(state: StateStore, monkey
         assert len(list(state.rows(b"a", start))) == count
 
 
-def test_what_a_walk_met_is_not_believed_after_a_restore(state: StateStore, told: list[Any]) -> None:
+def test_restore_invalidates_the_cached_first_row(state: StateStore, reported: list[Any]) -> None:
     state.put(b"a", b"\1", b"old")
     state.commit_batch(1, 1, b"m")
     state.wait_flushed()
     state.export_snapshot(1, 1, *FULL_SPAN)
-    (dumped,) = told
+    (exported,) = reported
     state.delete(b"a", b"\1")
     state.commit_batch(1, 2, None)
     state.wait_flushed()
     assert list(state.rows(b"a")) == []
-    state.restore(1, 1, b"m", *FULL_SPAN, dumped.chunks)
+    state.restore(1, 1, b"m", *FULL_SPAN, exported.chunks)
     assert state.wait_flushed() == [SnapshotRestored(1)]
     state.put(b"a", b"\2", b"new")
     state.commit_batch(1, 2, None)
-    assert [tail for tail, _ in state.rows(b"a")] == [b"\1", b"\2"]
+    assert [suffix for suffix, _ in state.rows(b"a")] == [b"\1", b"\2"]
 
 
-def test_a_descending_scan_does_not_go_through_all_rows_of_a_head(state: StateStore) -> None:
-    """Else every look at the last keys costs the more the more often one of them was written."""
+def test_reverse_scan_does_not_visit_all_rows_of_a_prefix(state: StateStore) -> None:
+    """Otherwise, reading the last keys would get slower with every version of one of them."""
 
-    def cost(head: bytes, count: int) -> int:
+    def cost(prefix: bytes, count: int) -> int:
         for number in range(count):
-            state.put(head, b"%4d" % number, b"")
+            state.put(prefix, b"%4d" % number, b"")
         state.commit_batch(1, count, b"m")
         state.wait_flushed()
         state.verify(*FULL_SPAN, 1000)  # The first read after a start verifies whole segments, once.
-        return lines_of(lambda: next(state.scan(head, head + b"\xff", reverse=True)))
+        return lines_of(lambda: next(state.scan(prefix, prefix + b"\xff", reverse=True)))
 
     assert cost(b"b", 1000) < cost(b"a", 10) * 1.5
     assert [row[1] for row in scan_all(state)] == [b"%4d" % number for count in (10, 1000) for number in range(count)]
 
 
-def test_rows_must_be_sealed_before_they_leave(state: StateStore) -> None:
+def test_flush_in_the_middle_of_a_batch_fails_an_assertion(state: StateStore) -> None:
     apply_entry(state, 1)
-    state.put(b"unsealed", b"\1", b"x")
-    with pytest.raises(AssertionError, match="sealed"):
+    state.put(b"uncommitted", b"\1", b"x")
+    with pytest.raises(AssertionError, match="a batch must end"):
         state.flush()
 
 
-def test_a_tail_that_is_too_long_changes_nothing(state: StateStore) -> None:
+def test_overlong_suffix_is_rejected_without_side_effects(state: StateStore) -> None:
     with pytest.raises(ValueError, match="range"):
         state.put(b"h", bytes(256), b"")
     apply_entry(state, 1)

@@ -1,4 +1,4 @@
-"""Child processes whose interpreter prints, hangs, or is not Python."""
+"""Tests of child processes whose interpreter prints, hangs, or is not Python."""
 
 import os
 import subprocess
@@ -9,23 +9,22 @@ import pytest
 
 from argosy.node.base.errors import DiskError
 from argosy.node.protocol.events import SnapshotExported
-from argosy.node.storage.state import store as state_module
-from argosy.node.storage.state import writer_client
+from argosy.node.storage.state import store, writer_client
 from argosy.node.storage.state.store import StateStore
 from tests.node.support.state_helpers import FULL_SPAN, apply_entry, expected_rows, no_inline_export, scan_all, wait_for
 
 
-def test_output_at_interpreter_start_disturbs_neither_writer_nor_snapshot(tmp_path: Path, monkeypatch):
+def test_interpreter_startup_output_does_not_break_child_processes(tmp_path: Path, monkeypatch):
     (tmp_path / "sitecustomize.py").write_text("import sys\nprint('hello')\nsys.stdin.read()\n")
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
     monkeypatch.setenv("PYTHONUNBUFFERED", "1")
-    monkeypatch.setattr(state_module, "export_inline", no_inline_export)
+    monkeypatch.setattr(store, "export_inline", no_inline_export)
     state = StateStore(tmp_path / "state", print)
     apply_entry(state, 1, b"mark")
     state.wait_flushed()
     state.export_snapshot(1, 1, *FULL_SPAN)
-    (dumped,) = [each for each in wait_for(state, SnapshotExported) if isinstance(each, SnapshotExported)]
-    state.restore(1, 1, b"mark", *FULL_SPAN, dumped.chunks)
+    (exported,) = [each for each in wait_for(state, SnapshotExported) if isinstance(each, SnapshotExported)]
+    state.restore(1, 1, b"mark", *FULL_SPAN, exported.chunks)
     state.wait_flushed()
     assert scan_all(state) == expected_rows(1)
     state.close()
@@ -41,7 +40,7 @@ def test_output_at_interpreter_start_disturbs_neither_writer_nor_snapshot(tmp_pa
         (None, "sys.executable is None"),
     ],
 )
-def test_an_executable_that_is_not_python_is_named(tmp_path: Path, monkeypatch, executable, cause):
+def test_error_names_executable_that_is_not_python(tmp_path: Path, monkeypatch, executable, cause):
     descriptors = len(os.listdir("/dev/fd"))
     monkeypatch.setattr(sys, "executable", executable)
     with pytest.raises(DiskError, match="must be a Python interpreter") as raised:
@@ -50,25 +49,30 @@ def test_an_executable_that_is_not_python_is_named(tmp_path: Path, monkeypatch, 
     assert len(os.listdir("/dev/fd")) <= descriptors
 
 
-def test_a_frozen_application_is_not_run_again(tmp_path: Path, monkeypatch):
+def test_frozen_application_is_not_run_as_interpreter(tmp_path: Path, monkeypatch):
     monkeypatch.setattr(sys, "executable", "/bin/true")
     monkeypatch.setattr(sys, "frozen", True, raising=False)
     with pytest.raises(DiskError, match="/bin/true is a frozen application"):
         StateStore(tmp_path, print)
 
 
-def test_a_silent_executable_is_killed_at_the_deadline(tmp_path: Path, monkeypatch):
-    silent = tmp_path / "silent"
-    silent.write_text("#!/bin/sh\nsleep 600\n")
-    silent.chmod(0o700)
+def test_unresponsive_executable_is_killed_at_deadline(tmp_path: Path, monkeypatch):
+    executable_path = tmp_path / "silent"
+    executable_path.write_text("#!/bin/sh\nsleep 600\n")
+    executable_path.chmod(0o700)
     with monkeypatch.context() as patch:
-        patch.setattr(sys, "executable", str(silent))
+        patch.setattr(sys, "executable", str(executable_path))
         patch.setattr(writer_client, "START_TIMEOUT_SECONDS", 0.1)
         with pytest.raises(DiskError, match=r"did not respond within 0\.1 s"):
             StateStore(tmp_path / "state", print)
-    StateStore(tmp_path / "state", print).close()  # This would block if a survivor still held the writer's lock.
+    StateStore(tmp_path / "state", print).close()  # This would block if a surviving process held the writer's lock.
 
 
-def test_the_pipes_work_in_a_process_without_standard_streams(tmp_path: Path):
-    script = "import os, sys\nfrom argosy.node.storage.state.store import State\nos.closerange(0, 3)\nState(sys.argv[1], print).close()"
+def test_pipes_work_without_standard_streams(tmp_path: Path):
+    script = (
+        "import os, sys\n"
+        "from argosy.node.storage.state.store import StateStore\n"
+        "os.closerange(0, 3)\n"
+        "StateStore(sys.argv[1], print).close()"
+    )
     assert subprocess.run([sys.executable, "-c", script, str(tmp_path)], timeout=120, check=False).returncode == 0

@@ -1,4 +1,4 @@
-"""Clocks, the collector of a node's process, and the thread that looks names up."""
+"""Tests of the clock, the garbage collector tuning and the DNS resolver thread."""
 
 import gc
 import platform
@@ -17,8 +17,8 @@ from argosy.node.transport.resolver import DnsResolver
 from argosy.node.transport.sockets import resolve_address
 
 
-class Stepping:
-    """A clock that goes on by one second with each look at it."""
+class SteppingClock:
+    """A clock that advances by one second each time it is read."""
 
     def __init__(self) -> None:
         self.seconds = 0.0
@@ -28,81 +28,83 @@ class Stepping:
         return self.seconds
 
 
-def test_the_clock_goes_on() -> None:
+def test_clock_is_positive_and_monotonic() -> None:
     clock = Clock()
     first = clock.now()
     assert clock.now() >= first > 0
 
 
-def test_wall_time_is_for_people() -> None:
+def test_days_from_now_advances_by_whole_days() -> None:
     assert (days_from_now(1) - days_from_now(0)).total_seconds() == pytest.approx(86_400, abs=60)
 
 
 @pytest.fixture
-def collector() -> Iterator[GcTuner]:
-    made = GcTuner(Stepping())
-    yield made
-    made.uninstall()
+def tuner() -> Iterator[GcTuner]:
+    tuner = GcTuner(SteppingClock())
+    yield tuner
+    tuner.uninstall()
 
 
-def test_a_settled_node_is_frozen_and_its_pauses_are_counted(collector: GcTuner) -> None:
+def test_gc_tuner_freezes_objects_and_counts_pauses(tuner: GcTuner) -> None:
     before = gc.get_threshold()
-    collector.install()
+    tuner.install()
     assert gc.get_freeze_count() > 0
     assert gc.get_threshold() > before
     gc.collect()
     gc.collect()
-    assert (collector.pauses.count, collector.pauses.longest_seconds) == (2, 1.0)
-    with pytest.raises(AssertionError, match="twice"):
-        collector.install()
-    collector.uninstall()
+    assert (tuner.pauses.count, tuner.pauses.longest_seconds) == (2, 1.0)
+    with pytest.raises(AssertionError, match="already installed"):
+        tuner.install()
+    tuner.uninstall()
     assert gc.get_threshold() == before and gc.get_freeze_count() == 0
     gc.collect()
-    assert collector.pauses.count == 2
-    collector.uninstall()
+    assert tuner.pauses.count == 2
+    tuner.uninstall()
 
 
-def test_an_interrupted_settling_can_be_released(collector: GcTuner, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_gc_tuner_can_be_uninstalled_after_interrupted_install(tuner: GcTuner, monkeypatch: pytest.MonkeyPatch) -> None:
     def interrupted() -> None:
         raise KeyboardInterrupt
 
     monkeypatch.setattr(gc, "collect", interrupted)
     with pytest.raises(KeyboardInterrupt):
-        collector.install()
-    collector.uninstall()
+        tuner.install()
+    tuner.uninstall()
 
 
-BURST = """
+ALLOCATION_BURST_SCRIPT = """
 from argosy.node.base.clock import Clock
-from argosy.node.drivers.gc_tuning import Collector
+from argosy.node.drivers.gc_tuning import GcTuner
 
-def held():
+def anonymous_mib():
     with open("/proc/self/smaps_rollup") as file:
         return next(int(line.split()[1]) >> 10 for line in file if line.startswith("Anonymous"))
 
-Collector(Clock()).settle()
-before = held()
-bytearray(30 << 20)  # glibc learns from it that such blocks come and go
-blocks = [(bytearray(1 << 20), bytearray(1000)) for _ in range(25)]  # each large one between two that stay
+GcTuner(Clock()).install()
+before = anonymous_mib()
+bytearray(30 << 20)  # Freeing this block would raise glibc's dynamic mmap threshold.
+blocks = [(bytearray(1 << 20), bytearray(1000)) for _ in range(25)]  # The small blocks stay and pin the heap.
 small = [small for _, small in blocks]
 del blocks
-print(held() - before)
+print(anonymous_mib() - before)
 """
 
 
-@pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="only glibc is told so")
-def test_what_a_burst_took_is_given_back() -> None:
-    taken = subprocess.run([sys.executable, "-c", BURST], capture_output=True, check=True).stdout
-    assert int(taken) < 3, "MiB; 25 if malloc is left to itself"
+@pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="only glibc's malloc is tuned")
+def test_memory_of_allocation_burst_returns_to_system() -> None:
+    retained_mib = subprocess.run(
+        [sys.executable, "-c", ALLOCATION_BURST_SCRIPT], capture_output=True, check=True
+    ).stdout
+    assert int(retained_mib) < 3, "too many MiB are retained; an untuned malloc retains 25"
 
 
-def test_names_are_looked_up_elsewhere() -> None:
+def test_resolver_resolves_on_another_thread() -> None:
     resolver, answered = DnsResolver(), threading.Event()
     answers: list[object] = []
     threads: list[threading.Thread] = []
 
-    def done(places: object) -> None:
-        answers.append(places)
+    def done(addresses: object) -> None:
+        answers.append(addresses)
         threads.append(threading.current_thread())
         if len(answers) == 2:
             answered.set()
@@ -117,20 +119,21 @@ def test_names_are_looked_up_elsewhere() -> None:
     assert threading.current_thread() not in threads
 
 
-def test_the_last_name_may_be_taken_while_a_resolver_closes(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_resolver_close_tolerates_concurrently_drained_queue(monkeypatch: pytest.MonkeyPatch) -> None:
     resolver = DnsResolver()
-    monkeypatch.setattr(resolver._requests, "empty", lambda: False)  # as it was a moment ago
-    resolver("127.0.0.1:80", lambda places: None)
+    # A stale answer: the thread has taken the last request since.
+    monkeypatch.setattr(resolver._requests, "empty", lambda: False)
+    resolver("127.0.0.1:80", lambda addresses: None)
     resolver.close()
 
 
-def test_too_many_names_are_told_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_resolver_fails_immediately_when_too_many_lookups_are_pending(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(resolver_module, "PENDING_LOOKUPS_MAX", 1)
-    blocked, free = threading.Event(), threading.Event()
+    blocked, unblock = threading.Event(), threading.Event()
 
     def slow(address: str) -> str:
         blocked.set()
-        free.wait(60)
+        unblock.wait(60)
         return address
 
     monkeypatch.setattr(resolver_module, "resolve_address", slow)
@@ -140,7 +143,7 @@ def test_too_many_names_are_told_at_once(monkeypatch: pytest.MonkeyPatch) -> Non
     blocked.wait(60)
     resolver("b:1", answers.append)
     resolver("c:1", answers.append)
-    assert answers == ["cannot resolve 'c:1': 1 names are waiting"]
-    free.set()
+    assert answers == ["cannot resolve 'c:1': 1 DNS lookups are already pending"]
+    unblock.set()
     resolver.close()
     assert answers[1:] in (["a:1"], ["a:1", "b:1"])

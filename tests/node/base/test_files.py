@@ -1,4 +1,4 @@
-"""Sync and preallocation on a system that behaves like macOS."""
+"""Tests of sync and preallocation on a system that behaves like macOS."""
 
 import errno
 import fcntl
@@ -14,7 +14,7 @@ F_FULLFSYNC = 51
 
 
 class MacOs:
-    """Records syncs. `error` is the errno with which F_FULLFSYNC fails, or 0."""
+    """A fake of macOS that records syncs. `error` is the errno with which F_FULLFSYNC fails, or 0."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.calls: list[str] = []
@@ -37,18 +37,18 @@ def macos(monkeypatch):
     return MacOs(monkeypatch)
 
 
-def test_the_write_ahead_log_and_the_identity_flush_the_drive_cache(macos, tmp_path: Path):
-    front = WriteAheadLog(tmp_path, b"i" * 16, 1 << 16, must_exist=False)
-    assert not list(front.read(0))
-    assert front.append(2, [b"record"])
-    front.close()
+def test_wal_and_identity_file_flush_drive_cache(macos, tmp_path: Path):
+    wal = WriteAheadLog(tmp_path, b"i" * 16, 1 << 16, must_exist=False)
+    assert not list(wal.read(0))
+    assert wal.append(2, [b"record"])
+    wal.close()
     assert macos.calls == ["full"] * 2
     write_atomic(tmp_path, "identity", b"content")
-    assert macos.calls == ["full"] * 4, "the file and its directory"
+    assert macos.calls == ["full"] * 4, "the file and its directory are both synced"
 
 
 @pytest.mark.parametrize("sync", [sync_file, sync_data])
-def test_fsync_replaces_an_unsupported_full_sync_but_not_a_failed_one(macos, sync):
+def test_fsync_replaces_unsupported_but_not_failed_full_sync(macos, sync):
     macos.error = errno.ENOTSUP
     sync(0)
     assert macos.calls == ["fsync"]
@@ -58,7 +58,7 @@ def test_fsync_replaces_an_unsupported_full_sync_but_not_a_failed_one(macos, syn
     assert macos.calls == ["fsync"]
 
 
-def test_a_file_is_extended_without_posix_fallocate(macos, tmp_path: Path):
+def test_preallocate_works_without_posix_fallocate(macos, tmp_path: Path):
     path, count = tmp_path / "file", (2 << 20) + 5
     path.write_bytes(b"kept")
     with path.open("r+b") as file:

@@ -1,4 +1,4 @@
-"""A process forked from one whose threads move a node."""
+"""Tests of forking a process whose threads drive a node."""
 
 import os
 import signal
@@ -14,11 +14,11 @@ from tests.node.support.caller_threads import TIMEOUT_SECONDS, CallerThreads
 from tests.node.support.fake_node import PLAIN
 
 
-def test_a_forked_child_does_not_wait_for_threads_that_it_lacks() -> None:
+def test_call_in_forked_child_fails_instead_of_blocking() -> None:
     callers = CallerThreads()
-    held = callers.start_blocked()
+    blocked = callers.start_blocked()
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore", DeprecationWarning)  # of forking with threads, which is the point here
+        warnings.simplefilter("ignore", DeprecationWarning)  # The test deliberately forks with threads.
         child = os.fork()
     if child == 0:
         signal.alarm(int(TIMEOUT_SECONDS))
@@ -28,29 +28,29 @@ def test_a_forked_child_does_not_wait_for_threads_that_it_lacks() -> None:
             os._exit(7)
         os._exit(0)
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 7
-    held.finish()
+    blocked.finish()
     callers.join()
     assert callers.call(PLAIN)
     callers.close()
 
 
-def test_a_fork_waits_for_who_is_coding(monkeypatch: pytest.MonkeyPatch) -> None:
-    coding, ends = threading.Event(), threading.Event()
+def test_fork_waits_for_threads_inside_codec(monkeypatch: pytest.MonkeyPatch) -> None:
+    in_codec, may_finish = threading.Event(), threading.Event()
 
-    def code() -> None:
-        coding.set()
-        ends.wait(TIMEOUT_SECONDS)
+    def fake_codec() -> None:
+        in_codec.set()
+        may_finish.wait(TIMEOUT_SECONDS)
 
     def wait(_: float) -> None:
         assert thread.is_alive()
-        ends.set()
+        may_finish.set()
         thread.join(TIMEOUT_SECONDS)
 
-    thread = threading.Thread(target=code)
+    thread = threading.Thread(target=fake_codec)
     thread.start()
-    assert coding.wait(TIMEOUT_SECONDS)
-    pausing = SimpleNamespace(get_ident=threading.get_ident, Event=lambda: SimpleNamespace(wait=wait))
-    monkeypatch.setattr(fork, "threading", pausing)
-    monkeypatch.setattr(fork, "CODEC_FUNCTIONS", {code.__code__})
+    assert in_codec.wait(TIMEOUT_SECONDS)
+    fake_threading = SimpleNamespace(get_ident=threading.get_ident, Event=lambda: SimpleNamespace(wait=wait))
+    monkeypatch.setattr(fork, "threading", fake_threading)
+    monkeypatch.setattr(fork, "CODEC_FUNCTIONS", {fake_codec.__code__})
     fork._wait_for_codec()
     assert not thread.is_alive()

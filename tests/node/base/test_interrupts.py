@@ -1,4 +1,4 @@
-"""Ctrl-C in the main thread, wherever it comes: the call ends, and the node goes on."""
+"""Tests of Ctrl-C in the main thread: wherever it arrives, the call ends and the node keeps running."""
 
 import asyncio
 import signal
@@ -18,7 +18,7 @@ from tests.node.support.caller_threads import TIMEOUT_SECONDS, BlockedCoroutine,
 from tests.node.support.fake_node import DURABLE, PLAIN, request_frame
 
 
-def press(*_: Any) -> None:
+def send_sigint(*_: Any) -> None:
     ident = threading.main_thread().ident
     assert ident is not None
     signal.pthread_kill(ident, signal.SIGINT)
@@ -26,19 +26,19 @@ def press(*_: Any) -> None:
 
 @pytest.fixture
 def callers() -> Iterator[CallerThreads]:
-    made = CallerThreads()
+    callers = CallerThreads()
     defer_signals()
-    yield made
-    made.close()
+    yield callers
+    callers.close()
     restore_signals()
     assert signal.getsignal(signal.SIGINT) is DEFAULT_INT_HANDLER
 
 
-def test_a_step_comes_to_its_end(callers: CallerThreads) -> None:
+def test_interrupt_waits_for_end_of_step(callers: CallerThreads) -> None:
     step = callers.node.store.step
 
     def interrupted(now: float, events: Any) -> Any:
-        press()
+        send_sigint()
         return step(now, events)
 
     callers.node.store.step = interrupted  # type: ignore[method-assign]
@@ -48,11 +48,9 @@ def test_a_step_comes_to_its_end(callers: CallerThreads) -> None:
     assert callers.call(DURABLE)
 
 
-@pytest.mark.parametrize("number", [signal.SIGALRM, signal.SIGINT])
-def test_what_a_handler_of_the_program_raises_ends_the_call_and_not_the_node(
-    callers: CallerThreads, number: int
-) -> None:
-    """Time limits do so. A handler that only takes note ends nothing."""
+@pytest.mark.parametrize("signum", [signal.SIGALRM, signal.SIGINT])
+def test_signal_handler_exception_cancels_call_but_not_node(callers: CallerThreads, signum: int) -> None:
+    """Timeouts are often implemented by such handlers. A handler that does not raise cancels nothing."""
     raised: list[Exception] = []
     step = callers.node.store.step
 
@@ -60,14 +58,14 @@ def test_what_a_handler_of_the_program_raises_ends_the_call_and_not_the_node(
         for each in raised:
             raise each
 
-    def rung(now: float, events: Any) -> Any:
-        signal.raise_signal(number)
+    def step_with_signal(now: float, events: Any) -> Any:
+        signal.raise_signal(signum)
         return step(now, events)
 
     assert callers.call(DURABLE)
-    before = signal.signal(number, handler)  # just before the call that it is for
+    before = signal.signal(signum, handler)  # As for a timeout, this happens just before the call.
     try:
-        callers.node.store.step = rung  # type: ignore[method-assign]
+        callers.node.store.step = step_with_signal  # type: ignore[method-assign]
         assert callers.call(DURABLE)
         raised.append(TimeoutError())
         with pytest.raises(TimeoutError):
@@ -75,33 +73,33 @@ def test_what_a_handler_of_the_program_raises_ends_the_call_and_not_the_node(
         raised.clear()
         assert callers.call(DURABLE)
         restore_signals()
-        assert signal.getsignal(number) is handler
+        assert signal.getsignal(signum) is handler
     finally:
-        signal.signal(number, before)
+        signal.signal(signum, before)
 
 
-def test_a_time_limit_that_comes_too_late_ends_nothing_else(
+def test_late_timer_signal_is_not_redelivered_to_another_handler(
     callers: CallerThreads, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Who has taken it off may have set the next one, or have left its signal to the system, which ends the program."""
+    """The program may have set its next timeout by then, or restored the default action, which terminates it."""
 
-    def late(*_: Any) -> None:
+    def raise_timeout(*_: Any) -> None:
         raise TimeoutError
 
-    def ring(*_: Any) -> None:
+    def raise_alarm(*_: Any) -> None:
         signal.raise_signal(signal.SIGALRM)
 
     assert callers.call(PLAIN)
     callers.driver._next_poll_at = float("inf")
-    monkeypatch.setattr(callers.node.event_loop, "try_read", ring)
-    before = signal.signal(signal.SIGALRM, late)
+    monkeypatch.setattr(callers.node.event_loop, "try_read", raise_alarm)
+    before = signal.signal(signal.SIGALRM, raise_timeout)
     try:
         callers.driver.try_read(PLAIN)  # type: ignore[arg-type]
-        signal.signal(signal.SIGALRM, late)
+        signal.signal(signal.SIGALRM, raise_timeout)
         for timer in threading.enumerate():
             if isinstance(timer, threading.Timer):
                 timer.join()
-        with pytest.raises(TimeoutError):  # it is still on when the database is closed
+        with pytest.raises(TimeoutError):  # The handler is still installed when the database is closed.
             callers.driver.try_read(PLAIN)  # type: ignore[arg-type]
             restore_signals()
             threading.Event().wait(TIMEOUT_SECONDS)
@@ -109,96 +107,94 @@ def test_a_time_limit_that_comes_too_late_ends_nothing_else(
         signal.signal(signal.SIGALRM, before)
 
 
-def test_who_leads_does_not_wait_on(callers: CallerThreads) -> None:
+def test_interrupt_cancels_call_of_combiner(callers: CallerThreads) -> None:
     with pytest.raises(KeyboardInterrupt):
-        callers.run(press)  # it never ends
-    assert callers.was_closed(press)
+        callers.run(send_sigint)  # This coroutine never finishes.
+    assert callers.was_closed(send_sigint)
     assert callers.call(DURABLE)
 
 
-def test_who_is_led_does_not_wait_on(callers: CallerThreads) -> None:
-    held, waiting = callers.start_blocked(), BlockedCoroutine(callers.node)
+def test_interrupt_cancels_call_of_waiting_thread(callers: CallerThreads) -> None:
+    blocked, waiting = callers.start_blocked(), BlockedCoroutine(callers.node)
 
-    def press_when_it_waits() -> None:
+    def interrupt_once_waiting() -> None:
         assert waiting.started.wait(TIMEOUT_SECONDS)
-        press()
+        send_sigint()
 
-    callers.in_thread(press_when_it_waits)
+    callers.in_thread(interrupt_once_waiting)
     with pytest.raises(KeyboardInterrupt):
         callers.run(waiting)
-    assert callers.was_closed(waiting) and not callers.was_closed(held)
-    assert callers.call(PLAIN), "served by the other one"
-    held.finish()
+    assert callers.was_closed(waiting) and not callers.was_closed(blocked)
+    assert callers.call(PLAIN), "the other thread still serves calls"
+    blocked.finish()
     callers.join()
     assert callers.errors == []
 
 
-def test_a_question_that_is_answered_at_once_is_answered_before(
-    callers: CallerThreads, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_try_read_returns_before_interrupt_is_raised(callers: CallerThreads, monkeypatch: pytest.MonkeyPatch) -> None:
     assert callers.call(PLAIN)
     callers.driver._next_poll_at = float("inf")
-    ask = callers.node.event_loop.try_read
-    monkeypatch.setattr(callers.node.event_loop, "try_read", lambda *wish: press() or ask(*wish))  # type: ignore[func-returns-value]
+    try_read = callers.node.event_loop.try_read
+    monkeypatch.setattr(callers.node.event_loop, "try_read", lambda *args: send_sigint() or try_read(*args))  # type: ignore[func-returns-value]
     assert callers.driver.try_read(PLAIN) == PLAIN  # type: ignore[arg-type]
     with pytest.raises(KeyboardInterrupt):
         threading.Event().wait(TIMEOUT_SECONDS)
 
 
-def test_outside_of_calls_it_comes_at_once(callers: CallerThreads) -> None:
+def test_interrupt_outside_call_is_immediate(callers: CallerThreads) -> None:
     with pytest.raises(KeyboardInterrupt):
-        press()
+        send_sigint()
 
 
-def test_it_is_not_lost_in_the_middle_of_coding(callers: CallerThreads) -> None:
-    class Asked(tuple[int, ...]):
+def test_interrupt_inside_codec_is_not_lost(callers: CallerThreads) -> None:
+    class InterruptingTuple(tuple[int, ...]):
         @property
         def __class__(self) -> type:  # type: ignore[override]
-            press()
+            send_sigint()
             return tuple
 
     with pytest.raises(KeyboardInterrupt):
-        assert encode_plain(Asked((1,))) == encode_plain((1,))
+        assert encode_plain(InterruptingTuple((1,))) == encode_plain((1,))
         threading.Event().wait(TIMEOUT_SECONDS)
 
 
-def test_it_is_not_lost_where_python_drops_what_is_raised(callers: CallerThreads) -> None:
-    class Ending:
+def test_interrupt_inside_finalizer_is_not_lost(callers: CallerThreads) -> None:
+    class InterruptingFinalizer:
         def __del__(self) -> None:
-            press()
+            send_sigint()
 
-    class Iterating:
-        def __bool__(self) -> bool:  # asked when a member has ended
-            press()
+    class InterruptingFlag:
+        def __bool__(self) -> bool:  # WeakSet calls this when a member is collected.
+            send_sigint()
             return False
 
-    def end_a_member() -> None:
-        member, members = Iterating(), WeakSet[Iterating]()
+    def collect_weakset_member() -> None:
+        member, members = InterruptingFlag(), WeakSet[InterruptingFlag]()
         members.add(member)
-        vars(members)["_iterating"] = Iterating()
+        vars(members)["_iterating"] = InterruptingFlag()
 
-    for end in (Ending, end_a_member):
+    for finalize in (InterruptingFinalizer, collect_weakset_member):
         with pytest.raises(KeyboardInterrupt):
-            end()
+            finalize()
             threading.Event().wait(TIMEOUT_SECONDS)
     assert callers.call(DURABLE)
 
 
-def test_it_is_ours_from_the_first_call_whoever_sets_it_meanwhile(callers: CallerThreads) -> None:
-    """A notebook sets Python's own handler before each cell; a database that is closed leaves it to the others, too."""
+def test_each_call_reinstalls_deferring_handler(callers: CallerThreads) -> None:
+    """A notebook installs Python's handler before each cell, and closing another database restores it too."""
     assert callers.call(DURABLE)
-    ours = signal.getsignal(signal.SIGINT)
-    assert ours is not DEFAULT_INT_HANDLER
+    deferring_handler = signal.getsignal(signal.SIGINT)
+    assert deferring_handler is not DEFAULT_INT_HANDLER
     signal.signal(signal.SIGINT, DEFAULT_INT_HANDLER)
     assert callers.call(DURABLE)
-    assert signal.getsignal(signal.SIGINT) is ours
+    assert signal.getsignal(signal.SIGINT) is deferring_handler
     restore_signals()
     assert signal.getsignal(signal.SIGINT) is DEFAULT_INT_HANDLER
     assert callers.call(DURABLE)
-    assert signal.getsignal(signal.SIGINT) is ours
+    assert signal.getsignal(signal.SIGINT) is deferring_handler
 
 
-def test_a_handler_of_the_program_stays(callers: CallerThreads) -> None:
+def test_ignored_sigint_stays_ignored(callers: CallerThreads) -> None:
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     assert callers.call(DURABLE)
     restore_signals()
@@ -206,22 +202,22 @@ def test_a_handler_of_the_program_stays(callers: CallerThreads) -> None:
     signal.signal(signal.SIGINT, DEFAULT_INT_HANDLER)
 
 
-def test_trio_has_its_own_all_the_same(callers: CallerThreads) -> None:
-    """Without it an interrupt would come in the middle of trio, and of asyncio likewise."""
+def test_trio_and_asyncio_still_install_their_handlers(callers: CallerThreads) -> None:
+    """Without its own handler, trio or asyncio could be interrupted in the middle of its internals."""
     assert callers.call(DURABLE)
-    ours = signal.getsignal(signal.SIGINT)
+    deferring_handler = signal.getsignal(signal.SIGINT)
 
     async def main() -> None:
-        found = signal.getsignal(signal.SIGINT)
-        assert found is not ours and callers.call(DURABLE)
-        assert signal.getsignal(signal.SIGINT) is found
+        loop_handler = signal.getsignal(signal.SIGINT)
+        assert loop_handler is not deferring_handler and callers.call(DURABLE)
+        assert signal.getsignal(signal.SIGINT) is loop_handler
 
     for run in (trio.run, lambda main: asyncio.run(main())):
         run(main)
-        assert signal.getsignal(signal.SIGINT) is ours
+        assert signal.getsignal(signal.SIGINT) is deferring_handler
 
 
-def test_other_threads_leave_it_alone(callers: CallerThreads) -> None:
+def test_other_threads_do_not_change_handler(callers: CallerThreads) -> None:
     signal.signal(signal.SIGINT, DEFAULT_INT_HANDLER)
     callers.in_thread(lambda: callers.call(DURABLE))
     callers.join()
@@ -229,43 +225,43 @@ def test_other_threads_leave_it_alone(callers: CallerThreads) -> None:
     assert signal.getsignal(signal.SIGINT) is DEFAULT_INT_HANDLER
 
 
-def test_a_call_within_a_call_is_refused(callers: CallerThreads) -> None:
-    def uses(done: DoneCallback) -> None:
-        with pytest.raises(RuntimeError, match="in the middle of one of its own calls"):
+def test_reentrant_call_is_rejected(callers: CallerThreads) -> None:
+    def call_reentrantly(done: DoneCallback) -> None:
+        with pytest.raises(RuntimeError, match="during another of its calls"):
             callers.call(PLAIN)
-        done("it goes on", None)
+        done("finished", None)
 
-    assert callers.run(uses) == "it goes on"
-    held = callers.start_blocked()
-    assert callers.call(DURABLE), "another thread's call is none of its own"
-    held.finish()
+    assert callers.run(call_reentrantly) == "finished"
+    blocked = callers.start_blocked()
+    assert callers.call(DURABLE), "a call in another thread does not make this one reentrant"
+    blocked.finish()
 
 
-def test_what_is_closed_within_a_call_is_closed_after_it(callers: CallerThreads) -> None:
+def test_close_during_call_takes_effect_after_it(callers: CallerThreads) -> None:
     closed = threading.Event()
 
-    def closes(done: DoneCallback) -> None:
+    def close_driver(done: DoneCallback) -> None:
         callers.driver.close(closed.set)
-        assert not closed.is_set(), "not in the middle of the call"
-        done("it comes to its end", None)
+        assert not closed.is_set(), "the driver must not close during the call"
+        done("finished", None)
 
-    assert callers.run(closes) == "it comes to its end"
+    assert callers.run(close_driver) == "finished"
     assert closed.wait(TIMEOUT_SECONDS)
     with pytest.raises(NodeError, match="closed"):
         callers.call(PLAIN)
 
 
-def test_the_daemon_does_not_wait_for_itself_either(callers: CallerThreads) -> None:
-    """Python ends an object's life in whichever thread it is."""
-    step, refused = callers.node.store.step, threading.Event()
+def test_reentrant_call_on_daemon_thread_is_rejected(callers: CallerThreads) -> None:
+    """A finalizer can run on any thread, including the daemon."""
+    step, rejected = callers.node.store.step, threading.Event()
 
-    def ends_a_life(now: float, events: Any) -> Any:
-        with pytest.raises(RuntimeError, match="in the middle of one of its own calls"):
+    def step_with_finalizer(now: float, events: Any) -> Any:
+        with pytest.raises(RuntimeError, match="during another of its calls"):
             callers.call(PLAIN)
-        refused.set()
+        rejected.set()
         return step(now, events)
 
-    callers.node.store.step = ends_a_life  # type: ignore[method-assign]
+    callers.node.store.step = step_with_finalizer  # type: ignore[method-assign]
     callers.driver.start()
     callers.node.event_loop.notify(request_frame(99, PLAIN))
-    assert refused.wait(TIMEOUT_SECONDS)
+    assert rejected.wait(TIMEOUT_SECONDS)

@@ -1,20 +1,20 @@
-"""`SpanSet` against a plain set of keys."""
+"""Tests of `SpanSet` against a plain set of keys."""
 
 from hypothesis import given
-from hypothesis import strategies as some
+from hypothesis import strategies as st
 
 from argosy.node.base.spans import SpanSet
 
 KEYS = [bytes([number]) for number in range(12)]
-SPANS = some.tuples(some.sampled_from(KEYS), some.sampled_from(KEYS))
+SPANS = st.tuples(st.sampled_from(KEYS), st.sampled_from(KEYS))
 
 
 def keys_of(spans):
     return {key for key in KEYS for start, end in spans if start <= key < end}
 
 
-@given(some.lists(SPANS), SPANS.filter(lambda span: span[0] < span[1]))
-def test_a_span_set_holds_exactly_the_keys_that_were_added(added, window):
+@given(st.lists(SPANS), SPANS.filter(lambda span: span[0] < span[1]))
+def test_span_set_holds_exactly_the_added_keys(added, window):
     spans = SpanSet()
     for span in added:
         spans.add(*span)

@@ -1,4 +1,4 @@
-"""The blocking driver: calling threads turn the engine, one at a time, and serve each other."""
+"""Tests of the blocking driver: calling threads take turns as the combiner, which runs the event loop for all."""
 
 import threading
 from collections.abc import Callable, Iterator
@@ -15,28 +15,28 @@ from tests.node.support.fake_node import BREAK, DURABLE, PLAIN, STOP, request_fr
 
 @pytest.fixture
 def callers() -> Iterator[CallerThreads]:
-    made = CallerThreads()
-    yield made
-    made.close()
+    callers = CallerThreads()
+    yield callers
+    callers.close()
 
 
-def test_a_caller_alone_is_served_in_its_own_thread(callers: CallerThreads) -> None:
+def test_sole_caller_runs_loop_in_own_thread(callers: CallerThreads) -> None:
     threads = set()
     step = callers.node.store.step
 
-    def seen(now: float, events: Any) -> Any:
+    def observed_step(now: float, events: Any) -> Any:
         threads.add(threading.current_thread())
         return step(now, events)
 
-    callers.node.store.step = seen  # type: ignore[method-assign]
+    callers.node.store.step = observed_step  # type: ignore[method-assign]
     assert callers.call(PLAIN)
     assert callers.call(DURABLE)
     assert threads == {threading.current_thread()}
 
 
-def test_a_caller_that_has_been_alone_for_a_while_writes_the_journal_itself(callers: CallerThreads) -> None:
+def test_sole_caller_writes_log_inline_after_delay(callers: CallerThreads) -> None:
     assert callers.call(DURABLE)
-    assert not callers.node.log_store.writers, "another thread may have called a moment ago"
+    assert not callers.node.log_store.writers, "another thread may have called recently, so the write is not inline"
     callers.driver._sole_caller_at = 0.0
     assert callers.call(DURABLE)
     assert callers.node.log_store.writers == [threading.get_ident()]
@@ -47,7 +47,7 @@ def test_a_caller_that_has_been_alone_for_a_while_writes_the_journal_itself(call
 
 
 @pytest.mark.parametrize("started", [False, True])
-def test_many_threads_are_all_served(callers: CallerThreads, started: bool) -> None:
+def test_concurrent_callers_are_all_served(callers: CallerThreads, started: bool) -> None:
     if started:
         callers.driver.start()
 
@@ -63,34 +63,34 @@ def test_many_threads_are_all_served(callers: CallerThreads, started: bool) -> N
     assert len(callers.node.replies) == 300
 
 
-def test_who_waits_is_combined_by_who_leads(callers: CallerThreads) -> None:
-    """The leader waits for a flow that does not end; what it serves meanwhile is served in its thread."""
-    held = callers.start_blocked()
+def test_combiner_serves_waiting_callers(callers: CallerThreads) -> None:
+    """The combiner waits for a blocked coroutine, and meanwhile runs the other calls in its thread."""
+    blocked = callers.start_blocked()
     assert callers.call(DURABLE)
     assert callers.call(PLAIN)
-    held.finish()
+    blocked.finish()
     callers.join()
     assert callers.errors == []
 
 
-def test_a_leader_that_is_done_hands_over(callers: CallerThreads) -> None:
-    """The second caller takes over while it waits for something that only its own turns bring."""
+def test_finished_combiner_hands_off_to_waiting_caller(callers: CallerThreads) -> None:
+    """The second caller must take over, because its coroutine can finish only if some thread runs the loop."""
     first, second = callers.start_blocked(), callers.start_blocked()
     first.finish()
     callers.threads[0].join(TIMEOUT_SECONDS)
-    assert callers.call(DURABLE), "served by the second"
+    assert callers.call(DURABLE), "the second caller is the combiner"
     second.finish()
     callers.join()
     assert callers.errors == []
 
 
-def test_a_flow_that_needs_no_wait_takes_no_turn_but_one_now_and_then(callers: CallerThreads) -> None:
-    """So that a thread that only asks what is known does not keep the node from its sockets and timers."""
-    engine = callers.node.event_loop
-    engine.notify(request_frame(99, PLAIN))
+def test_non_waiting_coroutine_runs_loop_only_when_poll_is_due(callers: CallerThreads) -> None:
+    """The periodic poll keeps a thread that only reads locally from starving the node's sockets and timers."""
+    event_loop = callers.node.event_loop
+    event_loop.notify(request_frame(99, PLAIN))
     assert callers.run(lambda done: done(7, None)) == 7
     assert callers.node.replies == {99: PLAIN}
-    engine.notify(request_frame(100, PLAIN))
+    event_loop.notify(request_frame(100, PLAIN))
     callers.driver._next_poll_at = float("inf")
     assert callers.run(lambda done: done(8, None)) == 8
     assert 100 not in callers.node.replies
@@ -99,69 +99,69 @@ def test_a_flow_that_needs_no_wait_takes_no_turn_but_one_now_and_then(callers: C
     assert 100 in callers.node.replies and callers.driver._next_poll_at > 0.0
 
 
-def asked(callers: CallerThreads, wish: bytes = PLAIN) -> Any:
-    return callers.driver.try_read(wish)  # type: ignore[arg-type]
+def try_read(callers: CallerThreads, instruction: bytes = PLAIN) -> Any:
+    return callers.driver.try_read(instruction)  # type: ignore[arg-type]
 
 
-def test_a_caller_alone_is_told_at_once_what_is_known(callers: CallerThreads) -> None:
-    assert asked(callers) is None, "nobody knows this thread"
+def test_try_read_answers_sole_caller_until_poll_is_due(callers: CallerThreads) -> None:
+    assert try_read(callers) is None, "this thread has not made a call yet"
     assert callers.call(PLAIN)
     callers.driver._next_poll_at = float("inf")
-    assert asked(callers) == asked(callers) == PLAIN
+    assert try_read(callers) == try_read(callers) == PLAIN
     callers.driver._next_poll_at = 0.0
-    assert asked(callers) is None, "a look at the sockets is due"
+    assert try_read(callers) is None, "a poll of the sockets is due"
 
 
-def test_nobody_is_told_anything_at_once_while_another_thread_leads(callers: CallerThreads) -> None:
-    held = callers.start_blocked()
+def test_try_read_declines_while_another_thread_combines(callers: CallerThreads) -> None:
+    blocked = callers.start_blocked()
     callers.driver._last_caller, callers.driver._next_poll_at = threading.get_ident(), float("inf")
-    assert asked(callers) is None
-    held.finish()
+    assert try_read(callers) is None
+    blocked.finish()
 
 
-def test_a_mistake_while_somebody_is_told_at_once_ends_the_node(callers: CallerThreads) -> None:
+def test_unexpected_error_in_try_read_stops_node(callers: CallerThreads) -> None:
     assert callers.call(PLAIN)
     callers.driver._next_poll_at = float("inf")
     callers.driver.start()
     with pytest.raises(ZeroDivisionError, match="a mistake"):
-        while asked(callers, BREAK) is None:
-            """The daemon takes a turn."""
+        while try_read(callers, BREAK) is None:
+            """The daemon holds the lock, so try again."""
     callers.driver._daemon.join(TIMEOUT_SECONDS)
-    assert not callers.driver._daemon.is_alive(), "it is woken to see that the node has stopped"
-    assert asked(callers) is None
+    assert not callers.driver._daemon.is_alive(), "the daemon must wake up and see that the node has stopped"
+    assert try_read(callers) is None
     with pytest.raises(NodeError, match="a mistake"):
         callers.call(PLAIN)
 
 
-def test_what_a_flow_raises_is_raised_by_its_call(callers: CallerThreads) -> None:
-    def bad(done: DoneCallback) -> None:
+def test_coroutine_error_is_raised_by_its_own_call(callers: CallerThreads) -> None:
+    def failing(done: DoneCallback) -> None:
         done(None, KeyError("mine"))
 
     with pytest.raises(KeyError, match="mine"):
-        callers.run(bad)
-    held = callers.start_blocked()
+        callers.run(failing)
+    blocked = callers.start_blocked()
     with pytest.raises(KeyError, match="mine"):
-        callers.run(bad)
-    held.finish()
+        callers.run(failing)
+    blocked.finish()
     callers.join()
-    assert callers.errors == [], "the leader is not touched by it"
+    assert callers.errors == [], "the error must not reach the combiner"
     assert callers.call(PLAIN)
 
 
-def test_a_mistake_that_keeps_a_flow_from_beginning_ends_the_node(callers: CallerThreads) -> None:
-    def bad(done: DoneCallback) -> None:
+def test_error_while_starting_coroutine_stops_node(callers: CallerThreads) -> None:
+    def failing(done: DoneCallback) -> None:
         raise ZeroDivisionError("a mistake")
 
-    held = callers.start_blocked()
+    blocked = callers.start_blocked()
     with pytest.raises(ZeroDivisionError, match="a mistake"):
-        callers.run(bad)
+        callers.run(failing)
     callers.join()
     assert [type(error) for error in callers.errors] == [NodeError]
     with pytest.raises(NodeError, match="a mistake"):
-        callers.run(held)
+        callers.run(blocked)
 
 
-def test_an_interrupt_while_a_flow_begins_ends_the_node_and_frees_the_lock(callers: CallerThreads) -> None:
+def test_interrupt_while_starting_coroutine_stops_node_and_releases_lock(callers: CallerThreads) -> None:
     def interrupted(done: DoneCallback) -> None:
         raise KeyboardInterrupt
 
@@ -172,32 +172,32 @@ def test_an_interrupt_while_a_flow_begins_ends_the_node_and_frees_the_lock(calle
         callers.call(PLAIN)
 
 
-def test_the_daemon_turns_when_something_is_due(callers: CallerThreads) -> None:
-    due, came = threading.Event(), threading.Event()
-    host = callers.node.store
-    step = host.step
+def test_daemon_runs_loop_for_events_and_timers(callers: CallerThreads) -> None:
+    due, synced = threading.Event(), threading.Event()
+    store = callers.node.store
+    step = store.step
 
-    def seen(now: float, events: Any) -> Any:
-        if host.wake_at <= now:
+    def observed_step(now: float, events: Any) -> Any:
+        if store.wake_at <= now:
             due.set()
         if any(isinstance(each, LogSynced) for each in events):
-            came.set()
+            synced.set()
         return step(now, events)
 
-    host.step = seen  # type: ignore[method-assign]
+    store.step = observed_step  # type: ignore[method-assign]
     callers.driver.start()
     callers.node.event_loop.notify(request_frame(1, DURABLE))
-    assert came.wait(TIMEOUT_SECONDS), "by the journal"
+    assert synced.wait(TIMEOUT_SECONDS), "the log store wakes the daemon"
 
-    def sooner(done: DoneCallback) -> None:
-        host.wake_at = callers.node.event_loop.clock.now() + 0.01
+    def set_earlier_deadline(done: DoneCallback) -> None:
+        store.wake_at = callers.node.event_loop.clock.now() + 0.01
         done(True, None)
 
-    assert callers.run(sooner)
-    assert due.wait(TIMEOUT_SECONDS), "by the clock, though the daemon slept for longer"
+    assert callers.run(set_earlier_deadline)
+    assert due.wait(TIMEOUT_SECONDS), "the timer wakes the daemon, although it had planned a longer sleep"
 
 
-def test_a_node_that_stops_ends_every_call(callers: CallerThreads) -> None:
+def test_stopped_node_fails_every_call(callers: CallerThreads) -> None:
     callers.driver.start()
     callers.start_blocked()
     with pytest.raises(NodeError, match="told to stop"):
@@ -208,14 +208,14 @@ def test_a_node_that_stops_ends_every_call(callers: CallerThreads) -> None:
         callers.call(PLAIN)
 
 
-def test_a_mistake_in_the_host_ends_the_node(callers: CallerThreads) -> None:
+def test_unexpected_error_in_store_stops_node(callers: CallerThreads) -> None:
     with pytest.raises(ZeroDivisionError):
         callers.call(BREAK)
-    with pytest.raises(NodeError, match="within a turn"):
+    with pytest.raises(NodeError, match="after an unexpected error"):
         callers.call(PLAIN)
 
 
-def test_a_mistake_under_the_daemon_ends_the_node(callers: CallerThreads) -> None:
+def test_stop_on_daemon_thread_fails_later_calls(callers: CallerThreads) -> None:
     callers.driver.start()
     callers.node.event_loop.notify(request_frame(1, STOP))
     callers.driver._daemon.join(TIMEOUT_SECONDS)
@@ -223,7 +223,7 @@ def test_a_mistake_under_the_daemon_ends_the_node(callers: CallerThreads) -> Non
         callers.call(PLAIN)
 
 
-def test_close_ends_who_waits(callers: CallerThreads) -> None:
+def test_close_fails_waiting_calls(callers: CallerThreads) -> None:
     callers.driver.start()
     callers.start_blocked()
     callers.in_thread(lambda: callers.run(lambda done: None))
@@ -234,29 +234,29 @@ def test_close_ends_who_waits(callers: CallerThreads) -> None:
         callers.call(PLAIN)
 
 
-def test_close_does_not_wait_until_all_is_done(callers: CallerThreads) -> None:
-    """Others may ask for more than a node can do."""
-    engine, host, closed = callers.node.event_loop, callers.node.store, callers.driver._closed
-    step, begun, late = host.step, threading.Event(), []
+def test_close_does_not_wait_for_idle_loop(callers: CallerThreads) -> None:
+    """Requests may arrive faster than the node can serve them, so the loop may never be idle."""
+    event_loop, store, closed = callers.node.event_loop, callers.node.store, callers.driver._closed
+    step, step_started, late = store.step, threading.Event(), []
 
     def busy(now: float, events: Any) -> Any:
-        begun.set()
+        step_started.set()
         if closed.is_set():
             late.append(now)
         if len(late) < 1000:
-            engine.notify(request_frame(1, PLAIN))
+            event_loop.notify(request_frame(1, PLAIN))
         return step(now, events)
 
-    host.step = busy  # type: ignore[method-assign]
-    engine.notify(request_frame(1, PLAIN))
+    store.step = busy  # type: ignore[method-assign]
+    event_loop.notify(request_frame(1, PLAIN))
     callers.driver.start()
-    assert begun.wait(TIMEOUT_SECONDS)
+    assert step_started.wait(TIMEOUT_SECONDS)
     callers.driver.close()
     assert len(late) < 3
 
 
-class Gate:
-    """A gate whose first wait is interrupted, as Ctrl-C would: before it opens or (`late`) just after."""
+class InterruptedWakeup:
+    """A wakeup lock whose untimed wait is interrupted as by Ctrl-C: before its release or, with `late`, just after."""
 
     def __init__(self, real: threading.Lock, late: bool) -> None:
         self._real = real
@@ -271,28 +271,28 @@ class Gate:
 
 
 @pytest.mark.parametrize("late", [False, True])
-def test_an_interrupted_wait_gives_up_and_leaves_the_others_served(callers: CallerThreads, late: bool) -> None:
-    held, waiting = callers.start_blocked(), BlockedCoroutine(callers.node)
+def test_interrupted_waiter_is_cancelled_and_others_are_served(callers: CallerThreads, late: bool) -> None:
+    blocked, waiting = callers.start_blocked(), BlockedCoroutine(callers.node)
     wait = callers.driver._wait
-    callers.driver._wait = lambda call, gate: wait(call, Gate(gate, late))  # type: ignore[method-assign, arg-type]
+    callers.driver._wait = lambda call, wakeup: wait(call, InterruptedWakeup(wakeup, late))  # type: ignore[method-assign, arg-type]
 
-    def end_the_leader() -> None:
+    def finish_combiner() -> None:
         waiting.started.wait(TIMEOUT_SECONDS)
-        held.finish()
+        blocked.finish()
 
-    if late:  # else the leader goes on leading, and lets the call go
-        callers.in_thread(end_the_leader)
+    if late:  # Otherwise the combiner keeps running, and releases the cancelled call.
+        callers.in_thread(finish_combiner)
     with pytest.raises(KeyboardInterrupt):
         callers.run(waiting)
     callers.driver._wait = wait  # type: ignore[method-assign]
     assert callers.was_closed(waiting)
-    held.finish()
+    blocked.finish()
     waiting.started.set()
     callers.join()
     assert callers.call(PLAIN)
 
 
-def test_an_interrupted_wait_for_something_to_happen_leaves_the_node_as_it_is(
+def test_interrupt_during_idle_wait_leaves_node_running(
     callers: CallerThreads, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def interrupted(_: float) -> None:
@@ -305,8 +305,8 @@ def test_an_interrupted_wait_for_something_to_happen_leaves_the_node_as_it_is(
     assert callers.call(DURABLE)
 
 
-class Lock:
-    """The driver's lock, which lets something happen just before it is released for the first time."""
+class HookedLock:
+    """A wrapper of the driver's lock that runs a callback just before the first release."""
 
     def __init__(self, real: threading.Lock, before: Callable[[], object]) -> None:
         self._real = real
@@ -326,24 +326,24 @@ class Lock:
         self._real.release()
 
 
-@pytest.mark.parametrize(("act", "replies"), [(lambda callers: callers.call(PLAIN), 3), (asked, 2)])
-def test_who_comes_while_the_leader_leaves_is_not_forgotten(
+@pytest.mark.parametrize(("act", "replies"), [(lambda callers: callers.call(PLAIN), 3), (try_read, 2)])
+def test_call_arriving_during_lock_release_is_served(
     callers: CallerThreads, act: Callable[[CallerThreads], Any], replies: int
 ) -> None:
-    waits, wait = threading.Event(), callers.driver._wait
+    is_waiting, wait = threading.Event(), callers.driver._wait
 
-    def told(call: Any, gate: Any) -> None:
-        waits.set()
-        wait(call, gate)
+    def observed_wait(call: Any, wakeup: Any) -> None:
+        is_waiting.set()
+        wait(call, wakeup)
 
-    def another_comes() -> None:
+    def start_another_call() -> None:
         callers.in_thread(lambda: callers.call(DURABLE))
-        assert waits.wait(TIMEOUT_SECONDS)
+        assert is_waiting.wait(TIMEOUT_SECONDS)
 
-    callers.driver._wait = told  # type: ignore[method-assign]
+    callers.driver._wait = observed_wait  # type: ignore[method-assign]
     assert callers.call(PLAIN)
     callers.driver._next_poll_at = float("inf")
-    callers.driver._lock = Lock(callers.driver._lock, another_comes)  # type: ignore[assignment]
+    callers.driver._lock = HookedLock(callers.driver._lock, start_another_call)  # type: ignore[assignment]
     assert act(callers)
     callers.join()
     assert callers.errors == [] and len(callers.node.replies) == replies

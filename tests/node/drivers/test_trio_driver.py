@@ -1,4 +1,4 @@
-"""The trio driver: one task turns the engine; callers in other tasks are answered without tasks of their own."""
+"""Tests of the trio driver: one task runs the event loop, and requests need no tasks of their own."""
 
 from collections.abc import Iterator
 from types import SimpleNamespace
@@ -7,7 +7,7 @@ import pytest
 import trio
 import trio.testing
 
-from argosy.node.drivers import trio as driver_module
+from argosy.node.drivers import trio as trio_driver
 from argosy.node.drivers.trio import TrioDriver
 from argosy.node.protocol.events import FrameKind, LogSynced
 from tests.node.support.fake_node import DURABLE, PLAIN, STOP, FakeNode, request_frame
@@ -16,43 +16,43 @@ from tests.node.support.loopback import LoopbackNetwork, client_hello
 
 @pytest.fixture
 def node() -> Iterator[FakeNode]:
-    made = FakeNode()
-    yield made
-    made.close()
+    node = FakeNode()
+    yield node
+    node.close()
 
 
-async def replied(node: FakeNode, copy: int) -> bytes:
+async def wait_for_reply(node: FakeNode, request_id: int) -> bytes:
     with trio.fail_after(60):
-        while copy not in node.replies:
+        while request_id not in node.replies:
             await trio.lowlevel.checkpoint()
-    return node.replies[copy]
+    return node.replies[request_id]
 
 
-async def test_requests_are_answered_while_others_wait(node: FakeNode) -> None:
+async def test_driver_task_answers_requests(node: FakeNode) -> None:
     driver = TrioDriver(node.event_loop)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(driver.run)
         await trio.testing.wait_all_tasks_blocked()
         node.event_loop.notify(request_frame(1, PLAIN))
         node.event_loop.notify(request_frame(2, DURABLE))
-        assert await replied(node, 1) == PLAIN
-        assert await replied(node, 2) == DURABLE
+        assert await wait_for_reply(node, 1) == PLAIN
+        assert await wait_for_reply(node, 2) == DURABLE
         nursery.cancel_scope.cancel()
     assert node.event_loop.stop_reason is None
 
 
-async def test_a_step_answers_within_the_calling_task(node: FakeNode) -> None:
+async def test_step_answers_within_calling_task(node: FakeNode) -> None:
     driver = TrioDriver(node.event_loop)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(driver.run)
         await trio.testing.wait_all_tasks_blocked()
         node.submit(1, PLAIN)
         driver.step()
-        assert node.replies == {1: PLAIN}, "no task was changed"
+        assert node.replies == {1: PLAIN}, "the reply needs no task switch"
         nursery.cancel_scope.cancel()
 
 
-async def test_an_earlier_deadline_wakes_the_waiting_task(node: FakeNode) -> None:
+async def test_earlier_deadline_wakes_driver_task(node: FakeNode) -> None:
     driver = TrioDriver(node.event_loop)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(driver.run)
@@ -66,29 +66,29 @@ async def test_an_earlier_deadline_wakes_the_waiting_task(node: FakeNode) -> Non
         nursery.cancel_scope.cancel()
 
 
-async def test_a_slow_disk_is_left_to_the_journals_thread(node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
-    """It took 2 s for a record, which is a quarter of 8 s; and there was credit for 1 s of them."""
-    now, waited = [100.0], []
+async def test_slow_disk_is_left_to_log_store_thread(node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    """One write takes 2 s, which is the disk's share of 8 s. The initial credit covers 1 s of those."""
+    now, inline_write_times = [100.0], []
 
-    def write_kept() -> LogSynced:
-        waited.append(now[0])
+    def slow_write() -> LogSynced:
+        inline_write_times.append(now[0])
         now[0] += 2.0
         return LogSynced(node.log_store.staged_sequence)
 
-    monkeypatch.setattr(node.log_store, "write_staged", write_kept)
+    monkeypatch.setattr(node.log_store, "write_staged", slow_write)
     node.event_loop.clock = SimpleNamespace(now=lambda: now[0])
     async with trio.open_nursery() as nursery:
         nursery.start_soon(TrioDriver(node.event_loop, exclusive=True).run)
-        for copy in range(1, 40):
-            node.event_loop.notify(request_frame(copy, DURABLE))
-            await replied(node, copy)
+        for request_id in range(1, 40):
+            node.event_loop.notify(request_frame(request_id, DURABLE))
+            await wait_for_reply(node, request_id)
             now[0] += 0.25
         nursery.cancel_scope.cancel()
-    assert waited[0] == 100.0 and 107.0 <= waited[1] <= 108.0, waited
+    assert inline_write_times[0] == 100.0 and 107.0 <= inline_write_times[1] <= 108.0, inline_write_times
 
 
-async def test_a_due_host_does_not_starve_other_tasks(node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(driver_module, "TIME_SLICE_SECONDS", 0.0)
+async def test_busy_store_does_not_starve_other_tasks(node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(trio_driver, "TIME_SLICE_SECONDS", 0.0)
     monkeypatch.setattr(type(node.store), "wake_at", property(lambda _: 0.0, lambda _, __: None), raising=False)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(TrioDriver(node.event_loop).run)
@@ -98,7 +98,7 @@ async def test_a_due_host_does_not_starve_other_tasks(node: FakeNode, monkeypatc
     assert len(node.store.steps) > 10
 
 
-async def test_it_ends_when_the_node_stops(node: FakeNode) -> None:
+async def test_driver_task_ends_when_node_stops(node: FakeNode) -> None:
     with trio.fail_after(60):
         async with trio.open_nursery() as nursery:
             nursery.start_soon(TrioDriver(node.event_loop).run)
@@ -107,7 +107,7 @@ async def test_it_ends_when_the_node_stops(node: FakeNode) -> None:
     assert node.event_loop.stop_reason == "told to stop"
 
 
-async def test_a_step_that_stops_the_node_ends_the_task(node: FakeNode) -> None:
+async def test_step_that_stops_node_ends_driver_task(node: FakeNode) -> None:
     driver = TrioDriver(node.event_loop)
     with trio.fail_after(60):
         async with trio.open_nursery() as nursery:
@@ -117,22 +117,22 @@ async def test_a_step_that_stops_the_node_ends_the_task(node: FakeNode) -> None:
             driver.step()
 
 
-@pytest.mark.parametrize("alone", [False, True])
-async def test_clients_are_served_over_sockets_and_other_tasks_have_their_turns(node: FakeNode, alone: bool) -> None:
-    wired = LoopbackNetwork()
-    clients = [wired.add_endpoint(client_hello()) for _ in range(3)]
+@pytest.mark.parametrize("exclusive", [False, True])
+async def test_socket_clients_are_served_while_other_tasks_run(node: FakeNode, exclusive: bool) -> None:
+    network = LoopbackNetwork()
+    clients = [network.add_endpoint(client_hello()) for _ in range(3)]
     address = node.transport.listen("127.0.0.1:0")
-    links = [client.transport.dial(1, address, wired.now) for client in clients]
+    conn_ids = [client.transport.dial(1, address, network.now) for client in clients]
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(TrioDriver(node.event_loop, alone).run)
+        nursery.start_soon(TrioDriver(node.event_loop, exclusive).run)
         with trio.fail_after(60):
             while not all(client.connections() for client in clients):
-                wired.poll()
+                network.poll()
                 await trio.lowlevel.checkpoint()
-            for client, link in zip(clients, links, strict=True):
-                client.transport.send(link, FrameKind.REQUESTS, ((1, 0, 0, PLAIN), (2, 0, 0, DURABLE)))
+            for client, conn_id in zip(clients, conn_ids, strict=True):
+                client.transport.send(conn_id, FrameKind.REQUESTS, ((1, 0, 0, PLAIN), (2, 0, 0, DURABLE)))
             while not all(len(client.payloads(FrameKind.REPLIES)) == 2 for client in clients):
-                wired.poll()
+                network.poll()
                 await trio.lowlevel.checkpoint()
         nursery.cancel_scope.cancel()
-    wired.close()
+    network.close()

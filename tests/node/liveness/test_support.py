@@ -1,4 +1,7 @@
-"""Support between nodes, rule by rule: promises, stretches, lapses, quiet times, one-way cuts, sleepers' sums."""
+"""Tests of support between nodes, rule by rule: grants, epochs, withdrawal, restarts, one-way partitions, checksums.
+
+The rule numbers in the test names refer to docs/internals/lease-protocol.md.
+"""
 
 import pytest
 
@@ -21,376 +24,383 @@ SETTINGS = NodeSettings(support_seconds=0.7, support_interval_seconds=0.2, clock
 LEASE_SECONDS = 0.7 * 0.95 / 1.05
 
 
-class Station:
-    """A node: its support, its own clock (`ahead` of the world's), what it told its groups."""
+class SupportNode:
+    """A node's support manager, its clock offset from the test's time, and the inputs that it gave its groups."""
 
-    def __init__(self, node: int, life: int, ahead: float, now: float, restarted: bool = False) -> None:
+    def __init__(self, node: int, incarnation: int, clock_offset: float, now: float, restarted: bool = False) -> None:
         self.node = node
-        self.life = life
-        self.ahead = ahead
+        self.incarnation = incarnation
+        self.clock_offset = clock_offset
         self.table = SupportTable()
-        self.support = SupportManager(node, life, SETTINGS, self.table, now + ahead, restarted)
+        self.support = SupportManager(node, incarnation, SETTINGS, self.table, now + clock_offset, restarted)
         self.inputs: list[SupportInput] = []
 
 
 class Pair:
-    """Nodes 1 and 2 and the two ways between them. A message takes no time unless its way is cut."""
+    """Nodes 1 and 2, with a network that delivers instantly unless a direction is cut or `hold` is set."""
 
     def __init__(self) -> None:
         self.now = 0.0
-        self.stations = {1: Station(1, 1, 1000.0, 0.0), 2: Station(2, 1, 5.0, 0.0)}
+        self.members = {1: SupportNode(1, 1, 1000.0, 0.0), 2: SupportNode(2, 1, 5.0, 0.0)}
         self.cut: set[tuple[int, int]] = set()
-        self.held: list[tuple[int, int, bytes]] = []
+        self.delayed: list[tuple[int, int, bytes]] = []
         self.hold = False
         self.sent: list[object] = []
-        for node, station in self.stations.items():
-            station.support.set_peers([1, 2])
-            assert station.support.wake_at <= self.now + station.ahead, node
+        for node, member in self.members.items():
+            member.support.set_peers([1, 2])
+            assert member.support.wake_at <= self.now + member.clock_offset, node
 
     def clock(self, node: int) -> float:
-        return self.now + self.stations[node].ahead
+        return self.now + self.members[node].clock_offset
 
-    def restart(self, node: int, life: int) -> None:
-        self.stations[node] = Station(node, life, self.stations[node].ahead, self.now, restarted=True)
-        self.stations[node].support.set_peers([1, 2])
+    def restart(self, node: int, incarnation: int) -> None:
+        self.members[node] = SupportNode(node, incarnation, self.members[node].clock_offset, self.now, restarted=True)
+        self.members[node].support.set_peers([1, 2])
 
     def deliver(self, source: int, target: int, body: bytes) -> None:
-        station = self.stations[target]
-        station.support.receive(source, decode(body), self.clock(target))
+        member = self.members[target]
+        member.support.receive(source, decode(body), self.clock(target))
         self.take_ready(target)
 
     def take_ready(self, node: int) -> None:
-        ready = self.stations[node].support.ready()
-        self.stations[node].inputs += ready.inputs
+        ready = self.members[node].support.ready()
+        self.members[node].inputs += ready.inputs
         for each in ready.inputs:
             if type(each) is SupportWithdrawn:
-                self.stations[node].support.finish_withdrawal(each.node)
+                self.members[node].support.finish_withdrawal(each.node)
         for target, message in ready.messages:
             self.sent.append(message)
             if self.hold:
-                self.held.append((node, target, encode(message)))
+                self.delayed.append((node, target, encode(message)))
             elif (node, target) not in self.cut:
                 self.deliver(node, target, encode(message))
 
-    def run(self, seconds: float, step: float = 0.05, without: int = 0) -> None:
+    def run(self, seconds: float, step: float = 0.05, skipped_node: int = 0) -> None:
         for _ in range(round(seconds / step)):
             self.now = round(self.now + step, 6)
-            for node, station in self.stations.items():
-                if node != without and station.support.wake_at <= self.clock(node):
-                    station.support.tick(self.clock(node))
+            for node, member in self.members.items():
+                if node != skipped_node and member.support.wake_at <= self.clock(node):
+                    member.support.tick(self.clock(node))
                     self.take_ready(node)
 
-    def running(self, node: int, other: int) -> bool:
-        return self.stations[node].table.is_supported_by(other, self.clock(node))
+    def is_supported(self, node: int, other: int) -> bool:
+        return self.members[node].table.is_supported_by(other, self.clock(node))
 
 
 @pytest.fixture
 def pair() -> Pair:
-    made = Pair()
-    made.run(1.0)
-    return made
+    pair = Pair()
+    pair.run(1.0)
+    return pair
 
 
-def test_two_nodes_that_share_groups_support_each_other(pair: Pair) -> None:
-    assert pair.running(1, 2) and pair.running(2, 1)
+def test_nodes_that_share_groups_support_each_other(pair: Pair) -> None:
+    assert pair.is_supported(1, 2) and pair.is_supported(2, 1)
     for node, other in ((1, 2), (2, 1)):
-        station, giver = pair.stations[node], pair.stations[other]
-        assert [type(each) for each in station.inputs] == [SupportGranted], "once, not with every grant"
-        assert station.table.supported_by[other][0] == giver.table.supporting[node] == 1 << 32 | 1
+        member, supporter = pair.members[node], pair.members[other]
+        assert [type(each) for each in member.inputs] == [SupportGranted], (
+            "groups are notified once, not for every grant"
+        )
+        assert member.table.supported_by[other][0] == supporter.table.supporting[node] == 1 << 32 | 1
     pair.run(5.0)
-    assert [type(each) for each in pair.stations[1].inputs] == [SupportGranted]
+    assert [type(each) for each in pair.members[1].inputs] == [SupportGranted]
 
 
-def test_it_costs_twenty_messages_a_second(pair: Pair) -> None:
+def test_support_costs_twenty_messages_per_second(pair: Pair) -> None:
     pair.sent.clear()
     pair.run(10.0, step=0.01)
     assert len(pair.sent) == pytest.approx(200, abs=8)
 
 
-def test_nodes_that_share_nothing_say_nothing() -> None:
+def test_nodes_without_shared_groups_send_nothing() -> None:
     pair = Pair()
-    for station in pair.stations.values():
-        station.support.set_peers([station.node])
-        station.support.tick(station.ahead)
-        assert station.support.wake_at == float("inf")
-        assert station.support.ready().messages == []
+    for member in pair.members.values():
+        member.support.set_peers([member.node])
+        member.support.tick(member.clock_offset)
+        assert member.support.wake_at == float("inf")
+        assert member.support.ready().messages == []
 
 
-def test_p1_a_promise_runs_from_the_arrival(pair: Pair) -> None:
+def test_p1_support_runs_from_request_arrival(pair: Pair) -> None:
     pair.cut = {(1, 2)}
     last = pair.now
     pair.run(0.6)
-    assert 1 in pair.stations[2].table.supporting
+    assert 1 in pair.members[2].table.supporting
     pair.run(0.2)
-    assert 1 not in pair.stations[2].table.supporting
-    assert SupportWithdrawn(1) in pair.stations[2].inputs
+    assert 1 not in pair.members[2].table.supporting
+    assert SupportWithdrawn(1) in pair.members[2].inputs
     assert pair.now - last > 0.7
 
 
-def test_p2_a_gap_begins_a_new_stretch_and_tells_the_groups_first(pair: Pair) -> None:
-    station = pair.stations[2]
-    before = station.table.supporting[1]
+def test_p2_gap_in_support_starts_new_epoch(pair: Pair) -> None:
+    member = pair.members[2]
+    before = member.table.supporting[1]
     pair.cut = {(1, 2)}
     pair.run(1.0)
     pair.cut = set()
-    station.inputs.clear()
+    member.inputs.clear()
     pair.run(1.0)
-    after = station.table.supporting[1]
+    after = member.table.supporting[1]
     assert after == before + 1
-    assert pair.stations[1].inputs[-1] == SupportGranted(2, after)
+    assert pair.members[1].inputs[-1] == SupportGranted(2, after)
 
 
-def test_p2_an_ask_that_comes_before_the_lapse_is_declared_goes_on_with_the_stretch(pair: Pair) -> None:
-    """The giver stood still: nobody here has voted meanwhile, so what was promised was kept without a gap."""
-    station = pair.stations[2]
-    station.inputs.clear()
-    before, now = station.table.supporting[1], pair.clock(2) + 2.0
-    ask = SupportRequest(1, pair.clock(1) + 2.0, 0.7, now - 0.1, 1, 0)
-    station.support.receive(1, ask, now)
-    station.support.tick(now)
-    ready = station.support.ready()
+def test_p2_request_before_withdrawal_continues_epoch(pair: Pair) -> None:
+    """The supporter was paused. None of its replicas voted meanwhile, so the support had no gap."""
+    member = pair.members[2]
+    member.inputs.clear()
+    before, now = member.table.supporting[1], pair.clock(2) + 2.0
+    request = SupportRequest(1, pair.clock(1) + 2.0, 0.7, now - 0.1, 1, 0)
+    member.support.receive(1, request, now)
+    member.support.tick(now)
+    ready = member.support.ready()
     assert ready.inputs[:1] != [SupportWithdrawn(1)]
-    assert SupportGrant(1, ask.sent_at, before) in [message for _, message in ready.messages]
-    assert station.table.supporting[1] == before
+    assert SupportGrant(1, request.sent_at, before) in [message for _, message in ready.messages]
+    assert member.table.supporting[1] == before
 
 
-def test_p2_no_stretch_begins_before_all_groups_have_been_told_of_a_lapse(pair: Pair) -> None:
-    station = pair.stations[2]
-    station.inputs.clear()
+def test_p2_new_epoch_waits_until_withdrawal_is_finished(pair: Pair) -> None:
+    member = pair.members[2]
+    member.inputs.clear()
     now = pair.clock(2) + 2.0
-    station.support.tick(now)
-    station.support.tick(now + 0.02)
-    ask = SupportRequest(1, pair.clock(1) + 2.0, 0.7, now - 0.1, 1, 0)
-    station.support.receive(1, ask, now + 0.02)
-    ready = station.support.ready()
+    member.support.tick(now)
+    member.support.tick(now + 0.02)
+    request = SupportRequest(1, pair.clock(1) + 2.0, 0.7, now - 0.1, 1, 0)
+    member.support.receive(1, request, now + 0.02)
+    ready = member.support.ready()
     assert SupportWithdrawn(1) in ready.inputs
     assert not [message for _, message in ready.messages if type(message) is SupportGrant]
-    station.support.receive(1, ask, now + 0.03)
-    assert 1 not in station.table.supporting and station.support.ready().messages == []
-    station.support.finish_withdrawal(1)
-    station.support.receive(1, ask, now + 0.04)
-    assert [message for _, message in station.support.ready().messages] == [SupportGrant(1, ask.sent_at, 1 << 32 | 2)]
+    member.support.receive(1, request, now + 0.03)
+    assert 1 not in member.table.supporting and member.support.ready().messages == []
+    member.support.finish_withdrawal(1)
+    member.support.receive(1, request, now + 0.04)
+    assert [message for _, message in member.support.ready().messages] == [
+        SupportGrant(1, request.sent_at, 1 << 32 | 2)
+    ]
 
 
-def test_p2_a_new_life_of_the_asker_begins_a_new_stretch(pair: Pair) -> None:
-    station = pair.stations[2]
-    pair.restart(1, life=2)
-    station.inputs.clear()
+def test_p2_requester_restart_starts_new_epoch(pair: Pair) -> None:
+    member = pair.members[2]
+    pair.restart(1, incarnation=2)
+    member.inputs.clear()
     pair.run(0.6)
-    assert station.inputs[0] == SupportWithdrawn(1)
-    assert station.table.supporting[1] == 1 << 32 | 2
+    assert member.inputs[0] == SupportWithdrawn(1)
+    assert member.table.supporting[1] == 1 << 32 | 2
 
 
-def test_p2_a_late_ask_of_a_former_life_is_nothing(pair: Pair) -> None:
-    pair.restart(1, life=2)
+def test_p2_request_from_earlier_incarnation_is_ignored(pair: Pair) -> None:
+    pair.restart(1, incarnation=2)
     pair.run(2.0)
-    station = pair.stations[2]
-    station.inputs.clear()
-    station.support.receive(1, SupportRequest(1, 0.0, 0.7, pair.clock(2), 1, 0), pair.clock(2))
-    ready = station.support.ready()
+    member = pair.members[2]
+    member.inputs.clear()
+    member.support.receive(1, SupportRequest(1, 0.0, 0.7, pair.clock(2), 1, 0), pair.clock(2))
+    ready = member.support.ready()
     assert ready.messages == [] and ready.inputs == []
 
 
-def test_p2_a_new_life_of_the_giver_never_repeats_a_number(pair: Pair) -> None:
-    before = pair.stations[2].table.supporting[1]
-    pair.restart(2, life=2)
+def test_p2_restarted_supporter_never_reuses_epoch(pair: Pair) -> None:
+    before = pair.members[2].table.supporting[1]
+    pair.restart(2, incarnation=2)
     pair.run(2.0)
-    after = pair.stations[2].table.supporting[1]
+    after = pair.members[2].table.supporting[1]
     assert after > before and after == 2 << 32 | 1
-    assert pair.stations[1].table.supported_by[2][0] == after
+    assert pair.members[1].table.supported_by[2][0] == after
 
 
-def test_p2_a_late_grant_of_an_earlier_stretch_is_nothing(pair: Pair) -> None:
-    pair.restart(2, life=2)
+def test_p2_grant_from_earlier_epoch_is_ignored(pair: Pair) -> None:
+    pair.restart(2, incarnation=2)
     pair.run(2.0)
-    station = pair.stations[1]
-    before, asked = station.table.supported_by[2], last_stamp(pair, 1)
-    station.support.receive(2, SupportGrant(1, asked, 1 << 32 | 1), pair.clock(1))
-    assert station.table.supported_by[2] == before
-    assert station.support.ready().inputs == []
+    member = pair.members[1]
+    before, sent_at = member.table.supported_by[2], last_sent_at(pair, 1)
+    member.support.receive(2, SupportGrant(1, sent_at, 1 << 32 | 1), pair.clock(1))
+    assert member.table.supported_by[2] == before
+    assert member.support.ready().inputs == []
 
 
-def test_p4_a_lease_is_counted_from_the_stamp_and_shortened(pair: Pair) -> None:
+def test_p4_grant_counts_from_send_time_less_clock_error(pair: Pair) -> None:
     pair.hold = True
     pair.run(0.2)
-    stamp = next(decode(body).sent_at for source, _, body in pair.held if source == 1)
-    asks, pair.held, pair.hold = pair.held, [], False
+    sent_at = next(decode(body).sent_at for source, _, body in pair.delayed if source == 1)
+    requests, pair.delayed, pair.hold = pair.delayed, [], False
     pair.now += 0.3
-    for source, target, body in asks:
+    for source, target, body in requests:
         pair.deliver(source, target, body)
-    until = pair.stations[1].table.supported_by[2][1]
-    assert until == pytest.approx(stamp + LEASE_SECONDS)
+    until = pair.members[1].table.supported_by[2][1]
+    assert until == pytest.approx(sent_at + LEASE_SECONDS)
     assert until < pair.clock(1) + 0.7 - 0.3 + 1e-9
 
 
-def last_stamp(pair: Pair, node: int) -> float:
+def last_sent_at(pair: Pair, node: int) -> float:
     return max(
         each.sent_at for each in pair.sent if type(each) is SupportRequest and (each.sent_at > 500) == (node == 1)
     )
 
 
-def test_p4_a_grant_for_another_life_of_ours_is_nothing(pair: Pair) -> None:
-    station, asked = pair.stations[1], last_stamp(pair, 1)
-    before = dict(station.table.supported_by)
-    station.support.receive(2, SupportGrant(2, asked, 1 << 32 | 2), pair.clock(1))
-    assert station.table.supported_by == before
-    station.support.receive(2, SupportGrant(1, asked, 1 << 32 | 2), pair.clock(1))
-    assert station.table.supported_by != before
+def test_p4_grant_for_other_incarnation_is_ignored(pair: Pair) -> None:
+    member, sent_at = pair.members[1], last_sent_at(pair, 1)
+    before = dict(member.table.supported_by)
+    member.support.receive(2, SupportGrant(2, sent_at, 1 << 32 | 2), pair.clock(1))
+    assert member.table.supported_by == before
+    member.support.receive(2, SupportGrant(1, sent_at, 1 << 32 | 2), pair.clock(1))
+    assert member.table.supported_by != before
 
 
 @pytest.mark.parametrize(
     "grant",
     [
-        SupportGrant(1, 2000.0, 1 << 32 | 1),  # a stamp that we never gave
+        SupportGrant(1, 2000.0, 1 << 32 | 1),  # This node never sent a request at that time.
         SupportGrant(1, float("nan"), 1 << 32 | 1),
-        SupportGrant(1, 900.0, 1 << 32 | 1),  # so late that it has run out
+        SupportGrant(1, 900.0, 1 << 32 | 1),  # The grant has expired already.
     ],
 )
-def test_p4_a_grant_that_answers_nothing_is_nothing(pair: Pair, grant: SupportGrant) -> None:
-    station = pair.stations[1]
-    before = dict(station.table.supported_by)
-    station.support.receive(2, grant, pair.clock(1))
-    assert station.table.supported_by == before
+def test_p4_unsolicited_or_expired_grant_is_ignored(pair: Pair, grant: SupportGrant) -> None:
+    member = pair.members[1]
+    before = dict(member.table.supported_by)
+    member.support.receive(2, grant, pair.clock(1))
+    assert member.table.supported_by == before
 
 
-def test_p4_within_a_stretch_an_end_never_moves_back(pair: Pair) -> None:
-    station = pair.stations[1]
-    stretch, until = station.table.supported_by[2]
-    station.support.receive(2, SupportGrant(1, until - LEASE_SECONDS - 0.05, stretch), pair.clock(1))
-    assert station.table.supported_by[2] == (stretch, until)
+def test_p4_expiry_never_decreases_within_epoch(pair: Pair) -> None:
+    member = pair.members[1]
+    epoch, until = member.table.supported_by[2]
+    member.support.receive(2, SupportGrant(1, until - LEASE_SECONDS - 0.05, epoch), pair.clock(1))
+    assert member.table.supported_by[2] == (epoch, until)
 
 
-def test_p6_a_restarted_node_promises_nothing_for_one_promise(pair: Pair) -> None:
-    pair.restart(2, life=2)
-    begun = pair.now
-    assert pair.stations[2].support.grace_until == pair.clock(2) + 0.7
-    while 1 not in pair.stations[2].table.supporting:
+def test_p6_restarted_node_grants_nothing_during_grace_period(pair: Pair) -> None:
+    pair.restart(2, incarnation=2)
+    restarted_at = pair.now
+    assert pair.members[2].support.grace_until == pair.clock(2) + 0.7
+    while 1 not in pair.members[2].table.supporting:
         pair.run(0.05)
-    assert begun + 0.7 <= pair.now <= begun + 1.0
+    assert restarted_at + 0.7 <= pair.now <= restarted_at + 1.0
 
 
-def test_p6_a_fresh_node_need_not_wait() -> None:
+def test_p6_new_node_has_no_grace_period() -> None:
     pair = Pair()
     pair.run(0.5)
-    assert pair.running(1, 2)
+    assert pair.is_supported(1, 2)
 
 
-def test_p7_who_does_not_hear_us_is_not_supported(pair: Pair) -> None:
-    """2 hears 1, but 1 hears nothing of 2: were 1 supported, 2's replicas would keep a leader that hears nobody."""
+def test_p7_node_that_cannot_hear_supporter_loses_support(pair: Pair) -> None:
+    """Node 2 hears node 1, but not the reverse. With support, node 2 would keep a leader that receives no replies."""
     pair.cut = {(2, 1)}
     pair.run(1.5 * 0.7 + 0.7 + 0.1)
-    assert 1 not in pair.stations[2].table.supporting
+    assert 1 not in pair.members[2].table.supporting
     pair.cut = set()
     pair.run(1.0)
-    assert 1 in pair.stations[2].table.supporting
+    assert 1 in pair.members[2].table.supporting
 
 
-def test_p7_who_asks_and_cannot_have_heard_us_is_asked_back() -> None:
-    """2 shares no group with 1 (any more), so it never asks by itself; 1 leads a group that 2 is to return to."""
+def test_p7_request_without_echo_triggers_reverse_request() -> None:
+    """Node 2 shares no group with node 1, so it sends no requests. Node 1 leads a group that node 2 will rejoin."""
     pair = Pair()
-    pair.stations[2].support.set_peers([2])
+    pair.members[2].support.set_peers([2])
     pair.run(1.0)
-    assert pair.running(1, 2) and 1 in pair.stations[2].table.supporting
+    assert pair.is_supported(1, 2) and 1 in pair.members[2].table.supporting
     pair.sent.clear()
     pair.run(10.0)
-    assert pair.running(1, 2) and SupportWithdrawn(1) not in pair.stations[2].inputs
-    asked_back = [each for each in pair.sent if type(each) is SupportRequest and each.sent_at < 500]
-    assert 0 < len(asked_back) <= 10.0 / (SETTINGS.support_seconds / 2), "not with every ask"
+    assert pair.is_supported(1, 2) and SupportWithdrawn(1) not in pair.members[2].inputs
+    reverse_requests = [each for each in pair.sent if type(each) is SupportRequest and each.sent_at < 500]
+    assert 0 < len(reverse_requests) <= 10.0 / (SETTINGS.support_seconds / 2), (
+        "only some requests trigger a reverse request"
+    )
 
 
 @pytest.mark.parametrize(
-    ("heard", "heard_life"), [(0.0, 0), (-1.06, 1), (0.1, 1), (-0.1, 2), (float("nan"), 1), (float("inf"), 1)]
+    ("echo_offset", "echo_incarnation"),
+    [(0.0, 0), (-1.06, 1), (0.1, 1), (-0.1, 2), (float("nan"), 1), (float("inf"), 1)],
 )
-def test_p7_what_does_not_show_it_does_not_count(pair: Pair, heard: float, heard_life: int) -> None:
-    station, now = pair.stations[2], pair.clock(2)
-    for _ in range(2):  # the first one ends what was promised to the life before
-        station.support.receive(1, SupportRequest(7, 1.0, 0.7, now + heard, heard_life, 0), now)
-        assert 1 not in station.table.supporting
-        station.support.finish_withdrawal(1)
-    station.support.receive(1, SupportRequest(7, 1.0, 0.7, now + 0.05 - 0.1, 1, 0), now + 0.05)
-    assert 1 in station.table.supporting
+def test_p7_request_with_invalid_echo_is_not_granted(pair: Pair, echo_offset: float, echo_incarnation: int) -> None:
+    member, now = pair.members[2], pair.clock(2)
+    for _ in range(2):  # The first request withdraws the support for the earlier incarnation.
+        member.support.receive(1, SupportRequest(7, 1.0, 0.7, now + echo_offset, echo_incarnation, 0), now)
+        assert 1 not in member.table.supporting
+        member.support.finish_withdrawal(1)
+    member.support.receive(1, SupportRequest(7, 1.0, 0.7, now + 0.05 - 0.1, 1, 0), now + 0.05)
+    assert 1 in member.table.supporting
 
 
-def test_an_ask_for_more_than_our_own_promise_is_not_granted(pair: Pair) -> None:
-    station, now = pair.stations[2], pair.clock(2)
+def test_request_for_longer_duration_is_not_granted(pair: Pair) -> None:
+    member, now = pair.members[2], pair.clock(2)
     for seconds in (0.71, 0.71, float("nan"), float("inf")):
-        station.support.receive(1, SupportRequest(3, 1.0, seconds, now, 1, 0), now)
-        assert 1 not in station.table.supporting
-        station.support.finish_withdrawal(1)
+        member.support.receive(1, SupportRequest(3, 1.0, seconds, now, 1, 0), now)
+        assert 1 not in member.table.supporting
+        member.support.finish_withdrawal(1)
         now += 0.01
-    station.support.receive(1, SupportRequest(3, 1.0, 0.7, now, 1, 0), now)
-    assert 1 in station.table.supporting
+    member.support.receive(1, SupportRequest(3, 1.0, 0.7, now, 1, 0), now)
+    assert 1 in member.table.supporting
 
 
-def test_z6_the_end_of_a_grant_is_told_once(pair: Pair) -> None:
-    station = pair.stations[1]
-    station.inputs.clear()
+def test_z6_grant_expiry_is_reported_once(pair: Pair) -> None:
+    member = pair.members[1]
+    member.inputs.clear()
     pair.cut = {(1, 2), (2, 1)}
     pair.run(3.0)
-    assert station.inputs.count(SupportExpired(2)) == 1
-    assert not pair.running(1, 2)
+    assert member.inputs.count(SupportExpired(2)) == 1
+    assert not pair.is_supported(1, 2)
     pair.cut = set()
     pair.run(2.0)
-    assert isinstance(station.inputs[-1], SupportGranted)
+    assert isinstance(member.inputs[-1], SupportGranted)
 
 
-def test_z7_after_a_pause_what_has_come_counts_before_what_has_ended(pair: Pair) -> None:
-    station = pair.stations[2]
-    station.inputs.clear()
+def test_z7_withdrawal_after_pause_waits_for_queued_messages(pair: Pair) -> None:
+    member = pair.members[2]
+    member.inputs.clear()
     pair.now += 5.0
-    station.support.tick(pair.clock(2))
-    assert SupportWithdrawn(1) not in station.support.ready().inputs
-    assert station.support.wake_at <= pair.clock(2) + 0.011
-    station.support.tick(pair.clock(2) + 0.011)
-    assert SupportWithdrawn(1) in station.support.ready().inputs
+    member.support.tick(pair.clock(2))
+    assert SupportWithdrawn(1) not in member.support.ready().inputs
+    assert member.support.wake_at <= pair.clock(2) + 0.011
+    member.support.tick(pair.clock(2) + 0.011)
+    assert SupportWithdrawn(1) in member.support.ready().inputs
 
 
-# -- sleepers ----------------------------------------------------------------------------------------------------
+# -- quiescence --------------------------------------------------------------------------------------------------
 
 
-def put_to_sleep(pair: Pair, *groups: int) -> None:
+def quiesce(pair: Pair, *groups: int) -> None:
     for group in groups:
-        pair.stations[1].support.quiesced.add_leader(group, 4, [2])
-        pair.stations[2].support.quiesced.add_follower(group, 4, 1)
+        pair.members[1].support.quiesced.add_leader(group, 4, [2])
+        pair.members[2].support.quiesced.add_follower(group, 4, 1)
 
 
-def test_z3_both_of_one_mind_ask_for_no_list(pair: Pair) -> None:
-    put_to_sleep(pair, *range(100))
+def test_z3_equal_checksums_need_no_group_list(pair: Pair) -> None:
+    quiesce(pair, *range(100))
     pair.sent.clear()
     pair.run(2.0)
     assert {type(each) for each in pair.sent} == {SupportRequest, SupportGrant}
 
 
-def test_z3_who_sleeps_under_a_leader_that_does_not_list_it_is_in_doubt_until_it_wakes(pair: Pair) -> None:
-    put_to_sleep(pair, 1, 2, 3)
-    pair.stations[1].support.quiesced.discard(2)
-    pair.stations[1].support.quiesced.add_leader(3, 5, [2])
-    station = pair.stations[2]
-    station.inputs.clear()
+def test_z3_unlisted_quiesced_follower_is_reported_until_it_wakes(pair: Pair) -> None:
+    quiesce(pair, 1, 2, 3)
+    pair.members[1].support.quiesced.discard(2)
+    pair.members[1].support.quiesced.add_leader(3, 5, [2])
+    member = pair.members[2]
+    member.inputs.clear()
     pair.run(0.5)
-    assert station.inputs[0] == QuiescenceMismatch(1, (2, 3))
-    assert len(station.inputs) >= 2, "it is asked again until it is no more"
-    station.support.quiesced.discard(2)
-    station.support.quiesced.add_follower(3, 5, 1)
-    station.inputs.clear()
+    assert member.inputs[0] == QuiescenceMismatch(1, (2, 3))
+    assert len(member.inputs) >= 2, "the mismatch is reported until it is resolved"
+    member.support.quiesced.discard(2)
+    member.support.quiesced.add_follower(3, 5, 1)
+    member.inputs.clear()
     pair.run(1.0)
-    assert station.inputs == []
+    assert member.inputs == []
 
 
-def test_z3_a_difference_that_a_list_explains_is_asked_about_once(pair: Pair) -> None:
-    put_to_sleep(pair, 1)
-    pair.stations[1].support.quiesced.add_leader(2, 4, [2])
+def test_z3_harmless_checksum_difference_is_queried_once(pair: Pair) -> None:
+    quiesce(pair, 1)
+    pair.members[1].support.quiesced.add_leader(2, 4, [2])
     pair.sent.clear()
     pair.run(2.0)
     assert len([each for each in pair.sent if type(each) is GetQuiesced]) == 1
-    put_to_sleep(pair, 3)
+    quiesce(pair, 3)
     pair.run(1.0)
     assert len([each for each in pair.sent if type(each) is GetQuiesced]) == 2
 
 
-def test_z3_a_list_that_nobody_asked_for_is_nothing(pair: Pair) -> None:
-    put_to_sleep(pair, 1)
-    station = pair.stations[2]
-    for question in (0, 1):
-        station.support.receive(1, QuiescedResponse(question, ()), pair.clock(2))
-        assert station.support.ready().inputs == []
+def test_z3_unsolicited_group_list_is_ignored(pair: Pair) -> None:
+    quiesce(pair, 1)
+    member = pair.members[2]
+    for query_id in (0, 1):
+        member.support.receive(1, QuiescedResponse(query_id, ()), pair.clock(2))
+        assert member.support.ready().inputs == []

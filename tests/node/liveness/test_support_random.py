@@ -1,7 +1,6 @@
-"""Support between nodes in random schedules: no promise ends before the belief in it does.
+"""Tests of support in random schedules: a supporter never withdraws while the requester still counts on it.
 
-Clocks drift as far as they may, ticks come late, messages are lost, late, doubled and out of order, nodes restart.
-Read next: node/liveness/support.py.
+Clocks drift up to the limit, ticks come late, and nodes restart. Messages are lost, delayed, duplicated and reordered.
 """
 
 import heapq
@@ -15,117 +14,119 @@ from argosy.node.liveness.support import SupportManager
 from argosy.node.raft.lease import SupportTable
 from argosy.node.raft.messages import SupportWithdrawn
 
-ERROR = 0.1
-SETTINGS = NodeSettings(support_seconds=0.7, support_interval_seconds=0.2, clock_rate_error=ERROR)
+RATE_ERROR = 0.1
+SETTINGS = NodeSettings(support_seconds=0.7, support_interval_seconds=0.2, clock_rate_error=RATE_ERROR)
 NODES = (1, 2, 3)
 SECONDS = 30.0
-CALM_SECONDS = 3.0
+FAULT_FREE_SECONDS = 3.0
 
 
-class Station:
-    """A node in one life: its support, its clock, and whether groups are still being told of a lapse."""
+class SupportNode:
+    """One incarnation of a node, with its support manager and its clock."""
 
-    def __init__(self, node: int, life: int, rate: float, ahead: float, now: float) -> None:
-        self.life = life
+    def __init__(self, node: int, incarnation: int, rate: float, clock_offset: float, now: float) -> None:
+        self.incarnation = incarnation
         self.rate = rate
-        self.ahead = ahead
+        self.clock_offset = clock_offset
         self.table = SupportTable()
-        self.support = SupportManager(node, life, SETTINGS, self.table, self.clock(now), restarted=life > 1)
+        self.support = SupportManager(
+            node, incarnation, SETTINGS, self.table, self.clock(now), restarted=incarnation > 1
+        )
 
     def clock(self, now: float) -> float:
-        return self.ahead + self.rate * now
+        return self.clock_offset + self.rate * now
 
 
 class Schedule:
-    """Three nodes, of which all ask all but the third, which nobody asks and which asks nobody but the first."""
+    """A random run of three nodes. Nodes 1 and 2 request support from each other, and node 1 also from node 3."""
 
     def __init__(self, seed: int) -> None:
-        self.chance = random.Random(seed)
+        self.rng = random.Random(seed)
         self.now = 0.0
-        self.calm = False
-        self.rough = self.chance.choice((0.02, 0.1, 0.3))  # what is lost, and how often anything else goes wrong
-        self.due: list[
-            tuple[float, int, int, int, bytes | None]
-        ] = []  # (when, number, source, target, message or tick)
-        self.number = 0
+        self.fault_free = False
+        # The probability of a lost message, and of each other fault.
+        self.fault_rate = self.rng.choice((0.02, 0.1, 0.3))
+        # A heap of (time, sequence, source, target, message). A message of None stands for a tick.
+        self.events: list[tuple[float, int, int, int, bytes | None]] = []
+        self.sequence = 0
         self.checked = 0
-        self.stations = {node: self.born(node, 1) for node in NODES}
+        self.members = {node: self.start_node(node, 1) for node in NODES}
         for node in NODES:
-            self.plan(0.0, node, node, None)
+            self.enqueue(0.0, node, node, None)
 
-    def born(self, node: int, life: int) -> Station:
-        rate = self.chance.choice((1 - ERROR, 1 + ERROR, self.chance.uniform(1 - ERROR, 1 + ERROR)))
-        station = Station(node, life, rate, self.chance.uniform(0.0, 1000.0), self.now)
-        station.support.set_peers({1: (1, 2, 3), 2: (1, 2), 3: (3,)}[node])
-        return station
+    def start_node(self, node: int, incarnation: int) -> SupportNode:
+        rate = self.rng.choice((1 - RATE_ERROR, 1 + RATE_ERROR, self.rng.uniform(1 - RATE_ERROR, 1 + RATE_ERROR)))
+        member = SupportNode(node, incarnation, rate, self.rng.uniform(0.0, 1000.0), self.now)
+        member.support.set_peers({1: (1, 2, 3), 2: (1, 2), 3: (3,)}[node])
+        return member
 
-    def plan(self, delay: float, source: int, target: int, body: bytes | None) -> None:
-        self.number += 1
-        heapq.heappush(self.due, (self.now + delay, self.number, source, target, body))
+    def enqueue(self, delay: float, source: int, target: int, body: bytes | None) -> None:
+        self.sequence += 1
+        heapq.heappush(self.events, (self.now + delay, self.sequence, source, target, body))
 
-    def goes_wrong(self) -> bool:
-        return not self.calm and self.chance.random() < self.rough
+    def should_fail(self) -> bool:
+        return not self.fault_free and self.rng.random() < self.fault_rate
 
     def run(self, until: float) -> None:
-        while self.due and self.due[0][0] <= until:
-            self.now, _, source, target, body = heapq.heappop(self.due)
-            station = self.stations[target]
+        while self.events and self.events[0][0] <= until:
+            self.now, _, source, target, body = heapq.heappop(self.events)
+            member = self.members[target]
             if body is not None:
-                station.support.receive(source, decode(body), station.clock(self.now))
-                if self.chance.random() < 0.5:
-                    station.support.tick(station.clock(self.now))
+                member.support.receive(source, decode(body), member.clock(self.now))
+                if self.rng.random() < 0.5:
+                    member.support.tick(member.clock(self.now))
             else:
                 self.tick(target)
             self.take_ready(target)
             self.check()
 
     def tick(self, node: int) -> None:
-        if self.goes_wrong() and self.chance.random() < 0.2:
-            self.stations[node] = self.born(node, self.stations[node].life + 1)
-        station = self.stations[node]
-        station.support.tick(station.clock(self.now))
-        pause = self.chance.uniform(0.0, 2.0) if self.goes_wrong() else self.chance.uniform(0.0, 0.1)
-        self.plan(pause, node, node, None)
+        if self.should_fail() and self.rng.random() < 0.2:
+            self.members[node] = self.start_node(node, self.members[node].incarnation + 1)
+        member = self.members[node]
+        member.support.tick(member.clock(self.now))
+        pause = self.rng.uniform(0.0, 2.0) if self.should_fail() else self.rng.uniform(0.0, 0.1)
+        self.enqueue(pause, node, node, None)
 
     def take_ready(self, node: int) -> None:
-        support = self.stations[node].support
+        support = self.members[node].support
         ready = support.ready()
         for each in ready.inputs:
-            if type(each) is SupportWithdrawn and not self.goes_wrong():
+            if type(each) is SupportWithdrawn and not self.should_fail():
                 support.finish_withdrawal(each.node)
         for target, message in ready.messages:
-            if self.goes_wrong():
+            if self.should_fail():
                 continue
-            for _ in range(2 if self.goes_wrong() else 1):
-                late = self.chance.uniform(0.0, 2.0) if self.goes_wrong() else self.chance.uniform(0.0, 0.02)
-                self.plan(late, node, target, encode(message))
+            for _ in range(2 if self.should_fail() else 1):
+                delay = self.rng.uniform(0.0, 2.0) if self.should_fail() else self.rng.uniform(0.0, 0.02)
+                self.enqueue(delay, node, target, encode(message))
         for other in NODES:
-            if self.calm or self.chance.random() < 0.2:
+            if self.fault_free or self.rng.random() < 0.2:
                 support.finish_withdrawal(other)
 
     def check(self) -> None:
-        """Who believes in a promise has it: its giver holds it in the same stretch, or is quiet after a restart."""
-        for asker, station in self.stations.items():
-            for giver, (stretch, _) in station.table.supported_by.items():
-                if station.table.is_supported_by(giver, station.clock(self.now)):
-                    other = self.stations[giver]
-                    quiet = other.clock(self.now) < other.support.grace_until
-                    assert quiet or other.table.supporting.get(asker) == stretch, (
-                        f"at {self.now}: node {asker} believes in stretch {stretch} of node {giver}, which promises "
-                        f"{other.table.supporting}"
+        """Check that the supporter of each valid grant is still in that epoch, or in its restart grace period."""
+        for requester, member in self.members.items():
+            for supporter, (epoch, _) in member.table.supported_by.items():
+                if member.table.is_supported_by(supporter, member.clock(self.now)):
+                    other = self.members[supporter]
+                    in_grace_period = other.clock(self.now) < other.support.grace_until
+                    assert in_grace_period or other.table.supporting.get(requester) == epoch, (
+                        f"at {self.now}: node {requester} counts on epoch {epoch} of node {supporter}, which "
+                        f"supports {other.table.supporting}"
                     )
                     self.checked += 1
 
 
 @pytest.mark.parametrize("seed", range(60))
-def test_no_promise_ends_before_the_belief_in_it(seed: int) -> None:
+def test_support_outlasts_every_valid_grant(seed: int) -> None:
     schedule = Schedule(seed)
     schedule.run(SECONDS)
-    schedule.calm = True
-    schedule.run(SECONDS + CALM_SECONDS)
-    for asker, giver in ((1, 2), (2, 1), (1, 3)):
-        station = schedule.stations[asker]
-        assert station.table.is_supported_by(giver, station.clock(schedule.now)), (
-            f"{giver} supports {asker} when all is calm"
+    schedule.fault_free = True
+    schedule.run(SECONDS + FAULT_FREE_SECONDS)
+    for requester, supporter in ((1, 2), (2, 1), (1, 3)):
+        member = schedule.members[requester]
+        assert member.table.is_supported_by(supporter, member.clock(schedule.now)), (
+            f"node {supporter} must support node {requester} after the faults end"
         )
     assert schedule.checked > 100

@@ -1,10 +1,10 @@
-"""Raft's messages on the wire: what is sent comes back; damage is refused."""
+"""Tests of the wire format of Raft messages: valid messages round-trip, and malformed rows are rejected."""
 
 from typing import Any
 
 import pytest
 from hypothesis import given
-from hypothesis import strategies as some
+from hypothesis import strategies as st
 
 from argosy.node.base.config import ENTRIES_PER_APPEND_MAX
 from argosy.node.base.errors import Malformed
@@ -51,30 +51,32 @@ MESSAGES = [
 ]
 
 
-WAY = (5, 2, 3)
+ROUTE = (5, 2, 3)  # The group and the two replicas.
 
 
-def sent_over(*rows: Any) -> list[Any]:
-    """What comes of the rows of a frame at the other end."""
+def round_trip(*rows: Any) -> list[Any]:
+    """Encode rows as a frame, and return the messages that the receiver decodes."""
     return decode_raft_messages(decode_payload(FrameKind.RAFT, encode_payload(FrameKind.RAFT, rows)))
 
 
 @pytest.mark.parametrize("sent", MESSAGES, ids=str)
-def test_a_message_comes_back(sent: Any) -> None:
-    ((*way, found),) = sent_over(encode_raft_row(*WAY, sent))
-    assert (tuple(way), found) == (WAY, sent)
-    assert type(found) is type(sent)
+def test_raft_message_round_trip(sent: Any) -> None:
+    ((*route, received),) = round_trip(encode_raft_row(*ROUTE, sent))
+    assert (tuple(route), received) == (ROUTE, sent)
+    assert type(received) is type(sent)
 
 
-def test_named_tuples_come_back_as_such() -> None:
-    (append, offer) = (each[3] for each in sent_over(*(encode_raft_row(*WAY, MESSAGES[place]) for place in (4, 10))))
+def test_named_tuples_keep_their_types() -> None:
+    (append, offer) = (
+        each[3] for each in round_trip(*(encode_raft_row(*ROUTE, MESSAGES[position]) for position in (4, 10)))
+    )
     assert [type(each) for each in append.entries] == [Entry] * 3
     assert type(append.prev) is EntryId
     assert type(offer.configuration.learners[0]) is Member
 
 
-def test_the_first_number_says_the_class() -> None:
-    assert {encode_raft_row(*WAY, sent)[0]: type(sent).__name__ for sent in MESSAGES} == {
+def test_first_number_identifies_message_class() -> None:
+    assert {encode_raft_row(*ROUTE, sent)[0]: type(sent).__name__ for sent in MESSAGES} == {
         1: "VoteRequest", 2: "VoteReply", 3: "Append", 4: "AppendReply", 5: "AppendReject", 6: "Heartbeat",
         7: "HeartbeatReply", 8: "SnapshotOffer", 9: "TimeoutNow", 10: "Quiesce", 11: "SteppedDown", 12: "ProbeLeader",
     }  # fmt: skip
@@ -108,22 +110,22 @@ NUMBERS = (5, 2, 3, 7, 9, 6, 8)
         (12, *NUMBERS, ((0, 0, b""),)),
         (5, *NUMBERS, ()),
         (1, *NUMBERS, ()),
-        (2, *WAY, 7, 2, 0, 0, ()),
-        (2, *WAY, 7, 0, 2, 0, ()),
+        (2, *ROUTE, 7, 2, 0, 0, ()),
+        (2, *ROUTE, 7, 0, 2, 0, ()),
     ],
 )
-def test_any_other_row_is_malformed(row: Any) -> None:
+def test_malformed_row_is_rejected(row: Any) -> None:
     with pytest.raises(Malformed):
-        sent_over(row)
+        round_trip(row)
 
 
-ENTRIES = some.lists(
-    some.builds(Entry, some.integers(0, 3), some.sampled_from([0, 0, 0, 1, 2]), some.binary(max_size=5)), max_size=6
+ENTRIES = st.lists(
+    st.builds(Entry, st.integers(0, 3), st.sampled_from([0, 0, 0, 1, 2]), st.binary(max_size=5)), max_size=6
 )
 
 
 @given(ENTRIES)
-def test_any_entries_come_back(entries: list[Entry]) -> None:
+def test_arbitrary_entries_round_trip(entries: list[Entry]) -> None:
     entries.sort(key=lambda each: each.term)
     sent = Append(3, EntryId(1, 0), tuple(entries), 0)
-    assert sent_over(encode_raft_row(*WAY, sent)) == [(*WAY, sent)]
+    assert round_trip(encode_raft_row(*ROUTE, sent)) == [(*ROUTE, sent)]

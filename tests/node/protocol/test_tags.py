@@ -1,4 +1,4 @@
-"""The tag table and the message classes agree."""
+"""Tests that the tag table and the message classes agree."""
 
 import re
 
@@ -12,7 +12,7 @@ def test_tags_are_unique():
     assert len(set(TABLE.values())) == len(TABLE)
 
 
-def test_each_message_class_has_the_tag_that_is_named_after_it():
+def test_each_message_class_uses_tag_of_same_name():
     tags = {
         re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "_", cls.__name__).upper(): cls.__struct_config__.tag
         for cls in message_classes()

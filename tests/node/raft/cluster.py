@@ -1,8 +1,11 @@
-"""Cores in one process: a network that keeps, loses and reorders, disks that may hold back, and checks at each step.
+"""An in-process cluster of Raft cores, shared by the golden scripts and the random tests.
 
-Owns the world that golden scripts, paper tests and the random safety test share. Every fault is asked for; time is
-a number. Checks what must hold in any schedule: election safety, leader completeness, state machine safety (paper
-figure 3), promises only after their disk write, and M2. Read next: tests/node/raft/script_commands.py.
+The network can delay, lose and reorder messages, and disks can be paused. Faults happen only on request, and time is
+simulated. Every step checks the properties that must hold in any schedule:
+
+- Election safety, leader completeness and state machine safety (paper figure 3).
+- Votes and acknowledgements are sent only after their disk write.
+- A leader sends only a commit index that it has applied (rule M2).
 """
 
 from collections.abc import Callable
@@ -21,7 +24,7 @@ LOG_START = EntryId(0, 0)
 
 @dataclass
 class FakeDisk:
-    """What survives a restart: the journal's part, and the state as of `applied`."""
+    """The data that survives a restart: the log store's contents, and the state machine as of `applied`."""
 
     hard_state: HardState = INITIAL_HARD_STATE
     base: EntryId = LOG_START
@@ -29,25 +32,25 @@ class FakeDisk:
     applied: int = 0
     rows: list[bytes] = field(default_factory=list)
     configuration: Configuration = EMPTY_CONFIGURATION
-    restored: EntryId = LOG_START  # the last snapshot that the state took
+    restored: EntryId = LOG_START  # The position of the last applied snapshot.
 
     def rebase(self) -> None:
-        """At start: where the journal does not hold the restored position, the log begins there."""
+        """Restart the log at the last applied snapshot, unless the log holds that entry. This runs at startup."""
         index, term = self.restored
         position = index - self.base.index - 1
         if index > self.base.index and (position >= len(self.entries) or self.entries[position].term != term):
             self.base, self.entries = self.restored, []
 
     def write(self, ready: Ready) -> None:
-        """One synced commit."""
+        """Make the log changes and the hard state of a Ready durable, atomically."""
         if ready.base is not None:
             self.base, self.entries = ready.base, []
         if ready.entries:
             position = ready.first_index - self.base.index - 1
-            assert 0 <= position <= len(self.entries), "the journal has no holes"
+            assert 0 <= position <= len(self.entries), "the log must have no gaps"
             self.entries[position:] = ready.entries
         if ready.hard_state is not None:
-            assert ready.hard_state.term >= self.hard_state.term, "terms only rise"
+            assert ready.hard_state.term >= self.hard_state.term, "the term must not decrease"
             self.hard_state = ready.hard_state
 
     def last_index(self) -> int:
@@ -55,19 +58,19 @@ class FakeDisk:
 
 
 class RaftNode:
-    """One replica with its disk and machine. `held` keeps disk writes, and the promises behind them, back."""
+    """A replica with its disk and state machine. `disk_paused` delays writes and the messages that wait for them."""
 
     def __init__(self, replica_id: int) -> None:
         self.replica_id = replica_id
         self.disk = FakeDisk()
         self.disk_paused = False
         self.pending_writes: list[tuple[Ready, EntryId]] = []
-        self.raft: Raft = None  # type: ignore[assignment]  # started at once by the cluster
+        self.raft: Raft = None  # type: ignore[assignment]  # The cluster calls `start` immediately.
         self.rows: list[bytes] = []
         self.configuration = EMPTY_CONFIGURATION
 
     def start(self, settings: RaftSettings, rng: Callable[[], float], now: float) -> None:
-        """Begin from the disk alone."""
+        """Start the replica from the contents of its disk."""
         disk = self.disk
         disk.rebase()
         self.pending_writes = []
@@ -87,13 +90,13 @@ class RaftNode:
 
 
 class RaftCluster:
-    """Replicas 1 to n, each on the node of its own number; messages wait in `queue` until they are delivered."""
+    """Replicas 1 to n, each on the node with the same id. Messages wait in `queue` until they are delivered."""
 
     def __init__(
         self,
         voters: int = 3,
         learners: int = 0,
-        settings: RaftSettings = RaftSettings(),  # noqa: B008  # frozen
+        settings: RaftSettings = RaftSettings(),  # noqa: B008  # The settings are frozen.
         rng: Callable[[], float] | None = None,
     ) -> None:
         self.settings = settings
@@ -103,17 +106,18 @@ class RaftCluster:
         self.cuts: set[tuple[int, int]] = set()
         self.nodes: dict[int, RaftNode] = {}
         self.observe: Callable[[str], None] = lambda line: None
-        self.leaders: dict[int, int] = {}  # term -> leader
+        self.leaders: dict[int, int] = {}  # Maps a term to its leader.
         self.committed: dict[int, Entry] = {}
         self.snapshots: dict[EntryId, tuple[list[bytes], Configuration]] = {}
-        self.read_min_indexes: dict[int, int] = {}  # read token -> what was committed when it was asked for
-        everyone = [Member(each, each) for each in range(1, voters + learners + 1)]
-        first = Configuration(1, len(everyone) + 1, tuple(everyone[:voters]), (), tuple(everyone[voters:]))
-        for member in everyone:
-            self.add(member.replica_id, first)
+        # Maps a read token to the highest index that was committed when the read started.
+        self.read_min_indexes: dict[int, int] = {}
+        members = [Member(each, each) for each in range(1, voters + learners + 1)]
+        configuration = Configuration(1, len(members) + 1, tuple(members[:voters]), (), tuple(members[voters:]))
+        for member in members:
+            self.add(member.replica_id, configuration)
 
     def add(self, replica_id: int, configuration: Configuration = EMPTY_CONFIGURATION) -> RaftNode:
-        """A replica with an empty disk."""
+        """Add and start a replica with an empty disk."""
         node = self.nodes[replica_id] = RaftNode(replica_id)
         node.disk.configuration = configuration
         self._start(node)
@@ -123,13 +127,13 @@ class RaftCluster:
         node.start(self.settings, self._rng_for(node.replica_id), self.now)
 
     def _rng_for(self, replica_id: int) -> Callable[[], float]:
-        """Without a source of chance, timers run out in the order of the replicas."""
+        """Return a replica's random source. Without `rng`, election timers expire in the order of the replica ids."""
         return self.rng or (lambda: min(0.9, replica_id / 5))
 
     # -- steps -----------------------------------------------------------------------------------------------------
 
     def step(self, replica_id: int, event: Any) -> None:
-        """One input, and all that comes of it."""
+        """Step one input into a replica, and process the resulting work."""
         node = self.nodes[replica_id]
         refusal = node.raft.step(event)
         if refusal is not None:
@@ -137,7 +141,7 @@ class RaftCluster:
         self.process_ready(node)
 
     def process_ready(self, node: RaftNode) -> None:
-        """Carry out what the core wants until it wants nothing."""
+        """Handle a core's Readys until it has no more work."""
         self._check_leader(node)
         while (ready := node.raft.ready()) is not None:
             self._trace_ready(node, ready)
@@ -153,9 +157,9 @@ class RaftCluster:
         if ready.committed:
             self._apply(node, ready.first_committed_index, ready.committed)
         for token, index in ready.read_states:
-            assert index <= raft.applied, "a round is answered when its index is applied"
+            assert index <= raft.applied, "a read must not be released before its index is applied"
             assert index >= self.read_min_indexes.get(token, 0), (
-                "a read sees all that was committed before it (traps 5)"
+                "a read must see everything that was committed before it started"
             )
         for follower in ready.snapshot_targets:
             self._snapshot(node, follower)
@@ -165,7 +169,7 @@ class RaftCluster:
             self.sync(node)
 
     def sync(self, node: RaftNode) -> None:
-        """The disk writes what waits, then the promises behind it leave."""
+        """Complete a node's pending disk writes, and send the messages that waited for them."""
         while node.pending_writes:
             ready, last = node.pending_writes.pop(0)
             node.disk.write(ready)
@@ -175,7 +179,7 @@ class RaftCluster:
             node.raft.persisted_to(last.term, last.index)
 
     def send(self, node: RaftNode, target: int, message: Any) -> None:
-        """Into the network, or lost where it is cut."""
+        """Queue a message, or drop it if the link is cut."""
         self._check_message(node, message)
         lost = (node.replica_id, target) in self.cuts
         self.observe(f"n{node.replica_id}@{message.term} {'⇥' if lost else '→'} n{target} {message}")
@@ -183,7 +187,7 @@ class RaftCluster:
             self.queue.append((node.replica_id, target, message))
 
     def deliver(self, position: int = 0) -> None:
-        """One message from the network; to nobody known is to a new replica."""
+        """Deliver one queued message. An unknown target is created as a new replica."""
         source, target, message = self.queue.pop(position)
         if (source, target) in self.cuts:
             self.observe(f"n{source}@{message.term} ⇥ n{target} {message}")
@@ -195,30 +199,32 @@ class RaftCluster:
         self.process_ready(node)
 
     def deliver_all(self, steps_max: int = 10_000) -> None:
-        """Deliver in order until the network is empty."""
+        """Deliver messages in order until the queue is empty."""
         while self.queue:
             self.deliver()
             steps_max -= 1
-            assert steps_max, "the network does not come to rest"
+            assert steps_max, "the replicas never stop sending messages"
 
     def tick(self, seconds: float, only: tuple[int, ...] = ()) -> None:
-        """Time passes; every replica (or only some) learns of it."""
+        """Advance the time, and tick all replicas or those in `only`."""
         self.now = round(self.now + seconds, 6)
         for replica_id in sorted(self.nodes):
             if not only or replica_id in only:
                 self.step(replica_id, m.Tick(self.now))
 
     def restart(self, replica_id: int) -> None:
-        """The process dies; what its disk has not written is gone."""
+        """Crash and restart a replica, which loses its pending disk writes."""
         node = self.nodes[replica_id]
         node.disk_paused = False
         self._start(node)
         self.process_ready(node)
 
     def compact(self, replica_id: int, index: int) -> None:
-        """The state up to here becomes durable, and the log before it goes."""
+        """Make the applied state durable, and drop the log entries up to `index`."""
         node = self.nodes[replica_id]
-        assert index <= node.raft.applied == node.disk.base.index + len(node.disk.entries), "all of it is applied"
+        assert index <= node.raft.applied == node.disk.base.index + len(node.disk.entries), (
+            "the whole log must be applied"
+        )
         node.disk.applied, node.disk.rows = node.raft.applied, list(node.rows)
         node.disk.configuration = node.configuration
         term = node.raft.log.term(index)
@@ -227,14 +233,14 @@ class RaftCluster:
         node.disk.base = EntryId(index, term)
         self.step(replica_id, m.Compact(index))
 
-    # -- machine ---------------------------------------------------------------------------------------------------
+    # -- state machine ---------------------------------------------------------------------------------------------
 
     def _apply(self, node: RaftNode, first: int, entries: Any) -> None:
         for position, entry in enumerate(entries):
             index = first + position
-            assert index <= node.disk.last_index(), "applied only when durable on the own disk (traps 3)"
-            known = self.committed.setdefault(index, entry)
-            assert known == entry, f"state machine safety: {known} and {entry} at {index}"
+            assert index <= node.disk.last_index(), "an entry must be locally durable before it is applied"
+            expected = self.committed.setdefault(index, entry)
+            assert expected == entry, f"state machine safety: {expected} and {entry} at {index}"
             if entry.kind == m.EntryKind.COMMAND:
                 node.rows.append(entry.body)
             elif entry.kind == m.EntryKind.CONFIGURATION:
@@ -243,14 +249,14 @@ class RaftCluster:
 
     def _snapshot(self, node: RaftNode, follower: int) -> None:
         term = node.raft.log.term(node.raft.applied)
-        assert term is not None, "the applied entry is held"
+        assert term is not None, "the last applied entry must be in the log"
         base = EntryId(node.raft.applied, term)
         self.snapshots[base] = (list(node.rows), node.configuration)
         node.raft.step(m.SnapshotSent(follower, base))
 
     def _restore(self, node: RaftNode, offer: m.SnapshotOffer) -> None:
         rows, configuration = self.snapshots[offer.base]
-        assert configuration == offer.configuration, "the offer's configuration is the snapshot's (traps 7)"
+        assert configuration == offer.configuration, "an offer must carry the configuration of its snapshot"
         node.rows, node.configuration = list(rows), configuration
         disk = node.disk
         disk.applied, disk.rows, disk.configuration, disk.restored = (
@@ -271,39 +277,41 @@ class RaftCluster:
         self.leaders[raft.term] = node.replica_id
         for index, entry in self.committed.items():
             if index > raft.log.offset:
-                held = raft.log.slice(index, index)
-                assert held == [entry], f"leader completeness: the leader of {raft.term} lacks {index}@{entry.term}"
+                logged = raft.log.slice(index, index)
+                assert logged == [entry], f"leader completeness: the leader of {raft.term} lacks {index}@{entry.term}"
 
     def _check_after_append(self, node: RaftNode, target: int, message: Any) -> None:
         disk = node.disk
         if isinstance(message, m.VoteReply) and message.granted:
             voted = disk.hard_state.term == message.term and disk.hard_state.vote == target
-            assert voted or disk.hard_state.term > message.term, "a vote is durable before it leaves (traps 1)"
+            assert voted or disk.hard_state.term > message.term, "a vote must be durable before it is sent"
         if isinstance(message, m.AppendReply):
-            assert message.matched <= disk.last_index(), "entries are durable before they are acknowledged"
+            assert message.matched <= disk.last_index(), "entries must be durable before they are acknowledged"
 
     def _check_message(self, node: RaftNode, message: Any) -> None:
         if isinstance(message, m.Append | m.Heartbeat):
-            assert message.commit <= node.raft.applied, "M2: a leader names only what it has applied itself"
+            assert message.commit <= node.raft.applied, (
+                "a leader must send only a commit index that it has applied (rule M2)"
+            )
 
     def _trace_ready(self, node: RaftNode, ready: Ready) -> None:
-        """Tell an observer what the core wants."""
+        """Report the contents of a Ready to the observer."""
         name = f"n{node.replica_id}@{node.raft.term}"
         if ready.entries:
-            gone = (
+            truncated = (
                 [f"truncate {ready.first_index}@{self._overwritten_term(node, ready.first_index)}"]
                 if self._overwritten_term(node, ready.first_index)
                 else []
             )
             new = [f"append {ready.first_index + k}@{e.term} {format_body(e)}" for k, e in enumerate(ready.entries)]
-            self.observe(f"{name} {', '.join(gone + new)}")
+            self.observe(f"{name} {', '.join(truncated + new)}")
         if ready.committed:
-            shown = [
+            formatted = [
                 f"{ready.first_committed_index + k}@{e.term} {format_body(e)}" for k, e in enumerate(ready.committed)
             ]
-            self.observe(f"{name} apply {', '.join(shown)}")
+            self.observe(f"{name} apply {', '.join(formatted)}")
         for token, index in ready.read_states:
-            self.observe(f"{name} read {token} may be answered at {index}")
+            self.observe(f"{name} read {token} confirmed at {index}")
         for token in ready.dropped_reads:
             self.observe(f"{name} read {token} dropped")
         for follower in ready.snapshot_targets:
@@ -312,17 +320,17 @@ class RaftCluster:
             self.observe(f"{name} restore {ready.snapshot.base}")
 
     def _overwritten_term(self, node: RaftNode, first: int) -> int:
-        """The term of the entry at `first` that the disk holds and is about to lose; 0 if there is none."""
+        """Return the term of the durable entry at `first`, which is about to be overwritten, or 0 if there is none."""
         position = first - node.disk.base.index - 1
         return node.disk.entries[position].term if position < len(node.disk.entries) else 0
 
-    # -- short words for tests -------------------------------------------------------------------------------------
+    # -- shortcuts for tests ---------------------------------------------------------------------------------------
 
     def raft(self, replica_id: int) -> Raft:
         return self.nodes[replica_id].raft
 
     def elect(self, replica_id: int) -> None:
-        """Let this replica's timer run out alone, and everyone follow it."""
+        """Expire only this replica's election timer, and deliver messages until it is the leader."""
         self.raft(replica_id).deadline = self.now
         self.step(replica_id, m.Tick(self.now))
         self.deliver_all()
@@ -347,7 +355,7 @@ class RaftCluster:
 
 
 def format_body(entry: Entry) -> str:
-    """A body as golden scripts write it."""
+    """Format an entry's body for golden scripts."""
     if entry.kind == m.EntryKind.CONFIGURATION:
         return str(decode_configuration(entry.body))
     return "noop" if entry.kind == m.EntryKind.NOOP else f'"{entry.body.decode()}"'

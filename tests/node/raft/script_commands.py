@@ -1,9 +1,23 @@
-"""The verbs of tests/raft/*.txt, over tests/node/raft/cluster.py.
+"""The commands of the golden scripts in tests/node/raft/scripts, which run on a `RaftCluster`.
 
-cluster 3 [learners=1] [leader=1] [support] [pre_vote=no] [check_quorum=no] [flight=2]
-propose 1 "x"          tick 0.1 [n1 …] [until=leader]      deliver [n1] [n2] [only=Append]     drop (the same)
-cut 1 [2]   heal       restart 1     disk 1 hold|write     change 1 voters=1,2 learners=3      transfer 1 2
-read 1 7    compact 1 3              support by=2 for=1 [stretch=1 seconds=5 [late]] [end]      status
+    cluster 3 [learners=1] [leader=1] [support] [pre_vote=no] [check_quorum=no] [in_flight=2] [entries=1] [bytes=10]
+    propose 1 "x"
+    read 1 7
+    change 1 voters=1,2 [learners=3]
+    transfer 1 2
+    compact 1 3
+    tick 0.1 [n1 ...] [until=leader]
+    deliver [n1] [n2] [only=Append]
+    drop [n1] [n2] [only=Append]
+    cut 1 [2]
+    heal
+    restart 1
+    disk 1 pause|resume
+    support by=2 for=1 (epoch=1 seconds=5 [unnotified] | withdraw)
+    status
+
+In the output, `n1@2` is replica 1 in term 2, and `3@2` is the entry with index 3 and term 2. The arrow → marks a sent
+message, ⇥ a lost message, and ⇨ a change of state.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -12,23 +26,24 @@ from typing import Any
 from argosy.node.raft import messages as m
 from argosy.node.raft.config import RaftSettings
 from argosy.node.raft.core import Raft
+from argosy.node.raft.progress import ProgressState
 from tests.golden import Command, Verb
 from tests.node.raft.cluster import RaftCluster
 from tests.node.raft.single_replica import give_support, receive_support, withdraw_support
 
 
 def format_state(raft: Raft) -> str:
-    """What a replica is, as `n1@2 follower(n3)`."""
+    """Format a replica's term and role, as in `n1@2 follower(n3)`."""
     role = raft.role.name.lower()
     if raft.role is m.Role.CANDIDATE and raft.pre_voting:
         role = "precandidate"
     if raft.role is m.Role.FOLLOWER:
         role = f"follower(n{raft.leader})" if raft.leader else "follower"
-    return f"n{raft.replica_id}@{raft.term} {role}{' asleep' if raft.quiesced else ''}"
+    return f"n{raft.replica_id}@{raft.term} {role}{' quiesced' if raft.quiesced else ''}"
 
 
 class RaftScript:
-    """One script's cluster and what it has printed since the last command."""
+    """The cluster of one script, and the output of its current command."""
 
     def __init__(self) -> None:
         self.cluster = RaftCluster(0)
@@ -49,13 +64,13 @@ class RaftScript:
         return verb
 
     def _print_role_changes(self) -> None:
-        """Print who has changed since the last look."""
+        """Print the replicas whose state has changed since the last call."""
         for replica_id, node in sorted(self.cluster.nodes.items()):
-            now = format_state(node.raft)
+            state = format_state(node.raft)
             before = self.states.get(replica_id)
-            if before is not None and before != now:
-                self.lines.append(f"{before} ⇨ {now}")
-            self.states[replica_id] = now
+            if before is not None and before != state:
+                self.lines.append(f"{before} ⇨ {state}")
+            self.states[replica_id] = state
 
     def _observe(self, line: str) -> None:
         self._print_role_changes()
@@ -67,7 +82,7 @@ class RaftScript:
             support="support" in words,
             pre_vote=options.get("pre_vote") != "no",
             check_quorum=options.get("check_quorum") != "no",
-            in_flight_appends_max=int(options.get("flight", 64)),
+            in_flight_appends_max=int(options.get("in_flight", 64)),
             entries_per_append_max=int(options.get("entries", 1024)),
             append_bytes_max=int(options.get("bytes", 1 << 20)),
             uninitialized_waits=False,
@@ -89,7 +104,7 @@ class RaftScript:
         self.cluster.propose(command.number(0), *(each.encode() for each in command.words[1:]))
 
     def do_tick(self, command: Command) -> None:
-        """Time passes at once, or in steps of 0.1 s with all delivered until somebody leads."""
+        """Advance the time. With `until`, use steps of 0.1 s and deliver all messages until there is a leader."""
         only = tuple(int(each.lstrip("n")) for each in command.words[1:])
         seconds = float(command.words[0])
         if "until" not in command.options:
@@ -100,10 +115,10 @@ class RaftScript:
             self.cluster.deliver_all()
             if any(self.cluster.raft(each).role is m.Role.LEADER for each in only or self.cluster.nodes):
                 return
-        raise AssertionError("nobody was elected in this time")
+        raise AssertionError("no leader was elected in time")
 
     def do_deliver(self, command: Command) -> None:
-        """All until the network is empty; with a sender, a target or a kind: what waits now and fits."""
+        """Deliver until the queue is empty, or only the queued messages that match a source, target or type."""
         if not command.words and not command.options:
             self.cluster.deliver_all()
             return
@@ -116,11 +131,11 @@ class RaftScript:
             self._observe(f"n{source}@{message.term} ⇥ n{target} {message}")
 
     def _matching_messages(self, command: Command) -> Iterator[tuple[int, int, Any]]:
-        ends = [command.number(place) for place in range(len(command.words))]
+        endpoints = [command.number(position) for position in range(len(command.words))]
         kinds = command.options.get("only", "").split(",")
         for source, target, message in self.cluster.queue:
-            fits = (source, target)[: len(ends)] == tuple(ends) or ends == [0, target]
-            if fits and (kinds == [""] or type(message).__name__ in kinds):
+            matches = (source, target)[: len(endpoints)] == tuple(endpoints) or endpoints == [0, target]
+            if matches and (kinds == [""] or type(message).__name__ in kinds):
                 yield source, target, message
 
     def do_cut(self, command: Command) -> None:
@@ -137,7 +152,7 @@ class RaftScript:
 
     def do_disk(self, command: Command) -> None:
         node = self.cluster.nodes[command.number(0)]
-        node.disk_paused = command.words[1] == "hold"
+        node.disk_paused = command.words[1] == "pause"
         if not node.disk_paused:
             self.cluster.sync(node)
             self.cluster.process_ready(node)
@@ -156,14 +171,14 @@ class RaftScript:
         self.cluster.compact(command.number(0), command.number(1))
 
     def do_support(self, command: Command) -> None:
-        """One node's promise to another begins or goes on, or ends (on the giver's side)."""
+        """Grant, extend or withdraw one node's support for another. Only the supporter learns of a withdrawal."""
         supporter, requester = command.numbers("by")[0], command.numbers("for")[0]
-        if "end" in command.words:
+        if "withdraw" in command.words:
             self.cluster.step(supporter, withdraw_support(self.cluster.raft(supporter), requester))
         else:
             seconds = float(command.options["seconds"])
             self._grant_support(
-                supporter, requester, int(command.options["stretch"]), seconds, "late" not in command.words
+                supporter, requester, int(command.options["epoch"]), seconds, "unnotified" not in command.words
             )
 
     def _grant_support(self, supporter: int, requester: int, epoch: int, seconds: float, notify: bool = True) -> None:
@@ -179,5 +194,6 @@ class RaftScript:
             log = f"log=({raft.log.base} {raft.last_entry_id}] commit={raft.commit} applied={raft.applied}"
             self.lines.append(f"{format_state(raft)} {log} {raft.configuration}{lease}")
             for each in raft.status().progress:
-                flight = f" in_flight={each.in_flight}" if each.in_flight else ""
-                self.lines.append(f"  n{each.replica_id} {each.state} match={each.match} next={each.next}{flight}")
+                state = ProgressState(each.state).name.lower()
+                in_flight = f" in_flight={each.in_flight}" if each.in_flight else ""
+                self.lines.append(f"  n{each.replica_id} {state} match={each.match} next={each.next}{in_flight}")

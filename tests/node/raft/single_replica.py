@@ -1,4 +1,4 @@
-"""One core alone, and what it says: for tests of a single claim. Read next: tests/node/raft/test_paper.py."""
+"""Helpers that drive a single Raft core, for tests of one claim at a time."""
 
 from typing import Any
 
@@ -18,8 +18,8 @@ def make_raft(
     replica_id: int = 1,
     **settings: Any,
 ) -> Raft:
-    """A replica whose durable log has entries of these terms. Its chance is 0.5, its clock 0."""
-    entries = [Entry(each, m.EntryKind.COMMAND, b"%d" % place) for place, each in enumerate(terms, 1)]
+    """Create a replica whose durable log has entries of these terms. Its `rng` returns 0.5, and its clock is at 0."""
+    entries = [Entry(each, m.EntryKind.COMMAND, b"%d" % index) for index, each in enumerate(terms, 1)]
     hard_state = HardState(term or max(terms, default=0), vote, 0)
     return Raft(
         replica_id, configuration, hard_state, EntryId(0, 0), entries, 0, RaftSettings(**settings), lambda: 0.5, 0.0
@@ -27,61 +27,61 @@ def make_raft(
 
 
 def take_ready(raft: Raft) -> Ready:
-    """What it wants now; an empty Ready if nothing."""
+    """Take the pending Ready, or return an empty one if there is no work."""
     return raft.ready() or Ready()
 
 
 def give_support(raft: Raft, node: int, epoch: int) -> None:
-    """Its node supports another one from now on."""
+    """Make the replica's node support `node` in `epoch`."""
     raft.support.supporting[node] = epoch
 
 
 def withdraw_support(raft: Raft, node: int, group_count: int = 0) -> m.SupportWithdrawn:
-    """Its node supports another one no more; what it is then told."""
+    """Withdraw the support for `node`, and return the input that notifies the replica."""
     raft.support.supporting.pop(node, None)
     return m.SupportWithdrawn(node, group_count)
 
 
 def receive_support(raft: Raft, node: int, epoch: int, until: float) -> m.SupportGranted:
-    """Another node supports its own until then; what it is then told."""
+    """Record a grant from `node`, and return the input that notifies the replica."""
     raft.support.record_grant(node, epoch, until)
     return m.SupportGranted(node, epoch)
 
 
 def deliver(raft: Raft, source: int, message: Any) -> Ready:
-    """Let it take one message, and tell what it wants."""
+    """Deliver one message, and return the resulting Ready."""
     raft.receive(source, message)
     return take_ready(raft)
 
 
 def persist(raft: Raft) -> Ready:
-    """Its disk has written everything; what it wants then."""
+    """Report the whole log as durable, and return the resulting Ready."""
     take_ready(raft)
     raft.persisted_to(raft.last_entry_id.term, raft.last_entry_id.index)
     return take_ready(raft)
 
 
 def apply(raft: Raft, index: int) -> None:
-    """Its machine has applied up to there."""
+    """Report the log as applied up to `index`."""
     take_ready(raft)
     raft.applied_to(index)
 
 
 def elect(raft: Raft, voters: tuple[int, ...] = (2,)) -> Raft:
-    """Make it the leader of the next term, its first entry durable here but nowhere else; everything taken."""
+    """Make the replica the leader of the next term. Its no-op entry is durable only locally. No Ready is pending."""
     raft.deadline = raft.now
     raft.step(m.Tick(raft.now))
     for voter in voters:
         raft.receive(voter, m.VoteReply(raft.term + 1, True, pre_vote=True))
     for voter in voters:
         raft.receive(voter, m.VoteReply(raft.term, True))
-    assert raft.role is Role.LEADER, "elected"
+    assert raft.role is Role.LEADER, "the replica was not elected"
     persist(raft)
     return raft
 
 
 def make_leader(**options: Any) -> Raft:
-    """A leader whose log is everywhere, all of it applied."""
+    """Create a leader whose whole log is replicated and applied."""
     raft = elect(make_raft(**options))
     for each in (2, 3):
         raft.receive(each, m.AppendReply(raft.term, raft.last_entry_id.index))
@@ -91,5 +91,5 @@ def make_leader(**options: Any) -> Raft:
 
 
 def messages_of_type(ready: Ready, kind: type) -> list[tuple[int, Any]]:
-    """The messages and promises of one kind, with their targets."""
+    """Return the (target, message) pairs of one type, including those that wait for the disk write."""
     return [each for each in ready.messages + ready.messages_after_append if type(each[1]) is kind]

@@ -1,8 +1,8 @@
-"""A cluster whose nodes exchange support, with clocks of different rates: what leases are checked in.
+"""A Raft cluster whose nodes exchange support and have drifting clocks, for testing leases.
 
-Owns a small model of asks and grants (rules P1, P2, P6, P7), sent through the same lossy network, and the check that
-no leader is elected while another one's lease runs. Does not own node/liveness/support.py, which has tests of its own.
-Read next: tests/node/raft/test_leases.py.
+A small model of support requests and grants (rules P1, P2, P6 and P7) uses the same lossy network as the Raft messages.
+The cluster checks that no leader is elected while another leader's lease is valid. The real implementation,
+node/liveness/support.py, has its own tests.
 """
 
 from collections.abc import Callable
@@ -14,17 +14,17 @@ from argosy.node.raft.config import RaftSettings
 from tests.node.raft.cluster import RaftCluster, RaftNode
 from tests.node.raft.single_replica import give_support, receive_support, withdraw_support
 
-SUPPORT_SECONDS = 0.7  # D
+SUPPORT_SECONDS = 0.7  # The support duration, D in the lease protocol.
 REQUEST_INTERVAL_SECONDS = 0.2
 RATE_ERROR = 0.05
 
 
 @dataclass(frozen=True)
 class FakeSupportRequest:
-    term: int  # unused: every message of the network has one
+    term: int  # Unused, but the network expects every message to have a term.
     incarnation: int
     sent_at: float
-    echo_sent_at: float  # when the asker last heard the giver's ask, on the giver's clock
+    echo_sent_at: float  # The newest `sent_at` that the requester has received from the supporter.
 
 
 @dataclass(frozen=True)
@@ -37,7 +37,7 @@ class FakeSupportGrant:
 
 @dataclass
 class GivenSupport:
-    """One promise of one node."""
+    """One node's support for another."""
 
     incarnation: int
     until: float
@@ -46,7 +46,7 @@ class GivenSupport:
 
 
 class SupportCluster(RaftCluster):
-    """Replica k lives on node k; its clock runs at its own rate."""
+    """A cluster in which replica k is on node k, and each node's clock has its own rate."""
 
     def __init__(self, voters: int, settings: RaftSettings, rng: Callable[[], float]) -> None:
         self.rates: dict[int, float] = {}
@@ -86,7 +86,8 @@ class SupportCluster(RaftCluster):
         self.incarnations[replica_id] += 1
         self.started[replica_id] = self.clock(replica_id)
         for pair in [each for each in self.given if each[0] == replica_id]:
-            self.given[pair].withdrawn = True  # forgotten; kept here only so that stretch numbers never return
+            # The node forgets its support. The record stays so that epochs are never reused.
+            self.given[pair].withdrawn = True
             self.given[pair].until = 0.0
         for pair in [each for each in self.last_sent_at if each[0] == replica_id]:
             del self.last_sent_at[pair]
@@ -109,8 +110,10 @@ class SupportCluster(RaftCluster):
         self.next_request_at[replica_id] = now + REQUEST_INTERVAL_SECONDS
         for other in sorted(self.nodes):
             if other != replica_id:
-                heard = self.last_sent_at.get((replica_id, other), -1.0)
-                self.queue.append((replica_id, other, FakeSupportRequest(0, self.incarnations[replica_id], now, heard)))
+                echo_sent_at = self.last_sent_at.get((replica_id, other), -1.0)
+                self.queue.append(
+                    (replica_id, other, FakeSupportRequest(0, self.incarnations[replica_id], now, echo_sent_at))
+                )
 
     def _on_request(self, requester: int, supporter: int, request: FakeSupportRequest) -> None:
         now = self.clock(supporter)
@@ -147,7 +150,7 @@ class SupportCluster(RaftCluster):
                 self.step(supporter, withdraw_support(self.raft(supporter), requester))
 
     def check_leases(self) -> None:
-        """While a lease runs, on its holder's own clock, nobody leads in a newer term."""
+        """Check that no newer term has a leader while a lease is valid on its holder's clock."""
         for replica_id, node in self.nodes.items():
             if node.raft.can_serve and node.raft.lease_until > self.clock(replica_id):
                 self.leases_checked += 1
@@ -157,7 +160,7 @@ class SupportCluster(RaftCluster):
                 )
 
     def run_without_faults(self, steps: int) -> Any:
-        """Nothing fails for a while; who leads then?"""
+        """Run without new faults for `steps` ticks, and return the nodes whose replicas can serve as leader."""
         for _ in range(steps):
             self.tick(0.05)
             self.deliver_all()

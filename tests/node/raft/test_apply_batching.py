@@ -1,4 +1,4 @@
-"""A follower applies small commands that come one by one together, and nothing waits for that for long."""
+"""Tests that a follower applies small commands in batches when they arrive one by one, with a bounded delay."""
 
 import pytest
 
@@ -11,11 +11,11 @@ from tests.node.raft.single_replica import THREE_VOTERS, deliver, make_raft, per
 SMALL = Entry(1, EntryKind.COMMAND, bytes(SMALL_COMMAND_BYTES))
 
 
-def streamed(raft: Raft, *entries: Entry) -> int:
-    """How many entries it applies for an Append that names all before it as committed."""
+def append_and_count_applied(raft: Raft, *entries: Entry) -> int:
+    """Deliver an Append that commits all earlier entries, and return the number of entries to apply."""
     ready = deliver(raft, 2, Append(1, raft.last_entry_id, entries, raft.last_entry_id.index))
     assert ready.messages_after_append == [(2, AppendReply(1, raft.last_entry_id.index))], (
-        "an acknowledgement never waits"
+        "an acknowledgement is never deferred"
     )
     persist(raft)
     return len(ready.committed)
@@ -23,23 +23,23 @@ def streamed(raft: Raft, *entries: Entry) -> int:
 
 @pytest.fixture
 def raft() -> Raft:
-    """One that has passed over one commit."""
+    """Return a follower that has deferred one commit."""
     raft = make_raft((1,), apply_batch_entries_max=4)
-    assert [streamed(raft, SMALL), streamed(raft, SMALL)] == [1, 0]
+    assert [append_and_count_applied(raft, SMALL), append_and_count_applied(raft, SMALL)] == [1, 0]
     return raft
 
 
-def test_so_many_are_applied_together(raft):
-    assert [streamed(raft, SMALL) for _ in range(7)] == [0, 0, 4, 0, 0, 0, 4]
+def test_deferred_commits_are_applied_in_full_batches(raft):
+    assert [append_and_count_applied(raft, SMALL) for _ in range(7)] == [0, 0, 4, 0, 0, 0, 4]
 
 
-def test_fewer_are_after_the_time_of_a_heartbeat(raft):
+def test_partial_batch_is_applied_after_heartbeat_interval(raft):
     raft.now += raft.settings.heartbeat_seconds
-    assert streamed(raft, SMALL) == 2
+    assert append_and_count_applied(raft, SMALL) == 2
 
 
 @pytest.mark.parametrize("message", [Heartbeat(1, 3, 0), Quiesce(1, 3)], ids=str)
-def test_the_rest_is_when_no_more_come(raft, message):
+def test_heartbeat_or_quiesce_applies_partial_batch(raft, message):
     assert len(deliver(raft, 2, message).committed) == 2
 
 
@@ -53,10 +53,10 @@ def test_the_rest_is_when_no_more_come(raft, message):
     ],
     ids=["none", "several", "large", "configuration"],
 )
-def test_the_commit_of_any_other_append_is_taken_at_once(raft, entries):
-    assert streamed(raft, *entries) == 2
+def test_commit_of_other_appends_is_not_deferred(raft, entries):
+    assert append_and_count_applied(raft, *entries) == 2
 
 
-def test_who_catches_up_gathers_nothing(raft):
+def test_catching_up_follower_does_not_defer_commit(raft):
     deliver(raft, 2, Append(1, raft.last_entry_id, (SMALL,), 4))
     assert raft.commit == 4

@@ -1,4 +1,4 @@
-"""How often a group tries to find a leader: less often the longer nobody answers, and the more groups try beside it."""
+"""Tests of election pacing: attempts slow down while voters do not answer, and when a node has many active groups."""
 
 from math import inf
 
@@ -14,11 +14,11 @@ from tests.node.raft.single_replica import (
     take_ready,
     withdraw_support,
 )
-from tests.node.raft.test_support_rules import asleep, bound
+from tests.node.raft.test_support_rules import make_fortifying_follower, make_quiesced_leader
 
 
-def test_a_candidate_that_nobody_answers_asks_less_and_less_often() -> None:
-    """Else ten thousand groups on busy nodes would ask for votes, for ever, faster than votes are given."""
+def test_unanswered_candidate_backs_off_exponentially() -> None:
+    """Without backoff, 10,000 groups on busy nodes would keep requesting votes faster than the nodes can answer."""
     raft = make_raft(support=True)
     raft.step(receive_support(raft, 3, 1, 1000.0))
     waits = []
@@ -31,21 +31,23 @@ def test_a_candidate_that_nobody_answers_asks_less_and_less_often() -> None:
     deliver(raft, 2, m.Heartbeat(1, 0, 0))
     raft.step(withdraw_support(raft, 2))
     raft.step(m.Tick(raft.deadline))
-    assert raft.role is Role.CANDIDATE and raft.deadline - raft.now == pytest.approx(0.9), "once heard, as at first"
+    assert raft.role is Role.CANDIDATE and raft.deadline - raft.now == pytest.approx(0.9), (
+        "contact with a leader resets the backoff"
+    )
 
 
-def test_on_a_node_with_many_groups_awake_each_asks_its_leader_less_often() -> None:
-    raft = bound()
+def test_leader_probes_slow_down_with_many_active_groups() -> None:
+    raft = make_fortifying_follower()
     raft.support.active_groups = 5000
     raft.step(m.Tick(raft.deadline))
     assert take_ready(raft).messages == [(2, m.ProbeLeader(1))] and raft.deadline == raft.now + 5.0
-    control = bound(election_spread_seconds=0.1, campaigns_per_second_max=inf)
-    control.support.active_groups = 5000
-    control.step(m.Tick(control.deadline))
-    assert control.deadline == control.now + 0.3, "group 0 does not wait for the others"
+    placement_driver = make_fortifying_follower(election_spread_seconds=0.1, campaigns_per_second_max=inf)
+    placement_driver.support.active_groups = 5000
+    placement_driver.step(m.Tick(placement_driver.deadline))
+    assert placement_driver.deadline == placement_driver.now + 0.3, "the placement driver's group is not paced"
 
 
-def test_who_waits_for_a_quorum_in_reach_waits_longer_each_time_and_no_longer_than_for_the_grant() -> None:
+def test_follower_without_reachable_quorum_backs_off_until_grant() -> None:
     raft = make_raft((1,), term=1, support=True)
     for wait in (0.9, 1.8, 3.6, 4.0):
         assert raft.deadline - raft.now == pytest.approx(wait)
@@ -55,8 +57,8 @@ def test_who_waits_for_a_quorum_in_reach_waits_longer_each_time_and_no_longer_th
     assert raft.deadline <= raft.now + 0.3
 
 
-def test_appends_wake_the_followers_of_a_sleeping_leader_and_its_heartbeats_keep_their_time() -> None:
-    raft = asleep()
+def test_proposal_wakes_followers_by_append_without_early_heartbeat() -> None:
+    raft = make_quiesced_leader()
     raft.step(m.Propose([b"x"]))
     assert not raft.quiesced and len(messages_of_type(take_ready(raft), m.Append)) == 2
     assert raft.now < raft.deadline <= raft.now + raft.settings.heartbeat_seconds

@@ -1,4 +1,7 @@
-"""Every scenario of this folder: see tests/golden.py for the form, tests/node/raft/script_commands.py for the words."""
+"""The golden scripts of the Raft core.
+
+tests/golden.py describes the format, and tests/node/raft/script_commands.py lists the commands.
+"""
 
 from pathlib import Path
 
@@ -9,5 +12,5 @@ from tests.node.raft.script_commands import RaftScript
 
 
 @pytest.mark.parametrize("path", scripts(Path(__file__).parent / "scripts"), ids=lambda path: path.stem)
-def test_scenario(path: Path, rewrite: bool) -> None:
+def test_golden_script(path: Path, rewrite: bool) -> None:
     run_script(path, RaftScript().verbs(), rewrite)

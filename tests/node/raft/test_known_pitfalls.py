@@ -1,4 +1,4 @@
-"""What others shipped: each test fails when its line is broken. One replica alone."""
+"""Tests of a single replica against bugs that other Raft implementations have shipped."""
 
 from math import inf
 
@@ -20,92 +20,96 @@ from tests.node.raft.single_replica import (
     take_ready,
 )
 
-ALONE = Configuration(1, 2, (Member(1, 1),))
-MOMENT = 0.001  # past a point of the grid of heartbeats
+SOLE_VOTER = Configuration(1, 2, (Member(1, 1),))
+EPSILON = 0.001  # An offset that puts a tick just after a heartbeat deadline.
 
 
 def entry(term: int, body: bytes = b"new") -> Entry:
     return Entry(term, m.EntryKind.COMMAND, body)
 
 
-# -- the own disk ------------------------------------------------------------------------------------------------
+# -- the local disk ----------------------------------------------------------------------------------------------
 
 
-def test_a_single_voter_elects_itself_at_its_first_tick_and_commits_after_its_own_disk_write() -> None:
-    raft = make_raft(configuration=ALONE)
+def test_sole_voter_elects_itself_and_commits_after_sync() -> None:
+    raft = make_raft(configuration=SOLE_VOTER)
     raft.step(m.Tick(0.0))
     assert raft.role is Role.LEADER
-    said = take_ready(raft)
-    assert said.hard_state is not None and len(said.entries) == 1 and raft.commit == 0
+    ready = take_ready(raft)
+    assert ready.hard_state is not None and len(ready.entries) == 1 and raft.commit == 0
     raft.persisted_to(1, 1)
-    assert raft.commit == 1 and raft.deadline == inf, "and nothing is to be waited for"
-    assert raft.lease_until == inf, "nobody else could lead"
+    assert raft.commit == 1 and raft.deadline == inf, "a sole voter needs no timer"
+    assert raft.lease_until == inf, "no other replica could become leader"
 
 
-def test_a_single_voter_shows_nobody_a_term_that_its_disk_may_forget() -> None:
+def test_sole_voter_sends_nothing_until_term_is_durable() -> None:
     raft = make_raft(configuration=Configuration(1, 3, (Member(1, 1),), (), (Member(2, 2),)))
     raft.step(m.Tick(0.0))
     assert not take_ready(raft).messages
     raft.step(m.Tick(0.2))
-    assert not take_ready(raft).messages, "no heartbeat either"
+    assert not take_ready(raft).messages, "heartbeats must wait too"
     raft.persisted_to(1, 1)
     assert [type(each) for _, each in take_ready(raft).messages] == [m.Append]
 
 
-def test_committed_entries_are_handed_out_when_they_are_durable_here() -> None:
+def test_committed_entries_are_applied_only_when_locally_durable() -> None:
     raft = make_raft()
-    said = deliver(raft, 2, m.Append(1, EntryId(0, 0), [entry(1)], 1))
-    assert raft.commit == 1 and not said.committed
+    ready = deliver(raft, 2, m.Append(1, EntryId(0, 0), [entry(1)], 1))
+    assert raft.commit == 1 and not ready.committed
     raft.persisted_to(1, 1)
-    said = take_ready(raft)
-    assert (said.first_committed_index, list(said.committed)) == (1, [entry(1)])
-    assert raft.ready() is None, "each exactly once"
+    ready = take_ready(raft)
+    assert (ready.first_committed_index, list(ready.committed)) == (1, [entry(1)])
+    assert raft.ready() is None, "each entry is handed out exactly once"
 
 
-def test_an_entry_on_its_way_to_disk_is_acknowledged_once_it_is_there() -> None:
+def test_entry_is_acknowledged_only_after_its_disk_write() -> None:
     raft = make_raft()
     append = m.Append(1, EntryId(0, 0), [entry(1)], 0)
-    assert deliver(raft, 2, append).messages_after_append == [(2, m.AppendReply(1, 1))], "behind its disk write"
-    assert deliver(raft, 2, append).messages_after_append == [(2, m.AppendReply(1, 0))], "with nothing to wait for"
+    assert deliver(raft, 2, append).messages_after_append == [(2, m.AppendReply(1, 1))], (
+        "the reply waits for the disk write"
+    )
+    assert deliver(raft, 2, append).messages_after_append == [(2, m.AppendReply(1, 0))], (
+        "the duplicate has no disk write to wait for, so its reply covers only durable entries"
+    )
 
 
-def test_a_restart_hands_out_what_is_committed_and_not_applied() -> None:
+def test_restart_replays_committed_unapplied_entries() -> None:
     raft = make_raft((1, 1, 1))
     deliver(raft, 2, m.Heartbeat(1, 2, 0))
     assert raft.commit == 2
-    hard = m.HardState(1, 0, 2)
-    again = Raft(1, THREE_VOTERS, hard, EntryId(0, 0), raft.log.entries, 1, raft.settings, lambda: 0.5, 0.0)
-    said = take_ready(again)
-    assert said.first_committed_index == 2 and [each.body for each in said.committed] == [b"2"]
+    hard_state = m.HardState(1, 0, 2)
+    restarted = Raft(1, THREE_VOTERS, hard_state, EntryId(0, 0), raft.log.entries, 1, raft.settings, lambda: 0.5, 0.0)
+    ready = take_ready(restarted)
+    assert ready.first_committed_index == 2 and [each.body for each in ready.committed] == [b"2"]
 
 
-def test_a_leader_whose_disk_stalls_stops() -> None:
+def test_leader_with_stalled_disk_steps_down() -> None:
     raft = make_leader(disk_stall_seconds=0.5)
     raft.step(m.Propose([b"x"]))
     for tick in range(1, 20):
-        raft.step(m.Tick(tick / 10 + MOMENT))
+        raft.step(m.Tick(tick / 10 + EPSILON))
         for each in (2, 3):
             raft.receive(each, m.HeartbeatReply(1, 0))
-        said = take_ready(raft)
+        ready = take_ready(raft)
         if raft.role is not Role.LEADER:
             break
     assert raft.role is Role.FOLLOWER and 0.5 <= tick / 10 <= 0.8
-    assert messages_of_type(said, m.SteppedDown) == [(2, m.SteppedDown(1)), (3, m.SteppedDown(1))]
+    assert messages_of_type(ready, m.SteppedDown) == [(2, m.SteppedDown(1)), (3, m.SteppedDown(1))]
 
 
-# -- check-quorum, rounds, votes ---------------------------------------------------------------------------------
+# -- check quorum, heartbeats, votes -----------------------------------------------------------------------------
 
 
-def test_a_leader_that_no_quorum_answers_stops_but_a_pause_of_its_own_is_not_silence() -> None:
+def test_check_quorum_counts_missed_heartbeats_not_own_pause() -> None:
     raft = make_leader()
     raft.step(m.Tick(60.0))
     assert raft.role is Role.LEADER
     for tick in range(1, 8):
-        raft.step(m.Tick(60.0 + tick / 10 + MOMENT))
+        raft.step(m.Tick(60.0 + tick / 10 + EPSILON))
     assert raft.role is Role.FOLLOWER
 
 
-def test_one_follower_that_answers_is_a_quorum_of_three() -> None:
+def test_one_responsive_follower_satisfies_check_quorum() -> None:
     raft = make_leader()
     for tick in range(1, 30):
         raft.step(m.Tick(tick / 10))
@@ -113,35 +117,37 @@ def test_one_follower_that_answers_is_a_quorum_of_three() -> None:
     assert raft.role is Role.LEADER
 
 
-def test_the_term_of_a_pre_votes_rejection_is_heeded() -> None:
+def test_term_of_pre_vote_rejection_is_adopted() -> None:
     raft = make_raft(term=1)
     raft.step(m.Tick(5.0))
     deliver(raft, 2, m.VoteReply(6, False, pre_vote=True))
     assert (raft.role, raft.term) == (Role.FOLLOWER, 6)
 
 
-def test_a_pre_vote_is_refused_with_the_own_term_while_the_leader_lives() -> None:
+def test_pre_vote_rejection_under_live_leader_carries_own_term() -> None:
     raft = make_raft(term=3)
     deliver(raft, 2, m.Heartbeat(3, 0, 0))
-    said = deliver(raft, 3, m.VoteRequest(3, EntryId(0, 0), pre_vote=True))
-    assert said.messages == [(3, m.VoteReply(3, False, pre_vote=True))]
+    ready = deliver(raft, 3, m.VoteRequest(3, EntryId(0, 0), pre_vote=True))
+    assert ready.messages == [(3, m.VoteReply(3, False, pre_vote=True))]
 
 
-def test_the_heartbeats_of_all_groups_of_a_node_leave_together() -> None:
+def test_heartbeats_of_all_groups_are_aligned() -> None:
     raft, other = make_raft(), make_raft()
-    for each, moment in ((raft, 5.03), (other, 5.07)):
-        each.step(m.Tick(moment))
+    for each, now in ((raft, 5.03), (other, 5.07)):
+        each.step(m.Tick(now))
         elect(each)
-    assert raft.deadline == other.deadline and 5.07 < raft.deadline < 5.1 + MOMENT
-    for beat in range(1, 40):
-        moment = raft.deadline
+    assert raft.deadline == other.deadline and 5.07 < raft.deadline < 5.1 + EPSILON
+    for heartbeat in range(1, 40):
+        now = raft.deadline
         for each in (raft, other):
-            each.step(m.Tick(moment))
+            each.step(m.Tick(now))
             each.receive(2, m.HeartbeatReply(each.term, 0))
-        assert raft.deadline == other.deadline and abs(raft.deadline - moment - 0.1) < MOMENT, f"after beat {beat}"
+        assert raft.deadline == other.deadline and abs(raft.deadline - now - 0.1) < EPSILON, (
+            f"after heartbeat {heartbeat}"
+        )
 
 
-def test_a_newcomer_waits_once_for_its_split_however_often_it_votes() -> None:
+def test_voting_does_not_prolong_wait_for_split() -> None:
     raft = make_raft(configuration=EMPTY_CONFIGURATION)
     until = raft.deadline
     for term in range(1, 9):
@@ -158,28 +164,28 @@ def test_a_newcomer_waits_once_for_its_split_however_often_it_votes() -> None:
 # -- probes, hints, snapshots ------------------------------------------------------------------------------------
 
 
-def test_next_stays_above_match_after_a_wrong_hint() -> None:
+def test_next_stays_above_match_after_wrong_hint() -> None:
     raft = make_leader()
     raft.step(m.Propose([b"x", b"y"]))
     take_ready(raft)
-    said = deliver(raft, 2, m.AppendReject(1, 3, EntryId(0, 0)))
+    ready = deliver(raft, 2, m.AppendReject(1, 3, EntryId(0, 0)))
     assert raft.status().progress[0].next == 2
-    assert messages_of_type(said, m.Append)[0][1].prev == EntryId(1, 1)
-    assert not deliver(raft, 2, m.AppendReject(1, 1, EntryId(0, 0))).messages, "at or below match it is old"
+    assert messages_of_type(ready, m.Append)[0][1].prev == EntryId(1, 1)
+    assert not deliver(raft, 2, m.AppendReject(1, 1, EntryId(0, 0))).messages, "a rejection at or below match is stale"
 
 
-def test_a_lost_append_is_found_by_the_heartbeats_and_sent_again() -> None:
+def test_lost_append_is_detected_by_heartbeats_and_resent() -> None:
     raft = make_leader()
     raft.step(m.Propose([b"x"]))
     take_ready(raft)
     deliver(raft, 2, m.HeartbeatReply(1, 0))
-    said = deliver(raft, 2, m.HeartbeatReply(1, 0))
-    assert messages_of_type(said, m.Append) == [(2, m.Append(1, EntryId(2, 1), [], 1))]
-    said = deliver(raft, 2, m.AppendReject(1, 2, EntryId(1, 1)))
-    assert [each.body for each in messages_of_type(said, m.Append)[0][1].entries] == [b"x"]
+    ready = deliver(raft, 2, m.HeartbeatReply(1, 0))
+    assert messages_of_type(ready, m.Append) == [(2, m.Append(1, EntryId(2, 1), [], 1))]
+    ready = deliver(raft, 2, m.AppendReject(1, 2, EntryId(1, 1)))
+    assert [each.body for each in messages_of_type(ready, m.Append)[0][1].entries] == [b"x"]
 
 
-def test_the_pipeline_has_a_limit_and_goes_on_with_each_answer() -> None:
+def test_in_flight_appends_are_limited_by_count() -> None:
     raft = make_leader(in_flight_appends_max=2, entries_per_append_max=1)
     raft.step(m.Propose([b"a", b"b", b"c", b"d"]))
     assert len([each for each in take_ready(raft).messages if each[0] == 2]) == 2
@@ -187,18 +193,22 @@ def test_the_pipeline_has_a_limit_and_goes_on_with_each_answer() -> None:
     assert raft.status().progress[0].in_flight == 2 and raft.status().progress[0].next == 5
 
 
-def test_the_pipeline_has_a_limit_of_bytes_too() -> None:
-    """Many groups share a link: with 64 large Appends of each in flight, a node that comes back would get no other."""
+def test_in_flight_appends_are_limited_by_bytes() -> None:
+    """Many groups share a connection. With 64 large Appends in flight for each, a returning node would get nothing
+    else.
+    """
     raft = make_leader(in_flight_bytes_max=2000, append_bytes_max=1000)
     raft.step(m.Propose([b"x" * 1000] * 10))
-    assert len([each for each in take_ready(raft).messages if each[0] == 2]) == 3, "the first is not weighed"
-    for index, flying in ((2, 2), (3, 2), (4, 2), (11, 0)):
+    assert len([each for each in take_ready(raft).messages if each[0] == 2]) == 3, (
+        "the first Append takes one slot whatever its size"
+    )
+    for index, in_flight in ((2, 2), (3, 2), (4, 2), (11, 0)):
         deliver(raft, 2, m.AppendReply(1, index))
-        assert raft.status().progress[0].in_flight == flying
+        assert raft.status().progress[0].in_flight == in_flight
 
 
-def behind() -> tuple[Raft, Ready]:
-    """A leader that has compacted what replica 2 lacks, and what it said when it learned of it."""
+def make_leader_with_lagging_follower() -> tuple[Raft, Ready]:
+    """Return a leader that has compacted entries that replica 2 lacks, and its Ready after replica 2's rejection."""
     raft = make_leader()
     raft.step(m.Propose([b"x", b"y"]))
     persist(raft)
@@ -208,31 +218,31 @@ def behind() -> tuple[Raft, Ready]:
     return raft, deliver(raft, 2, m.AppendReject(1, 3, EntryId(1, 1)))
 
 
-def test_a_follower_behind_the_log_gets_one_snapshot_at_a_time() -> None:
-    raft, said = behind()
-    assert said.snapshot_targets == [2]
-    for late in (m.AppendReply(1, 1), m.AppendReject(1, 3, EntryId(0, 0)), m.HeartbeatReply(1, 0)):
-        assert not deliver(raft, 2, late).snapshot_targets
+def test_lagging_follower_gets_one_snapshot_at_a_time() -> None:
+    raft, ready = make_leader_with_lagging_follower()
+    assert ready.snapshot_targets == [2]
+    for stale_message in (m.AppendReply(1, 1), m.AppendReject(1, 3, EntryId(0, 0)), m.HeartbeatReply(1, 0)):
+        assert not deliver(raft, 2, stale_message).snapshot_targets
 
 
-def test_after_its_rows_a_follower_is_offered_the_snapshot_and_then_streamed_to() -> None:
-    raft, _ = behind()
+def test_replication_resumes_after_snapshot_is_acknowledged() -> None:
+    raft, _ = make_leader_with_lagging_follower()
     raft.step(m.SnapshotSent(2, EntryId(3, 1)))
     assert take_ready(raft).messages == [(2, m.SnapshotOffer(1, EntryId(3, 1), THREE_VOTERS))]
     raft.step(m.Propose([b"z"]))
     assert [target for target, _ in take_ready(raft).messages] == [3]
-    said = deliver(raft, 2, m.AppendReply(1, 3))
-    assert messages_of_type(said, m.Append)[0][1].prev == EntryId(3, 1)
+    ready = deliver(raft, 2, m.AppendReply(1, 3))
+    assert messages_of_type(ready, m.Append)[0][1].prev == EntryId(3, 1)
 
 
-def test_a_snapshot_that_failed_is_tried_again_after_the_next_heartbeat() -> None:
-    raft, _ = behind()
+def test_failed_snapshot_is_retried_after_next_heartbeat() -> None:
+    raft, _ = make_leader_with_lagging_follower()
     raft.step(m.SnapshotSent(2, None))
     assert not take_ready(raft).snapshot_targets
     assert deliver(raft, 2, m.HeartbeatReply(1, 0)).snapshot_targets == [2]
 
 
-def test_a_silent_stream_whose_next_entry_was_compacted_gets_a_snapshot() -> None:
+def test_stalled_follower_gets_snapshot_after_compaction() -> None:
     raft = make_leader(in_flight_appends_max=1, entries_per_append_max=1)
     raft.step(m.Propose([b"x", b"y", b"z"]))
     persist(raft)
@@ -245,122 +255,125 @@ def test_a_silent_stream_whose_next_entry_was_compacted_gets_a_snapshot() -> Non
     assert deliver(raft, 2, m.HeartbeatReply(1, 0)).snapshot_targets == [2]
 
 
-OFFERED = Configuration(7, 9, (Member(1, 1), Member(2, 2), Member(8, 8)))
+SNAPSHOT_CONFIGURATION = Configuration(7, 9, (Member(1, 1), Member(2, 2), Member(8, 8)))
 
 
-def offered() -> Raft:
+def make_follower_with_pending_snapshot() -> Raft:
     raft = make_raft((1, 1), term=1)
     deliver(raft, 2, m.Heartbeat(1, 1, 0))
     raft.applied_to(1)
-    said = deliver(raft, 2, m.SnapshotOffer(3, EntryId(9, 2), OFFERED))
-    assert said.snapshot is not None and said.snapshot.base == EntryId(9, 2)
+    ready = deliver(raft, 2, m.SnapshotOffer(3, EntryId(9, 2), SNAPSHOT_CONFIGURATION))
+    assert ready.snapshot is not None and ready.snapshot.base == EntryId(9, 2)
     return raft
 
 
-def test_while_a_snapshot_is_restored_no_second_one_begins_and_nothing_is_applied_or_appended() -> None:
-    raft = offered()
-    assert deliver(raft, 2, m.SnapshotOffer(3, EntryId(12, 3), OFFERED)).snapshot is None
-    said = deliver(raft, 2, m.Heartbeat(3, 2, 5))
-    assert said.messages == [(2, m.HeartbeatReply(3, 5))] and not said.committed
+def test_pending_snapshot_blocks_appends_applies_and_other_snapshots() -> None:
+    raft = make_follower_with_pending_snapshot()
+    assert deliver(raft, 2, m.SnapshotOffer(3, EntryId(12, 3), SNAPSHOT_CONFIGURATION)).snapshot is None
+    ready = deliver(raft, 2, m.Heartbeat(3, 2, 5))
+    assert ready.messages == [(2, m.HeartbeatReply(3, 5))] and not ready.committed
     assert not deliver(raft, 2, m.Append(3, EntryId(2, 1), [entry(3)], 3)).messages_after_append
 
 
-def test_what_was_offered_and_not_taken_is_asked_for_again() -> None:
-    raft = offered()
+def test_rejected_snapshot_can_be_offered_again() -> None:
+    raft = make_follower_with_pending_snapshot()
     raft.step(m.SnapshotRejected())
-    said = deliver(raft, 2, m.Append(3, EntryId(9, 2), [], 9))
-    assert [type(message) for _, message in said.messages_after_append] == [m.AppendReject], (
-        "so the leader sends another one"
+    ready = deliver(raft, 2, m.Append(3, EntryId(9, 2), [], 9))
+    assert [type(message) for _, message in ready.messages_after_append] == [m.AppendReject], (
+        "the rejection makes the leader send another snapshot"
     )
-    assert deliver(raft, 2, m.SnapshotOffer(3, EntryId(12, 3), OFFERED)).snapshot is not None
+    assert deliver(raft, 2, m.SnapshotOffer(3, EntryId(12, 3), SNAPSHOT_CONFIGURATION)).snapshot is not None
 
 
-def test_after_a_snapshot_log_and_configuration_are_the_snapshots() -> None:
-    raft = offered()
-    raft.step(m.SnapshotApplied(EntryId(9, 2), OFFERED))
-    said = take_ready(raft)
-    assert said.base == EntryId(9, 2) and said.hard_state is not None
-    assert said.messages_after_append == [(2, m.AppendReply(3, 9))]
-    assert (raft.configuration, raft.applied, raft.commit, raft.last_entry_id) == (OFFERED, 9, 9, EntryId(9, 2))
-    assert (raft.configuration_index, raft.prior_configurations) == (9, ()), (
-        "no older entry's configuration can come back"
+def test_snapshot_replaces_log_and_configuration() -> None:
+    raft = make_follower_with_pending_snapshot()
+    raft.step(m.SnapshotApplied(EntryId(9, 2), SNAPSHOT_CONFIGURATION))
+    ready = take_ready(raft)
+    assert ready.base == EntryId(9, 2) and ready.hard_state is not None
+    assert ready.messages_after_append == [(2, m.AppendReply(3, 9))]
+    assert (raft.configuration, raft.applied, raft.commit, raft.last_entry_id) == (
+        SNAPSHOT_CONFIGURATION,
+        9,
+        9,
+        EntryId(9, 2),
     )
+    assert (raft.configuration_index, raft.prior_configurations) == (9, ()), "no older configuration may be restored"
     deliver(raft, 2, m.Append(3, EntryId(9, 2), [entry(3)], 10))
-    said = persist(raft)
-    assert said.first_committed_index == 10
+    ready = persist(raft)
+    assert ready.first_committed_index == 10
 
 
-def test_a_snapshot_of_what_is_here_already_is_only_acknowledged() -> None:
+def test_snapshot_covered_by_log_is_only_acknowledged() -> None:
     raft = make_raft((1, 1, 1))
-    said = deliver(raft, 2, m.SnapshotOffer(1, EntryId(2, 1), OFFERED))
-    assert said.snapshot is None and said.messages_after_append == [(2, m.AppendReply(1, 2))]
+    ready = deliver(raft, 2, m.SnapshotOffer(1, EntryId(2, 1), SNAPSHOT_CONFIGURATION))
+    assert ready.snapshot is None and ready.messages_after_append == [(2, m.AppendReply(1, 2))]
     assert raft.commit == 2 and raft.last_entry_id == EntryId(3, 1)
 
 
-def test_a_replica_that_knows_nothing_takes_what_its_leader_sends() -> None:
+def test_uninitialized_replica_accepts_appends_and_snapshots() -> None:
     raft = make_raft(configuration=EMPTY_CONFIGURATION, replica_id=4)
     raft.step(m.Tick(50.0))
     assert raft.role is Role.FOLLOWER and raft.deadline == inf
     assert deliver(raft, 2, m.Append(3, EntryId(0, 0), [entry(1)], 0)).messages_after_append == [
         (2, m.AppendReply(3, 1))
     ]
-    assert deliver(raft, 2, m.SnapshotOffer(3, EntryId(9, 2), OFFERED)).snapshot is not None
+    assert deliver(raft, 2, m.SnapshotOffer(3, EntryId(9, 2), SNAPSHOT_CONFIGURATION)).snapshot is not None
 
 
-# -- orders ------------------------------------------------------------------------------------------------------
+# -- admin requests ----------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize(("target", "why"), [(1, "no other voter"), (9, "no other voter")])
-def test_leadership_is_handed_only_to_another_voter(target: int, why: str) -> None:
+@pytest.mark.parametrize(("target", "reason"), [(1, "not a voting follower"), (9, "not a voting follower")])
+def test_transfer_target_must_be_another_voter(target: int, reason: str) -> None:
     raft = make_leader()
-    assert why in str(raft.step(m.TransferLeadership(target)))
+    assert reason in str(raft.step(m.TransferLeadership(target)))
 
 
-def test_who_does_not_lead_refuses_orders() -> None:
+def test_follower_refuses_admin_requests() -> None:
     raft = make_raft()
-    for order in (m.TransferLeadership(2), m.ChangeMembership((1, 2))):
-        assert "does not lead" in str(raft.step(order))
+    for request in (m.TransferLeadership(2), m.ChangeMembership((1, 2))):
+        assert "is not the leader" in str(raft.step(request))
 
 
-def test_a_leader_that_hands_over_takes_no_other_order() -> None:
+def test_leader_refuses_admin_requests_during_transfer() -> None:
     raft = make_leader()
     raft.step(m.TransferLeadership(2))
     take_ready(raft)
-    for order in (m.TransferLeadership(3), m.ChangeMembership((1, 2))):
-        assert "handed over" in str(raft.step(order))
+    for request in (m.TransferLeadership(3), m.ChangeMembership((1, 2))):
+        assert "transfer is in progress" in str(raft.step(request))
 
 
-def test_no_voters_are_chosen_of_whom_too_few_are_heard() -> None:
+def test_change_to_unreachable_quorum_is_refused() -> None:
     raft = make_leader()
-    for beat in range(1, raft.settings.missed_heartbeats_max + 2):
-        raft.step(m.Tick(0.1 * beat))
+    for heartbeat in range(1, raft.settings.missed_heartbeats_max + 2):
+        raft.step(m.Tick(0.1 * heartbeat))
         deliver(raft, 2, m.HeartbeatReply(1, 0))
-    assert "are heard" in str(raft.step(m.ChangeMembership((1, 3))))
+    assert "new voters are reachable" in str(raft.step(m.ChangeMembership((1, 3))))
     assert raft.step(m.ChangeMembership((1, 2))) is None
 
 
-def test_nobody_is_told_to_campaign_twice() -> None:
+def test_timeout_now_is_sent_only_once() -> None:
     raft = make_leader()
     raft.step(m.TransferLeadership(2))
     assert messages_of_type(take_ready(raft), m.TimeoutNow)
     assert not messages_of_type(deliver(raft, 2, m.AppendReply(1, 1)), m.TimeoutNow)
 
 
-def test_a_removed_leader_tells_the_commit_index_and_goes() -> None:
+def test_removed_leader_sends_commit_index_and_steps_down() -> None:
     raft = make_leader()
     raft.step(m.ChangeMembership((2, 3)))
     persist(raft)
     deliver(raft, 2, m.AppendReply(1, 2))
-    assert raft.commit == 1, "it does not count itself"
+    assert raft.commit == 1, "the removed leader must not count itself"
     deliver(raft, 3, m.AppendReply(1, 2))
     assert raft.commit == 2 and raft.role is Role.LEADER
     raft.applied_to(2)
-    said = take_ready(raft)
-    assert messages_of_type(said, m.Heartbeat) == [(2, m.Heartbeat(1, 2, 0)), (3, m.Heartbeat(1, 2, 0))]
-    assert messages_of_type(said, m.SteppedDown) and raft.role is Role.FOLLOWER
+    ready = take_ready(raft)
+    assert messages_of_type(ready, m.Heartbeat) == [(2, m.Heartbeat(1, 2, 0)), (3, m.Heartbeat(1, 2, 0))]
+    assert messages_of_type(ready, m.SteppedDown) and raft.role is Role.FOLLOWER
 
 
-def test_an_election_may_be_asked_for_where_nobody_leads() -> None:
+def test_campaign_request_applies_only_without_leader() -> None:
     raft = make_raft(pre_vote=False)
     raft.step(m.Campaign())
     assert raft.role is Role.CANDIDATE
@@ -370,7 +383,7 @@ def test_an_election_may_be_asked_for_where_nobody_leads() -> None:
     assert follower.role is Role.FOLLOWER
 
 
-def test_a_leader_counts_nothing_of_an_older_term_or_of_a_stranger() -> None:
+def test_acknowledgement_from_older_term_or_non_member_is_ignored() -> None:
     raft = elect(make_raft((1,), term=1))
     assert not deliver(raft, 9, m.AppendReply(2, 2)).committed
     assert not deliver(raft, 2, m.AppendReply(1, 2)).committed

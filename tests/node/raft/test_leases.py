@@ -1,6 +1,6 @@
-"""Leases under support between nodes (rules P1 to P7, Z1 to Z7), in random schedules; seeded.
+"""Tests of leases and quiescence (rules P1 to P7 and Z1 to Z7) in seeded random schedules.
 
-Each scenario that random search finds rarely has a golden script beside this file.
+Scenarios that a random search rarely finds have golden scripts in tests/node/raft/scripts.
 """
 
 import pytest
@@ -20,85 +20,85 @@ SETTINGS = RaftSettings(support=True, support_seconds=SUPPORT_SECONDS)
 
 
 class LeaseSchedule(Schedule):
-    """The same faults, over a cluster whose nodes support each other, with quiet times in which groups fall asleep."""
+    """A schedule for a cluster with support. It adds idle periods, in which the group can quiesce."""
 
     cluster: SupportCluster
 
     def build(self, seed: int) -> SupportCluster:
-        cluster = SupportCluster(3, SETTINGS, self.chance.random)
+        cluster = SupportCluster(3, SETTINGS, self.rng.random)
         cluster.run_without_faults(40)
         return cluster
 
     def run(self, steps: int) -> None:
-        self.acts = (*self.acts, (self.rest, 1), (self.wake, 1))
+        self.actions = (*self.actions, (self.idle, 1), (self.unquiesce, 1))
         super().run(steps)
 
-    def rest(self) -> None:
-        for _ in range(self.chance.randrange(20)):
+    def idle(self) -> None:
+        for _ in range(self.rng.randrange(20)):
             self.cluster.tick(0.05)
             for _ in range(20):
                 self.deliver()
 
-    def wake(self) -> None:
-        self.cluster.step(self.pick(), m.Unquiesce())
+    def unquiesce(self) -> None:
+        self.cluster.step(self.random_replica(), m.Unquiesce())
 
-    def calm(self) -> None:
+    def heal_and_check(self) -> None:
         self.cluster.heal()
         self.cluster.run_without_faults(100)
         self.destroy_removed()
-        super().calm()
+        super().heal_and_check()
 
 
 @pytest.mark.parametrize("seed", range(18))
-def test_nobody_is_elected_while_a_lease_runs(seed: int) -> None:
+def test_no_leader_is_elected_during_valid_lease(seed: int) -> None:
     schedule = LeaseSchedule(seed)
     schedule.run(STEPS)
-    assert schedule.cluster.leases_checked, "a lease was held at some time"
+    assert schedule.cluster.leases_checked, "the run must include a valid lease"
 
 
-def test_an_idle_group_sleeps_and_a_dead_leader_wakes_it() -> None:
+def test_idle_group_quiesces_and_wakes_when_leader_is_lost() -> None:
     cluster = LeaseSchedule(1).cluster
     cluster.run_without_faults(40)
-    assert all(node.raft.quiesced for node in cluster.nodes.values()), "idle: everyone sleeps"
+    assert all(node.raft.quiesced for node in cluster.nodes.values()), "all replicas of an idle group quiesce"
     leader = next(node.raft for node in cluster.nodes.values() if node.raft.role is Role.LEADER)
-    assert leader.lease_until > cluster.clock(leader.replica_id), "and the leader still has its lease"
+    assert leader.lease_until > cluster.clock(leader.replica_id), "a quiesced leader keeps its lease"
     cluster.isolate(leader.replica_id)
     cluster.run_without_faults(40)
-    newer = [node.raft for node in cluster.nodes.values() if node.raft.can_serve]
-    assert [each.replica_id for each in newer] != [leader.replica_id], "somebody else leads"
-    assert leader.role is not Role.LEADER, "and the old leader has stopped (Z6)"
+    leaders = [node.raft for node in cluster.nodes.values() if node.raft.can_serve]
+    assert [each.replica_id for each in leaders] != [leader.replica_id], "another replica must take over"
+    assert leader.role is not Role.LEADER, "a leader without a quorum's support steps down (rule Z6)"
 
 
-@pytest.mark.parametrize("quiet_until", [0.7, 0.0])
-def test_a_replica_without_a_term_is_as_quiet_as_its_node(quiet_until: float) -> None:
-    """P6: it may have answered a leader before its first term was durable."""
+@pytest.mark.parametrize("grace_until", [0.7, 0.0])
+def test_replica_without_term_uses_grace_period_of_node(grace_until: float) -> None:
+    """The replica may have fortified a leader before its first term was durable (rule P6)."""
     support = SupportTable()
-    support.grace_until = quiet_until
+    support.grace_until = grace_until
     raft = Raft(1, THREE_VOTERS, HardState(0, 0, 0), EntryId(0, 0), (), 0, SETTINGS, lambda: 0.5, 0.0, support)
     raft.now = 0.1
     raft.receive(2, m.VoteRequest(3, EntryId(0, 0)))
-    assert raft.vote == (0 if quiet_until else 2)
+    assert raft.vote == (0 if grace_until else 2)
 
 
-ALONE, BOTH, ALONE_AGAIN = (
-    Configuration(1 + place, 4, THREE_VOTERS.voters[:count]) for place, count in enumerate((1, 2, 1))
+SOLE_VOTER, TWO_VOTERS, SOLE_VOTER_AGAIN = (
+    Configuration(1 + position, 4, THREE_VOTERS.voters[:count]) for position, count in enumerate((1, 2, 1))
 )
 
 
 @pytest.mark.parametrize(
     ("applied", "logged", "waits"),
     [
-        (ALONE, (), False),
-        (ALONE, (ALONE_AGAIN,), False),
-        (ALONE, (BOTH,), True),
-        (ALONE, (BOTH, ALONE_AGAIN), True),
-        (BOTH, (ALONE_AGAIN,), True),
+        (SOLE_VOTER, (), False),
+        (SOLE_VOTER, (SOLE_VOTER_AGAIN,), False),
+        (SOLE_VOTER, (TWO_VOTERS,), True),
+        (SOLE_VOTER, (TWO_VOTERS, SOLE_VOTER_AGAIN), True),
+        (TWO_VOTERS, (SOLE_VOTER_AGAIN,), True),
     ],
 )
-def test_a_restarted_only_voter_waits_if_its_log_names_others(
+def test_restarted_sole_voter_waits_if_log_has_other_voters(
     applied: Configuration, logged: tuple[Configuration, ...], waits: bool
 ) -> None:
-    """P6: one of them may have a lease, as long as it is not applied that they have gone."""
+    """Another voter may hold a lease until its removal is applied (rule P6)."""
     entries = [Entry(1, EntryKind.CONFIGURATION, encode_configuration(each)) for each in logged]
     raft = Raft(1, applied, HardState(1, 0, 0), EntryId(0, 0), entries, 0, SETTINGS, lambda: 0.5, 0.0)
     raft.step(m.Tick(0.0))

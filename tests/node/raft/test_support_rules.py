@@ -1,4 +1,8 @@
-"""Promises, leases and sleep in one replica: one test for each clause of P1 to P7 and Z1 to Z7 that has code here."""
+"""Tests of fortification, leases and quiescence in a single replica.
+
+There is one test for each clause of the rules P1 to P7 and Z1 to Z7 (docs/internals/lease-protocol.md) that the Raft
+core implements.
+"""
 
 from math import inf
 
@@ -23,18 +27,18 @@ from tests.node.raft.single_replica import (
 )
 
 
-def bound(terms: tuple[int, ...] = (1,), **settings: float) -> Raft:
-    """Replica 1 follows replica 2 in term 1, under a promise to node 2; a quorum is in reach."""
+def make_fortifying_follower(terms: tuple[int, ...] = (1,), **settings: float) -> Raft:
+    """Create replica 1 as a follower that fortifies replica 2 in term 1. A quorum is reachable."""
     raft = make_raft(terms, term=1, support=True, **settings)
-    raft.step(m.Tick(1.0))  # P6 is over
+    raft.step(m.Tick(1.0))  # The restart grace period is over (rule P6).
     give_support(raft, 2, 5)
     raft.step(receive_support(raft, 3, 1, 100.0))
     deliver(raft, 2, m.Heartbeat(1, 0, 0))
     return raft
 
 
-def leader(acknowledged: tuple[int, ...] = (2, 3)) -> Raft:
-    """Replica 1 leads in term 1 with nodes 2 and 3 supporting it until 100 in stretch 1; all is applied."""
+def make_supported_leader(acknowledged: tuple[int, ...] = (2, 3)) -> Raft:
+    """Create replica 1 as the leader of term 1, with its log applied. Nodes 2 and 3 support it until 100 in epoch 1."""
     raft = make_raft(support=True)
     for node in (2, 3):
         raft.step(receive_support(raft, node, 1, 100.0))
@@ -49,30 +53,30 @@ def leader(acknowledged: tuple[int, ...] = (2, 3)) -> Raft:
 # -- P1, P2, P3 --------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("pre", [True, False])
-def test_p1_a_bound_replica_votes_for_nobody_else(pre: bool) -> None:
-    raft = bound()
-    said = deliver(raft, 3, m.VoteRequest(7, EntryId(9, 9), pre_vote=pre))
-    assert raft.term == 1 and not said.messages and not said.messages_after_append
+@pytest.mark.parametrize("pre_vote", [True, False])
+def test_p1_fortifying_follower_ignores_other_candidates(pre_vote: bool) -> None:
+    raft = make_fortifying_follower()
+    ready = deliver(raft, 3, m.VoteRequest(7, EntryId(9, 9), pre_vote=pre_vote))
+    assert raft.term == 1 and not ready.messages and not ready.messages_after_append
 
 
-def test_p3_a_vote_for_the_promised_node_itself_is_allowed() -> None:
-    raft = bound()
+def test_p3_vote_for_supported_node_is_allowed() -> None:
+    raft = make_fortifying_follower()
     assert messages_of_type(deliver(raft, 2, m.VoteRequest(2, EntryId(9, 9))), m.VoteReply) == [
         (2, m.VoteReply(2, True))
     ]
 
 
-def test_p1_a_bound_replica_does_not_campaign_but_asks() -> None:
-    raft = bound()
+def test_p1_fortifying_follower_probes_instead_of_campaigning() -> None:
+    raft = make_fortifying_follower()
     raft.step(m.Tick(5.0))
     assert raft.role is Role.FOLLOWER
     assert take_ready(raft).messages == [(2, m.ProbeLeader(1))]
     assert raft.deadline == pytest.approx(5.3)
 
 
-def test_p1_a_pre_vote_that_is_won_while_bound_leads_to_no_campaign() -> None:
-    raft = bound()
+def test_p1_pre_vote_won_while_fortifying_starts_no_campaign() -> None:
+    raft = make_fortifying_follower()
     raft.support.supporting.clear()
     raft.step(m.Tick(5.0))
     assert raft.pre_voting and raft.role is Role.CANDIDATE
@@ -81,8 +85,8 @@ def test_p1_a_pre_vote_that_is_won_while_bound_leads_to_no_campaign() -> None:
     assert raft.term == 1
 
 
-def test_p2_after_a_lapse_nobody_on_that_node_is_followed_until_heard_again() -> None:
-    raft = bound()
+def test_p2_withdrawal_ends_fortification_despite_new_epoch() -> None:
+    raft = make_fortifying_follower()
     raft.step(withdraw_support(raft, 2))
     give_support(raft, 2, 6)
     assert (raft.leader, raft.fortified_leader) == (0, None)
@@ -91,8 +95,8 @@ def test_p2_after_a_lapse_nobody_on_that_node_is_followed_until_heard_again() ->
     ]
 
 
-def test_p2_acknowledgements_carry_the_stretch_only_while_the_promise_runs() -> None:
-    raft = bound()
+def test_p2_acknowledgements_carry_epoch_only_while_supporting() -> None:
+    raft = make_fortifying_follower()
     assert deliver(raft, 2, m.Heartbeat(1, 0, 3)).messages == [(2, m.HeartbeatReply(1, 3, 5))]
     assert deliver(raft, 2, m.Append(1, EntryId(1, 1), [], 0)).messages_after_append == [(2, m.AppendReply(1, 1, 5))]
     assert deliver(raft, 2, m.Append(1, EntryId(9, 1), [], 0)).messages_after_append == [
@@ -102,61 +106,61 @@ def test_p2_acknowledgements_carry_the_stretch_only_while_the_promise_runs() -> 
     assert deliver(raft, 2, m.Heartbeat(1, 0, 4)).messages == [(2, m.HeartbeatReply(1, 4, 0))]
 
 
-def test_p3_follow_outlives_the_term() -> None:
-    raft = bound()
-    said = deliver(raft, 3, m.VoteRequest(2, EntryId(0, 0), forced=True))
-    assert raft.term == 2 and not messages_of_type(said, m.VoteReply)[0][1].granted, "its log is too short"
+def test_p3_fortification_survives_term_change() -> None:
+    raft = make_fortifying_follower()
+    ready = deliver(raft, 3, m.VoteRequest(2, EntryId(0, 0), forced=True))
+    assert raft.term == 2 and not messages_of_type(ready, m.VoteReply)[0][1].granted, "the candidate's log is too short"
     deliver(raft, 3, m.VoteRequest(3, EntryId(9, 9)))
-    assert raft.term == 2, "still bound to replica 2"
+    assert raft.term == 2, "the replica still fortifies replica 2"
 
 
-def test_p3_the_term_of_a_rejection_is_not_heeded_while_bound() -> None:
-    raft = bound()
+def test_p3_fortifying_follower_ignores_term_of_rejection() -> None:
+    raft = make_fortifying_follower()
     deliver(raft, 3, m.VoteReply(9, False))
     assert (raft.term, raft.leader) == (1, 2)
 
 
-def test_p3_a_forced_vote_ends_the_follow() -> None:
-    raft = bound()
+def test_p3_forced_vote_ends_fortification() -> None:
+    raft = make_fortifying_follower()
     assert messages_of_type(deliver(raft, 3, m.VoteRequest(2, EntryId(9, 9), forced=True)), m.VoteReply)[0][1].granted
     assert raft.fortified_leader is None
 
 
-def test_p3_a_late_request_of_the_leader_that_is_followed_ends_nothing() -> None:
-    """It won without this vote, and counts on what it was told since."""
-    raft = bound()
+def test_p3_late_vote_request_from_leader_keeps_fortification() -> None:
+    """The leader won without this vote, and its lease counts on the acknowledgements that it has received since."""
+    raft = make_fortifying_follower()
     assert deliver(raft, 2, m.Heartbeat(2, 0, 0)).messages == [(2, m.HeartbeatReply(2, 0, 5))]
     assert messages_of_type(deliver(raft, 2, m.VoteRequest(2, raft.log.last)), m.VoteReply) == [
         (2, m.VoteReply(2, False))
     ]
-    said = deliver(raft, 3, m.VoteRequest(3, raft.log.last))
-    assert raft.term == 2 and not said.messages_after_append, "still bound to replica 2"
+    ready = deliver(raft, 3, m.VoteRequest(3, raft.log.last))
+    assert raft.term == 2 and not ready.messages_after_append, "the replica still fortifies replica 2"
 
 
 # -- P4, P5, P6 --------------------------------------------------------------------------------------------------
 
 
-def test_p4_a_lease_needs_a_quorum_of_matching_acknowledgements() -> None:
-    assert leader((2, 3)).lease_until == 100.0
-    assert leader((2,)).lease_until == 100.0, "the own node counts without an end"
-    assert leader(()).lease_until == -inf
+def test_p4_lease_needs_quorum_of_matching_acknowledgements() -> None:
+    assert make_supported_leader((2, 3)).lease_until == 100.0
+    assert make_supported_leader((2,)).lease_until == 100.0, "the leader always counts itself"
+    assert make_supported_leader(()).lease_until == -inf
 
 
-def test_p4_a_lease_runs_as_long_as_the_longest_quorum() -> None:
-    raft = leader()
+def test_p4_lease_lasts_as_long_as_best_quorum() -> None:
+    raft = make_supported_leader()
     raft.step(receive_support(raft, 3, 1, 200.0))
     assert raft.lease_until == 200.0
     raft.step(receive_support(raft, 3, 1, 150.0))
-    assert raft.lease_until == 200.0, "a grant that is late takes nothing back (traps 6)"
+    assert raft.lease_until == 200.0, "a late grant must not shorten the lease"
     raft.step(receive_support(raft, 3, 2, 300.0))
-    assert raft.lease_until == 100.0, "a new stretch counts once it is acknowledged"
+    assert raft.lease_until == 100.0, "a new epoch counts only after an acknowledgement in it"
     deliver(raft, 3, m.HeartbeatReply(1, 0, 2))
     assert raft.lease_until == 300.0
     deliver(raft, 3, m.HeartbeatReply(1, 0, 1))
-    assert raft.lease_until == 300.0, "a late acknowledgement takes nothing back"
+    assert raft.lease_until == 300.0, "a late acknowledgement must not shorten the lease"
 
 
-def test_p4_no_lease_before_an_own_entry_is_committed() -> None:
+def test_p4_lease_needs_committed_entry_of_current_term() -> None:
     raft = make_raft((1,), term=1, support=True)
     raft.step(m.Tick(1.0))
     raft.step(receive_support(raft, 2, 1, 100.0))
@@ -167,8 +171,8 @@ def test_p4_no_lease_before_an_own_entry_is_committed() -> None:
     assert raft.lease_until == 100.0
 
 
-def test_p5_the_lease_lives_until_timeout_now_leaves_and_not_longer() -> None:
-    raft = leader()
+def test_p5_lease_ends_when_timeout_now_is_sent() -> None:
+    raft = make_supported_leader()
     raft.step(m.Propose([b"x"]))
     persist(raft)
     raft.step(m.TransferLeadership(2))
@@ -177,21 +181,21 @@ def test_p5_the_lease_lives_until_timeout_now_leaves_and_not_longer() -> None:
     assert raft.lease_until == -inf
 
 
-def test_p5_timeout_now_acts_in_its_own_term_alone() -> None:
-    raft = bound()
+def test_p5_timeout_now_from_older_term_is_ignored() -> None:
+    raft = make_fortifying_follower()
     deliver(raft, 3, m.Heartbeat(2, 0, 0))
     deliver(raft, 2, m.TimeoutNow(1))
     assert (raft.term, raft.role) == (2, Role.FOLLOWER)
 
 
-def test_p5_a_retry_is_an_ordinary_request() -> None:
-    raft = bound()
+def test_p5_retried_election_is_not_forced() -> None:
+    raft = make_fortifying_follower()
     assert messages_of_type(deliver(raft, 2, m.TimeoutNow(1)), m.VoteRequest)[0][1].forced
     raft.step(m.Tick(9.0))
     assert not messages_of_type(take_ready(raft), m.VoteRequest)[0][1].forced
 
 
-def test_p6_a_restarted_replica_neither_votes_nor_campaigns_for_one_promise() -> None:
+def test_p6_no_vote_or_campaign_during_restart_grace_period() -> None:
     raft = make_raft((1,), term=1, support=True)
     raft.step(receive_support(raft, 2, 1, 100.0))
     for message in (m.VoteRequest(5, EntryId(9, 9)), m.VoteRequest(5, EntryId(9, 9), pre_vote=True), m.TimeoutNow(5)):
@@ -206,8 +210,8 @@ def test_p6_a_restarted_replica_neither_votes_nor_campaigns_for_one_promise() ->
 # -- Z1 to Z7 ----------------------------------------------------------------------------------------------------
 
 
-def asleep() -> Raft:
-    raft = leader()
+def make_quiesced_leader() -> Raft:
+    raft = make_supported_leader()
     raft.step(m.Tick(0.1))
     raft.step(m.Tick(0.45))
     assert raft.quiesced and raft.deadline == inf
@@ -215,8 +219,8 @@ def asleep() -> Raft:
     return raft
 
 
-def test_z1_a_leader_does_not_sleep_while_somebody_lags_or_has_not_acknowledged() -> None:
-    raft = leader(acknowledged=(2,))
+def test_z1_leader_quiesces_only_after_live_followers_acknowledge() -> None:
+    raft = make_supported_leader(acknowledged=(2,))
     raft.step(m.Tick(0.45))
     assert not raft.quiesced
     deliver(raft, 3, m.HeartbeatReply(1, 0, 1))
@@ -224,29 +228,30 @@ def test_z1_a_leader_does_not_sleep_while_somebody_lags_or_has_not_acknowledged(
     assert raft.quiesced
 
 
-def test_z1_a_follower_on_a_dead_node_does_not_keep_the_group_awake() -> None:
-    raft = leader(acknowledged=(2,))
+def test_z1_follower_on_dead_node_does_not_block_quiescence() -> None:
+    raft = make_supported_leader(acknowledged=(2,))
     raft.support.supported_by[3] = (1, 0.2)
     raft.step(m.Tick(0.45))
     assert raft.quiesced and take_ready(raft).messages == [(2, m.Quiesce(1, 1))]
 
 
-@pytest.mark.parametrize(("commit", "sleeps"), [(1, True), (2, False)])
-def test_z1_a_follower_sleeps_only_if_it_holds_all(commit: int, sleeps: bool) -> None:
-    raft = bound()
+@pytest.mark.parametrize(("commit", "quiesces"), [(1, True), (2, False)])
+def test_z1_follower_quiesces_only_with_complete_log(commit: int, quiesces: bool) -> None:
+    raft = make_fortifying_follower()
     assert deliver(raft, 2, m.Quiesce(1, commit)).messages == [(2, m.HeartbeatReply(1, 0, 5))]
-    assert raft.quiesced is sleeps
+    assert raft.quiesced is quiesces
 
 
-def test_z1_a_follower_without_a_promise_stays_awake_since_no_lapse_would_wake_it() -> None:
-    raft = bound()
+def test_z1_follower_without_support_does_not_quiesce() -> None:
+    """No withdrawal of support would ever wake this follower."""
+    raft = make_fortifying_follower()
     raft.step(withdraw_support(raft, 2))
     deliver(raft, 2, m.Quiesce(1, 1))
     assert not raft.quiesced and raft.leader == 2
 
 
-def test_z1_after_a_stop_its_leader_is_not_followed_again_in_that_term() -> None:
-    raft = bound()
+def test_z1_stepped_down_leader_is_not_followed_in_same_term() -> None:
+    raft = make_fortifying_follower()
     deliver(raft, 2, m.SteppedDown(1))
     assert (raft.leader, raft.fortified_leader) == (0, None)
     deliver(raft, 2, m.Heartbeat(1, 0, 0))
@@ -256,108 +261,110 @@ def test_z1_after_a_stop_its_leader_is_not_followed_again_in_that_term() -> None
     assert raft.leader == 2
 
 
-def test_z2_a_stop_releases_only_a_follow_at_or_below_its_term() -> None:
-    raft = bound()
+def test_z2_stepped_down_releases_only_matching_leader_and_term() -> None:
+    raft = make_fortifying_follower()
     deliver(raft, 2, m.Heartbeat(3, 0, 0))
     deliver(raft, 2, m.SteppedDown(2))
     assert raft.leader == 2
     deliver(raft, 3, m.SteppedDown(3))
-    assert raft.leader == 2, "only its own leader's stop"
+    assert raft.leader == 2, "only the fortified leader's SteppedDown counts"
 
 
-def test_z4_only_who_leads_in_that_term_says_yes() -> None:
-    raft = leader()
+def test_z4_only_leader_of_probed_term_confirms() -> None:
+    raft = make_supported_leader()
     assert messages_of_type(deliver(raft, 2, m.ProbeLeader(1)), m.Heartbeat)
     assert deliver(raft, 2, m.ProbeLeader(0)).messages == [(2, m.SteppedDown(0))]
-    assert not deliver(raft, 2, m.ProbeLeader(7)).messages, "nothing is known of a later term"
-    follower = bound()
+    assert not deliver(raft, 2, m.ProbeLeader(7)).messages, "the replica knows nothing about a later term"
+    follower = make_fortifying_follower()
     assert deliver(follower, 3, m.ProbeLeader(1)).messages == [(3, m.SteppedDown(1))]
 
 
-def test_z4_a_request_wakes_a_sleeping_follower_which_asks_at_once() -> None:
-    raft = bound()
+def test_z4_request_makes_quiesced_follower_probe_leader() -> None:
+    raft = make_fortifying_follower()
     deliver(raft, 2, m.Quiesce(1, 1))
     raft.step(m.Unquiesce())
     assert not raft.quiesced and take_ready(raft).messages == [(2, m.ProbeLeader(1))]
 
 
-def test_z5_elections_after_a_lapse_are_spread_by_rank() -> None:
-    raft = bound()
+def test_z5_elections_after_withdrawal_are_spread_by_rank() -> None:
+    raft = make_fortifying_follower()
     deliver(raft, 2, m.Quiesce(1, 1))
     raft.step(withdraw_support(raft, 2))
-    assert not raft.quiesced and raft.deadline == pytest.approx(1.0 + 0.3 * (0 + 0.5) / 2), "first of those that stay"
+    assert not raft.quiesced and raft.deadline == pytest.approx(1.0 + 0.3 * (0 + 0.5) / 2), (
+        "the replica ranks first among the remaining voters"
+    )
 
 
-def test_z5_a_crowd_of_groups_does_not_campaign_at_once() -> None:
-    """3,000 groups lose their leader: at 1,000 campaigns a second each rank has three seconds to itself."""
-    raft = bound()
+def test_z5_campaigns_of_many_groups_are_rate_limited() -> None:
+    """3,000 groups lose their leader. At 1,000 campaigns a second, each rank gets a slot of three seconds."""
+    raft = make_fortifying_follower()
     raft.step(withdraw_support(raft, 2, group_count=3000))
     assert raft.deadline == pytest.approx(1.0 + 6.0 * (0 + 0.5) / 2)
 
 
-def test_z5_who_is_asked_for_something_does_not_wait_for_the_crowd() -> None:
-    raft = bound()
+def test_z5_request_moves_scheduled_campaign_forward() -> None:
+    raft = make_fortifying_follower()
     raft.step(withdraw_support(raft, 2, group_count=3000))
     raft.step(m.Unquiesce())
     assert raft.deadline <= 1.0 + 0.3
 
 
-def test_z5_group_0_waits_for_no_crowd() -> None:
-    raft = bound(election_spread_seconds=0.1, campaigns_per_second_max=inf)
+def test_z5_placement_driver_group_is_not_rate_limited() -> None:
+    raft = make_fortifying_follower(election_spread_seconds=0.1, campaigns_per_second_max=inf)
     raft.step(withdraw_support(raft, 2, group_count=3000))
     assert raft.deadline <= 1.1
 
 
-def test_z5_requests_do_not_begin_an_election_anew() -> None:
-    """Where many come, each would end the one before: nobody ever won, and terms rose for hours."""
-    raft = bound()
+def test_z5_request_does_not_restart_running_election() -> None:
+    """Under load, each restart would abort the last election, so terms would keep rising without a winner."""
+    raft = make_fortifying_follower()
     raft.step(withdraw_support(raft, 2))
     raft.step(m.Tick(raft.deadline))
     assert raft.role is Role.CANDIDATE
     until = raft.deadline
     raft.step(m.Unquiesce())
-    assert raft.deadline == until, "it stands already"
+    assert raft.deadline == until, "the replica is already a candidate"
     deliver(raft, 3, m.VoteRequest(2, raft.log.last))
     until = raft.deadline
     raft.step(m.Unquiesce())
-    assert raft.vote == 3 and raft.deadline == until, "it has just voted"
+    assert raft.vote == 3 and raft.deadline == until, "the replica has just voted"
 
 
-def test_z5_nobody_campaigns_without_a_quorum_in_reach() -> None:
-    raft = bound()
+def test_z5_no_campaign_without_reachable_quorum() -> None:
+    raft = make_fortifying_follower()
     raft.step(withdraw_support(raft, 2))
     raft.support.supported_by.clear()
     raft.step(m.Tick(2.0))
     assert raft.role is Role.FOLLOWER and raft.deadline > 2.0
 
 
-def test_z6_a_sleeping_leader_that_lacks_support_stops_if_it_does_not_come_back() -> None:
-    """It sleeps on meanwhile: ten thousand of them would not have the time to beat and to ask for support."""
-    raft = asleep()
+def test_z6_quiesced_leader_steps_down_if_support_stays_expired() -> None:
+    """The leader stays quiesced while it waits, since heartbeats of 10,000 groups would delay support requests."""
+    raft = make_quiesced_leader()
     raft.step(m.Tick(101.0))
     assert raft.role is Role.LEADER and raft.deadline == 101.5
-    assert raft.ready() is None, "it says nothing"
+    assert raft.ready() is None, "the leader sends nothing while it waits"
     raft.step(m.Tick(101.5))
     assert raft.role is Role.FOLLOWER and messages_of_type(take_ready(raft), m.SteppedDown)
 
 
-def test_z6_a_sleeping_leader_whose_support_comes_back_sleeps_on() -> None:
-    raft = asleep()
+def test_z6_leader_stays_quiesced_if_support_returns() -> None:
+    raft = make_quiesced_leader()
     raft.step(m.Tick(101.0))
     raft.support.record_grant(2, 1, 120.0)
     raft.step(m.Tick(101.5))
     assert raft.role is Role.LEADER and raft.quiesced and raft.deadline == inf and raft.lease_until > 101.5
-    assert raft.ready() is None, "nobody needs to hear of it: the stretch goes on"
+    assert raft.ready() is None, "the epoch continues, so no message is needed"
 
 
-def test_z7_a_node_that_returns_is_greeted_alone_and_the_group_sleeps_on() -> None:
-    raft = asleep()
+def test_z7_returning_node_is_contacted_without_waking_group() -> None:
+    raft = make_quiesced_leader()
     raft.step(receive_support(raft, 3, 2, 120.0))
     assert take_ready(raft).messages == [(3, m.Quiesce(1, 1))] and raft.quiesced
 
 
-def test_z7_a_node_that_returns_and_lacks_something_wakes_the_group() -> None:
-    raft = leader()
+def test_z7_returning_node_with_missing_entries_wakes_group() -> None:
+    raft = make_supported_leader()
     raft.leader_state.progress_of(3).match = 0  # type: ignore[union-attr]
     raft.support.supported_by[3] = (1, 0.2)
     raft.step(m.Tick(0.45))
@@ -366,24 +373,24 @@ def test_z7_a_node_that_returns_and_lacks_something_wakes_the_group() -> None:
     assert not raft.quiesced
 
 
-def test_a_sleeping_leader_wakes_for_work() -> None:
+def test_quiesced_leader_wakes_for_work() -> None:
     for work in (m.Propose([b"x"]), m.ReadIndex(7), m.Unquiesce(), m.ChangeMembership((1, 2))):
-        raft = asleep()
+        raft = make_quiesced_leader()
         raft.step(work)
         take_ready(raft)
         assert not raft.quiesced and raft.deadline < inf, work
 
 
-def test_no_voters_are_chosen_of_whom_too_few_support_their_leader() -> None:
-    raft = leader()
+def test_change_to_voters_without_quorum_support_is_refused() -> None:
+    raft = make_supported_leader()
     raft.support.supported_by[3] = (1, 0.2)
     raft.step(m.Tick(0.3))
     take_ready(raft)
-    assert "are heard" in str(raft.step(m.ChangeMembership((1, 3))))
+    assert "new voters are reachable" in str(raft.step(m.ChangeMembership((1, 3))))
     assert raft.step(m.ChangeMembership((1, 2))) is None
 
 
-def test_cores_of_a_node_may_share_one_table() -> None:
+def test_cores_of_one_node_share_support_table() -> None:
     table = SupportTable()
     settings = make_raft(support=True).settings
     cores = [
@@ -404,12 +411,12 @@ def elect_supported(raft: Raft) -> None:
     elect(raft)
 
 
-def test_who_knows_nothing_yet_hears_no_leader_at_first() -> None:
-    """Its split is about to make it whole; an answer would only bring a snapshot."""
+def test_uninitialized_replica_ignores_leader_until_first_timeout() -> None:
+    """A split is probably about to initialize the replica, and a reply would only cause a needless snapshot."""
     raft = make_raft(configuration=m.Configuration(0, 1, ()), support=True)
     append = m.Append(1, EntryId(1, 1), [], 0)
     raft.receive(2, append)
     assert raft.ready() is None and raft.term == 0
     raft.step(m.Tick(raft.deadline))
     assert [type(each) for _, each in deliver(raft, 2, append).messages_after_append] == [m.AppendReject]
-    assert deliver(raft, 2, m.Heartbeat(1, 0, 0)).messages, "and goes on hearing it"
+    assert deliver(raft, 2, m.Heartbeat(1, 0, 0)).messages, "the replica keeps answering the leader"

@@ -1,4 +1,4 @@
-"""Keys keep their order as heads, and timestamps their limits."""
+"""Tests of the order-preserving key encoding, and of the limits on keys and timestamps."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -7,19 +7,19 @@ from argosy.ranges.base import keys
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX, TIMESTAMP_STEP, next_timestamp
 
-texts = st.binary(min_size=1, max_size=6) | st.lists(st.sampled_from([0, 1, 2, 254, 255]), min_size=1).map(bytes)
+raw_keys = st.binary(min_size=1, max_size=6) | st.lists(st.sampled_from([0, 1, 2, 254, 255]), min_size=1).map(bytes)
 
 
-@given(texts, texts)
-def test_heads_keep_the_order_and_are_no_prefixes_of_each_other(one: bytes, other: bytes) -> None:
+@given(raw_keys, raw_keys)
+def test_key_encoding_preserves_order_and_is_prefix_free(one: bytes, other: bytes) -> None:
     first, second = keys.encode_key(one), keys.encode_key(other)
     assert (first < second) == (one < other)
     assert one == other or not first.startswith(second)
     assert keys.decode_key(first) == one
 
 
-@given(texts, texts)
-def test_after_head_lies_above_all_rows_of_a_head_and_at_most_at_the_next(one: bytes, other: bytes) -> None:
+@given(raw_keys, raw_keys)
+def test_encoded_key_end_lies_between_a_key_and_the_next(one: bytes, other: bytes) -> None:
     after = keys.encoded_key_end(keys.encode_key(one))
     assert keys.encode_key(one) < after
     assert one >= other or after <= keys.encode_key(other)
@@ -32,13 +32,13 @@ def test_newer_versions_sort_first(one: int, other: int) -> None:
     assert keys.INTENT_SUFFIX < keys.TXN_RECORD_SUFFIX < keys.ROLLBACK_SUFFIX < keys.version_suffix(one)
 
 
-def test_above_stays_below_the_next_tick_and_says_when_it_cannot() -> None:
+def test_next_timestamp_returns_zero_when_logical_part_is_exhausted() -> None:
     assert next_timestamp(7 * TIMESTAMP_STEP) == 7 * TIMESTAMP_STEP + 1
     assert next_timestamp(8 * TIMESTAMP_STEP - 2) == 8 * TIMESTAMP_STEP - 1
     assert next_timestamp(8 * TIMESTAMP_STEP - 1) == 0
 
 
-def test_a_key_is_limited_as_it_is_escaped() -> None:
+def test_key_size_limit_applies_to_the_escaped_key() -> None:
     assert keys.is_valid_key(keys.USER_SPACE + b"k" * KEY_BYTES_MAX)
     assert not keys.is_valid_key(keys.USER_SPACE + b"k" * (KEY_BYTES_MAX + 1))
     assert keys.is_valid_key(keys.USER_SPACE + b"\0" * (KEY_BYTES_MAX // 2))

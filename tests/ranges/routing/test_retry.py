@@ -1,4 +1,4 @@
-"""Pauses between tries: together within a router, apart between routers, and never much longer than is wanted."""
+"""Tests of retry delays, which are aligned within a router, jittered between routers, and bounded."""
 
 from math import inf
 from random import Random
@@ -13,63 +13,68 @@ from argosy.ranges.routing.retry import (
 )
 
 
-def pace(tries: int) -> RetryState:
-    made = RetryState(Random(0).random, 1.0, set())
-    for _ in range(tries):
-        made.next_delay()
-    return made
+def retry_state(attempts: int) -> RetryState:
+    state = RetryState(Random(0).random, 1.0, set())
+    for _ in range(attempts):
+        state.next_delay()
+    return state
 
 
-def test_pauses_of_one_router_end_together_and_those_of_two_apart():
+def test_delays_are_aligned_within_a_router_and_differ_between_routers():
     one, other = (Backoff(Random(seed).random, lambda: 0.0) for seed in (1, 2))
-    assert one.sleep(pace(9), inf) == one.sleep(pace(9), inf) != other.sleep(pace(9), inf)
+    assert one.sleep(retry_state(9), inf) == one.sleep(retry_state(9), inf) != other.sleep(retry_state(9), inf)
 
 
-def test_no_pause_is_much_longer_or_shorter_for_the_sake_of_company():
+def test_alignment_keeps_a_delay_close_to_its_target():
     now = 0.0
-    pauses = Backoff(Random(1).random, lambda: now)
-    long = pauses.sleep(pace(9), inf).seconds
-    assert pauses.sleep(pace(0), inf).seconds <= 3 * RETRY_DELAY_SECONDS_MIN
-    now = 0.9 * long
-    assert pauses.sleep(pace(9), inf).seconds >= RETRY_DELAY_SECONDS_MAX / 2
+    backoff = Backoff(Random(1).random, lambda: now)
+    long_delay = backoff.sleep(retry_state(9), inf).seconds
+    assert backoff.sleep(retry_state(0), inf).seconds <= 3 * RETRY_DELAY_SECONDS_MIN
+    now = 0.9 * long_delay
+    assert backoff.sleep(retry_state(9), inf).seconds >= RETRY_DELAY_SECONDS_MAX / 2
 
 
-def test_who_comes_late_to_a_missing_leader_pauses_like_the_first():
+def test_late_request_shares_the_backoff_of_a_leaderless_group():
     now = 0.0
-    pauses = Backoff(lambda: 0.5, lambda: now)
-    short = pauses.sleep(pace(0), inf, 7).seconds
+    backoff = Backoff(lambda: 0.5, lambda: now)
+    short_delay = backoff.sleep(retry_state(0), inf, 7).seconds
     now = RETRY_DELAY_SECONDS_MAX
-    assert pauses.sleep(pace(0), inf, 7).seconds == RETRY_DELAY_SECONDS_MAX
+    assert backoff.sleep(retry_state(0), inf, 7).seconds == RETRY_DELAY_SECONDS_MAX
     assert (
-        pauses.sleep(pace(0), inf, 8).seconds == pauses.sleep(pace(0), inf).seconds == short < RETRY_DELAY_SECONDS_MAX
+        backoff.sleep(retry_state(0), inf, 8).seconds
+        == backoff.sleep(retry_state(0), inf).seconds
+        == short_delay
+        < RETRY_DELAY_SECONDS_MAX
     )
     now += 2 * OUTAGE_EXPIRY_SECONDS
-    assert pauses.sleep(pace(0), inf, 7).seconds == short, "nobody has waited for a while: that was another election"
+    assert backoff.sleep(retry_state(0), inf, 7).seconds == short_delay, (
+        "the outage has expired, so this is a new election"
+    )
 
 
-def test_pauses_grow_with_an_outage_up_to_a_limit():
-    now, taken = 0.0, []
-    pauses = Backoff(lambda: 0.5, lambda: now)
+def test_delays_grow_with_an_outage_up_to_a_limit():
+    now, delays = 0.0, []
+    backoff = Backoff(lambda: 0.5, lambda: now)
     while now < 60.0:
-        taken.append(pauses.sleep(pace(0), inf, 7).seconds)
-        assert taken[-1] <= max(RETRY_DELAY_SECONDS_MAX, now / 10 + 1e-9), (
-            "who waits loses little beside the outage itself"
+        delays.append(backoff.sleep(retry_state(0), inf, 7).seconds)
+        assert delays[-1] <= max(RETRY_DELAY_SECONDS_MAX, now / 10 + 1e-9), (
+            "the delay must be small compared with the outage"
         )
-        now += taken[-1]
-    assert max(taken) == taken[-1] == OUTAGE_DELAY_SECONDS_MAX
+        now += delays[-1]
+    assert max(delays) == delays[-1] == OUTAGE_DELAY_SECONDS_MAX
 
 
-def test_a_pause_ends_just_after_the_time_of_its_message():
-    pauses = Backoff(lambda: 0.5, lambda: 1.0)
-    assert pauses.sleep(pace(9), 1.03125).seconds == 0.03125 + RETRY_DELAY_SECONDS_MIN
-    assert pauses.sleep(pace(9), 0.5).seconds == RETRY_DELAY_SECONDS_MIN
+def test_delay_ends_just_after_the_request_deadline():
+    backoff = Backoff(lambda: 0.5, lambda: 1.0)
+    assert backoff.sleep(retry_state(9), 1.03125).seconds == 0.03125 + RETRY_DELAY_SECONDS_MIN
+    assert backoff.sleep(retry_state(9), 0.5).seconds == RETRY_DELAY_SECONDS_MIN
 
 
-def test_a_group_that_never_answers_again_is_forgotten():
+def test_outage_of_a_group_that_never_answers_expires():
     now = 0.0
-    pauses = Backoff(lambda: 0.5, lambda: now)
+    backoff = Backoff(lambda: 0.5, lambda: now)
     for group in range(1, 100):
         now += OUTAGE_EXPIRY_SECONDS / 4
-        pauses.sleep(pace(0), inf, 0)
-        pauses.sleep(pace(0), inf, group)
-    assert sorted(pauses._outages) == [0, 95, 96, 97, 98, 99]
+        backoff.sleep(retry_state(0), inf, 0)
+        backoff.sleep(retry_state(0), inf, group)
+    assert sorted(backoff._outages) == [0, 95, 96, 97, 98, 99]

@@ -1,4 +1,4 @@
-"""Rule M3 on the machines of both sides: freeze, absorb, forgo, thaw, and what each of them refuses."""
+"""Tests of the four merge commands on the state machines of both ranges (rule M3)."""
 
 from typing import Any
 
@@ -21,49 +21,50 @@ from argosy.ranges.state.merge import (
 )
 from argosy.ranges.state.split import FindSizeSplitKey, Split
 from argosy.ranges.state.state_machine import RangeState, RangeStateMachine
-from tests.ranges.state.test_state_machine import NAME, Look, Touch, key
+from tests.ranges.state.test_state_machine import TXN_ID, PointRead, PointWrite, key
 from tests.ranges.support.fakes import FakeView, no_resolver
 from tests.ranges.support.state_version import assert_state_versioned
 
-THREE = Configuration(4, 9, (Member(1, 10), Member(2, 20), Member(5, 50)))
-THERE = Configuration(6, 9, (Member(7, 10), Member(3, 20), Member(4, 50)))  # the same nodes, other replicas
-LEFT, RIGHT, MERGE = 3, 8, 5
+LEFT_MEMBERS = Configuration(4, 9, (Member(1, 10), Member(2, 20), Member(5, 50)))
+RIGHT_MEMBERS = Configuration(6, 9, (Member(7, 10), Member(3, 20), Member(4, 50)))  # the same nodes, other replicas
+LEFT, RIGHT, MERGE_ID = 3, 8, 5
 
 
-class Side:
-    """The leader and a follower of one side, over rows that both sides share; they must never differ."""
+class ReplicatedRange:
+    """The leader and a follower of one range, which must never diverge. Both ranges share each node's rows."""
 
-    def __init__(self, group: int, start: bytes, end: bytes, configuration: Configuration, views: Any) -> None:
+    def __init__(self, group_id: int, start: bytes, end: bytes, configuration: Configuration, views: Any) -> None:
         self.oracle = 40
         self.leader, self.follower = (
-            RangeStateMachine(group, view, RangeState(start, end, 2).pack(), no_resolver, self._tick) for view in views
+            RangeStateMachine(group_id, view, RangeState(start, end, 2).pack(), no_resolver, self._get_timestamp)
+            for view in views
         )
         for each in (self.leader, self.follower):
             each.configuration = configuration
         self.leader.on_become_leader(1)
         self.leader.active_leader_state.writes_enabled = True
 
-    def _tick(self) -> Any:
+    def _get_timestamp(self) -> Any:
         self.oracle += 1
         return self.oracle * TIMESTAMP_STEP
         yield
 
-    def ask(self, message: Any, span: int = 0, tick: int = 9 * TIMESTAMP_STEP) -> Any:
-        """The outcome at the leader's door; an admitted command is applied by both."""
-        request = self.request(message, span, tick)
-        door = self.leader.admit if message.kind == "command" else self.leader.read
-        outcome = door(request, 0.0)
+    def send(self, message: Any, range_version: int = 0, ts: int = 9 * TIMESTAMP_STEP) -> Any:
+        """Send a request to the leader and return the reply. An admitted command is applied on both replicas."""
+        request = self.request(message, range_version, ts)
+        entry_point = self.leader.admit if message.kind == "command" else self.leader.read
+        outcome = entry_point(request, 0.0)
         if type(outcome) is Proposal:
             return self.apply(outcome, request).reply
         assert type(outcome) is Answer, outcome
         return outcome.reply
 
-    def request(self, message: Any, span: int = 0, tick: int = 9 * TIMESTAMP_STEP) -> Request:
-        version = span or self.leader.range_version
-        return Request(0, 1, self.leader.group_id, version, encode(message), message, 0.0, tick)
+    def request(self, message: Any, range_version: int = 0, ts: int = 9 * TIMESTAMP_STEP) -> Request:
+        version = range_version or self.leader.range_version
+        return Request(0, 1, self.leader.group_id, version, encode(message), message, 0.0, ts)
 
-    def propose(self, message: Any, span: int = 0) -> tuple[Proposal, Request]:
-        request = self.request(message, span)
+    def propose(self, message: Any, range_version: int = 0) -> tuple[Proposal, Request]:
+        request = self.request(message, range_version)
         outcome = self.leader.admit(request, 0.0)
         assert type(outcome) is Proposal
         return outcome, request
@@ -71,44 +72,44 @@ class Side:
     def apply(self, proposal: Proposal, request: Request) -> ApplyResult:
         body = proposal.header + request.body
         with assert_state_versioned(self.leader):
-            applied, elsewhere = self.leader.apply(body, request), self.follower.apply(body, None)
-        assert (applied.reply, applied.effects) == (elsewhere.reply, elsewhere.effects)
+            applied, on_follower = self.leader.apply(body, request), self.follower.apply(body, None)
+        assert (applied.reply, applied.effects) == (on_follower.reply, on_follower.effects)
         assert self.leader.encode_state() == self.follower.encode_state()
         return applied
 
 
 class Pair:
-    """Two neighbours, [a, m) and [m, z), on the same nodes."""
+    """Two adjacent ranges, [a, m) and [m, z), on the same nodes."""
 
-    def __init__(self, left: Configuration = THREE, right: Configuration = THERE) -> None:
+    def __init__(self, left: Configuration = LEFT_MEMBERS, right: Configuration = RIGHT_MEMBERS) -> None:
         views = (FakeView(), FakeView())
-        self.left = Side(LEFT, key("a"), key("m"), left, views)
-        self.right = Side(RIGHT, key("m"), key("z"), right, views)
+        self.left = ReplicatedRange(LEFT, key("a"), key("m"), left, views)
+        self.right = ReplicatedRange(RIGHT, key("m"), key("z"), right, views)
 
     def freeze(self) -> PrepareMergeResponse:
-        frozen = self.right.ask(PrepareMerge(MERGE, LEFT))
+        frozen = self.right.send(PrepareMerge(MERGE_ID, LEFT))
         assert type(frozen) is PrepareMergeResponse
         return frozen
 
-    def absorb(
-        self, frozen: PrepareMergeResponse, merge: int = MERGE, configuration: int = THREE.version
+    def commit_merge(
+        self, frozen: PrepareMergeResponse, merge_id: int = MERGE_ID, configuration: int = LEFT_MEMBERS.version
     ) -> CommitMerge:
-        return CommitMerge(merge, frozen.right, frozen.min_start_ts, frozen.safe_point, frozen.size, configuration)
+        return CommitMerge(merge_id, frozen.right, frozen.min_start_ts, frozen.safe_point, frozen.size, configuration)
 
 
 # -- the right side --------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("span", [2, 3, 4])
-@pytest.mark.parametrize("message", [Touch(key("n")), Look(key("n")), Split(key("p"), 9), FindSizeSplitKey()])
-def test_a_frozen_range_refuses_everything_by_both_doors(message: Any, span: int) -> None:
+@pytest.mark.parametrize("range_version", [2, 3, 4])
+@pytest.mark.parametrize("message", [PointWrite(key("n")), PointRead(key("n")), Split(key("p"), 9), FindSizeSplitKey()])
+def test_frozen_range_refuses_commands_and_queries(message: Any, range_version: int) -> None:
     pair = Pair()
     pair.freeze()
-    assert type(pair.right.ask(message, span)) is (EpochNotMatch if span == 2 else RangeNotReady)
+    assert type(pair.right.send(message, range_version)) is (EpochNotMatch if range_version == 2 else RangeNotReady)
     assert not pair.right.leader.mvcc.view.values  # type: ignore[attr-defined]
 
 
-@pytest.mark.parametrize("message", [Touch(key("n")), Split(key("p"), 9), CommitMerge(6, None, 0, 0, 0, 0)])  # type: ignore[arg-type]
+@pytest.mark.parametrize("message", [PointWrite(key("n")), Split(key("p"), 9), CommitMerge(6, None, 0, 0, 0, 0)])  # type: ignore[arg-type]
 def test_a_frozen_range_proposes_nothing(message: Any) -> None:
     pair = Pair()
     pair.freeze()
@@ -117,92 +118,92 @@ def test_a_frozen_range_proposes_nothing(message: Any) -> None:
     assert not pair.right.leader.active_leader_state.in_flight
 
 
-def test_what_was_proposed_before_the_freeze_is_refused_at_application_and_released() -> None:
+def test_write_ordered_after_the_freeze_is_rejected_and_released() -> None:
     pair = Pair()
-    freeze = pair.right.propose(PrepareMerge(MERGE, LEFT))
-    late = pair.right.propose(Touch(key("n")))
+    freeze = pair.right.propose(PrepareMerge(MERGE_ID, LEFT))
+    late = pair.right.propose(PointWrite(key("n")))
     assert type(pair.right.apply(*freeze).reply) is PrepareMergeResponse
     assert type(pair.right.apply(*late).reply) is EpochNotMatch
     assert not pair.right.leader.active_leader_state.in_flight
 
 
-def test_what_was_proposed_between_two_freezes_is_refused_at_application() -> None:
+def test_write_ordered_after_a_second_freeze_is_rejected() -> None:
     pair = Pair()
     pair.freeze()
-    pair.right.ask(RollbackMerge(MERGE))
-    freeze = pair.right.propose(PrepareMerge(MERGE + 1, LEFT))
-    late = pair.right.propose(Touch(key("n")))
+    pair.right.send(RollbackMerge(MERGE_ID))
+    freeze = pair.right.propose(PrepareMerge(MERGE_ID + 1, LEFT))
+    late = pair.right.propose(PointWrite(key("n")))
     assert type(pair.right.apply(*freeze).reply) is PrepareMergeResponse
     assert type(pair.right.apply(*late).reply) is EpochNotMatch
 
 
-def test_a_freeze_wakes_who_waits_for_a_settlement() -> None:
+def test_freeze_wakes_requests_parked_on_intents() -> None:
     pair = Pair()
     for each in (pair.right.leader, pair.right.follower):
-        each.mvcc.put_intent(Intent(key("x"), NAME, 1, 1, 1, key("x"), (), True), b"")
-    pair.right.leader.read(pair.right.request(Look(key("x"))), 0.0)
-    applied = pair.right.apply(*pair.right.propose(PrepareMerge(MERGE, LEFT)))
-    assert list(applied.wake_tokens) == [("intent", key("x"), NAME)]
+        each.mvcc.put_intent(Intent(key("x"), TXN_ID, 1, 1, 1, key("x"), (), True), b"")
+    pair.right.leader.read(pair.right.request(PointRead(key("x"))), 0.0)
+    applied = pair.right.apply(*pair.right.propose(PrepareMerge(MERGE_ID, LEFT)))
+    assert list(applied.wake_tokens) == [("intent", key("x"), TXN_ID)]
 
 
-def test_a_freeze_that_comes_twice_is_answered_alike() -> None:
+def test_prepare_merge_is_idempotent() -> None:
     pair = Pair()
     assert pair.freeze() == pair.freeze()
     assert pair.right.leader.range_version == 3
 
 
-def test_no_freeze_while_members_change() -> None:
-    joint = Configuration(5, 9, THERE.voters[:2], outgoing=THERE.voters)
-    learning = Configuration(5, 9, THERE.voters, learners=(Member(8, 80),))
-    for configuration in (joint, learning):
+def test_prepare_merge_is_refused_during_a_membership_change() -> None:
+    joint = Configuration(5, 9, RIGHT_MEMBERS.voters[:2], outgoing=RIGHT_MEMBERS.voters)
+    with_learner = Configuration(5, 9, RIGHT_MEMBERS.voters, learners=(Member(8, 80),))
+    for configuration in (joint, with_learner):
         pair = Pair(right=configuration)
-        assert type(pair.right.ask(PrepareMerge(MERGE, LEFT))) is Refused
+        assert type(pair.right.send(PrepareMerge(MERGE_ID, LEFT))) is Refused
         assert not pair.right.leader.frozen_merge_id
 
 
 def test_a_range_freezes_for_one_merge_at_a_time() -> None:
     pair = Pair()
     pair.freeze()
-    assert type(pair.right.ask(PrepareMerge(MERGE + 1, LEFT))) is Refused
-    assert pair.right.leader.frozen_merge_id == MERGE
+    assert type(pair.right.send(PrepareMerge(MERGE_ID + 1, LEFT))) is Refused
+    assert pair.right.leader.frozen_merge_id == MERGE_ID
 
 
-def test_a_thawed_range_serves_again_and_never_freezes_for_that_merge() -> None:
+def test_rolled_back_range_serves_again_and_refuses_that_merge() -> None:
     pair = Pair()
     pair.freeze()
-    assert pair.right.ask(RollbackMerge(MERGE)) == Done()
-    assert pair.right.ask(Touch(key("n"))) == Done()
-    assert type(pair.right.ask(PrepareMerge(MERGE, LEFT))) is Refused
-    assert type(pair.right.ask(Look(key("o")))) is Done
-    assert type(pair.right.ask(PrepareMerge(MERGE + 1, LEFT))) is PrepareMergeResponse
+    assert pair.right.send(RollbackMerge(MERGE_ID)) == Done()
+    assert pair.right.send(PointWrite(key("n"))) == Done()
+    assert type(pair.right.send(PrepareMerge(MERGE_ID, LEFT))) is Refused
+    assert type(pair.right.send(PointRead(key("o")))) is Done
+    assert type(pair.right.send(PrepareMerge(MERGE_ID + 1, LEFT))) is PrepareMergeResponse
 
 
-def test_a_thaw_before_the_freeze_ends_the_merge_too() -> None:
+def test_rollback_before_prepare_also_ends_the_merge() -> None:
     pair = Pair()
-    pair.right.ask(RollbackMerge(MERGE))
-    assert type(pair.right.ask(PrepareMerge(MERGE, LEFT))) is Refused
+    pair.right.send(RollbackMerge(MERGE_ID))
+    assert type(pair.right.send(PrepareMerge(MERGE_ID, LEFT))) is Refused
     assert not pair.right.leader.frozen_merge_id
 
 
-def test_a_late_thaw_of_an_older_merge_thaws_nothing() -> None:
+def test_late_rollback_of_an_older_merge_does_not_unfreeze() -> None:
     pair = Pair()
-    pair.right.ask(PrepareMerge(MERGE + 1, LEFT))
-    pair.right.ask(RollbackMerge(MERGE))
-    assert pair.right.leader.frozen_merge_id == MERGE + 1
+    pair.right.send(PrepareMerge(MERGE_ID + 1, LEFT))
+    pair.right.send(RollbackMerge(MERGE_ID))
+    assert pair.right.leader.frozen_merge_id == MERGE_ID + 1
 
 
 # -- the left side ---------------------------------------------------------------------------------------------------
 
 
-def test_the_left_takes_over_the_span_and_no_row_moves() -> None:
+def test_commit_merge_extends_the_left_range_without_moving_rows() -> None:
     pair = Pair()
-    pair.left.ask(Touch(key("b")))
-    pair.right.ask(Touch(key("n")))
+    pair.left.send(PointWrite(key("b")))
+    pair.right.send(PointWrite(key("n")))
     rows, size = dict(pair.left.leader.mvcc.view.values), pair.left.leader.size + pair.right.leader.size  # type: ignore[attr-defined]
-    outcome = pair.left.propose(pair.absorb(pair.freeze()))
+    outcome = pair.left.propose(pair.commit_merge(pair.freeze()))
     applied = pair.left.apply(*outcome)
     assert type(applied.reply) is MergeCommitted
-    assert list(applied.effects) == [StopGroup(RIGHT, MERGE)]
+    assert list(applied.effects) == [StopGroup(RIGHT, MERGE_ID)]
     left = pair.left.leader
     assert (left.start, left.end, left.size) == (key("a"), key("z"), size)
     assert applied.reply.left == left.descriptor
@@ -210,155 +211,157 @@ def test_the_left_takes_over_the_span_and_no_row_moves() -> None:
     assert left.span() == (encode_key(key("a")), encode_key(key("z")))
 
 
-def test_the_span_version_is_larger_than_that_of_either_side() -> None:
+def test_merged_range_version_exceeds_that_of_both_sides() -> None:
     pair = Pair()
-    for at in ("d", "c", "b"):
-        pair.left.ask(Split(key(at), 20))
+    for split_key in ("d", "c", "b"):
+        pair.left.send(Split(key(split_key), 20))
     assert pair.left.leader.range_version == 5
     pair = Pair()
-    for at in ("x", "w", "v"):
-        pair.right.ask(Split(key(at), 20))
+    for split_key in ("x", "w", "v"):
+        pair.right.send(Split(key(split_key), 20))
     frozen = pair.freeze()
     assert frozen.right.range_version == 6
-    pair.left.ask(pair.absorb(frozen))
+    pair.left.send(pair.commit_merge(frozen))
     assert pair.left.leader.range_version == 7
-    for span in range(1, 7):
-        assert type(pair.left.ask(Look(key("n")), span)) is EpochNotMatch
+    for range_version in range(1, 7):
+        assert type(pair.left.send(PointRead(key("n")), range_version)) is EpochNotMatch
 
 
 @pytest.mark.parametrize(("left", "right"), [((4, 2), (7, 5)), ((7, 5), (4, 2)), ((7, 2), (5, 4))])
-def test_closed_and_safe_are_the_larger_of_both(left: tuple[int, int], right: tuple[int, int]) -> None:
+def test_merged_range_takes_the_larger_gc_bounds(left: tuple[int, int], right: tuple[int, int]) -> None:
     pair = Pair()
-    for side, (closed, safe) in ((pair.left, left), (pair.right, right)):
+    for side, (min_start_ts, safe_point) in ((pair.left, left), (pair.right, right)):
         for each in (side.leader, side.follower):
-            each.raise_min_start_ts(closed)
-            each.raise_safe_point(safe)
-    pair.left.ask(pair.absorb(pair.freeze()))
+            each.raise_min_start_ts(min_start_ts)
+            each.raise_safe_point(safe_point)
+    pair.left.send(pair.commit_merge(pair.freeze()))
     merged = pair.left.leader
     assert (merged.min_start_ts, merged.safe_point) == (max(left[0], right[0]), max(left[1], right[1]))
 
 
-def test_the_low_water_mark_is_the_tick_fetched_for_the_merge() -> None:
-    """A read that the right's leader served just before it froze is below it, so no write slips under the read."""
+def test_merge_timestamp_becomes_the_low_water_mark() -> None:
+    """The mark is above every read that the right range served before it froze, so no write commits below one."""
     pair = Pair()
-    absorb = pair.absorb(pair.freeze())
-    assert absorb.needs_timestamp, "asked for after the copy came, which was sent after the freeze was applied"
-    pair.left.ask(absorb, tick=77 * TIMESTAMP_STEP)
+    commit_merge = pair.commit_merge(pair.freeze())
+    assert commit_merge.needs_timestamp, (
+        "the timestamp must be fetched after the request arrives, which is after the freeze was applied"
+    )
+    pair.left.send(commit_merge, ts=77 * TIMESTAMP_STEP)
     assert pair.left.leader.active_leader_state.max_read_ts(key("n")) == 77 * TIMESTAMP_STEP
     assert pair.left.leader.active_leader_state.choose_commit_ts(key("n"), 1, 1, 0) > 77 * TIMESTAMP_STEP
 
 
-def test_what_was_routed_to_the_left_before_the_merge_is_refused_at_application() -> None:
+def test_write_ordered_after_commit_merge_is_rejected_and_released() -> None:
     pair = Pair()
     frozen = pair.freeze()
-    absorb, touch = pair.left.propose(pair.absorb(frozen)), pair.left.propose(Touch(key("b")))
-    pair.left.apply(*absorb)
-    assert type(pair.left.apply(*touch).reply) is EpochNotMatch
+    commit_merge, write = pair.left.propose(pair.commit_merge(frozen)), pair.left.propose(PointWrite(key("b")))
+    pair.left.apply(*commit_merge)
+    assert type(pair.left.apply(*write).reply) is EpochNotMatch
     assert not pair.left.leader.active_leader_state.in_flight
 
 
-def test_a_merge_is_refused_where_anything_has_changed() -> None:
-    joint = Configuration(THREE.version, 9, THREE.voters[:2], outgoing=THREE.voters)
-    learning = Configuration(THREE.version, 9, THREE.voters, learners=(Member(8, 80),))
-    newer = Configuration(THREE.version + 1, 9, THREE.voters)
-    elsewhere = Configuration(THREE.version, 9, (*THREE.voters[:2], Member(6, 60)))
-    for configuration in (joint, learning, newer, elsewhere):
+def test_commit_merge_is_refused_if_the_left_membership_differs() -> None:
+    joint = Configuration(LEFT_MEMBERS.version, 9, LEFT_MEMBERS.voters[:2], outgoing=LEFT_MEMBERS.voters)
+    with_learner = Configuration(LEFT_MEMBERS.version, 9, LEFT_MEMBERS.voters, learners=(Member(8, 80),))
+    newer = Configuration(LEFT_MEMBERS.version + 1, 9, LEFT_MEMBERS.voters)
+    other_nodes = Configuration(LEFT_MEMBERS.version, 9, (*LEFT_MEMBERS.voters[:2], Member(6, 60)))
+    for configuration in (joint, with_learner, newer, other_nodes):
         pair = Pair(left=configuration)
-        reply = pair.left.ask(pair.absorb(pair.freeze()))
+        reply = pair.left.send(pair.commit_merge(pair.freeze()))
         assert type(reply) is Refused, configuration
         assert pair.left.leader.end == key("m")
 
 
-def test_a_merge_is_refused_when_the_left_was_split_meanwhile() -> None:
+def test_commit_merge_is_refused_after_a_split_of_the_left() -> None:
     pair = Pair()
-    absorb = pair.absorb(pair.freeze())
-    pair.left.ask(Split(key("f"), 20))
-    reply = pair.left.ask(absorb)
+    commit_merge = pair.commit_merge(pair.freeze())
+    pair.left.send(Split(key("f"), 20))
+    reply = pair.left.send(commit_merge)
     assert type(reply) is Refused
-    assert "neighbours" in reply.reason
+    assert "not adjacent" in reply.reason
 
 
-def test_a_merge_that_was_forgone_never_comes_about() -> None:
+def test_aborted_merge_never_commits() -> None:
     pair = Pair()
-    absorb = pair.absorb(pair.freeze())
-    late = pair.left.propose(absorb)
-    assert pair.left.ask(AbortMerge(MERGE)) == Done()
+    commit_merge = pair.commit_merge(pair.freeze())
+    late = pair.left.propose(commit_merge)
+    assert pair.left.send(AbortMerge(MERGE_ID)) == Done()
     assert type(pair.left.apply(*late).reply) is Refused
-    assert type(pair.left.ask(absorb)) is Refused
+    assert type(pair.left.send(commit_merge)) is Refused
     assert pair.left.leader.end == key("m")
 
 
-def test_a_merge_that_has_come_about_is_not_forgone() -> None:
+def test_committed_merge_cannot_be_aborted() -> None:
     pair = Pair()
-    late = pair.left.propose(AbortMerge(MERGE))
-    pair.left.ask(pair.absorb(pair.freeze()))
+    late = pair.left.propose(AbortMerge(MERGE_ID))
+    pair.left.send(pair.commit_merge(pair.freeze()))
     assert type(pair.left.apply(*late).reply) is EpochNotMatch
-    assert type(pair.left.ask(AbortMerge(MERGE))) is MergeCommitted
+    assert type(pair.left.send(AbortMerge(MERGE_ID))) is MergeCommitted
     assert pair.left.leader.end == key("z")
 
 
-def test_a_merge_that_comes_twice_is_done_once() -> None:
+def test_duplicate_commit_merge_is_refused() -> None:
     pair = Pair()
-    absorb = pair.absorb(pair.freeze())
-    pair.left.ask(absorb)
-    pair.left.ask(Split(key("m"), 20))
-    assert type(pair.left.ask(absorb)) is Refused
+    commit_merge = pair.commit_merge(pair.freeze())
+    pair.left.send(commit_merge)
+    pair.left.send(Split(key("m"), 20))
+    assert type(pair.left.send(commit_merge)) is Refused
     assert pair.left.leader.end == key("m")
 
 
-# -- what others ask of a machine --------------------------------------------------------------------------------------
+# -- the interface to the node layer ---------------------------------------------------------------------------------
 
 
-def test_members_stay_from_the_proposal_of_a_freeze_to_a_thaw() -> None:
+def test_membership_is_locked_from_prepare_proposal_until_rollback() -> None:
     pair = Pair()
     right = pair.right.leader
-    freeze = pair.right.propose(PrepareMerge(MERGE, LEFT))
+    freeze = pair.right.propose(PrepareMerge(MERGE_ID, LEFT))
     assert right.membership_locked and not pair.right.follower.membership_locked
     pair.right.apply(*freeze)
     right.on_step_down()
     assert right.membership_locked and pair.right.follower.membership_locked
     right.on_become_leader(2)
     right.active_leader_state.writes_enabled = True
-    pair.right.ask(RollbackMerge(MERGE))
+    pair.right.send(RollbackMerge(MERGE_ID))
     assert not right.membership_locked
 
 
-def test_members_stay_from_the_proposal_of_a_merge_to_its_application() -> None:
+def test_membership_is_locked_while_commit_merge_is_in_flight() -> None:
     pair = Pair()
-    absorb = pair.left.propose(pair.absorb(pair.freeze()))
+    commit_merge = pair.left.propose(pair.commit_merge(pair.freeze()))
     assert pair.left.leader.membership_locked
-    pair.left.apply(*absorb)
+    pair.left.apply(*commit_merge)
     assert not pair.left.leader.membership_locked
 
 
-def test_a_mark_keeps_what_became_of_merges() -> None:
+def test_encoded_state_preserves_the_merge_fields() -> None:
     pair = Pair()
-    pair.left.ask(pair.absorb(pair.freeze()))
+    pair.left.send(pair.commit_merge(pair.freeze()))
     for side in (pair.left, pair.right):
         one = side.leader
-        other = RangeStateMachine(1, FakeView(), one.encode_state(), no_resolver, side._tick)
+        other = RangeStateMachine(1, FakeView(), one.encode_state(), no_resolver, side._get_timestamp)
         assert (other.frozen_merge_id, other.merge_target, other.finished_merge_id, other.committed_merge_id) == (
             one.frozen_merge_id, one.merge_target, one.finished_merge_id, one.committed_merge_id,
         )  # fmt: skip
-    assert (pair.right.leader.frozen_merge_id, pair.right.leader.merge_target) == (MERGE, LEFT)
-    assert (pair.left.leader.finished_merge_id, pair.left.leader.committed_merge_id) == (MERGE, MERGE)
+    assert (pair.right.leader.frozen_merge_id, pair.right.leader.merge_target) == (MERGE_ID, LEFT)
+    assert (pair.left.leader.finished_merge_id, pair.left.leader.committed_merge_id) == (MERGE_ID, MERGE_ID)
 
 
-def test_a_merged_range_replaces_its_right_side_and_nothing_else() -> None:
+def test_has_absorbed_holds_only_for_the_merged_right_side() -> None:
     pair = Pair()
     left, right = pair.left.leader, pair.right.leader
     frozen = pair.freeze()
     assert not left.has_absorbed(right) and not right.has_absorbed(left)
-    pair.left.ask(pair.absorb(frozen))
+    pair.left.send(pair.commit_merge(frozen))
     assert left.has_absorbed(right) and not right.has_absorbed(left)
-    pair.left.ask(Split(key("m"), 20))
-    assert not left.has_absorbed(right), "what lies there now is another's"
+    pair.left.send(Split(key("m"), 20))
+    assert not left.has_absorbed(right), "another range owns these keys after the split"
 
 
-def test_a_range_before_a_split_does_not_replace_what_was_split_off() -> None:
+def test_range_before_a_split_has_not_absorbed_its_right_side() -> None:
     pair = Pair()
     before = pair.left.follower
-    _, mark, _ = pair.left.leader.split(key("f"), 20)
-    right = RangeStateMachine(20, FakeView(), mark, no_resolver, pair.left._tick)
+    _, state, _ = pair.left.leader.split(key("f"), 20)
+    right = RangeStateMachine(20, FakeView(), state, no_resolver, pair.left._get_timestamp)
     assert before.start < right.start < before.end
     assert not before.has_absorbed(right)

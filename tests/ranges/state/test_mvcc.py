@@ -1,4 +1,4 @@
-"""The rows of a range against dicts of versions, intents, verdicts and bars."""
+"""Tests of MVCC storage against a model of versions, intents, transaction records and rollback records."""
 
 from hypothesis import settings
 from hypothesis import strategies as st
@@ -10,211 +10,224 @@ from argosy.ranges.state.mvcc import MvccStorage, decode_intent, intent_commit_t
 from tests.ranges.support.fakes import FakeView
 
 KEYS = [b"\x10a", b"\x10a\0", b"\x10a\0b", b"\x10b"]
-NAMES = [letter * 16 for letter in (b"1", b"2", b"3")]
-keys, names = st.sampled_from(KEYS), st.sampled_from(NAMES)
-times = st.integers(1, 12)
+TXN_IDS = [letter * 16 for letter in (b"1", b"2", b"3")]
+keys, txn_ids = st.sampled_from(KEYS), st.sampled_from(TXN_IDS)
+timestamps = st.integers(1, 12)
 values = st.none() | st.binary(max_size=2)
 
 
-class RowsMachine(RuleBasedStateMachine):
+class MvccModel(RuleBasedStateMachine):
     def __init__(self) -> None:
         super().__init__()
         self.view = FakeView()
-        self.rows = MvccStorage(self.view)
+        self.mvcc = MvccStorage(self.view)
         self.versions: dict[bytes, dict[int, tuple[bytes, bytes | None]]] = {key: {} for key in KEYS}
         self.intents: dict[bytes, tuple[Intent, bytes | None]] = {}
-        self.verdicts: dict[tuple[bytes, bytes], tuple[int, int]] = {}
-        self.bars: dict[tuple[bytes, bytes], int] = {}
-        self.safe = 0
+        self.txn_records: dict[tuple[bytes, bytes], tuple[int, int]] = {}
+        self.rollback_records: dict[tuple[bytes, bytes], int] = {}
+        self.safe_point = 0
 
-    # -- changes ---------------------------------------------------------------------------------------------------
+    # -- writes ------------------------------------------------------------------------------------------------------
 
-    @rule(key=keys, at=times, name=names, value=values)
-    def put_version(self, key: bytes, at: int, name: bytes, value: bytes | None) -> None:
-        if at not in self.versions[key] and at > self.safe:
-            self.rows.put_version(encode_key(key), at, name, value)
-            self.versions[key][at] = (name, value)
+    @rule(key=keys, ts=timestamps, txn_id=txn_ids, value=values)
+    def put_version(self, key: bytes, ts: int, txn_id: bytes, value: bytes | None) -> None:
+        if ts not in self.versions[key] and ts > self.safe_point:
+            self.mvcc.put_version(encode_key(key), ts, txn_id, value)
+            self.versions[key][ts] = (txn_id, value)
 
-    @rule(key=keys, at=times, name=names, value=values, many=st.booleans(), inside=st.booleans())
-    def put_intent(self, key: bytes, at: int, name: bytes, value: bytes | None, many: bool, inside: bool) -> None:
+    @rule(key=keys, ts=timestamps, txn_id=txn_ids, value=values, has_secondaries=st.booleans(), inside=st.booleans())
+    def put_intent(
+        self, key: bytes, ts: int, txn_id: bytes, value: bytes | None, has_secondaries: bool, inside: bool
+    ) -> None:
         if key not in self.intents:
-            intent = Intent(key, name, at - 1, at + 1, at, KEYS[0], tuple(KEYS) if many else (), inside)
-            self.rows.put_intent(intent, value)
+            intent = Intent(key, txn_id, ts - 1, ts + 1, ts, KEYS[0], tuple(KEYS) if has_secondaries else (), inside)
+            self.mvcc.put_intent(intent, value)
             self.intents[key] = (intent, value)
 
-    @rule(key=keys, name=names, at=st.just(0) | times)
-    def settle(self, key: bytes, name: bytes, at: int) -> None:
-        if at and (at in self.versions[key] or at <= self.safe):
+    @rule(key=keys, txn_id=txn_ids, ts=st.just(0) | timestamps)
+    def resolve_intent(self, key: bytes, txn_id: bytes, ts: int) -> None:
+        if ts and (ts in self.versions[key] or ts <= self.safe_point):
             return
-        stands = key in self.intents and self.intents[key][0].txn_id == name
-        assert self.rows.resolve_intent(key, name, at) == stands
-        if stands:
+        has_intent = key in self.intents and self.intents[key][0].txn_id == txn_id
+        assert self.mvcc.resolve_intent(key, txn_id, ts) == has_intent
+        if has_intent:
             _, value = self.intents.pop(key)
-            if at:
-                self.versions[key][at] = (name, value)
+            if ts:
+                self.versions[key][ts] = (txn_id, value)
 
-    @rule(key=keys, name=names, start=times, at=st.just(0) | times)
-    def put_verdict(self, key: bytes, name: bytes, start: int, at: int) -> None:
-        if (key, name) not in self.verdicts:
-            self.rows.put_txn_record(key, name, start, at)
-            self.verdicts[key, name] = (start, at)
+    @rule(key=keys, txn_id=txn_ids, start=timestamps, ts=st.just(0) | timestamps)
+    def put_txn_record(self, key: bytes, txn_id: bytes, start: int, ts: int) -> None:
+        if (key, txn_id) not in self.txn_records:
+            self.mvcc.put_txn_record(key, txn_id, start, ts)
+            self.txn_records[key, txn_id] = (start, ts)
 
-    @rule(key=keys, name=names, start=times)
-    def put_bar(self, key: bytes, name: bytes, start: int) -> None:
-        self.rows.put_rollback_record(key, name, start)
-        self.bars.setdefault((key, name), start)
+    @rule(key=keys, txn_id=txn_ids, start=timestamps)
+    def put_rollback_record(self, key: bytes, txn_id: bytes, start: int) -> None:
+        self.mvcc.put_rollback_record(key, txn_id, start)
+        self.rollback_records.setdefault((key, txn_id), start)
 
-    @rule(key=keys, until=times, limit=st.integers(1, 3))
-    def collect(self, key: bytes, until: int, limit: int) -> None:
-        """In as many steps as it takes; in between nothing that `safe` keeps may be missing."""
-        self.safe = max(self.safe, until)
-        newest = max((at for at in self.versions[key] if at <= self.safe), default=0)
+    @rule(key=keys, until=timestamps, limit=st.integers(1, 3))
+    def collect_garbage(self, key: bytes, until: int, limit: int) -> None:
+        """Collect in as many steps as needed. The value at the safe point must stay readable after each step."""
+        self.safe_point = max(self.safe_point, until)
+        newest = max((ts for ts in self.versions[key] if ts <= self.safe_point), default=0)
         done = False
         while not done:
-            gone, done = self.rows.collect_garbage(encode_key(key), self.safe, limit)
-            assert gone <= limit + 1 and (done or gone)
+            removed, done = self.mvcc.collect_garbage(encode_key(key), self.safe_point, limit)
+            assert removed <= limit + 1 and (done or removed)
             value = self.versions[key][newest][1] if newest else None
-            assert self.rows.get(encode_key(key), self.safe)[1] == value or key in self.intents
-        for at in [at for at in self.versions[key] if at < newest or (at == newest and value is None)]:
-            del self.versions[key][at]
-        self.verdicts = {k: v for k, v in self.verdicts.items() if k[0] != key or v[0] > self.safe}
-        self.bars = {k: start for k, start in self.bars.items() if k[0] != key or start > self.safe}
+            assert self.mvcc.get(encode_key(key), self.safe_point)[1] == value or key in self.intents
+        for ts in [ts for ts in self.versions[key] if ts < newest or (ts == newest and value is None)]:
+            del self.versions[key][ts]
+        self.txn_records = {k: v for k, v in self.txn_records.items() if k[0] != key or v[0] > self.safe_point}
+        self.rollback_records = {
+            k: start for k, start in self.rollback_records.items() if k[0] != key or start > self.safe_point
+        }
 
-    # -- looks -----------------------------------------------------------------------------------------------------
+    # -- reads -------------------------------------------------------------------------------------------------------
 
-    @rule(key=keys, at=times)
-    def read(self, key: bytes, at: int) -> None:
-        row, value = self.rows.get(encode_key(key), at)
-        if key in self.intents and self.intents[key][0].commit_ts <= at:
+    @rule(key=keys, ts=timestamps)
+    def read(self, key: bytes, ts: int) -> None:
+        row, value = self.mvcc.get(encode_key(key), ts)
+        if key in self.intents and self.intents[key][0].commit_ts <= ts:
             assert row is not None and decode_intent(key, row) == self.intents[key][0]
             return
-        newest = max((each for each in self.versions[key] if each <= at), default=0)
+        newest = max((each for each in self.versions[key] if each <= ts), default=0)
         assert row is None and value == (self.versions[key][newest][1] if newest else None)
 
-    @rule(key=keys, name=names, least=times)
-    def survey(self, key: bytes, name: bytes, least: int) -> None:
-        walks = self.view.row_iterations
-        own, barred, row, newest = self.rows.check_write(encode_key(key), name, least)
-        assert self.view.row_iterations <= walks + 2, (
-            "a write asks for all of a key in a look, and one walk where that is not all"
+    @rule(key=keys, txn_id=txn_ids, min_ts=timestamps)
+    def check_write(self, key: bytes, txn_id: bytes, min_ts: int) -> None:
+        iterations = self.view.row_iterations
+        own_commit_ts, rolled_back, row, newest = self.mvcc.check_write(encode_key(key), txn_id, min_ts)
+        assert self.view.row_iterations <= iterations + 2, (
+            "a write check takes one lookup, and at most one more iteration over the key's rows"
         )
         versions = self.versions[key]
-        assert own == max((at for at in versions if at >= least and versions[at][0] == name), default=0)
-        assert own == self.rows.find_commit_ts(key, name, least)
+        assert own_commit_ts == max((ts for ts in versions if ts >= min_ts and versions[ts][0] == txn_id), default=0)
+        assert own_commit_ts == self.mvcc.find_commit_ts(key, txn_id, min_ts)
         assert newest == max(versions, default=0)
-        assert barred == ((key, name) in self.bars)
+        assert rolled_back == ((key, txn_id) in self.rollback_records)
         assert (row is None) == (key not in self.intents)
-        assert self.rows.intent_and_latest(encode_key(key)) == (row, newest)
+        assert self.mvcc.intent_and_latest(encode_key(key)) == (row, newest)
 
-    @rule(key=keys, after=times, at=times, name=names)
-    def changed(self, key: bytes, after: int, at: int, name: bytes) -> None:
+    @rule(key=keys, after=timestamps, ts=timestamps, txn_id=txn_ids)
+    def has_changed(self, key: bytes, after: int, ts: int, txn_id: bytes) -> None:
         versions = self.versions[key]
-        expected = any(after < each <= at and versions[each][0] != name for each in versions)
-        assert self.rows.has_changed(key, after, at, name) == expected
+        expected = any(after < each <= ts and versions[each][0] != txn_id for each in versions)
+        assert self.mvcc.has_changed(key, after, ts, txn_id) == expected
 
-    @rule(start=keys, end=keys, after=times, at=times, name=names)
-    def changes(self, start: bytes, end: bytes, after: int, at: int, name: bytes) -> None:
+    @rule(start=keys, end=keys, after=timestamps, ts=timestamps, txn_id=txn_ids)
+    def refresh_span(self, start: bytes, end: bytes, after: int, ts: int, txn_id: bytes) -> None:
         inside = [key for key in KEYS if start <= key < end]
-        locks = [self.intents[key][0] for key in inside if key in self.intents]
-        locks = [each for each in locks if each.txn_id != name and each.commit_ts <= at]
-        intent, changed, more, _ = self.rows.refresh_span(start, end, after, at, name, len(KEYS))
-        assert more is None
-        assert intent == (locks[0] if locks else None)
+        intents = [self.intents[key][0] for key in inside if key in self.intents]
+        intents = [each for each in intents if each.txn_id != txn_id and each.commit_ts <= ts]
+        intent, changed_key, resume_key, _ = self.mvcc.refresh_span(start, end, after, ts, txn_id, len(KEYS))
+        assert resume_key is None
+        assert intent == (intents[0] if intents else None)
         if intent is None:
-            found = [key for key in inside if self.rows.has_changed(key, after, at, name)]
-            assert changed == (found[0] if found else None)
+            changed_keys = [key for key in inside if self.mvcc.has_changed(key, after, ts, txn_id)]
+            assert changed_key == (changed_keys[0] if changed_keys else None)
 
     @invariant()
-    def everything_else_agrees(self) -> None:
+    def storage_matches_the_model(self) -> None:
         for key in KEYS:
-            standing = self.intents.get(key)
-            assert self.rows.get_intent(key) == (standing[0] if standing else None)
-            for name in NAMES:
-                verdict = self.verdicts.get((key, name))
-                assert self.rows.get_txn_record(key, name) == (verdict[1] if verdict else None)
-        assert self.rows.size == sum(len(h) + len(t) + len(row) for (h, t), row in self.view.values.items())
-        heads = [each for each, _, _ in self.rows.scan_keys(encode_key(KEYS[0]), encode_key(b"\x11"))]
-        assert heads == sorted(self.view.suffixes)
+            stored = self.intents.get(key)
+            assert self.mvcc.get_intent(key) == (stored[0] if stored else None)
+            for txn_id in TXN_IDS:
+                record = self.txn_records.get((key, txn_id))
+                assert self.mvcc.get_txn_record(key, txn_id) == (record[1] if record else None)
+        assert self.mvcc.size == sum(
+            len(prefix) + len(suffix) + len(row) for (prefix, suffix), row in self.view.values.items()
+        )
+        encoded_keys = [each for each, _, _ in self.mvcc.scan_keys(encode_key(KEYS[0]), encode_key(b"\x11"))]
+        assert encoded_keys == sorted(self.view.suffixes)
         assert [
-            each for each, _, _ in self.rows.scan_keys(encode_key(KEYS[0]), encode_key(b"\x11"), reverse=True)
-        ] == heads[::-1]
-        held = {*self.intents, *(key for key, _ in (*self.verdicts, *self.bars))}
+            each for each, _, _ in self.mvcc.scan_keys(encode_key(KEYS[0]), encode_key(b"\x11"), reverse=True)
+        ] == encoded_keys[::-1]
+        with_other_rows = {*self.intents, *(key for key, _ in (*self.txn_records, *self.rollback_records))}
         values = [[value for _, value in self.versions[key].values()] for key in KEYS]
-        plain = {
-            encode_key(key) for key, found in zip(KEYS, values, strict=True) if len(found) == 1 and found != [None]
+        single_version = {
+            encode_key(key)
+            for key, key_values in zip(KEYS, values, strict=True)
+            if len(key_values) == 1 and key_values != [None]
         }
-        worn = [each for each in heads if each not in plain or each in map(encode_key, held)]
-        assert self.rows.gc_candidates(encode_key(KEYS[0]), encode_key(b"\x11"), len(heads)) == (worn, None)
+        collectable = [
+            each for each in encoded_keys if each not in single_version or each in map(encode_key, with_other_rows)
+        ]
+        assert self.mvcc.gc_candidates(encode_key(KEYS[0]), encode_key(b"\x11"), len(encoded_keys)) == (
+            collectable,
+            None,
+        )
 
 
-RowsMachine.TestCase.settings = settings(max_examples=40, stateful_step_count=30, deadline=None)
-TestRows = RowsMachine.TestCase
+MvccModel.TestCase.settings = settings(max_examples=40, stateful_step_count=30, deadline=None)
+TestMvccModel = MvccModel.TestCase
 
 
-def test_an_intent_tells_its_timestamps_without_being_unpacked() -> None:
-    rows = MvccStorage(FakeView())
-    rows.put_intent(Intent(KEYS[0], NAMES[0], 5, 6, 7, KEYS[0], (), True), b"value")
-    row, _ = rows.intent_and_latest(encode_key(KEYS[0]))
+def test_intent_timestamps_are_read_without_decoding_the_row() -> None:
+    mvcc = MvccStorage(FakeView())
+    mvcc.put_intent(Intent(KEYS[0], TXN_IDS[0], 5, 6, 7, KEYS[0], (), True), b"value")
+    row, _ = mvcc.intent_and_latest(encode_key(KEYS[0]))
     assert row is not None and (intent_start_ts(row), intent_commit_ts(row)) == (5, 7)
 
 
-def test_heads_seek_anew_where_a_key_has_many_rows() -> None:
+def test_scan_keys_yields_a_key_with_many_rows_once() -> None:
     view = FakeView()
-    rows = MvccStorage(view)
+    mvcc = MvccStorage(view)
     for key in KEYS:
-        for at in range(1, 40):
-            rows.put_version(encode_key(key), at, NAMES[0], b"")
-    assert [each for each, _, _ in rows.scan_keys(encode_key(KEYS[1]), encode_key(KEYS[3]))] == [
+        for ts in range(1, 40):
+            mvcc.put_version(encode_key(key), ts, TXN_IDS[0], b"")
+    assert [each for each, _, _ in mvcc.scan_keys(encode_key(KEYS[1]), encode_key(KEYS[3]))] == [
         encode_key(KEYS[1]),
         encode_key(KEYS[2]),
     ]
 
 
 def test_a_size_never_falls_below_zero() -> None:
-    rows = MvccStorage(FakeView())
-    rows.put_intent(Intent(KEYS[0], NAMES[0], 5, 6, 7, KEYS[0], (), True), b"value")
-    rows.size = 10  # a split has counted half of another size
-    rows.resolve_intent(KEYS[0], NAMES[0], 0)
-    assert rows.size == 0
+    mvcc = MvccStorage(FakeView())
+    mvcc.put_intent(Intent(KEYS[0], TXN_IDS[0], 5, 6, 7, KEYS[0], (), True), b"value")
+    mvcc.size = 10  # A split only estimates the size of each side.
+    mvcc.resolve_intent(KEYS[0], TXN_IDS[0], 0)
+    assert mvcc.size == 0
 
 
-def test_a_deletion_goes_last_so_that_what_it_deletes_never_shows_again() -> None:
-    rows = MvccStorage(FakeView())
-    for at, value in ((1, b"1"), (2, b"2"), (3, b"3"), (4, None)):
-        rows.put_version(encode_key(KEYS[0]), at, NAMES[0], value)
-    assert rows.collect_garbage(encode_key(KEYS[0]), 4, 2) == (2, False)
-    assert rows.get(encode_key(KEYS[0]), 4) == (None, None) and rows.intent_and_latest(encode_key(KEYS[0])) == (None, 4)
-    assert rows.collect_garbage(encode_key(KEYS[0]), 4, 2) == (2, True)
-    assert rows.size == 0
+def test_gc_removes_a_deletion_after_the_versions_it_hides() -> None:
+    mvcc = MvccStorage(FakeView())
+    for ts, value in ((1, b"1"), (2, b"2"), (3, b"3"), (4, None)):
+        mvcc.put_version(encode_key(KEYS[0]), ts, TXN_IDS[0], value)
+    assert mvcc.collect_garbage(encode_key(KEYS[0]), 4, 2) == (2, False)
+    assert mvcc.get(encode_key(KEYS[0]), 4) == (None, None) and mvcc.intent_and_latest(encode_key(KEYS[0])) == (None, 4)
+    assert mvcc.collect_garbage(encode_key(KEYS[0]), 4, 2) == (2, True)
+    assert mvcc.size == 0
 
 
-def test_verdicts_and_bars_go_by_the_s_of_their_attempts() -> None:
-    rows = MvccStorage(FakeView())
-    for start, name in ((4, NAMES[0]), (5, NAMES[1])):
-        rows.put_txn_record(KEYS[0], name, start, 9)
-        rows.put_rollback_record(KEYS[0], name, start)
-    assert rows.collect_garbage(encode_key(KEYS[0]), 4, 9) == (2, True)
-    assert rows.get_txn_record(KEYS[0], NAMES[0]) is None and rows.get_txn_record(KEYS[0], NAMES[1]) == 9
+def test_txn_and_rollback_records_are_collected_by_start_ts() -> None:
+    mvcc = MvccStorage(FakeView())
+    for start, txn_id in ((4, TXN_IDS[0]), (5, TXN_IDS[1])):
+        mvcc.put_txn_record(KEYS[0], txn_id, start, 9)
+        mvcc.put_rollback_record(KEYS[0], txn_id, start)
+    assert mvcc.collect_garbage(encode_key(KEYS[0]), 4, 9) == (2, True)
+    assert mvcc.get_txn_record(KEYS[0], TXN_IDS[0]) is None and mvcc.get_txn_record(KEYS[0], TXN_IDS[1]) == 9
     assert (
-        not rows.check_write(encode_key(KEYS[0]), NAMES[0], 1)[1]
-        and rows.check_write(encode_key(KEYS[0]), NAMES[1], 1)[1]
+        not mvcc.check_write(encode_key(KEYS[0]), TXN_IDS[0], 1)[1]
+        and mvcc.check_write(encode_key(KEYS[0]), TXN_IDS[1], 1)[1]
     )
 
 
-def test_a_key_with_many_verdicts_and_bars_is_looked_at_as_fast_as_any() -> None:
-    """They stay for the whole retention: each attempt that was aborted or checked its reads leaves one."""
+def test_many_txn_and_rollback_records_do_not_slow_lookups() -> None:
+    """Every attempt that aborts or refreshes its reads leaves a record, which stays for the retention period."""
     view = FakeView()
-    rows, key = MvccStorage(view), encode_key(KEYS[0])
-    rows.put_version(key, 5, NAMES[0], b"value")
+    mvcc, key = MvccStorage(view), encode_key(KEYS[0])
+    mvcc.put_version(key, 5, TXN_IDS[0], b"value")
     for number in range(1000):
-        rows.put_txn_record(KEYS[0], b"%016d" % number, 1, 0)
-        rows.put_rollback_record(KEYS[0], b"%016d" % number, 1)
+        mvcc.put_txn_record(KEYS[0], b"%016d" % number, 1, 0)
+        mvcc.put_rollback_record(KEYS[0], b"%016d" % number, 1)
     for _ in range(2):
         view.rows_iterated = 0
-        assert rows.get(key, 7) == (None, b"value")
-        intent, newest = rows.intent_and_latest(key)
-        assert newest == 5 and rows.check_write(key, NAMES[1], 1) == (0, False, intent, 5)
-        assert rows.check_write(key, b"%016d" % 999, 1) == (0, True, intent, 5)
+        assert mvcc.get(key, 7) == (None, b"value")
+        intent, newest = mvcc.intent_and_latest(key)
+        assert newest == 5 and mvcc.check_write(key, TXN_IDS[1], 1) == (0, False, intent, 5)
+        assert mvcc.check_write(key, b"%016d" % 999, 1) == (0, True, intent, 5)
         assert view.rows_iterated <= 8
-        rows.put_intent(Intent(KEYS[0], NAMES[2], 7, 8, 9, KEYS[0], (), False), None)
+        mvcc.put_intent(Intent(KEYS[0], TXN_IDS[2], 7, 8, 9, KEYS[0], (), False), None)
     assert intent is not None

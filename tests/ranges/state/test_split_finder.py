@@ -1,4 +1,4 @@
-"""Where a busy range is split: in the middle of what it is asked for, or not at all."""
+"""Tests of the search for a split key that halves a range's load."""
 
 import random
 from bisect import bisect_left
@@ -15,74 +15,75 @@ def key(number: int) -> bytes:
     return b"\x10%06d" % number
 
 
-def middle(reaches: list[tuple[bytes, bytes]]) -> bytes | None:
-    sampler = LoadSplitKeyFinder(0.0)
-    for reach in reaches:
-        sampler.record(reach)
-    return sampler.split_key(START, END)
+def find_split_key(requests: list[tuple[bytes, bytes]]) -> bytes | None:
+    finder = LoadSplitKeyFinder(0.0)
+    for bounds in requests:
+        finder.record(bounds)
+    return finder.split_key(START, END)
 
 
-def points(numbers: list[int]) -> list[tuple[bytes, bytes]]:
+def point_requests(numbers: list[int]) -> list[tuple[bytes, bytes]]:
     return [(key(number), key(number)) for number in numbers]
 
 
-def share(reaches: list[tuple[bytes, bytes]], at: bytes | None) -> float:
-    assert at is not None
-    return bisect_left(sorted(last for _, last in reaches), at) / len(reaches)
+def left_fraction(requests: list[tuple[bytes, bytes]], split_key: bytes | None) -> float:
+    """Return the fraction of the requests that lie entirely below the split key."""
+    assert split_key is not None
+    return bisect_left(sorted(last for _, last in requests), split_key) / len(requests)
 
 
 @pytest.mark.parametrize("seed", range(5))
 @pytest.mark.parametrize("shape", ["even", "skewed", "rising"])
 def test_both_halves_get_about_half_of_the_requests(seed: int, shape: str) -> None:
-    chance = random.Random(seed)
+    rng = random.Random(seed)
     shapes = {
-        "even": lambda _: chance.randrange(10_000),
-        "skewed": lambda _: int(10_000 * chance.random() ** 6),
-        "rising": lambda place: place // 8 + chance.randrange(50),
+        "even": lambda _: rng.randrange(10_000),
+        "skewed": lambda _: int(10_000 * rng.random() ** 6),
+        "rising": lambda index: index // 8 + rng.randrange(50),
     }
-    reaches = points([shapes[shape](place) for place in range(20_000)])
-    assert 0.42 < share(reaches, middle(reaches)) < 0.58
+    requests = point_requests([shapes[shape](index) for index in range(20_000)])
+    assert 0.42 < left_fraction(requests, find_split_key(requests)) < 0.58
 
 
 @pytest.mark.parametrize("period", [2, 3, 5, 8, 64, 1000, 1024, 4096])
-def test_clients_in_turn_do_not_look_like_one(period: int) -> None:
-    reaches = points([place % period for place in range(20_000)])
-    assert 0.3 < share(reaches, middle(reaches)) < 0.7
+def test_round_robin_requests_do_not_bias_the_sample(period: int) -> None:
+    requests = point_requests([index % period for index in range(20_000)])
+    assert 0.3 < left_fraction(requests, find_split_key(requests)) < 0.7
 
 
 def test_one_key_that_takes_most_of_the_load_is_not_split_off() -> None:
-    chance = random.Random(1)
-    others = [chance.randrange(10_000) for _ in range(5_000)]
-    assert middle(points([777] * 5_000)) is None
-    assert middle(points([*others, *[4_000] * 20_000])) is None
-    assert middle(points([*others, *[4_000] * 3_000])) is not None
+    rng = random.Random(1)
+    others = [rng.randrange(10_000) for _ in range(5_000)]
+    assert find_split_key(point_requests([777] * 5_000)) is None
+    assert find_split_key(point_requests([*others, *[4_000] * 20_000])) is None
+    assert find_split_key(point_requests([*others, *[4_000] * 3_000])) is not None
 
 
-def test_the_first_key_of_the_range_is_no_place_to_split_at() -> None:
-    sampler = LoadSplitKeyFinder(0.0)
+def test_start_key_of_the_range_is_never_the_split_key() -> None:
+    finder = LoadSplitKeyFinder(0.0)
     for _ in range(1000):
-        sampler.record((key(5), key(5)))
-        sampler.record((key(5), key(5)))
-    assert sampler.split_key(key(5), END) is None
+        finder.record((key(5), key(5)))
+        finder.record((key(5), key(5)))
+    assert finder.split_key(key(5), END) is None
 
 
-def test_a_split_that_would_cut_most_requests_in_two_is_of_no_use() -> None:
-    whole = [(key(0), key(999))] * 1000
-    assert middle(whole) is None
-    halves = [(key(0), key(499)), (key(500), key(999))] * 500
-    assert middle([*halves, *whole[:500]]) == key(500)
+def test_key_that_would_divide_most_requests_is_not_chosen() -> None:
+    full_scans = [(key(0), key(999))] * 1000
+    assert find_split_key(full_scans) is None
+    half_scans = [(key(0), key(499)), (key(500), key(999))] * 500
+    assert find_split_key([*half_scans, *full_scans[:500]]) == key(500)
 
 
-def test_too_few_requests_say_nothing() -> None:
-    reaches = points(list(range(LOAD_SAMPLES_MIN)))
-    assert middle(reaches) is not None
-    assert middle(reaches[1:]) is None
+def test_too_few_samples_give_no_split_key() -> None:
+    requests = point_requests(list(range(LOAD_SAMPLES_MIN)))
+    assert find_split_key(requests) is not None
+    assert find_split_key(requests[1:]) is None
 
 
-def test_what_is_remembered_has_a_limit_and_is_watched_for_a_while() -> None:
-    sampler = LoadSplitKeyFinder(10.0)
-    for reach in points(list(range(10 * LOAD_SAMPLES_MAX))):
-        sampler.record(reach)
-    assert len(sampler._samples) == LOAD_SAMPLES_MAX
-    assert not sampler.is_done(9.9 + LOAD_SAMPLING_SECONDS)
-    assert sampler.is_done(10.0 + LOAD_SAMPLING_SECONDS)
+def test_sampling_is_limited_in_size_and_duration() -> None:
+    finder = LoadSplitKeyFinder(10.0)
+    for bounds in point_requests(list(range(10 * LOAD_SAMPLES_MAX))):
+        finder.record(bounds)
+    assert len(finder._samples) == LOAD_SAMPLES_MAX
+    assert not finder.is_done(9.9 + LOAD_SAMPLING_SECONDS)
+    assert finder.is_done(10.0 + LOAD_SAMPLING_SECONDS)

@@ -1,4 +1,4 @@
-"""The range machine around its commands: gates, opening, stamps, memory, splits, marks."""
+"""Tests of the range state machine: routing checks, new leaders, application, splits and durable state."""
 
 from collections.abc import Sequence
 from typing import ClassVar
@@ -20,11 +20,11 @@ from argosy.ranges.state.state_machine import RangeState, RangeStateMachine
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from tests.ranges.support.fakes import FakeView, no_resolver
 
-NAME = b"n" * 16
+TXN_ID = b"n" * 16
 
 
-class Touch(split_finder.KeyedRequest, Message, frozen=True, tag=250):
-    """A command of one key that writes a version where the leader chose."""
+class PointWrite(split_finder.KeyedRequest, Message, frozen=True, tag=250):
+    """A single-key command that writes a version at the timestamp chosen by the leader."""
 
     key: bytes
     kind: ClassVar[str] = "command"
@@ -37,21 +37,23 @@ class Touch(split_finder.KeyedRequest, Message, frozen=True, tag=250):
         return self.key, self.key
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
-        commit = machine.active_leader_state.choose_commit_ts(self.key, request.ts, request.ts, 0)
-        machine.active_leader_state.register_write(self.key, commit)
-        return machine.propose(request, commit, (1, 2, 3))
+        commit_ts = machine.active_leader_state.choose_commit_ts(self.key, request.ts, request.ts, 0)
+        machine.active_leader_state.register_write(self.key, commit_ts)
+        return machine.propose(request, commit_ts, (1, 2, 3))
 
-    def apply(self, machine: RangeStateMachine, commit: int, tick: int, commits: Sequence[int]) -> ApplyResult:
-        assert tuple(commits) == (1, 2, 3) and tick
-        machine.mvcc.put_version(encode_key(self.key), commit, NAME, b"")
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
+        assert tuple(key_commit_ts) == (1, 2, 3) and request_ts
+        machine.mvcc.put_version(encode_key(self.key), commit_ts, TXN_ID, b"")
         return ApplyResult(Done(), ("a token",))
 
-    def release(self, memory: RangeLeaderState, commit: int, commits: Sequence[int]) -> Sequence[bytes]:
-        return (self.key,) if memory.release_write(self.key, commit) else ()
+    def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
+        return (self.key,) if leader_state.release_write(self.key, commit_ts) else ()
 
 
-class Look(split_finder.KeyedRequest, Message, frozen=True, tag=251):
-    """A query of one key."""
+class PointRead(split_finder.KeyedRequest, Message, frozen=True, tag=251):
+    """A single-key query."""
 
     key: bytes
     kind: ClassVar[str] = "query"
@@ -74,112 +76,116 @@ def key(text: str) -> bytes:
     return USER_SPACE + text.encode()
 
 
-class Fixture:
-    """A machine over [a, z) of group 4, with an oracle that answers what it is told to."""
+class RangeFixture:
+    """The state machine of range 4 over [a, z), with an oracle that returns the timestamps in `oracle`."""
 
     def __init__(self) -> None:
         self.view = FakeView()
         self.oracle: list[int | None] = []
-        self.machine = RangeStateMachine(4, self.view, RangeState(key("a"), key("z")).pack(), no_resolver, self.tick)
+        self.machine = RangeStateMachine(
+            4, self.view, RangeState(key("a"), key("z")).pack(), no_resolver, self.get_timestamp
+        )
 
-    def tick(self) -> Coro[int | None]:
+    def get_timestamp(self) -> Coro[int | None]:
         return self.oracle.pop(0)
         yield
 
-    def open(self) -> "Fixture":
+    def as_leader(self) -> "RangeFixture":
         self.machine.on_become_leader(1)
         self.machine.active_leader_state.writes_enabled = True
         return self
 
-    def request(self, body: Touch | Look, span: int = 1, tick: int = 9 * TIMESTAMP_STEP) -> Request:
-        return Request(0, 1, 4, span, encode(body), body, 0.0, tick)
+    def request(self, message: PointWrite | PointRead, range_version: int = 1, ts: int = 9 * TIMESTAMP_STEP) -> Request:
+        return Request(0, 1, 4, range_version, encode(message), message, 0.0, ts)
 
-    def propose(self, body: Touch, span: int = 1) -> tuple[bytes, Request]:
-        request = self.request(body, span)
+    def propose(self, message: PointWrite, range_version: int = 1) -> tuple[bytes, Request]:
+        request = self.request(message, range_version)
         outcome = self.machine.admit(request, 0.0)
         assert type(outcome) is Proposal
         return outcome.header + request.body, request
 
 
-def test_a_range_that_is_watched_finds_the_middle_of_what_both_doors_are_asked_for() -> None:
-    one = Fixture().open()
-    machine = one.machine
+def test_load_sampling_counts_both_commands_and_queries() -> None:
+    fixture = RangeFixture().as_leader()
+    machine = fixture.machine
 
-    def ask(requests: int) -> None:
-        for place in range(requests):
-            name = "b" if place % 4 == 0 else f"m{place % 7}"
-            if place % 3:
-                one.propose(Touch(key(name)))
+    def send_requests(requests: int) -> None:
+        for index in range(requests):
+            name = "b" if index % 4 == 0 else f"m{index % 7}"
+            if index % 3:
+                fixture.propose(PointWrite(key(name)))
             else:
-                machine.read(one.request(Look(key(name))), 0.0)
+                machine.read(fixture.request(PointRead(key(name))), 0.0)
 
-    ask(100)
+    send_requests(100)
     assert machine.request_count == 100
-    assert machine.find_load_split_key(10.0) == (False, None), "what came before it was watched does not count"
+    assert machine.find_load_split_key(10.0) == (False, None), "requests before the sampling started do not count"
     assert machine.find_load_split_key(20.0) == (True, None)
     assert machine.find_load_split_key(20.0) == (False, None)
-    ask(1000)
-    done, middle = machine.find_load_split_key(30.0)
+    send_requests(1000)
+    done, split_key = machine.find_load_split_key(30.0)
     assert done
-    assert middle in (key("m2"), key("m3")), "a quarter is below m0, and each of seven keys has as much of the rest"
+    assert split_key in (key("m2"), key("m3")), (
+        "a quarter of the load is below m0, and seven keys share the rest equally"
+    )
     machine.find_load_split_key(30.0)
     machine.on_step_down()
     machine.on_become_leader(2)
-    assert machine.find_load_split_key(40.0) == (False, None), "another leadership begins anew"
+    assert machine.find_load_split_key(40.0) == (False, None), "sampling restarts in a new term"
 
 
-def test_a_mark_holds_all_that_is_not_rows() -> None:
-    one = Fixture().machine
+def test_encoded_state_holds_everything_except_the_rows() -> None:
+    one = RangeFixture().machine
     one.raise_min_start_ts(7)
     one.raise_safe_point(5)
     one.mvcc.size = 1234
-    other = RangeStateMachine(4, FakeView(), one.encode_state(), no_resolver, Fixture().tick)
+    other = RangeStateMachine(4, FakeView(), one.encode_state(), no_resolver, RangeFixture().get_timestamp)
     assert (other.start, other.end, other.range_version) == (key("a"), key("z"), 1)
     assert (other.min_start_ts, other.safe_point, other.size) == (7, 5, 1234)
     assert other.encode_state() == one.encode_state()
     assert other.span() == (encode_key(key("a")), encode_key(key("z")))
 
 
-def test_a_mark_of_another_length_is_refused() -> None:
-    with pytest.raises(AssertionError, match="expected another length"):
-        Fixture().machine.restore(RangeState(b"a", b"z").pack() + b"?")
+def test_encoded_state_with_wrong_length_is_refused() -> None:
+    with pytest.raises(AssertionError, match="unexpected length"):
+        RangeFixture().machine.restore(RangeState(b"a", b"z").pack() + b"?")
 
 
-def test_closed_and_safe_never_fall_and_safe_is_closed() -> None:
-    machine = Fixture().machine
+def test_gc_bounds_never_decrease_and_safe_point_raises_min_start_ts() -> None:
+    machine = RangeFixture().machine
     machine.raise_safe_point(5)
     machine.raise_min_start_ts(3)
     machine.raise_safe_point(4)
     assert (machine.min_start_ts, machine.safe_point) == (5, 5)
 
 
-# -- M1 ------------------------------------------------------------------------------------------------------------
+# -- range version checks (rule M1) ----------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("body", [Touch(key("b")), Look(key("b"))])
-def test_another_span_version_is_answered_by_both_doors(body: Touch | Look) -> None:
-    machine = Fixture().open().machine
+@pytest.mark.parametrize("message", [PointWrite(key("b")), PointRead(key("b"))])
+def test_wrong_range_version_is_rejected_for_commands_and_queries(message: PointWrite | PointRead) -> None:
+    machine = RangeFixture().as_leader().machine
     machine.configuration = Configuration(3, 9, (Member(2, 7), Member(1, 5)), learners=(Member(4, 6),))
-    door = machine.admit if body.kind == "command" else machine.read
+    entry_point = machine.admit if message.kind == "command" else machine.read
     replicas = (ReplicaDescriptor(5, 1, True), ReplicaDescriptor(7, 2, True), ReplicaDescriptor(6, 4, False))
     stale = EpochNotMatch((RangeDescriptor(4, key("a"), key("z"), 1, 3, replicas),))
-    assert door(Fixture().request(body, span=0), 0.0) == Answer(stale)
-    assert door(Fixture().request(body, span=2), 0.0) == Answer(RangeNotReady())
+    assert entry_point(RangeFixture().request(message, range_version=0), 0.0) == Answer(stale)
+    assert entry_point(RangeFixture().request(message, range_version=2), 0.0) == Answer(RangeNotReady())
 
 
 @pytest.mark.parametrize("text", ["A", "z"])
-def test_keys_elsewhere_are_answered_with_the_descriptor(text: str) -> None:
-    machine = Fixture().open().machine
-    for body in (Touch(key(text)), Look(key(text))):
-        outcome = (machine.admit if body.kind == "command" else machine.read)(Fixture().request(body), 0.0)
+def test_key_outside_the_range_gets_epoch_not_match(text: str) -> None:
+    machine = RangeFixture().as_leader().machine
+    for message in (PointWrite(key(text)), PointRead(key(text))):
+        outcome = (machine.admit if message.kind == "command" else machine.read)(RangeFixture().request(message), 0.0)
         assert type(outcome) is Answer and type(outcome.reply) is EpochNotMatch
 
 
-def test_what_a_split_overtakes_is_refused_at_application_and_released() -> None:
-    fixture = Fixture().open()
+def test_write_ordered_after_a_split_is_rejected_and_released() -> None:
+    fixture = RangeFixture().as_leader()
     machine = fixture.machine
-    near, far = fixture.propose(Touch(key("b"))), fixture.propose(Touch(key("n")))
-    assert type(machine.read(fixture.request(Look(key("n"))), 0.0)) is Wait
+    near, far = fixture.propose(PointWrite(key("b"))), fixture.propose(PointWrite(key("n")))
+    assert type(machine.read(fixture.request(PointRead(key("n"))), 0.0)) is Wait
     machine.split(key("m"), 5)
     applied = [machine.apply(*each) for each in (near, far)]
     assert [type(each.reply) for each in applied] == [EpochNotMatch, EpochNotMatch]
@@ -187,167 +193,167 @@ def test_what_a_split_overtakes_is_refused_at_application_and_released() -> None
     assert not machine.active_leader_state.in_flight and not fixture.view.values
 
 
-# -- L2 ------------------------------------------------------------------------------------------------------------
+# -- the low-water mark of a new leader (rule L2) --------------------------------------------------------------------
 
 
-def test_a_new_leader_reads_at_once_and_writes_when_it_has_its_tick() -> None:
-    fixture = Fixture()
+def test_new_leader_serves_reads_but_delays_writes_until_low_water_mark() -> None:
+    fixture = RangeFixture()
     machine = fixture.machine
     machine.on_become_leader(1)
-    assert machine.read(fixture.request(Look(key("b"))), 0.0) == Answer(Done())
-    outcome = machine.admit(fixture.request(Touch(key("b"))), 0.0)
+    assert machine.read(fixture.request(PointRead(key("b"))), 0.0) == Answer(Done())
+    outcome = machine.admit(fixture.request(PointWrite(key("b"))), 0.0)
     assert type(outcome) is Wait and outcome.token == ("open", 4)
     fixture.oracle = [None, 12 * TIMESTAMP_STEP]
-    (duty,) = machine.background_tasks(0.0)
-    assert not machine.background_tasks(0.0), "a duty is handed out once"
-    assert type(next(duty)) is Sleep and not machine.active_leader_state.writes_enabled
-    assert next(duty, "done") == "done" and machine.active_leader_state.writes_enabled
+    (task,) = machine.background_tasks(0.0)
+    assert not machine.background_tasks(0.0), "the task is returned only once"
+    assert type(next(task)) is Sleep and not machine.active_leader_state.writes_enabled
+    assert next(task, "done") == "done" and machine.active_leader_state.writes_enabled
     assert machine.active_leader_state.max_read_ts(key("b")) == 12 * TIMESTAMP_STEP
-    # The flow behind a waiting write finds that it is done.
+    # The coroutine of the parked write finds that writes are already enabled.
     assert outcome.coroutine is not None and next(outcome.coroutine, "done") == "done"
 
 
-def test_a_tick_that_comes_after_another_election_opens_nothing() -> None:
-    fixture = Fixture()
+def test_task_of_an_earlier_term_does_not_enable_writes() -> None:
+    fixture = RangeFixture()
     fixture.machine.on_become_leader(1)
     fixture.oracle = [None, 12 * TIMESTAMP_STEP]
-    (duty,) = fixture.machine.background_tasks(0.0)
-    next(duty)
+    (task,) = fixture.machine.background_tasks(0.0)
+    next(task)
     fixture.machine.on_step_down()
     fixture.machine.on_become_leader(2)
-    assert next(duty, "done") == "done"
+    assert next(task, "done") == "done"
     assert not fixture.machine.active_leader_state.writes_enabled and fixture.oracle == [12 * TIMESTAMP_STEP], (
-        "nor is another one asked for"
+        "the task must not request another timestamp either"
     )
 
 
-def test_who_does_not_lead_has_no_memory() -> None:
-    fixture = Fixture().open()
+def test_follower_has_no_leader_state() -> None:
+    fixture = RangeFixture().as_leader()
     fixture.machine.on_step_down()
     assert fixture.machine.leader_state is None and not fixture.machine.background_tasks(0.0)
-    with pytest.raises(AssertionError, match="does not lead"):
-        fixture.machine.admit(fixture.request(Touch(key("b"))), 0.0)
+    with pytest.raises(AssertionError, match="is not the leader"):
+        fixture.machine.admit(fixture.request(PointWrite(key("b"))), 0.0)
 
 
 # -- application ---------------------------------------------------------------------------------------------------
 
 
-def test_leader_and_follower_do_the_same_with_an_entry() -> None:
-    leader, follower = Fixture().open(), Fixture()
-    body, request = leader.propose(Touch(key("b")))
-    led, followed = leader.machine.apply(body, request), follower.machine.apply(body, None)
-    assert led == followed
+def test_leader_and_follower_apply_an_entry_identically() -> None:
+    leader, follower = RangeFixture().as_leader(), RangeFixture()
+    body, request = leader.propose(PointWrite(key("b")))
+    on_leader, on_follower = leader.machine.apply(body, request), follower.machine.apply(body, None)
+    assert on_leader == on_follower
     assert (
         leader.view.values == follower.view.values and leader.machine.encode_state() == follower.machine.encode_state()
     )
 
 
-def test_wakes_of_a_release_come_after_those_of_the_command() -> None:
-    fixture = Fixture().open()
-    entry = fixture.propose(Touch(key("b")))
-    wait = fixture.machine.read(fixture.request(Look(key("b"))), 0.0)
+def test_release_tokens_are_woken_after_those_of_the_command() -> None:
+    fixture = RangeFixture().as_leader()
+    entry = fixture.propose(PointWrite(key("b")))
+    wait = fixture.machine.read(fixture.request(PointRead(key("b"))), 0.0)
     assert type(wait) is Wait and wait.coroutine is None
     assert list(fixture.machine.apply(*entry).wake_tokens) == ["a token", wait.token]
 
 
-def test_an_intents_token_is_woken_where_somebody_waits_and_only_there() -> None:
-    fixture = Fixture().open()
+def test_intent_token_is_woken_only_if_a_request_is_parked() -> None:
+    fixture = RangeFixture().as_leader()
     machine = fixture.machine
-    machine.mvcc.put_intent(Intent(key("b"), NAME, 1, 1, 1, key("b"), (), True), b"")
-    assert machine.intent_wake_tokens(key("b"), NAME) == machine.txn_wake_tokens(NAME), (
-        "who waits for the verdict is not in the table"
+    machine.mvcc.put_intent(Intent(key("b"), TXN_ID, 1, 1, 1, key("b"), (), True), b"")
+    assert machine.intent_wake_tokens(key("b"), TXN_ID) == machine.txn_wake_tokens(TXN_ID), (
+        "the transaction's token is always woken, because its waiters are not tracked in `parked`"
     )
-    wait = machine.read(fixture.request(Look(key("b"))), 0.0)
+    wait = machine.read(fixture.request(PointRead(key("b"))), 0.0)
     assert type(wait) is Wait and wait.coroutine is not None
-    decided = machine.wait_for_txn(NAME, 1.0).token
-    assert machine.intent_wake_tokens(key("b"), NAME) == (wait.token, decided), (
-        "it may be the primary's: its version says the fate"
+    txn_token = machine.wait_for_txn(TXN_ID, 1.0).token
+    assert machine.intent_wake_tokens(key("b"), TXN_ID) == (wait.token, txn_token), (
+        "the intent may be the primary's, whose resolution decides the transaction"
     )
-    assert machine.intent_wake_tokens(key("b"), NAME) == (decided,)
+    assert machine.intent_wake_tokens(key("b"), TXN_ID) == (txn_token,)
     machine.on_step_down()
-    assert machine.intent_wake_tokens(key("b"), NAME) == machine.txn_wake_tokens(NAME) == ()
+    assert machine.intent_wake_tokens(key("b"), TXN_ID) == machine.txn_wake_tokens(TXN_ID) == ()
 
 
 # -- splits --------------------------------------------------------------------------------------------------------
 
 
-def test_a_split_moves_the_end_and_no_row() -> None:
-    fixture = Fixture()
+def test_split_changes_the_end_key_without_moving_rows() -> None:
+    fixture = RangeFixture()
     machine = fixture.machine
     for text in "bcnx":
-        machine.mvcc.put_version(encode_key(key(text)), TIMESTAMP_STEP, NAME, b"value")
+        machine.mvcc.put_version(encode_key(key(text)), TIMESTAMP_STEP, TXN_ID, b"value")
     machine.raise_min_start_ts(3)
     machine.raise_safe_point(2)
     rows, size = dict(fixture.view.values), machine.size
     machine.configuration = Configuration(1, 3, (Member(1, 5),))
-    beside, mark, wakes = machine.split(key("m"), 5)
-    right = RangeStateMachine(5, fixture.view, mark, no_resolver, fixture.tick)
+    sibling, state, wake_tokens = machine.split(key("m"), 5)
+    right = RangeStateMachine(5, fixture.view, state, no_resolver, fixture.get_timestamp)
     assert (machine.start, machine.end, machine.range_version) == (key("a"), key("m"), 2)
     assert (right.start, right.end, right.range_version) == (key("m"), key("z"), 2)
     assert (right.min_start_ts, right.safe_point) == (machine.min_start_ts, machine.safe_point) == (3, 2)
-    assert machine.size + right.size == size and fixture.view.values == rows and list(wakes) == []
-    assert beside == RangeDescriptor(5, key("m"), key("z"), 2, 1, (ReplicaDescriptor(5, 1, True),))
-    assert machine.routing_error(1) == EpochNotMatch((machine.descriptor, beside))
+    assert machine.size + right.size == size and fixture.view.values == rows and list(wake_tokens) == []
+    assert sibling == RangeDescriptor(5, key("m"), key("z"), 2, 1, (ReplicaDescriptor(5, 1, True),))
+    assert machine.routing_error(1) == EpochNotMatch((machine.descriptor, sibling))
 
 
-def test_a_split_wakes_who_waits_for_a_settlement() -> None:
-    fixture = Fixture().open()
+def test_split_wakes_requests_parked_on_intents() -> None:
+    fixture = RangeFixture().as_leader()
     for text in "xb":
-        fixture.machine.mvcc.put_intent(Intent(key(text), NAME, 1, 1, 1, key(text), (), True), b"")
-        fixture.machine.read(fixture.request(Look(key(text))), 0.0)
-    *_, wakes = fixture.machine.split(key("m"), 5)
-    assert list(wakes) == [("intent", key("b"), NAME), ("intent", key("x"), NAME)]
+        fixture.machine.mvcc.put_intent(Intent(key(text), TXN_ID, 1, 1, 1, key(text), (), True), b"")
+        fixture.machine.read(fixture.request(PointRead(key(text))), 0.0)
+    *_, wake_tokens = fixture.machine.split(key("m"), 5)
+    assert list(wake_tokens) == [("intent", key("b"), TXN_ID), ("intent", key("x"), TXN_ID)]
     assert not fixture.machine.active_leader_state.parked
 
 
 @pytest.mark.parametrize("text", ["a", "z", "A"])
-def test_a_split_outside_is_impossible(text: str) -> None:
+def test_split_key_outside_the_range_fails_an_assertion(text: str) -> None:
     with pytest.raises(AssertionError, match="does not lie inside"):
-        Fixture().machine.split(key(text), 5)
+        RangeFixture().machine.split(key(text), 5)
 
 
-def middle(machine: RangeStateMachine) -> tuple[int, bytes | None]:
-    """How many steps a walk for the middle takes before its last one, and what it finds."""
+def scan_for_split_key(machine: RangeStateMachine) -> tuple[int, bytes | None]:
+    """Scan for a size split key. Returns the number of steps before the last one, and the key."""
     steps = 0
-    while not (said := machine.find_size_split_key())[0]:
+    while not (result := machine.find_size_split_key())[0]:
         steps += 1
-    return steps, said[1]
+    return steps, result[1]
 
 
-def test_the_sampler_finds_the_middle_in_steps_of_bounded_work(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_size_split_key_is_found_in_bounded_steps(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(split_finder, "SPLIT_SCAN_ROWS_MAX", 10)
-    machine = Fixture().machine
+    machine = RangeFixture().machine
     for number in range(100):
         machine.mvcc.put_version(
-            encode_key(key(f"k{number:02}")), TIMESTAMP_STEP, NAME, b"v" * (1 if number < 90 else 81)
+            encode_key(key(f"k{number:02}")), TIMESTAMP_STEP, TXN_ID, b"v" * (1 if number < 90 else 81)
         )
-    steps, found = middle(machine)
-    assert steps == 9 and found is not None and key("k60") < found < key("k65")
-    assert machine.find_size_split_key() == (True, found), "a range keeps its middle until it is split"
-    machine.split(found, 5)
-    assert machine.find_size_split_key() == (False, None), "and then looks anew"
+    steps, split_key = scan_for_split_key(machine)
+    assert steps == 9 and split_key is not None and key("k60") < split_key < key("k65")
+    assert machine.find_size_split_key() == (True, split_key), "the split key is cached until the range is split"
+    machine.split(split_key, 5)
+    assert machine.find_size_split_key() == (False, None), "a split restarts the scan"
 
 
-def test_a_range_of_one_key_has_no_middle_and_says_so_after_steps_of_bounded_work(
+def test_single_key_range_has_no_split_key_after_bounded_steps(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(split_finder, "SPLIT_SCAN_ROWS_MAX", 10)
-    machine = Fixture().machine
-    assert middle(machine) == (0, None)
-    for at in range(1, 50):
-        machine.mvcc.put_version(encode_key(key("a")), at, NAME, b"value")
-    assert middle(machine) == (4, None)
-    machine.mvcc.put_version(encode_key(key("b")), 1, NAME, b"value")
-    assert middle(machine) == (4, key("b"))
+    machine = RangeFixture().machine
+    assert scan_for_split_key(machine) == (0, None)
+    for ts in range(1, 50):
+        machine.mvcc.put_version(encode_key(key("a")), ts, TXN_ID, b"value")
+    assert scan_for_split_key(machine) == (4, None)
+    machine.mvcc.put_version(encode_key(key("b")), 1, TXN_ID, b"value")
+    assert scan_for_split_key(machine) == (4, key("b"))
 
 
-def test_a_descriptor_prints_itself_in_one_line() -> None:
-    where = (ReplicaDescriptor(5, 1, True), ReplicaDescriptor(7, 2, False))
-    assert str(RangeDescriptor(4, b"a", b"z", 2, 3, where)) == "g4 [b'a', b'z') v2.3 n5 n7?"
+def test_descriptor_is_formatted_on_one_line() -> None:
+    replicas = (ReplicaDescriptor(5, 1, True), ReplicaDescriptor(7, 2, False))
+    assert str(RangeDescriptor(4, b"a", b"z", 2, 3, replicas)) == "g4 [b'a', b'z') v2.3 n5 n7?"
 
 
-def test_what_is_meant_for_group_0_is_refused_and_ends_nothing():
-    fixture = Fixture().open()
-    for ask, meant in ((fixture.machine.read, GetTimestamps(1)), (fixture.machine.admit, AllocateGroup())):
-        answer = ask(fixture.request(meant), 0.0)
+def test_pd_request_sent_to_a_range_is_rejected_without_crashing():
+    fixture = RangeFixture().as_leader()
+    for entry_point, message in ((fixture.machine.read, GetTimestamps(1)), (fixture.machine.admit, AllocateGroup())):
+        answer = entry_point(fixture.request(message), 0.0)
         assert type(answer) is Answer and type(answer.reply) is EpochNotMatch

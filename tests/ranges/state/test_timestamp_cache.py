@@ -1,4 +1,4 @@
-"""Leader memory against a list of all reads and writes."""
+"""Tests of the timestamp cache and in-flight writes against a list of all reads and writes."""
 
 import pytest
 from hypothesis import given, settings
@@ -10,11 +10,11 @@ from argosy.ranges.state import timestamp_cache
 from argosy.ranges.state.timestamp_cache import RangeLeaderState, SpanTimestampCache
 
 KEYS = [bytes([letter]) for letter in b"abcdefgh"]
-keys, times = st.sampled_from(KEYS), st.integers(1, 60)
+keys, timestamp_values = st.sampled_from(KEYS), st.integers(1, 60)
 
 
-class MemoryMachine(RuleBasedStateMachine):
-    """Tables of four keys and four steps: most of what is read is forgotten."""
+class LeaderStateModel(RuleBasedStateMachine):
+    """A model test with room for four keys and four span steps, so that most reads are evicted."""
 
     KEYS_MAX, SPANS_MAX = 4, 4
 
@@ -23,166 +23,172 @@ class MemoryMachine(RuleBasedStateMachine):
         self.patch = pytest.MonkeyPatch()
         self.patch.setattr(timestamp_cache, "TS_CACHE_KEYS_MAX", self.KEYS_MAX)
         self.patch.setattr(timestamp_cache, "TS_CACHE_SPANS_MAX", self.SPANS_MAX)
-        self.memory = RangeLeaderState()
+        self.leader_state = RangeLeaderState()
         self.reads: list[tuple[bytes, bytes, int]] = []
         self.writes: list[tuple[bytes, int]] = []
 
     def teardown(self) -> None:
         self.patch.undo()
 
-    def naive(self, key: bytes) -> int:
-        return max((at for start, end, at in self.reads if start <= key < end), default=0)
+    def exact_read_ts(self, key: bytes) -> int:
+        return max((ts for start, end, ts in self.reads if start <= key < end), default=0)
 
-    @rule(key=keys, at=times)
-    def read(self, key: bytes, at: int) -> None:
-        self.memory.record_read(key, at)
-        self.reads.append((key, key + b"\0", at))
+    @rule(key=keys, ts=timestamp_values)
+    def read(self, key: bytes, ts: int) -> None:
+        self.leader_state.record_read(key, ts)
+        self.reads.append((key, key + b"\0", ts))
 
-    @rule(start=keys, end=keys, at=times)
-    def scan(self, start: bytes, end: bytes, at: int) -> None:
-        self.memory.record_span_read(start, end, at)
-        self.reads.append((start, end, at))
+    @rule(start=keys, end=keys, ts=timestamp_values)
+    def scan(self, start: bytes, end: bytes, ts: int) -> None:
+        self.leader_state.record_span_read(start, end, ts)
+        self.reads.append((start, end, ts))
 
-    @rule(at=times)
-    def raise_low(self, at: int) -> None:
-        self.memory.raise_low_water_mark(at)
-        self.reads.append((b"", b"\xff", at))
+    @rule(ts=timestamp_values)
+    def raise_low_water_mark(self, ts: int) -> None:
+        self.leader_state.raise_low_water_mark(ts)
+        self.reads.append((b"", b"\xff", ts))
 
-    @rule(key=keys, least=times, start=times, newest=times)
-    def write(self, key: bytes, least: int, start: int, newest: int) -> None:
-        commit = self.memory.choose_commit_ts(key, max(least, start), start, newest)
-        floor = self.memory.max_read_ts(key)
-        pending = max((at for each, at in self.writes if each == key), default=0)
-        bounds = [newest, pending] + ([] if floor == start else [floor])
-        assert commit == max(max(least, start), *(bound + 1 for bound in bounds))
-        assert commit > self.naive(key) or self.naive(key) == start == commit
-        self.memory.register_write(key, commit)
-        self.writes.append((key, commit))
+    @rule(key=keys, min_commit_ts=timestamp_values, start=timestamp_values, latest_ts=timestamp_values)
+    def write(self, key: bytes, min_commit_ts: int, start: int, latest_ts: int) -> None:
+        commit_ts = self.leader_state.choose_commit_ts(key, max(min_commit_ts, start), start, latest_ts)
+        read_ts = self.leader_state.max_read_ts(key)
+        in_flight_ts = max((ts for each, ts in self.writes if each == key), default=0)
+        bounds = [latest_ts, in_flight_ts] + ([] if read_ts == start else [read_ts])
+        assert commit_ts == max(max(min_commit_ts, start), *(bound + 1 for bound in bounds))
+        assert commit_ts > self.exact_read_ts(key) or self.exact_read_ts(key) == start == commit_ts
+        self.leader_state.register_write(key, commit_ts)
+        self.writes.append((key, commit_ts))
 
-    @rule(place=st.integers(0, 100))
-    def apply(self, place: int) -> None:
+    @rule(index=st.integers(0, 100))
+    def apply(self, index: int) -> None:
         if self.writes:
-            key, commit = self.writes.pop(place % len(self.writes))
-            assert not self.memory.release_write(key, commit)
+            key, commit_ts = self.writes.pop(index % len(self.writes))
+            assert not self.leader_state.release_write(key, commit_ts)
 
-    @rule(key=keys, start=keys, end=keys, at=times)
-    def blocked(self, key: bytes, start: bytes, end: bytes, at: int) -> None:
-        assert self.memory.is_blocked(key, at) == any(each == key and commit <= at for each, commit in self.writes)
-        inside = [each for each, commit in self.writes if start <= each < end and commit <= at]
-        assert self.memory.first_blocked_key(start, end, at) == min(inside, default=None)
+    @rule(key=keys, start=keys, end=keys, ts=timestamp_values)
+    def blocked(self, key: bytes, start: bytes, end: bytes, ts: int) -> None:
+        assert self.leader_state.is_blocked(key, ts) == any(
+            each == key and commit_ts <= ts for each, commit_ts in self.writes
+        )
+        inside = [each for each, commit_ts in self.writes if start <= each < end and commit_ts <= ts]
+        assert self.leader_state.first_blocked_key(start, end, ts) == min(inside, default=None)
 
     @invariant()
-    def no_floor_is_forgotten(self) -> None:
-        highest = max((at for _, _, at in self.reads), default=0)
+    def every_read_is_covered(self) -> None:
+        highest = max((ts for _, _, ts in self.reads), default=0)
         for key in KEYS:
-            assert self.naive(key) <= self.memory.max_read_ts(key) <= highest
-        spans = self.memory._spans
+            assert self.exact_read_ts(key) <= self.leader_state.max_read_ts(key) <= highest
+        spans = self.leader_state._spans
         if spans is not None:
             spans.check()
             assert len(spans.starts) <= self.SPANS_MAX + 2
-        assert len(self.memory._recent) <= self.KEYS_MAX
+        assert len(self.leader_state._recent) <= self.KEYS_MAX
 
 
-class RoomyMemoryMachine(MemoryMachine):
-    """With room for everything, floors are exact."""
+class UnboundedLeaderStateModel(LeaderStateModel):
+    """A model test without eviction, in which the read timestamps are exact."""
 
     KEYS_MAX, SPANS_MAX = 1000, 1000
 
     @invariant()
-    def floors_are_exact(self) -> None:
-        assert all(self.memory.max_read_ts(key) == self.naive(key) for key in KEYS)
+    def read_timestamps_are_exact(self) -> None:
+        assert all(self.leader_state.max_read_ts(key) == self.exact_read_ts(key) for key in KEYS)
 
 
-MemoryMachine.TestCase.settings = settings(max_examples=30, stateful_step_count=30, deadline=None)
-RoomyMemoryMachine.TestCase.settings = settings(max_examples=30, stateful_step_count=30, deadline=None)
-TestMemory = MemoryMachine.TestCase
-TestRoomyMemory = RoomyMemoryMachine.TestCase
+LeaderStateModel.TestCase.settings = settings(max_examples=30, stateful_step_count=30, deadline=None)
+UnboundedLeaderStateModel.TestCase.settings = settings(max_examples=30, stateful_step_count=30, deadline=None)
+TestLeaderStateModel = LeaderStateModel.TestCase
+TestUnboundedLeaderStateModel = UnboundedLeaderStateModel.TestCase
 
 
-@given(st.lists(st.tuples(keys, keys, times), max_size=30))
-def test_a_floor_over_spans_is_the_highest_of_those_that_cover(spans: list[tuple[bytes, bytes, int]]) -> None:
-    steps = SpanTimestampCache()
+@given(st.lists(st.tuples(keys, keys, timestamp_values), max_size=30))
+def test_span_cache_returns_the_highest_covering_read(spans: list[tuple[bytes, bytes, int]]) -> None:
+    cache = SpanTimestampCache()
     for span in spans:
-        steps.add(*span)
-    steps.check()
+        cache.add(*span)
+    cache.check()
     for key in KEYS:
-        assert steps.get(key) == max((at for start, end, at in spans if start <= key < end), default=0)
+        assert cache.get(key) == max((ts for start, end, ts in spans if start <= key < end), default=0)
 
 
-def test_the_same_scan_again_and_again_takes_one_step() -> None:
-    steps = SpanTimestampCache()
-    for at in range(1, 100):
-        steps.add(b"a", b"z", at)
-    assert (steps.starts, steps.timestamps) == ([b"a", b"z"], [99, 0])
+def test_repeated_scan_is_stored_as_one_span() -> None:
+    cache = SpanTimestampCache()
+    for ts in range(1, 100):
+        cache.add(b"a", b"z", ts)
+    assert (cache.starts, cache.timestamps) == ([b"a", b"z"], [99, 0])
 
 
-def test_a_floor_of_exactly_s_is_the_attempts_own_read() -> None:
-    memory = RangeLeaderState()
-    memory.record_read(b"k", 5 * TIMESTAMP_STEP)
-    assert memory.choose_commit_ts(b"k", 5 * TIMESTAMP_STEP, 5 * TIMESTAMP_STEP, 0) == 5 * TIMESTAMP_STEP
-    assert memory.choose_commit_ts(b"k", 4 * TIMESTAMP_STEP, 4 * TIMESTAMP_STEP, 0) == 5 * TIMESTAMP_STEP + 1
-    memory.record_read(b"k", 5 * TIMESTAMP_STEP + 1)
-    assert memory.choose_commit_ts(b"k", 5 * TIMESTAMP_STEP, 5 * TIMESTAMP_STEP, 0) == 5 * TIMESTAMP_STEP + 2
+def test_transaction_may_commit_at_its_own_read_timestamp() -> None:
+    leader_state = RangeLeaderState()
+    leader_state.record_read(b"k", 5 * TIMESTAMP_STEP)
+    assert leader_state.choose_commit_ts(b"k", 5 * TIMESTAMP_STEP, 5 * TIMESTAMP_STEP, 0) == 5 * TIMESTAMP_STEP
+    assert leader_state.choose_commit_ts(b"k", 4 * TIMESTAMP_STEP, 4 * TIMESTAMP_STEP, 0) == 5 * TIMESTAMP_STEP + 1
+    leader_state.record_read(b"k", 5 * TIMESTAMP_STEP + 1)
+    assert leader_state.choose_commit_ts(b"k", 5 * TIMESTAMP_STEP, 5 * TIMESTAMP_STEP, 0) == 5 * TIMESTAMP_STEP + 2
 
 
-@pytest.mark.parametrize("what", ["floor", "span", "low", "newest", "pending"])
-def test_where_the_substeps_are_used_up_no_timestamp_is_chosen(what: str) -> None:
-    memory, last, newest = RangeLeaderState(), 6 * TIMESTAMP_STEP - 1, 0
-    match what:
-        case "floor":
-            memory.record_read(b"k", last)
-        case "span":
-            memory.record_span_read(b"a", b"z", last)
-        case "low":
-            memory.raise_low_water_mark(last)
-        case "newest":
-            newest = last
-        case "pending":
-            memory.register_write(b"k", last)
-    assert memory.choose_commit_ts(b"k", 5 * TIMESTAMP_STEP, 5 * TIMESTAMP_STEP, newest) == 0
-    assert memory.choose_commit_ts(b"k", 6 * TIMESTAMP_STEP, 5 * TIMESTAMP_STEP, newest) == 6 * TIMESTAMP_STEP
+@pytest.mark.parametrize("source", ["point_read", "span_read", "low_water_mark", "latest_version", "in_flight"])
+def test_no_commit_ts_is_chosen_when_logical_part_is_exhausted(source: str) -> None:
+    leader_state, last, latest_ts = RangeLeaderState(), 6 * TIMESTAMP_STEP - 1, 0
+    match source:
+        case "point_read":
+            leader_state.record_read(b"k", last)
+        case "span_read":
+            leader_state.record_span_read(b"a", b"z", last)
+        case "low_water_mark":
+            leader_state.raise_low_water_mark(last)
+        case "latest_version":
+            latest_ts = last
+        case "in_flight":
+            leader_state.register_write(b"k", last)
+    assert leader_state.choose_commit_ts(b"k", 5 * TIMESTAMP_STEP, 5 * TIMESTAMP_STEP, latest_ts) == 0
+    assert leader_state.choose_commit_ts(b"k", 6 * TIMESTAMP_STEP, 5 * TIMESTAMP_STEP, latest_ts) == 6 * TIMESTAMP_STEP
 
 
-def test_what_is_forgotten_of_spans_counts_for_all_keys(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_evicted_spans_raise_the_low_water_mark(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(timestamp_cache, "TS_CACHE_SPANS_MAX", 6)
-    memory = RangeLeaderState()
-    for place, key in enumerate(KEYS, start=1):
-        memory.record_span_read(key, key + b"x", place)
-        assert memory.max_read_ts(key) == place
-    assert 0 < memory.low_water_mark < len(KEYS)
-    assert all(memory.max_read_ts(key) >= place for place, key in enumerate(KEYS, start=1))
-    assert memory.max_read_ts(b"zz") == memory.low_water_mark, "a key that was in no span"
+    leader_state = RangeLeaderState()
+    for read_ts, key in enumerate(KEYS, start=1):
+        leader_state.record_span_read(key, key + b"x", read_ts)
+        assert leader_state.max_read_ts(key) == read_ts
+    assert 0 < leader_state.low_water_mark < len(KEYS)
+    assert all(leader_state.max_read_ts(key) >= read_ts for read_ts, key in enumerate(KEYS, start=1))
+    assert leader_state.max_read_ts(b"zz") == leader_state.low_water_mark, (
+        "the mark also covers a key that was in no span"
+    )
 
 
-def test_half_of_the_spans_are_forgotten_at_once() -> None:
-    """Between two spans lies a step that is zero: it is no span, and nothing to forget."""
-    steps = SpanTimestampCache()
-    for place in range(100):
-        steps.add(b"%02d" % place, b"%02d!" % place, place + 1)
-    assert len(steps) == 200
-    assert steps.evict_oldest_half() == 51
-    assert len(steps) == 98
+def test_half_of_the_spans_are_evicted_at_once() -> None:
+    """The zero steps between spans are not spans, so they do not count toward the evicted half."""
+    cache = SpanTimestampCache()
+    for index in range(100):
+        cache.add(b"%02d" % index, b"%02d!" % index, index + 1)
+    assert len(cache) == 200
+    assert cache.evict_oldest_half() == 51
+    assert len(cache) == 98
 
 
-def test_a_read_is_blocked_by_the_smallest_pending_write() -> None:
-    memory = RangeLeaderState()
-    memory.register_write(b"k", 9)
-    memory.register_write(b"k", 5)
-    for at, expected in ((4, False), (5, True), (7, True), (9, True)):
-        assert memory.is_blocked(b"k", at) == expected
-        assert (memory.first_blocked_key(b"a", b"z", at) == b"k") == expected
-    assert memory.first_blocked_key(b"a", b"k", 9) is None and memory.first_blocked_key(b"l", b"z", 9) is None
+def test_read_is_blocked_by_the_lowest_in_flight_write() -> None:
+    leader_state = RangeLeaderState()
+    leader_state.register_write(b"k", 9)
+    leader_state.register_write(b"k", 5)
+    for ts, expected in ((4, False), (5, True), (7, True), (9, True)):
+        assert leader_state.is_blocked(b"k", ts) == expected
+        assert (leader_state.first_blocked_key(b"a", b"z", ts) == b"k") == expected
+    assert (
+        leader_state.first_blocked_key(b"a", b"k", 9) is None and leader_state.first_blocked_key(b"l", b"z", 9) is None
+    )
 
 
-def test_who_is_parked_on_a_key_is_woken_once_by_its_release() -> None:
-    memory = RangeLeaderState()
-    memory.register_write(b"k", 1)
-    memory.register_write(b"k", 2)
-    memory.parked[("key", b"k")] = None
-    assert memory.release_write(b"k", 1) and not memory.release_write(b"k", 2)
-    assert not memory.in_flight and not memory.parked
+def test_release_wakes_the_requests_parked_on_a_key_once() -> None:
+    leader_state = RangeLeaderState()
+    leader_state.register_write(b"k", 1)
+    leader_state.register_write(b"k", 2)
+    leader_state.parked[("key", b"k")] = None
+    assert leader_state.release_write(b"k", 1) and not leader_state.release_write(b"k", 2)
+    assert not leader_state.in_flight and not leader_state.parked
 
 
-def test_a_release_without_a_write_is_impossible() -> None:
+def test_release_of_an_unregistered_write_fails_an_assertion() -> None:
     with pytest.raises(AssertionError, match="never registered"):
         RangeLeaderState().release_write(b"k", 1)

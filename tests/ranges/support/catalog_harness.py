@@ -1,4 +1,4 @@
-"""A world of fakes for tests of the catalog and the driver: one node that leads group 0, groups that obey, and time."""
+"""A harness for the catalog and the controller: one placement driver leader, fake groups and virtual time."""
 
 from collections import deque
 from collections.abc import Hashable
@@ -43,8 +43,8 @@ CLUSTER = b"c" * 16
 def make_descriptor(
     group_id: int, start: bytes, end: bytes, range_version: int, configuration: int, *nodes: int
 ) -> RangeDescriptor:
-    """A range on these nodes, with replica ids from 1 on."""
-    replicas = tuple(ReplicaDescriptor(node, place + 1, True) for place, node in enumerate(nodes))
+    """Return the descriptor of a range with voters on `nodes`, whose replica ids start at 1."""
+    replicas = tuple(ReplicaDescriptor(node, index + 1, True) for index, node in enumerate(nodes))
     return RangeDescriptor(group_id, start, end, range_version, configuration, replicas)
 
 
@@ -52,15 +52,17 @@ FULL_RANGE = make_descriptor(1, b"\x01", b"\xff", 1, 0, 1)
 
 
 def join_nodes(harness: "CatalogHarness", nodes: int) -> None:
-    """Nodes 2 to `nodes` join."""
+    """Add nodes 2 to `nodes` to the cluster."""
     for node in range(2, nodes + 1):
         harness.call(JoinCluster(bytes((node,)) * 16, f"host{node}:{node}"))
 
 
 class FakeGroup:
-    """A group whose members obey at once. `refusals` orders are refused first; learners of `slow` never catch up.
+    """A Raft group that executes every request immediately.
 
-    Nodes in `lagging` do not hold a freeze durably, those in `mute` do not say what they hold.
+    It refuses the next `refusals` membership changes and leadership transfers. Learners on the nodes in `slow` never
+    catch up. Nodes in `lagging` have not persisted `PrepareMerge`, and nodes in `unresponsive` do not answer
+    `GetDurableState`.
     """
 
     def __init__(self, descriptor: RangeDescriptor, configuration: Configuration, leader: int) -> None:
@@ -74,9 +76,9 @@ class FakeGroup:
         self.unresponsive: set[int] = set()
         self.frozen_merge_id = self.finished_merge_id = self.committed_merge_id = 0
         self.load_polls = 0
-        self.load_split_key: bytes | None = None  # of its load; None: one key has most of it
-        self.unsplittable = False  # one key has most of its bytes
-        self.scan_steps = 0  # that a walk for their middle takes before its last one
+        self.load_split_key: bytes | None = None  # None if one key has most of the load
+        self.unsplittable = False  # True if one key has most of the bytes
+        self.scan_steps = 0  # steps of the search for a split key before its last step
         self.load = 0
         self.received: list[str] = []
 
@@ -91,11 +93,11 @@ class FakeGroup:
         self.received.append(_describe(message))
         if self.refusals and isinstance(message, ChangeMembers | TransferLeader):
             self.refusals -= 1
-            return Refused("not now")
+            return Refused("temporarily refused")
         match message:
             case ChangeMembers(voters, learners, before):
                 if {member.node for member in self.configuration.voters} != set(before):
-                    return Refused("other ones vote by now")
+                    return Refused("the voters have changed")
                 return self._change(voters, learners)
             case TransferLeader(node):
                 assert node in {member.node for member in self.configuration.voters}, "only a voter may lead"
@@ -119,17 +121,17 @@ class FakeGroup:
             case PrepareMerge() | CommitMerge() | AbortMerge() | RollbackMerge():
                 return self._merge(message)
             case _:
-                raise AssertionError(f"a group got {message!r}")
+                raise AssertionError(f"unexpected request to a group: {message!r}")
 
     def durable(self, node: int) -> DurableStateResponse | None:
-        """What the replica on a node says that it holds."""
+        """Return the durable state of the replica on `node`, or None if the node is unresponsive."""
         replica = next((each.replica_id for each in replica_descriptors(self.configuration) if each.node == node), 0)
         if node in self.unresponsive:
             return None
         return DurableStateResponse(replica, 500, 0 if node in self.lagging else self.frozen_merge_id)
 
     def _merge(self, message: PrepareMerge | CommitMerge | AbortMerge | RollbackMerge) -> Any:
-        """As ranges/state/merge.py does, in short."""
+        """Apply a merge command, as a simplified version of `ranges/state/merge.py`."""
         match message:
             case PrepareMerge(merge_id):
                 if merge_id <= self.finished_merge_id:
@@ -153,7 +155,9 @@ class FakeGroup:
         return Done()
 
     def _change(self, voters: tuple[int, ...], learners: tuple[int, ...]) -> Any:
-        assert self.leader in voters or len(voters) == 1, "a leader's own replica goes only when it no longer leads"
+        assert self.leader in voters or len(voters) == 1, (
+            "leadership must be transferred before the leader's replica is removed"
+        )
         target = next_configuration(self.configuration, voters, learners)
         if isinstance(target, str):
             return Refused(target)
@@ -171,7 +175,7 @@ class FakeGroup:
 
 
 class CatalogHarness:
-    """One node, 1, that leads group 0; commands are applied as they come; `run` lets time pass."""
+    """Node 1 as the leader of the placement driver. Commands are applied immediately, and `run` advances time."""
 
     def __init__(self, settings: ClusterSettings | None = None, run_controller: RunController | None = None) -> None:
         self.view = FakeView()
@@ -186,19 +190,19 @@ class CatalogHarness:
         self.entries: list[Any] = []
         self.replies: list[Any] = []
         self.unresponsive_groups: set[int] = set()  # groups that do not answer
-        self.dropped_reply_types: set[type] = set()  # messages that are carried out and whose answer does not come
+        self.dropped_reply_types: set[type] = set()  # requests that are executed, but whose replies are lost
         self._queue: deque[tuple[int, Send]] = deque()
         self._parked: dict[Hashable, list[Request]] = {}
         self._next_request_id = 1_000_000
 
-    # -- what callers do -------------------------------------------------------------------------------------------
+    # -- interface for tests -----------------------------------------------------------------------------------------
 
     def become_leader(self, term: int = 1) -> None:
         self.catalog.on_become_leader(term)
         self.run_until_idle()
 
     def call(self, message: Any) -> Any:
-        """The reply to a message to group 0; the last thing that `settle` brought for it, None if it waits."""
+        """Send a request to the placement driver. Return the last reply produced, or None if the request is parked."""
         self._next_request_id += 1
         request = Request(0, self._next_request_id, 0, 0, encode(message), message, self.now)
         self.replies = []
@@ -214,24 +218,24 @@ class CatalogHarness:
             self.run_until_idle()
 
     def start(self, coroutine: Coro[Any]) -> list[Any]:
-        """Run a flow; its result comes into the list."""
-        done: list[Any] = []
-        self.coroutines.start(coroutine, lambda value, error: done.append(error or value))
+        """Start a coroutine, and return a list that receives its result or error."""
+        results: list[Any] = []
+        self.coroutines.start(coroutine, lambda value, error: results.append(error or value))
         self.run_until_idle()
-        return done
+        return results
 
-    def heartbeat(self, node: int, *led_ranges: RangeReport, **more: Any) -> Any:
+    def heartbeat(self, node: int, *led_ranges: RangeReport, **fields: Any) -> Any:
         leader_state = self.catalog.leader_state
         assert leader_state is not None
         address = self.catalog.nodes[node].address
-        more = {"pd_term": leader_state.term, "address_version": leader_state.address_version, **more}
-        return self.call(NodeHeartbeat(node, more.pop("life", 0), address, led_ranges=led_ranges, **more))
+        fields = {"pd_term": leader_state.term, "address_version": leader_state.address_version, **fields}
+        return self.call(NodeHeartbeat(node, fields.pop("incarnation", 0), address, led_ranges=led_ranges, **fields))
 
     def call_group(self, descriptor: RangeDescriptor, message: Any, timeout: float) -> Coro[Any]:
-        """As a router does (ranges/routing/router.py)."""
+        """Send a request to a group, in place of `Router.call_group`."""
         return (yield Send(-1, descriptor.group_id, descriptor.range_version, message, timeout))
 
-    # -- the host's part -------------------------------------------------------------------------------------------
+    # -- stand-in for the store --------------------------------------------------------------------------------------
 
     def run_until_idle(self) -> None:
         while True:
@@ -312,8 +316,8 @@ class CatalogHarness:
 def _describe(message: Any) -> str:
     match message:
         case ChangeMembers(voters, learners, _):
-            plus = "".join(f" n{node}?" for node in learners)
-            return "members" + "".join(f" n{node}" for node in voters) + plus
+            learner_text = "".join(f" n{node}?" for node in learners)
+            return "members" + "".join(f" n{node}" for node in voters) + learner_text
         case TransferLeader(node):
             return f"leader n{node}"
         case _:

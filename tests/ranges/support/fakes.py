@@ -1,4 +1,4 @@
-"""A view over a dict and a sorted list, for tests of what lives above the node's state; and a range alone over one."""
+"""An in-memory view of the state store, and a standalone range on top of it."""
 
 from bisect import bisect_left, insort
 from collections.abc import Iterator
@@ -9,9 +9,10 @@ from argosy.ranges.state.state_machine import RangeState, RangeStateMachine
 
 
 class FakeView:
-    """`argosy.node.protocol.state_machine.View` in memory.
+    """An in-memory `argosy.node.protocol.state_machine.View`.
 
-    `walks` counts walks over one key's rows, `stepped` the rows that these gave, `scanned` those that scans gave.
+    `row_iterations` counts the iterations over one key's rows, and `rows_iterated` the rows that they yielded.
+    `rows_scanned` counts the rows that scans yielded.
     """
 
     def __init__(self) -> None:
@@ -35,11 +36,11 @@ class FakeView:
         return next(self.rows(prefix), None)
 
     def scan(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[tuple[bytes, bytes, bytes]]:
-        heads = [head for head in sorted(self.suffixes) if start <= head < end]
-        for head in reversed(heads) if reverse else heads:
-            for tail in list(self.suffixes[head]):
+        prefixes = [prefix for prefix in sorted(self.suffixes) if start <= prefix < end]
+        for prefix in reversed(prefixes) if reverse else prefixes:
+            for suffix in list(self.suffixes[prefix]):
                 self.rows_scanned += 1
-                yield head, tail, self.values[head, tail]
+                yield prefix, suffix, self.values[prefix, suffix]
 
     def put(self, prefix: bytes, suffix: bytes, value: bytes) -> None:
         if (prefix, suffix) not in self.values:
@@ -65,5 +66,5 @@ def no_timestamp() -> Coro[int | None]:
 
 
 def standalone_range(start: bytes = b"\x01", end: bytes = b"\xff", group_id: int = 1) -> RangeStateMachine:
-    """An empty range to which nobody else answers."""
+    """Return an empty range that has no intent resolver and no timestamp oracle."""
     return RangeStateMachine(group_id, FakeView(), RangeState(start, end).pack(), no_resolver, no_timestamp)

@@ -1,6 +1,6 @@
-"""Flows run against a function that answers every message; time is virtual.
+"""A harness that runs coroutines in virtual time against a responder function.
 
-`answer(send)` returns a reply, or None for silence. Read next: tests/ranges/routing/test_router.py.
+`responder(send)` returns the reply to a request, or None to leave it unanswered.
 """
 
 from collections.abc import Callable
@@ -23,9 +23,9 @@ def make_range(
 
 
 class RouterHarness:
-    """A router whose messages a test answers; group 0 answers by itself unless the test does.
+    """A router whose requests a test answers. Timestamp and route requests have default replies.
 
-    `sent` holds every Send in order, `catalog` what Lookup finds.
+    `sent` records every `Send` in order. `catalog` holds the descriptors that `GetRoutes` returns.
     """
 
     def __init__(self, responder: Callable[[Send], Any], *descriptors: RangeDescriptor) -> None:
@@ -41,19 +41,19 @@ class RouterHarness:
         self.router = Router(self.range_cache, lambda: 0.5, lambda: self.coroutines.now)
 
     def messages(self, kind: type | None = None) -> list[Any]:
-        """What was sent to ranges, of one class if that is asked for."""
-        found = [each.message for each in self.sent if type(each.message) not in (GetTimestamps, GetRoutes)]
-        return [each for each in found if kind is None or type(each) is kind]
+        """Return the requests sent to ranges, optionally only those of class `kind`."""
+        messages = [each.message for each in self.sent if type(each.message) not in (GetTimestamps, GetRoutes)]
+        return [each for each in messages if kind is None or type(each) is kind]
 
     def in_flight_messages(self) -> list[Any]:
-        """What is under way, to be answered after the present one."""
+        """Return the requests that are in flight behind the one being answered."""
         return [send.message for _, send in self._in_flight]
 
     def run(self, coroutine: Coro[Any]) -> Any:
-        """The flow's result, or its error raised; what it left behind runs on until it waits for time."""
-        ended: list[tuple[Any, BaseException | None]] = []
-        self.coroutines.start(coroutine, lambda result, error: ended.append((result, error)))
-        while not ended or self._in_flight:
+        """Return the coroutine's result or raise its error. Coroutines that it spawned run until they sleep."""
+        outcomes: list[tuple[Any, BaseException | None]] = []
+        self.coroutines.start(coroutine, lambda result, error: outcomes.append((result, error)))
+        while not outcomes or self._in_flight:
             while self._in_flight:
                 request_id, send = self._in_flight.pop(0)
                 self.sent.append(send)
@@ -62,16 +62,16 @@ class RouterHarness:
                     reply = self._pd_reply(send.message)
                 if reply is not None:
                     self.coroutines.on_reply(request_id, reply)
-            if not ended:
-                assert self.coroutines.wake_at < float("inf"), "the flow waits for nothing"
+            if not outcomes:
+                assert self.coroutines.wake_at < float("inf"), "the coroutine is blocked with no timer pending"
                 self.coroutines.step(self.coroutines.wake_at)
-        result, error = ended[0]
+        result, error = outcomes[0]
         if error is not None:
             raise error
         return result
 
     def run_until_idle(self) -> None:
-        """Let what runs behind come to its end."""
+        """Run the background coroutines to completion."""
         while self.coroutines.wake_at < float("inf"):
             self.run(_noop())
             self.coroutines.step(min(self.coroutines.wake_at, self.coroutines.now + 60.0))
@@ -92,13 +92,16 @@ def _noop() -> Coro[None]:
 
 
 def scripted_responder(*replies: Any) -> Callable[[Send], Any]:
-    """Answers range messages with these, one after another; silence is None. Group 0's are not counted."""
-    left = list(replies)
+    """Return a responder that answers range requests with `replies` in order.
 
-    def answer(send: Send) -> Any:
+    A reply of None leaves the request unanswered. Timestamp and route requests do not consume a reply.
+    """
+    remaining = list(replies)
+
+    def respond(send: Send) -> Any:
         if type(send.message) in (GetTimestamps, GetRoutes):
             return None
-        assert left, f"one message too many: {send.message}"
-        return left.pop(0)
+        assert remaining, f"no scripted reply is left for {send.message}"
+        return remaining.pop(0)
 
-    return answer
+    return respond

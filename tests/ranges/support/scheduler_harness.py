@@ -1,4 +1,4 @@
-"""A toy cluster for tests of the policy: a picture, and moves that succeed at once."""
+"""A model cluster for scheduler tests: a cluster view in which operators succeed immediately."""
 
 from collections import Counter
 
@@ -12,7 +12,7 @@ from argosy.ranges.placement.scheduler.range_info import RangeStats
 
 
 class SchedulerHarness:
-    """Nodes and ranges; `step` decides once and carries every move out."""
+    """A set of nodes and ranges. `step` runs one scheduling round and executes its operators."""
 
     def __init__(self, nodes: int = 0, settings: ClusterSettings | None = None, hosts: tuple[str, ...] = ()) -> None:
         self.cluster_view = ClusterView(settings or ClusterSettings())
@@ -33,7 +33,7 @@ class SchedulerHarness:
         self.set_node(node, self.cluster_view.nodes[node].host, state, self.cluster_view.nodes[node].silent_seconds)
 
     def kill(self, node: int) -> None:
-        """Silent for longer than the grace; its leaders are elected elsewhere."""
+        """Make a node miss heartbeats until it counts as dead, and elect new leaders for its groups."""
         self.set_node(node, self.cluster_view.nodes[node].host, self.cluster_view.nodes[node].state, 1e6)
         for placement, groups in list(self.cluster_view.groups_by_placement.items()):
             live = [each for each in placement.voters if self.is_live(each)]
@@ -63,7 +63,7 @@ class SchedulerHarness:
     def step(self) -> tuple[Operator, ...]:
         operators = schedule(self.cluster_view)
         assert len({operator.group_id for operator in operators}) == len(operators), (
-            "one move for a group at a time (traps 15)"
+            "a group must have at most one operator at a time"
         )
         for operator in operators:
             self.execute(operator)
@@ -92,13 +92,13 @@ class SchedulerHarness:
             self.next_group_id += 1
 
     def run_until_stable(self, max_steps: int = 1000) -> list[Operator]:
-        done: list[Operator] = []
+        executed: list[Operator] = []
         for _ in range(max_steps):
             operators = self.step()
             if not operators:
-                return done
-            done += operators
-        raise AssertionError(f"still moving after {max_steps} decisions: {operators}")
+                return executed
+            executed += operators
+        raise AssertionError(f"not stable after {max_steps} scheduling rounds: {operators}")
 
     def replica_counts(self) -> Counter[int]:
         counts: Counter[int] = Counter()
@@ -114,8 +114,8 @@ class SchedulerHarness:
         return counts
 
     def partners(self) -> dict[int, set[int]]:
-        found: dict[int, set[int]] = {}
+        partners: dict[int, set[int]] = {}
         for placement in self.cluster_view.groups_by_placement:
             for node in placement.voters:
-                found.setdefault(node, set()).update(set(placement.voters) - {node})
-        return found
+                partners.setdefault(node, set()).update(set(placement.voters) - {node})
+        return partners

@@ -1,4 +1,4 @@
-"""What a range says in its mark is stored when `moves` rises: it must, with whatever changes."""
+"""A check that every change to a range's durable state raises `state_version`, which triggers its persistence."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -8,11 +8,11 @@ from argosy.ranges.state.state_machine import RangeStateMachine
 
 @contextmanager
 def assert_state_versioned(machine: RangeStateMachine) -> Iterator[None]:
-    """Whatever is applied meanwhile: its changes would be stored."""
+    """Assert that `state_version` changes if the block changes a durable field."""
     before, state_version = _durable_fields(machine), machine.state_version
     yield
     assert before == _durable_fields(machine) or state_version != machine.state_version, (
-        "the mark has changed, and nobody would store it"
+        "the durable state changed but state_version did not, so the change would not be persisted"
     )
 
 

@@ -1,16 +1,18 @@
+"""Tests of the window of timestamps that the oracle reserves through the log."""
+
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.placement.catalog.timestamp_oracle import TimestampWindow
 from argosy.ranges.placement.protocol.config import WINDOW_TIMESTAMPS
 
 
-def test_ticks_follow_each_other_without_a_gap() -> None:
+def test_timestamps_are_allocated_without_gaps() -> None:
     window = TimestampWindow(5)
     window.raise_upper_bound(100)
     assert window.allocate(3) == 5 * TIMESTAMP_STEP
     assert window.allocate(1) == 8 * TIMESTAMP_STEP
 
 
-def test_no_tick_at_or_above_the_ceiling_is_handed_out() -> None:
+def test_no_timestamp_is_allocated_at_or_above_the_upper_bound() -> None:
     window = TimestampWindow(5)
     assert window.allocate(1) is None
     window.raise_upper_bound(7)
@@ -19,7 +21,7 @@ def test_no_tick_at_or_above_the_ceiling_is_handed_out() -> None:
     assert window.allocate(1) is None
 
 
-def test_a_lower_ceiling_takes_nothing_back() -> None:
+def test_upper_bound_never_decreases() -> None:
     window = TimestampWindow(5)
     window.raise_upper_bound(10)
     window.raise_upper_bound(6)

@@ -1,4 +1,4 @@
-"""What group 0's leader says was true so many seconds ago: never an older time than it must be."""
+"""Tests of the mapping from "n seconds ago" to a timestamp, which must never be staler than requested."""
 
 import pytest
 from hypothesis import given
@@ -17,67 +17,69 @@ from tests.ranges.support.catalog_harness import CatalogHarness
     st.floats(0.0, 30.0),
     st.floats(0.0, 5.0),
 )
-def test_all_that_was_told_before_is_included(steps: list[tuple[float, int]], seconds: float, later: float) -> None:
-    """Whatever was acknowledged when a tick had just been handed out stands at or below that tick."""
-    moments, now, following, acknowledged = TimestampSamples(), 0.0, 1, []
+def test_stale_timestamp_covers_all_earlier_commits(
+    steps: list[tuple[float, int]], seconds: float, later: float
+) -> None:
+    """A commit acknowledged right after an allocation is at or below that timestamp, with any logical part."""
+    samples, now, next_physical, acknowledged = TimestampSamples(), 0.0, 1, []
     for pause, count in steps:
         now += pause
-        if now >= moments.next_sample_at:
-            moments.record(now, following)
-        following += count
-        acknowledged.append((now, (following - 1) * TIMESTAMP_STEP + TIMESTAMP_STEP - 2))
-    asked = now + later
-    at = moments.timestamp_ago(asked, seconds, following)
-    assert at < following * TIMESTAMP_STEP
-    assert all(commit <= at for moment, commit in acknowledged if moment < asked - seconds)
+        if now >= samples.next_sample_at:
+            samples.record(now, next_physical)
+        next_physical += count
+        acknowledged.append((now, (next_physical - 1) * TIMESTAMP_STEP + TIMESTAMP_STEP - 2))
+    request_time = now + later
+    read_ts = samples.timestamp_ago(request_time, seconds, next_physical)
+    assert read_ts < next_physical * TIMESTAMP_STEP
+    assert all(commit_ts <= read_ts for ack_time, commit_ts in acknowledged if ack_time < request_time - seconds)
 
 
-def test_it_is_about_as_old_as_asked_for() -> None:
-    moments = TimestampSamples()
+def test_stale_timestamp_is_about_as_old_as_requested() -> None:
+    samples = TimestampSamples()
     for second in range(100):
-        moments.record(float(second), 10 * second)
-    assert moments.timestamp_ago(99.0, 10.0, 1000) == 890 * TIMESTAMP_STEP - 1
-    assert moments.timestamp_ago(99.5, 10.0, 1000) == 900 * TIMESTAMP_STEP - 1
-    assert moments.timestamp_ago(99.0, 0.0, 1000) == 990 * TIMESTAMP_STEP - 1
-    assert moments.timestamp_ago(99.5, 0.0, 1000) == 1000 * TIMESTAMP_STEP - 1
+        samples.record(float(second), 10 * second)
+    assert samples.timestamp_ago(99.0, 10.0, 1000) == 890 * TIMESTAMP_STEP - 1
+    assert samples.timestamp_ago(99.5, 10.0, 1000) == 900 * TIMESTAMP_STEP - 1
+    assert samples.timestamp_ago(99.0, 0.0, 1000) == 990 * TIMESTAMP_STEP - 1
+    assert samples.timestamp_ago(99.5, 0.0, 1000) == 1000 * TIMESTAMP_STEP - 1
 
 
-def test_none_is_named_that_may_be_gone_before_it_is_read() -> None:
-    moments = TimestampSamples()
+def test_stale_timestamp_stays_well_within_the_retention_period() -> None:
+    samples = TimestampSamples()
     for second in range(100):
-        moments.record(float(second), 10 * second)
-    assert moments.respond(99.0, 5.0, 1000, 20.0) == StaleTimestampResponse(940 * TIMESTAMP_STEP - 1, 20.0)
-    assert moments.respond(99.0, 80.0, 1000, 20.0) == StaleTimestampResponse(890 * TIMESTAMP_STEP - 1, 20.0), (
-        "it serves for ten seconds more"
+        samples.record(float(second), 10 * second)
+    assert samples.respond(99.0, 5.0, 1000, 20.0) == StaleTimestampResponse(940 * TIMESTAMP_STEP - 1, 20.0)
+    assert samples.respond(99.0, 80.0, 1000, 20.0) == StaleTimestampResponse(890 * TIMESTAMP_STEP - 1, 20.0), (
+        "the timestamp remains readable for ten more seconds"
     )
 
 
-def test_what_is_forgotten_is_the_oldest() -> None:
-    moments = TimestampSamples()
+def test_oldest_samples_are_evicted_first() -> None:
+    samples = TimestampSamples()
     for second in range(SAMPLES_MAX + 5):
-        moments.record(float(second), second)
-    assert moments.timestamp_ago(SAMPLES_MAX + 4.0, 1e6, SAMPLES_MAX + 5) == 5 * TIMESTAMP_STEP - 1
+        samples.record(float(second), second)
+    assert samples.timestamp_ago(SAMPLES_MAX + 4.0, 1e6, SAMPLES_MAX + 5) == 5 * TIMESTAMP_STEP - 1
 
 
-def test_a_leader_notes_ticks_once_a_second_and_a_new_one_begins_anew() -> None:
-    world = CatalogHarness()
-    world.become_leader(1)
-    told = []
+def test_leader_samples_every_second_and_new_leader_starts_afresh() -> None:
+    harness = CatalogHarness()
+    harness.become_leader(1)
+    allocated = []
     for _ in range(40):
-        world.now += 0.25
-        told.append(world.call(GetTimestamps(1)).first)
-    assert world.call(GetStaleTimestamp(5.0)).read_ts == told[20] - 1
-    assert world.call(GetStaleTimestamp(0.0)).read_ts == told[-1] + TIMESTAMP_STEP - 1
-    world.catalog.on_step_down()
-    world.become_leader(2)
-    assert world.call(GetStaleTimestamp(5.0)).read_ts >= told[-1] + TIMESTAMP_STEP - 1
+        harness.now += 0.25
+        allocated.append(harness.call(GetTimestamps(1)).first)
+    assert harness.call(GetStaleTimestamp(5.0)).read_ts == allocated[20] - 1
+    assert harness.call(GetStaleTimestamp(0.0)).read_ts == allocated[-1] + TIMESTAMP_STEP - 1
+    harness.catalog.on_step_down()
+    harness.become_leader(2)
+    assert harness.call(GetStaleTimestamp(5.0)).read_ts >= allocated[-1] + TIMESTAMP_STEP - 1
 
 
 @pytest.mark.parametrize("seconds", [-1.0, 1e10, float("nan")])
-def test_seconds_that_are_none_are_refused(seconds: float) -> None:
+def test_invalid_staleness_is_refused(seconds: float) -> None:
     with pytest.raises(ValueError):
         GetStaleTimestamp(seconds).check()
-    good = encode(GetStaleTimestamp(1.5))
-    assert decode(good) == GetStaleTimestamp(1.5)
+    encoded = encode(GetStaleTimestamp(1.5))
+    assert decode(encoded) == GetStaleTimestamp(1.5)
     with pytest.raises(Malformed):
-        decode(good + b"\x00")
+        decode(encoded + b"\x00")

@@ -1,3 +1,5 @@
+"""Tests of the operator controller, for operators from the scheduler and from admin requests."""
+
 from dataclasses import replace
 from typing import Any
 
@@ -26,25 +28,28 @@ from argosy.ranges.placement.protocol.messages import (
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas, SplitBySize
 from tests.ranges.support.catalog_harness import CatalogHarness, FakeGroup
 
-RULES = ClusterSettings(dead_milliseconds=5000)
-EVERYTHING = RangeDescriptor(1, b"\x01", b"\xff", 1, 1, ())
+SETTINGS = ClusterSettings(dead_milliseconds=5000)
+WHOLE_KEYSPACE = RangeDescriptor(1, b"\x01", b"\xff", 1, 1, ())
 
 
 class Cluster(CatalogHarness):
-    """A world with a driver, whose nodes report every half second unless they are `down`."""
+    """A catalog with a controller. Every node sends a heartbeat twice a second unless it is in `down`.
 
-    def __init__(self, nodes: int, *voters: int, rules: ClusterSettings = RULES, decides: bool = True) -> None:
+    With `scheduling=False` the scheduling loop does not run, so a test can start operators itself.
+    """
+
+    def __init__(self, nodes: int, *voters: int, rules: ClusterSettings = SETTINGS, scheduling: bool = True) -> None:
         self.driver = OperatorController(self)
-        super().__init__(rules, self.driver.run if decides else None)
+        super().__init__(rules, self.driver.run if scheduling else None)
         self.down: set[int] = set()
         self.sizes: dict[int, int] = {}
         self.catalog.on_become_leader(1)
         for node in range(2, nodes + 1):
             self.call(JoinCluster(bytes((node,)) * 16, f"host{node}:{node}"))
         configuration = Configuration(1, 10, tuple(Member(node, node) for node in voters or (1,)))
-        self.groups[1] = FakeGroup(EVERYTHING, configuration, (voters or (1,))[0])
-        self.groups[0] = FakeGroup(EVERYTHING, replace(configuration, version=2), 1)
-        self.groups[0].descriptor = EVERYTHING.replace(group_id=0)
+        self.groups[1] = FakeGroup(WHOLE_KEYSPACE, configuration, (voters or (1,))[0])
+        self.groups[0] = FakeGroup(WHOLE_KEYSPACE, replace(configuration, version=2), 1)
+        self.groups[0].descriptor = WHOLE_KEYSPACE.replace(group_id=0)
         self.catalog.configuration = self.groups[0].configuration
         self.report_all()
 
@@ -52,14 +57,15 @@ class Cluster(CatalogHarness):
         for node in sorted(self.catalog.nodes):
             if node in self.down or self.catalog.nodes[node].state == "removed":
                 continue
-            leading = [
-                group.range_report(self.sizes.get(number, 0))
-                for number, group in sorted(self.groups.items())
-                if number and group.leader == node
+            reports = [
+                group.range_report(self.sizes.get(group_id, 0))
+                for group_id, group in sorted(self.groups.items())
+                if group_id and group.leader == node
             ]
-            self.heartbeat(node, *leading)
+            self.heartbeat(node, *reports)
 
     def live(self, seconds: float) -> None:
+        """Advance time by `seconds`, with heartbeats."""
         for _ in range(int(seconds * 2)):
             self.run(0.5)
             if self.catalog.leader_state is not None:
@@ -69,17 +75,19 @@ class Cluster(CatalogHarness):
         return sorted(member.node for member in self.groups[group].configuration.voters)
 
     def serve(self, message: Any) -> list[Any]:
+        """Start an admin request, and return a list that receives its reply."""
         request = Request(0, 9, 0, 0, encode(message), message, self.now)
         return self.start(self.driver.services[type(message)](request))
 
     def told(self, group: int = 1) -> list[str]:
+        """Return the requests that a group has received, except for progress queries."""
         return [each for each in self.groups[group].received if each != "GetProgress"]
 
 
-# -- by itself -------------------------------------------------------------------------------------------------------
+# -- scheduled operators ---------------------------------------------------------------------------------------------
 
 
-def test_three_nodes_get_three_replicas_learners_first() -> None:
+def test_replicas_are_added_as_learners_before_they_vote() -> None:
     cluster = Cluster(3)
     cluster.live(5)
     assert cluster.told() == ["members n1 n2? n3?", "members n1 n2 n3"]
@@ -88,7 +96,7 @@ def test_three_nodes_get_three_replicas_learners_first() -> None:
     assert (status.healthy, status.fault_tolerance) == (True, 1)
 
 
-def test_leadership_goes_before_the_replica_of_a_leader() -> None:
+def test_leadership_is_transferred_before_the_leader_is_removed() -> None:
     cluster = Cluster(4, 1, 2, 3)
     cluster.call(SetNodeState(1, "leaving"))
     cluster.live(6)
@@ -96,76 +104,76 @@ def test_leadership_goes_before_the_replica_of_a_leader() -> None:
     assert cluster.voters(0) == [2, 3, 4]
 
 
-def test_a_single_voter_moves_by_way_of_two() -> None:
+def test_single_voter_moves_through_a_two_voter_configuration() -> None:
     cluster = Cluster(2, 1, rules=ClusterSettings(replicas=1, dead_milliseconds=5000))
     cluster.call(SetNodeState(1, "leaving"))
     cluster.live(6)
     assert cluster.told() == ["members n1 n2?", "members n1 n2", "leader n2", "members n2"]
 
 
-def test_a_learner_that_does_not_catch_up_is_given_up() -> None:
-    cluster = Cluster(3, decides=False)
+def test_learner_that_does_not_catch_up_is_removed() -> None:
+    cluster = Cluster(3, scheduling=False)
     cluster.groups[1].slow = {3}
-    done = start(cluster, ChangeReplicas(1, (1, 2, 3)))
+    results = start(cluster, ChangeReplicas(1, (1, 2, 3)))
     cluster.live(CATCH_UP_SECONDS + 5)
-    assert done == [False]
+    assert results == [False]
     assert cluster.told() == ["members n1 n2? n3?", "members n1"]
     assert len(all_members(cluster.groups[1].configuration)) == 1
 
 
-def test_a_learner_whose_node_dies_is_given_up_at_once() -> None:
-    cluster = Cluster(3, decides=False)
+def test_learner_on_a_dead_node_is_removed_immediately() -> None:
+    cluster = Cluster(3, scheduling=False)
     cluster.groups[1].slow = {3}
-    done = start(cluster, ChangeReplicas(1, (1, 2, 3)))
+    results = start(cluster, ChangeReplicas(1, (1, 2, 3)))
     cluster.down = {3}
     cluster.live(8)
-    assert done == [False]
+    assert results == [False]
     assert cluster.told()[-1] == "members n1"
 
 
-def test_who_votes_by_now_is_not_taken_back() -> None:
-    """An order of an earlier leadership was done and not reported yet, and one of its learners leads by now."""
-    cluster = Cluster(3, decides=False)
+def test_stale_operator_does_not_remove_promoted_learners() -> None:
+    """An operator of an earlier term completed but is not reported yet, and one of its learners is the leader."""
+    cluster = Cluster(3, scheduling=False)
     group = cluster.groups[1]
     group.handle(ChangeMembers((1,), (2, 3), (1,)))
     cluster.report_all()
     group.handle(ChangeMembers((1, 2, 3), (), (1,)))
     group.handle(TransferLeader(2))
     group.received.clear()
-    done = start(cluster, ChangeReplicas(1, (1, 2, 3)))
+    results = start(cluster, ChangeReplicas(1, (1, 2, 3)))
     cluster.live(2)
-    assert done == [False]
+    assert results == [False]
     cluster.live(CATCH_UP_SECONDS + 5)
     assert cluster.told() == []
     assert cluster.voters() == [1, 2, 3]
 
 
-def test_an_order_that_is_refused_is_given_again() -> None:
-    cluster = Cluster(3, decides=False)
+def test_refused_membership_change_is_retried() -> None:
+    cluster = Cluster(3, scheduling=False)
     cluster.groups[1].refusals = 3
-    done = start(cluster, ChangeReplicas(1, (1, 2, 3)))
+    results = start(cluster, ChangeReplicas(1, (1, 2, 3)))
     cluster.live(5)
-    assert done == [True]
+    assert results == [True]
     assert cluster.voters() == [1, 2, 3]
 
 
-def test_an_order_whose_answer_was_lost_is_known_by_reports() -> None:
-    """The group did it, but says no more than that a copy of the order was refused."""
-    cluster = Cluster(3, decides=False)
-    obey = cluster.groups[1].handle
+def test_change_with_a_lost_reply_is_confirmed_by_heartbeats() -> None:
+    """The group applied the change, but the controller sees only the refusal of a retransmission."""
+    cluster = Cluster(3, scheduling=False)
+    handle = cluster.groups[1].handle
 
-    def lose_the_first_answer(message: Any) -> Any:
-        reply = obey(message)
-        return Refused("a copy") if type(reply) is Done else reply
+    def lose_success_replies(message: Any) -> Any:
+        reply = handle(message)
+        return Refused("duplicate request") if type(reply) is Done else reply
 
-    cluster.groups[1].handle = lose_the_first_answer  # type: ignore[method-assign]
-    done = start(cluster, ChangeReplicas(1, (1, 2, 3)))
+    cluster.groups[1].handle = lose_success_replies  # type: ignore[method-assign]
+    results = start(cluster, ChangeReplicas(1, (1, 2, 3)))
     cluster.live(10)
-    assert done == [True]
+    assert results == [True]
     assert cluster.voters() == [1, 2, 3]
 
 
-def test_one_range_never_has_two_orders() -> None:
+def test_range_has_at_most_one_operator() -> None:
     cluster = Cluster(4, 1, 2, 3)
     cluster.groups[1].slow = {4}
     cluster.call(SetNodeState(3, "leaving"))
@@ -175,8 +183,8 @@ def test_one_range_never_has_two_orders() -> None:
     assert cluster.told() == ["members n1 n2 n3 n4?"]
 
 
-def test_a_range_rests_after_an_order() -> None:
-    cluster = Cluster(3, 1, 2, 3, decides=False)
+def test_range_cools_down_after_an_operator() -> None:
+    cluster = Cluster(3, 1, 2, 3, scheduling=False)
     assert start(cluster, MoveLeader(1, 2)) == []
     cluster.live(1)
     assert 1 in cluster.catalog.cluster_view.target_placements
@@ -186,8 +194,8 @@ def test_a_range_rests_after_an_order() -> None:
     cluster.catalog.cluster_view.check()
 
 
-def test_a_range_rests_longer_after_a_failure() -> None:
-    cluster = Cluster(3, 1, 2, 3, decides=False)
+def test_cooldown_is_longer_after_a_failure() -> None:
+    cluster = Cluster(3, 1, 2, 3, scheduling=False)
     cluster.unresponsive_groups = {1}
     start(cluster, MoveLeader(1, 2))
     cluster.live(10.5)
@@ -198,8 +206,8 @@ def test_a_range_rests_longer_after_a_failure() -> None:
     assert 1 not in cluster.catalog.cluster_view.target_placements
 
 
-def test_a_range_that_has_lost_a_replica_does_not_rest_long_for_a_leader_that_did_not_move() -> None:
-    cluster = Cluster(3, 1, 2, 3, decides=False)
+def test_failed_leader_transfer_does_not_delay_repair() -> None:
+    cluster = Cluster(3, 1, 2, 3, scheduling=False)
     cluster.down = {2}
     cluster.live(4)
     cluster.groups[1].refusals = 1
@@ -209,7 +217,7 @@ def test_a_range_that_has_lost_a_replica_does_not_rest_long_for_a_leader_that_di
     assert 1 not in cluster.catalog.cluster_view.target_placements
 
 
-def test_nothing_is_sent_for_a_leadership_that_has_ended() -> None:
+def test_nothing_is_sent_after_step_down() -> None:
     cluster = Cluster(3)
     cluster.groups[1].slow = {2}
     cluster.live(1)
@@ -222,7 +230,7 @@ def test_nothing_is_sent_for_a_leadership_that_has_ended() -> None:
     assert cluster.driver.context is None
 
 
-def test_the_next_leader_goes_on_from_the_learner_that_is_left() -> None:
+def test_next_leader_continues_with_the_leftover_learner() -> None:
     cluster = Cluster(3)
     cluster.groups[1].slow = {2}
     cluster.live(1)
@@ -233,7 +241,7 @@ def test_the_next_leader_goes_on_from_the_learner_that_is_left() -> None:
     assert cluster.voters() == [1, 2, 3]
 
 
-def test_a_dead_node_is_replaced_after_its_grace() -> None:
+def test_dead_node_is_replaced_after_the_dead_timeout() -> None:
     cluster = Cluster(4, 1, 2, 3)
     cluster.down = {3}
     cluster.live(4.5)
@@ -242,7 +250,7 @@ def test_a_dead_node_is_replaced_after_its_grace() -> None:
     assert cluster.voters() == [1, 2, 4]
 
 
-def test_a_large_range_is_split_and_both_sides_are_known_at_once() -> None:
+def test_large_range_is_split_and_both_sides_are_recorded_together() -> None:
     cluster = Cluster(1, rules=ClusterSettings(replicas=1, split_bytes=100))
     cluster.sizes = {1: 150}
     cluster.live(1.5)
@@ -255,45 +263,47 @@ def test_a_large_range_is_split_and_both_sides_are_known_at_once() -> None:
     assert put.descriptors == (left, right)
 
 
-# -- by order of people ----------------------------------------------------------------------------------------------
+# -- admin requests --------------------------------------------------------------------------------------------------
 
 
-def start(cluster: Cluster, move: Any) -> list[Any]:
+def start(cluster: Cluster, operator: Any) -> list[Any]:
+    """Start an operator directly, and return a list that receives whether it succeeded."""
     if cluster.driver.context is None:
-        flow = cluster.driver.run(cluster.catalog, 1)
-        flow.send(None)
-        flow.close()
-    leadership = cluster.driver.context
-    assert leadership is not None
-    return cluster.start(cluster.driver.execute(leadership, move))
+        coroutine = cluster.driver.run(cluster.catalog, 1)
+        coroutine.send(None)
+        coroutine.close()
+    context = cluster.driver.context
+    assert context is not None
+    return cluster.start(cluster.driver.execute(context, operator))
 
 
 def served(cluster: Cluster, message: Any, seconds: float = 3) -> Any:
+    """Send an admin request, advance time by `seconds`, and return the reply."""
     replies = cluster.serve(message)
     cluster.live(seconds)
     return replies[0]
 
 
-def test_people_move_a_replica() -> None:
+def test_admin_request_moves_a_replica() -> None:
     cluster = Cluster(4, 1, 2, 3)
     assert served(cluster, MoveReplica(1, 3, 4)) == Done()
     assert cluster.voters() == [1, 2, 4]
 
 
-def test_people_move_a_leader() -> None:
+def test_admin_request_moves_a_leader() -> None:
     cluster = Cluster(3, 1, 2, 3)
     assert served(cluster, MoveLeader(1, 3)) == Done()
     assert cluster.groups[1].leader == 3
 
 
-def test_people_split_a_range_where_they_want() -> None:
+def test_admin_request_splits_at_the_given_key() -> None:
     cluster = Cluster(1)
     assert served(cluster, AdminSplit(b"\x10q")) == Done()
     assert [each.start for each in cluster.call(GetRoutes(b"\x01", 9)).descriptors] == [b"\x01", b"\x10q"]
-    assert served(cluster, AdminSplit(b"\x10q")) == Done(), "it is split there already"
+    assert served(cluster, AdminSplit(b"\x10q")) == Done(), "the range is already split at this key"
 
 
-def test_a_range_that_was_split_by_order_is_split_again_without_a_rest() -> None:
+def test_admin_split_has_no_cooldown() -> None:
     cluster = Cluster(1)
     for key in (b"\x10q", b"\x10g", b"\x10c"):
         assert served(cluster, AdminSplit(key), seconds=0.5) == Done()
@@ -302,8 +312,8 @@ def test_a_range_that_was_split_by_order_is_split_again_without_a_rest() -> None
     assert cluster.catalog.cluster_view.target_placements == {}
 
 
-def test_a_large_range_that_was_split_by_order_is_not_taken_for_large_before_it_is_reported_anew() -> None:
-    cluster = Cluster(1, rules=ClusterSettings(replicas=1, split_bytes=100), decides=False)
+def test_admin_split_halves_the_size_until_the_next_report() -> None:
+    cluster = Cluster(1, rules=ClusterSettings(replicas=1, split_bytes=100), scheduling=False)
     cluster.sizes = {1: 150}
     cluster.live(1)
     assert cluster.catalog.cluster_view.oversized == {1}
@@ -311,35 +321,35 @@ def test_a_large_range_that_was_split_by_order_is_not_taken_for_large_before_it_
     assert cluster.catalog.cluster_view.oversized == set() and cluster.catalog.cluster_view.stats(1).size == 75
 
 
-def busy(middle: bytes | None) -> Cluster:
+def hot_cluster(split_key: bytes | None) -> Cluster:
     cluster = Cluster(1, rules=ClusterSettings(replicas=1, split_load=1000))
     cluster.groups[1].load = 1500
-    cluster.groups[1].load_split_key = middle
+    cluster.groups[1].load_split_key = split_key
     cluster.live(5)
     return cluster
 
 
-def test_a_busy_range_is_watched_then_split_in_the_middle_of_its_load_and_stays_split() -> None:
-    cluster = busy(b"\x10k")
+def test_hot_range_is_sampled_split_by_load_and_not_merged() -> None:
+    cluster = hot_cluster(b"\x10k")
     assert cluster.told() == ["FindLoadSplitKey"] * 5 + ["Split"]
     starts = [each.start for each in cluster.call(GetRoutes(b"\x01", 9)).descriptors]
     assert starts == [b"\x01", b"\x10k"]
     (right,) = cluster.catalog.range_index.group_ids()[1:]
     left = cluster.groups[1].current_descriptor()
-    side = left.replace(group_id=right, start=b"\x10k", end=b"\xff")
-    cluster.groups[right] = FakeGroup(side, cluster.groups[1].configuration, 1)
+    right_descriptor = left.replace(group_id=right, start=b"\x10k", end=b"\xff")
+    cluster.groups[right] = FakeGroup(right_descriptor, cluster.groups[1].configuration, 1)
     for load, seconds in ((750, 2 * MERGE_IDLE_SECONDS), (0, MERGE_IDLE_SECONDS - 60)):
         for group in (1, right):
             cluster.groups[group].load = load
         cluster.live(seconds)
         assert len(cluster.call(GetRoutes(b"\x01", 9)).descriptors) == 2, (
-            "while either is asked for anything, and long after"
+            "the ranges stay split while either has load, and long afterwards"
         )
         assert cluster.told() == ["FindLoadSplitKey"] * 5 + ["Split"]
 
 
-def test_a_busy_range_without_a_middle_is_left_alone_for_a_while() -> None:
-    cluster = busy(None)
+def test_hot_range_without_a_split_key_is_retried_after_cooldown() -> None:
+    cluster = hot_cluster(None)
     assert cluster.told() == ["FindLoadSplitKey"] * 5
     cluster.live(FAILURE_COOLDOWN_SECONDS / 2)
     assert cluster.told() == ["FindLoadSplitKey"] * 5
@@ -348,10 +358,10 @@ def test_a_busy_range_without_a_middle_is_left_alone_for_a_while() -> None:
     assert len(cluster.call(GetRoutes(b"\x01", 9)).descriptors) == 1
 
 
-def test_orders_that_cannot_be_are_refused() -> None:
+def test_invalid_admin_requests_are_refused() -> None:
     cluster = Cluster(5, 1, 2, 3)
     cluster.call(SetNodeState(5, "draining"))
-    for order in (
+    for request in (
         MoveReplica(7, 1, 4),
         MoveReplica(1, 4, 4),
         MoveReplica(1, 1, 2),
@@ -362,30 +372,30 @@ def test_orders_that_cannot_be_are_refused() -> None:
         AdminSplit(b""),
         AdminSplit(b"\x00"),
     ):
-        assert type(cluster.serve(order)[0]) is Refused, order
-    assert cluster.serve(MoveReplica(1, 4, 1)) == [Done()], "it is there already"
+        assert type(cluster.serve(request)[0]) is Refused, request
+    assert cluster.serve(MoveReplica(1, 4, 1)) == [Done()], "the replica is already on the target node"
     assert cluster.serve(MoveLeader(1, 1)) == [Done()]
 
 
-def test_orders_that_need_a_silent_node_are_refused_before_anything_is_done() -> None:
+def test_admin_requests_that_need_a_suspect_node_are_refused() -> None:
     cluster = Cluster(5, 1, 2, 3)
     assert served(cluster, AdminSplit(b"\x10q")) == Done()
     leader, follower, source = cluster.groups[1].leader, *(set(cluster.voters()) - {cluster.groups[1].leader})
     spare = min({1, 2, 3, 4, 5} - {leader, follower, source})
     cluster.catalog.is_connected = lambda node: node not in (follower, spare)
-    for order in (MoveLeader(1, follower), MoveReplica(1, source, spare), AdminMerge(b"\x10q")):
-        (reply,) = cluster.serve(order)
-        assert "is silent, and needed for this: start it first" in reply.reason
+    for request in (MoveLeader(1, follower), MoveReplica(1, source, spare), AdminMerge(b"\x10q")):
+        (reply,) = cluster.serve(request)
+        assert "is needed for this operation but is not responding; start it first" in reply.reason
 
 
-def test_another_node_says_who_may_lead() -> None:
+def test_follower_redirects_admin_requests_to_the_leader() -> None:
     cluster = Cluster(3, 1, 2, 3)
     cluster.catalog.on_step_down()
     cluster.range_cache.set_leader(0, 2)
     assert cluster.serve(MoveLeader(1, 2)) == [NotLeader(0, 2)]
 
 
-def test_an_order_that_fails_is_not_called_done() -> None:
+def test_failed_admin_request_is_reported_as_refused() -> None:
     cluster = Cluster(4, 1, 2, 3)
     cluster.unresponsive_groups = {1}
     replies = cluster.serve(MoveReplica(1, 3, 4))
@@ -393,12 +403,12 @@ def test_an_order_that_fails_is_not_called_done() -> None:
     assert type(replies[0]) is Refused
 
 
-def test_a_descriptor_names_learners_as_learners() -> None:
+def test_descriptor_marks_learners_as_non_voters() -> None:
     cluster = Cluster(3)
     cluster.groups[1].slow = {2}
     cluster.live(1)
-    (found,) = cluster.call(GetRoutes(b"\x01", 1)).descriptors
-    assert found.replicas == (
+    (descriptor,) = cluster.call(GetRoutes(b"\x01", 1)).descriptors
+    assert descriptor.replicas == (
         ReplicaDescriptor(1, 1, True),
         ReplicaDescriptor(2, 10, False),
         ReplicaDescriptor(3, 11, False),

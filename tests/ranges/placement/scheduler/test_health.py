@@ -1,4 +1,4 @@
-"""What people are told of nodes and of the cluster."""
+"""Tests of the cluster status and the node list."""
 
 import pytest
 
@@ -14,103 +14,105 @@ from tests.ranges.placement.controller.test_merge import Pair
 from tests.ranges.support.catalog_harness import FULL_RANGE, CatalogHarness, join_nodes
 
 
-def test_the_status_of_a_fresh_node() -> None:
-    world = CatalogHarness()
-    world.become_leader(1)
-    world.heartbeat(1, RangeReport(FULL_RANGE, 2, 1, 0, 0))
-    status = world.call(GetClusterStatus())
+def test_new_single_node_cluster_is_healthy() -> None:
+    harness = CatalogHarness()
+    harness.become_leader(1)
+    harness.heartbeat(1, RangeReport(FULL_RANGE, 2, 1, 0, 0))
+    status = harness.call(GetClusterStatus())
     assert (status.healthy, status.fault_tolerance, status.nodes, status.ranges) == (True, 0, 1, 1)
 
 
-def test_the_status_counts_what_deaths_have_done() -> None:
-    world = CatalogHarness(ClusterSettings(dead_milliseconds=5000))
-    world.become_leader(1)
-    join_nodes(world, 3)
-    world.catalog.configuration = Configuration(2, 4, (Member(1, 1), Member(2, 2), Member(3, 3)))
-    three = RangeDescriptor(1, b"\x01", b"\xff", 1, 1, tuple(ReplicaDescriptor(node, node, True) for node in (1, 2, 3)))
-    world.heartbeat(3, RangeReport(three, 4, 1, 0, 0))
-    status = world.call(GetClusterStatus())
+def test_status_counts_the_effects_of_dead_nodes() -> None:
+    harness = CatalogHarness(ClusterSettings(dead_milliseconds=5000))
+    harness.become_leader(1)
+    join_nodes(harness, 3)
+    harness.catalog.configuration = Configuration(2, 4, (Member(1, 1), Member(2, 2), Member(3, 3)))
+    descriptor = RangeDescriptor(
+        1, b"\x01", b"\xff", 1, 1, tuple(ReplicaDescriptor(node, node, True) for node in (1, 2, 3))
+    )
+    harness.heartbeat(3, RangeReport(descriptor, 4, 1, 0, 0))
+    status = harness.call(GetClusterStatus())
     assert (status.healthy, status.fault_tolerance) == (True, 1)
-    world.run(4.0)
-    world.heartbeat(1)
-    world.heartbeat(2)
-    world.run(2.0)
-    status = world.call(GetClusterStatus())
+    harness.run(4.0)
+    harness.heartbeat(1)
+    harness.heartbeat(2)
+    harness.run(2.0)
+    status = harness.call(GetClusterStatus())
     assert (status.healthy, status.fault_tolerance, status.suspect_nodes) == (False, 0, (3,))
     assert (status.under_replicated, status.unavailable, status.leaderless) == (2, 0, 1)
-    world.run(4.0)
-    world.heartbeat(1)
-    status = world.call(GetClusterStatus())
+    harness.run(4.0)
+    harness.heartbeat(1)
+    status = harness.call(GetClusterStatus())
     assert (status.suspect_nodes, status.under_replicated, status.unavailable) == ((2, 3), 2, 2)
 
 
-def test_a_node_without_a_link_cannot_be_counted_on() -> None:
-    world = CatalogHarness()
-    world.become_leader(1)
-    join_nodes(world, 3)
-    world.catalog.is_connected = lambda node: node != 3
-    status = world.call(GetClusterStatus())
+def test_disconnected_node_is_suspect() -> None:
+    harness = CatalogHarness()
+    harness.become_leader(1)
+    join_nodes(harness, 3)
+    harness.catalog.is_connected = lambda node: node != 3
+    status = harness.call(GetClusterStatus())
     assert (status.healthy, status.suspect_nodes) == (False, (3,))
-    assert [format_node_state(each) for each in world.call(ListNodes()).nodes] == ["up", "up", "silent"]
+    assert [format_node_state(each) for each in harness.call(ListNodes()).nodes] == ["up", "up", "silent"]
 
 
-def test_a_node_without_room_shows_until_it_has_some() -> None:
-    world = CatalogHarness()
-    world.become_leader(1)
-    world.heartbeat(
+def test_write_stall_is_shown_until_it_ends() -> None:
+    harness = CatalogHarness()
+    harness.become_leader(1)
+    harness.heartbeat(
         1, RangeReport(FULL_RANGE, 2, 1, 0, 0), write_stall_reason="node 1 takes no writes: its disk is full"
     )
-    status = world.call(GetClusterStatus())
+    status = harness.call(GetClusterStatus())
     assert (status.healthy, status.write_stall_reasons) == (False, ("node 1 takes no writes: its disk is full",))
-    assert world.call(ListNodes()).nodes[0].write_stall_reason == "node 1 takes no writes: its disk is full"
-    world.heartbeat(1)
-    status = world.call(GetClusterStatus())
+    assert harness.call(ListNodes()).nodes[0].write_stall_reason == "node 1 takes no writes: its disk is full"
+    harness.heartbeat(1)
+    status = harness.call(GetClusterStatus())
     assert (status.healthy, status.write_stall_reasons) == (True, ())
 
 
-def test_the_status_tells_of_a_silent_node_before_it_counts_as_dead() -> None:
-    world = CatalogHarness(ClusterSettings(dead_milliseconds=300_000))
-    world.become_leader(1)
-    join_nodes(world, 3)
-    world.catalog.configuration = Configuration(2, 4, (Member(1, 1), Member(2, 2), Member(3, 3)))
-    world.heartbeat(3)
-    world.run(4.0)
-    world.heartbeat(1)
-    world.heartbeat(2)
-    status = world.call(GetClusterStatus())
+def test_silent_node_is_suspect_before_it_is_dead() -> None:
+    harness = CatalogHarness(ClusterSettings(dead_milliseconds=300_000))
+    harness.become_leader(1)
+    join_nodes(harness, 3)
+    harness.catalog.configuration = Configuration(2, 4, (Member(1, 1), Member(2, 2), Member(3, 3)))
+    harness.heartbeat(3)
+    harness.run(4.0)
+    harness.heartbeat(1)
+    harness.heartbeat(2)
+    status = harness.call(GetClusterStatus())
     assert (status.healthy, status.fault_tolerance, status.suspect_nodes) == (False, 0, (3,))
-    assert [format_node_state(each) for each in world.call(ListNodes()).nodes] == ["up", "up", "silent"]
-    world.run(300.0)
-    world.heartbeat(1)
-    world.heartbeat(2)
-    assert [format_node_state(each) for each in world.call(ListNodes()).nodes] == ["up", "up", "dead"]
+    assert [format_node_state(each) for each in harness.call(ListNodes()).nodes] == ["up", "up", "silent"]
+    harness.run(300.0)
+    harness.heartbeat(1)
+    harness.heartbeat(2)
+    assert [format_node_state(each) for each in harness.call(ListNodes()).nodes] == ["up", "up", "dead"]
 
 
-def test_a_node_that_has_just_joined_is_not_silent() -> None:
-    world = CatalogHarness()
-    world.become_leader(1)
+def test_node_that_has_just_joined_is_not_suspect() -> None:
+    harness = CatalogHarness()
+    harness.become_leader(1)
     for _ in range(10):
-        world.run(1.0)
-        world.heartbeat(1, RangeReport(FULL_RANGE, 2, 1, 0, 0))
-    join_nodes(world, 2)
-    assert world.call(GetClusterStatus()).suspect_nodes == ()
-    assert world.call(ListNodes()).nodes[1].silent_milliseconds < 1000
+        harness.run(1.0)
+        harness.heartbeat(1, RangeReport(FULL_RANGE, 2, 1, 0, 0))
+    join_nodes(harness, 2)
+    assert harness.call(GetClusterStatus()).suspect_nodes == ()
+    assert harness.call(ListNodes()).nodes[1].silent_milliseconds < 1000
 
 
-def test_what_is_being_moved_counts_where_it_still_is() -> None:
-    world = CatalogHarness()
-    world.become_leader(1)
-    join_nodes(world, 3)
-    world.heartbeat(1, RangeReport(FULL_RANGE, 2, 1, 0, 0))
-    world.catalog.cluster_view.begin_operator(1, Placement((1, 2, 3), (), 0))
-    world.catalog.configuration = Configuration(2, 4, (Member(1, 1), Member(2, 2), Member(3, 3)))
-    status = world.call(GetClusterStatus())
+def test_status_counts_moving_replicas_at_their_current_nodes() -> None:
+    harness = CatalogHarness()
+    harness.become_leader(1)
+    join_nodes(harness, 3)
+    harness.heartbeat(1, RangeReport(FULL_RANGE, 2, 1, 0, 0))
+    harness.catalog.cluster_view.begin_operator(1, Placement((1, 2, 3), (), 0))
+    harness.catalog.configuration = Configuration(2, 4, (Member(1, 1), Member(2, 2), Member(3, 3)))
+    status = harness.call(GetClusterStatus())
     assert (status.healthy, status.fault_tolerance, status.under_replicated, status.leaderless) == (False, 0, 1, 0)
-    assert [each.replicas for each in world.call(ListNodes()).nodes] == [2, 1, 1]
+    assert [each.replicas for each in harness.call(ListNodes()).nodes] == [2, 1, 1]
 
 
 @pytest.mark.parametrize(("size", "load"), [(200, 0), (0, 200)])
-def test_a_split_shows_with_its_reason_until_it_is_over(size: int, load: int) -> None:
+def test_status_shows_a_running_split_with_its_reason(size: int, load: int) -> None:
     cluster = Cluster(1, rules=ClusterSettings(replicas=1, split_bytes=150, split_load=150))
     cluster.sizes[1], cluster.groups[1].load = size, load
     cluster.groups[1].scan_steps, cluster.groups[1].load_split_key = 4, b"\x10k"
@@ -122,7 +124,7 @@ def test_a_split_shows_with_its_reason_until_it_is_over(size: int, load: int) ->
     assert (seen[-1], cluster.call(GetClusterStatus()).ranges) == ((), 2)
 
 
-def test_a_merge_shows_until_it_is_over_and_under_the_next_leader_too() -> None:
+def test_status_shows_a_pending_merge_across_leader_changes() -> None:
     pair = Pair()
     pair.dropped_reply_types = {CommitMerge}
     pair.merge()
@@ -135,11 +137,11 @@ def test_a_merge_shows_until_it_is_over_and_under_the_next_leader_too() -> None:
     assert pair.call(GetClusterStatus()).merging == ()
 
 
-def test_nodes_are_listed_with_what_they_hold_and_lead() -> None:
-    world = CatalogHarness()
-    world.become_leader(1)
-    join_nodes(world, 2)
-    world.heartbeat(1, RangeReport(FULL_RANGE, 2, 1, 0, 0))
-    one, two = world.call(ListNodes()).nodes
+def test_node_list_shows_replica_and_leader_counts() -> None:
+    harness = CatalogHarness()
+    harness.become_leader(1)
+    join_nodes(harness, 2)
+    harness.heartbeat(1, RangeReport(FULL_RANGE, 2, 1, 0, 0))
+    one, two = harness.call(ListNodes()).nodes
     assert (one.node, one.replicas, one.leaders, one.state, one.dead) == (1, 2, 2, "up", False)
     assert (two.node, two.replicas, two.leaders) == (2, 0, 0)

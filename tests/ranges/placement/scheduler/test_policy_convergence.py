@@ -1,4 +1,4 @@
-"""Whatever state a cluster is in, the policy's moves come to an end and leave what is wanted."""
+"""Property tests that scheduling converges from any cluster state and reaches its goals."""
 
 from itertools import combinations
 
@@ -12,57 +12,61 @@ from tests.ranges.support.scheduler_harness import SchedulerHarness
 
 
 @st.composite
-def toys(draw: st.DrawFn) -> SchedulerHarness:
-    """A cluster in any state: hosts, draining, leaving and dead nodes, ranges anywhere, of any size, with learners."""
+def random_clusters(draw: st.DrawFn) -> SchedulerHarness:
+    """Draw a cluster with arbitrary hosts, node states, liveness, placements, range sizes and learners."""
     count = draw(st.integers(1, 7))
-    toy = SchedulerHarness(0, ClusterSettings(replicas=draw(st.sampled_from((1, 3, 5))), split_bytes=1000))
+    harness = SchedulerHarness(0, ClusterSettings(replicas=draw(st.sampled_from((1, 3, 5))), split_bytes=1000))
     for node in range(1, count + 1):
         state = draw(st.sampled_from(("up", "up", "up", "up", "leaving", "draining", "removed")))
         silent = draw(st.sampled_from((0.0, 0.0, 0.0, 10.0, 1e6)))
-        toy.set_node(node, draw(st.sampled_from(("", "a", "b", "c"))), state, silent)
+        harness.set_node(node, draw(st.sampled_from(("", "a", "b", "c"))), state, silent)
     nodes = st.integers(1, count)
     for group in range(draw(st.integers(1, 12))):
         voters = sorted(draw(st.sets(nodes, min_size=1, max_size=5)))
         learners = tuple(sorted(draw(st.sets(nodes, max_size=1)) - set(voters)))
-        toy.add_range(group, *voters, learners=learners, size=draw(st.integers(0, 4000)))
-    toy.next_group_id = 100
-    return toy
+        harness.add_range(group, *voters, learners=learners, size=draw(st.integers(0, 4000)))
+    harness.next_group_id = 100
+    return harness
 
 
 @settings(max_examples=150, deadline=None, suppress_health_check=[HealthCheck.too_slow])
-@given(toys())
-def test_moves_come_to_an_end_and_leave_all_that_is_wanted(toy: SchedulerHarness) -> None:
-    toy.run_until_stable(max_steps=300)
-    picture = toy.cluster_view
-    targets = [view.node for view in picture.nodes.values() if view.state == "up" and view.silent_seconds < 3]
-    stays = ("up", "draining")
-    bad = {view.node for view in picture.nodes.values() if view.state not in stays or is_dead(view, picture)}
-    for cell in picture.groups_by_placement:
-        live = [node for node in cell.voters if picture.nodes[node].silent_seconds < 3]
-        if len(live) <= len(cell.voters) // 2:
-            continue  # stopped: nothing can be done
-        if any(3 <= picture.nodes[node].silent_seconds < 1e6 for node in cell.voters):
-            continue  # what is best depends on whether it comes back
-        assert not cell.learners
-        wanted = desired_voter_count(picture.settings.replicas, picture.node_count, len(cell.voters))
-        free = [node for node in targets if node not in cell.voters]
-        assert len(cell.voters) <= wanted
+@given(random_clusters())
+def test_scheduling_converges_and_meets_its_goals(harness: SchedulerHarness) -> None:
+    harness.run_until_stable(max_steps=300)
+    cluster_view = harness.cluster_view
+    targets = [view.node for view in cluster_view.nodes.values() if view.state == "up" and view.silent_seconds < 3]
+    staying_states = ("up", "draining")
+    departing = {
+        view.node
+        for view in cluster_view.nodes.values()
+        if view.state not in staying_states or is_dead(view, cluster_view)
+    }
+    for placement in cluster_view.groups_by_placement:
+        live = [node for node in placement.voters if cluster_view.nodes[node].silent_seconds < 3]
+        if len(live) <= len(placement.voters) // 2:
+            continue  # without a quorum, nothing can be changed
+        if any(3 <= cluster_view.nodes[node].silent_seconds < 1e6 for node in placement.voters):
+            continue  # the best placement depends on whether the suspect node returns
+        assert not placement.learners
+        desired = desired_voter_count(cluster_view.settings.replicas, cluster_view.node_count, len(placement.voters))
+        free = [node for node in targets if node not in placement.voters]
+        assert len(placement.voters) <= desired
         if len(free) >= 2:
-            assert len(cell.voters) == wanted
+            assert len(placement.voters) == desired
         if len(free) >= 2:
-            assert not bad & set(cell.voters)
-    assert not {group for group in picture.oversized if not picture.placement(group).learners}  # type: ignore[union-attr]
+            assert not departing & set(placement.voters)
+    assert not {group for group in cluster_view.oversized if not cluster_view.placement(group).learners}  # type: ignore[union-attr]
 
 
-def test_a_range_that_shrinks_on_nodes_that_all_leave_stays_with_one_that_is_heard() -> None:
-    toy = SchedulerHarness(0, ClusterSettings(replicas=1, split_bytes=1000))
-    toy.set_node(1, state="leaving", silent_seconds=1e6)
-    toy.set_node(2, state="removed")
-    toy.set_node(3, state="removed")
-    toy.add_range(1, 1, 2, 3, leader=2)
-    toy.run_until_stable()
-    (cell,) = toy.cluster_view.groups_by_placement
-    assert cell.voters == (2,)
+def test_range_shrinking_on_departing_nodes_keeps_a_responsive_voter() -> None:
+    harness = SchedulerHarness(0, ClusterSettings(replicas=1, split_bytes=1000))
+    harness.set_node(1, state="leaving", silent_seconds=1e6)
+    harness.set_node(2, state="removed")
+    harness.set_node(3, state="removed")
+    harness.add_range(1, 1, 2, 3, leader=2)
+    harness.run_until_stable()
+    (placement,) = harness.cluster_view.groups_by_placement
+    assert placement.voters == (2,)
 
 
 EVENTS = st.tuples(st.sampled_from(("dies", "returns", "draining", "up", "removed", "silent")), st.integers(1, 12))
@@ -74,39 +78,39 @@ EVENTS = st.tuples(st.sampled_from(("dies", "returns", "draining", "up", "remove
     st.lists(st.tuples(st.sets(st.integers(0, 11), min_size=3, max_size=3), st.integers(0, 4000)), max_size=40),
     st.lists(EVENTS, max_size=6),
 )
-def test_whatever_happens_to_nodes_all_comes_to_rest_again(
+def test_scheduling_converges_after_any_sequence_of_node_events(
     hosts: list[str], ranges: list[tuple[set[int], int]], events: list[tuple[str, int]]
 ) -> None:
-    toy = SchedulerHarness(len(hosts), ClusterSettings(split_bytes=3000, merge_bytes=1000), tuple(hosts))
-    for group, (places, size) in enumerate(ranges, 1):
-        voters = sorted({1 + place % len(hosts) for place in places})
-        toy.add_range(group, *voters, size=size)
-    toy.next_group_id = 100
-    toy.run_until_stable()
+    harness = SchedulerHarness(len(hosts), ClusterSettings(split_bytes=3000, merge_bytes=1000), tuple(hosts))
+    for group, (indexes, size) in enumerate(ranges, 1):
+        voters = sorted({1 + index % len(hosts) for index in indexes})
+        harness.add_range(group, *voters, size=size)
+    harness.next_group_id = 100
+    harness.run_until_stable()
     for event, node in events:
         node = 1 + node % len(hosts)
         match event:
             case "dies":
-                toy.kill(node)
+                harness.kill(node)
             case "returns" | "silent":
-                toy.set_node(
-                    node, hosts[node - 1], toy.cluster_view.nodes[node].state, 0.0 if event == "returns" else 10.0
+                harness.set_node(
+                    node, hosts[node - 1], harness.cluster_view.nodes[node].state, 0.0 if event == "returns" else 10.0
                 )
             case state:
-                toy.set_state(node, state)
-        toy.run_until_stable()
+                harness.set_state(node, state)
+        harness.run_until_stable()
         for _ in range(3):
-            assert toy.step() == ()
-    targets = [view for view in toy.cluster_view.nodes.values() if view.state == "up" and view.silent_seconds < 3]
-    free = {toy.cluster_view.index.host(view.node) for view in targets}
-    for cell in toy.cluster_view.groups_by_placement:
-        taken = {toy.cluster_view.index.host(node) for node in cell.voters}
-        stays = all(
+            assert harness.step() == ()
+    targets = [view for view in harness.cluster_view.nodes.values() if view.state == "up" and view.silent_seconds < 3]
+    available_hosts = {harness.cluster_view.index.host(view.node) for view in targets}
+    for placement in harness.cluster_view.groups_by_placement:
+        used_hosts = {harness.cluster_view.index.host(node) for node in placement.voters}
+        all_healthy = all(
             view.state == "up" and view.silent_seconds < 3
-            for view in map(toy.cluster_view.nodes.__getitem__, cell.voters)
+            for view in map(harness.cluster_view.nodes.__getitem__, placement.voters)
         )
-        if stays and free - taken:
-            assert len(taken) == len(cell.voters), "no two replicas share a host while there is another"
+        if all_healthy and available_hosts - used_hosts:
+            assert len(used_hosts) == len(placement.voters), "replicas must not share a host while another is available"
 
 
 @settings(max_examples=60, deadline=None)
@@ -115,17 +119,17 @@ def test_whatever_happens_to_nodes_all_comes_to_rest_again(
     st.sampled_from((3, 5, 7)),
     st.lists(st.tuples(st.integers(0, 19), st.integers(0, 5)), max_size=40),
 )
-def test_a_healthy_cluster_ends_even(nodes: int, replicas: int, ranges: list[tuple[int, int]]) -> None:
-    """Also one that holds fewer replicas than the rules ask for."""
-    toy = SchedulerHarness(nodes, ClusterSettings(replicas=replicas))
+def test_healthy_cluster_ends_up_balanced(nodes: int, replicas: int, ranges: list[tuple[int, int]]) -> None:
+    """This also holds with fewer nodes than the replication factor."""
+    harness = SchedulerHarness(nodes, ClusterSettings(replicas=replicas))
     triples = list(combinations(range(1, nodes + 1), 3))
-    for group, (place, leader) in enumerate(ranges, 1):
-        voters = triples[place % len(triples)]
-        toy.add_range(group, *voters, leader=voters[leader % 3])
-    toy.run_until_stable()
-    counts = toy.replica_counts()
+    for group, (index, leader) in enumerate(ranges, 1):
+        voters = triples[index % len(triples)]
+        harness.add_range(group, *voters, leader=voters[leader % 3])
+    harness.run_until_stable()
+    counts = harness.replica_counts()
     assert max(counts.values(), default=0) - min((counts[node] for node in range(1, nodes + 1)), default=0) <= 1
-    leaders = toy.leader_counts()
-    gap = max(1, len(ranges) // nodes * LEADER_TOLERANCE_PERCENT // 100)
-    for cell in toy.cluster_view.groups_by_placement:
-        assert all(leaders[cell.leader] - leaders[node] <= gap for node in cell.voters)
+    leaders = harness.leader_counts()
+    tolerance = max(1, len(ranges) // nodes * LEADER_TOLERANCE_PERCENT // 100)
+    for placement in harness.cluster_view.groups_by_placement:
+        assert all(leaders[placement.leader] - leaders[node] <= tolerance for node in placement.voters)

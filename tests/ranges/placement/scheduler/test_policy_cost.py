@@ -1,4 +1,4 @@
-"""What a decision costs: counted in lines of Python that run, not in time."""
+"""Tests of the cost of a scheduling round, measured in executed lines of Python instead of time."""
 
 import random
 
@@ -11,77 +11,79 @@ from tests.ranges.support.scheduler_harness import SchedulerHarness
 from tests.work import lines_of
 
 
-def settled(ranges: int, size: int) -> SchedulerHarness:
-    """24 nodes, half of them two to a host; ranges in as many placements as there can be, each of whose neighbours
-    is cold; nothing to do."""
-    toy = SchedulerHarness(
+def stable_cluster(ranges: int, size: int) -> SchedulerHarness:
+    """Return a stable cluster of 24 nodes, half of which share hosts in pairs.
+
+    The ranges are adjacent and idle, and are spread over as many placements as possible.
+    """
+    harness = SchedulerHarness(
         24, ClusterSettings(merge_bytes=16 << 20), tuple(f"h{node // 2}" for node in range(12)) + ("",) * 12
     )
-    chance = random.Random(7)
+    rng = random.Random(7)
     for group in range(1, ranges + 1):
-        voters = chance.sample(range(12), 3)
-        toy.add_range(group, *(1 + (2 * each if each < 6 else 6 + each) for each in voters), size=size)
-        toy.cluster_view.set_left_neighbor(group, group - 1)
-    toy.next_group_id = ranges + 1
-    while moves := schedule(toy.cluster_view):
-        for move in moves:
-            toy.execute(move)
-    return toy
+        voters = rng.sample(range(12), 3)
+        harness.add_range(group, *(1 + (2 * each if each < 6 else 6 + each) for each in voters), size=size)
+        harness.cluster_view.set_left_neighbor(group, group - 1)
+    harness.next_group_id = ranges + 1
+    while operators := schedule(harness.cluster_view):
+        for operator in operators:
+            harness.execute(operator)
+    return harness
 
 
 @pytest.mark.parametrize("size", [1 << 20, 12 << 20])
-def test_a_quiet_decision_costs_the_same_for_few_ranges_and_placements_as_for_many(size: int) -> None:
-    """Neither those that will be cold are looked at, nor those that are cold and too large together."""
+def test_idle_round_cost_is_independent_of_range_count(size: int) -> None:
+    """A round examines neither the pairs that are not idle yet, nor idle pairs that are too large to merge."""
 
     def cost(ranges: int) -> int:
-        toy = settled(ranges, size)
-        toy.cluster_view.update_nodes(toy.cluster_view.nodes, MERGE_IDLE_SECONDS - 1 if size < 8 << 20 else 1e9)
+        harness = stable_cluster(ranges, size)
+        harness.cluster_view.update_nodes(harness.cluster_view.nodes, MERGE_IDLE_SECONDS - 1 if size < 8 << 20 else 1e9)
 
-        def quiet() -> None:
-            toy.cluster_view.update_nodes(dict(toy.cluster_view.nodes), toy.cluster_view.now)
-            assert schedule(toy.cluster_view) == ()
+        def idle_round() -> None:
+            harness.cluster_view.update_nodes(dict(harness.cluster_view.nodes), harness.cluster_view.now)
+            assert schedule(harness.cluster_view) == ()
 
-        quiet()
-        return lines_of(quiet)
+        idle_round()
+        return lines_of(idle_round)
 
     few, many = cost(60), cost(400)
     assert many < few * 1.6, (
-        "not with the number of ranges; pairs of nodes that share one are more, but they have an end"
+        "the cost may grow with the pairs of nodes that share a range, which are bounded, but not with the ranges"
     )
 
 
-def test_a_quiet_decision_costs_no_more_for_many_ranges_while_a_node_drains() -> None:
+def test_idle_round_cost_is_independent_of_range_count_during_drain() -> None:
     def cost(ranges: int) -> int:
-        toy = settled(ranges, 12 << 20)
-        toy.set_state(1, "draining")
-        assert toy.leader_counts()[1]
-        while moves := schedule(toy.cluster_view):
-            for move in moves:
-                toy.execute(move)
-        assert not toy.leader_counts()[1] and toy.replica_counts()[1]
-        return lines_of(lambda: schedule(toy.cluster_view))
+        harness = stable_cluster(ranges, 12 << 20)
+        harness.set_state(1, "draining")
+        assert harness.leader_counts()[1]
+        while operators := schedule(harness.cluster_view):
+            for operator in operators:
+                harness.execute(operator)
+        assert not harness.leader_counts()[1] and harness.replica_counts()[1]
+        return lines_of(lambda: schedule(harness.cluster_view))
 
     assert cost(400) < cost(60) * 1.6
 
 
-def test_what_a_decision_costs_follows_what_changed() -> None:
-    """After a report about one range of 400, no other is looked at."""
-    toy = settled(400, 12 << 20)
-    schedule(toy.cluster_view)
-    quiet = lines_of(lambda: schedule(toy.cluster_view))
-    facts = toy.cluster_view.stats(7)
-    toy.cluster_view.update_stats(7, facts._replace(size=13 << 20))
-    assert lines_of(lambda: schedule(toy.cluster_view)) <= quiet + 50
+def test_round_cost_depends_only_on_what_changed() -> None:
+    """After a report about one range out of 400, no other range is examined."""
+    harness = stable_cluster(400, 12 << 20)
+    schedule(harness.cluster_view)
+    idle_cost = lines_of(lambda: schedule(harness.cluster_view))
+    stats = harness.cluster_view.stats(7)
+    harness.cluster_view.update_stats(7, stats._replace(size=13 << 20))
+    assert lines_of(lambda: schedule(harness.cluster_view)) <= idle_cost + 50
 
 
-def test_a_decision_looks_at_placements_not_at_ranges() -> None:
-    """Many ranges in a few placements cost no more than few."""
+def test_round_examines_placements_instead_of_ranges() -> None:
+    """Many ranges in a few placements cost no more than a few ranges do."""
 
     def cost(ranges: int) -> int:
-        toy = SchedulerHarness(6)
+        harness = SchedulerHarness(6)
         for leader in range(1, 7):
             voters = (1, 2, 3) if leader <= 3 else (4, 5, 6)
-            toy.add_ranges(ranges, *voters, leader=leader)
-        return lines_of(lambda: schedule(toy.cluster_view))
+            harness.add_ranges(ranges, *voters, leader=leader)
+        return lines_of(lambda: schedule(harness.cluster_view))
 
     assert cost(1000) <= cost(10) + 20

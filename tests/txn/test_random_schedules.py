@@ -1,6 +1,6 @@
-"""Random schedules over real machines, clients, coordinators and settlers: atomic, strictly serializable, honest.
+"""Random schedules on the in-memory cluster must be atomic and strictly serializable, and report true outcomes.
 
-To see one: `PYTHONPATH=. python -c "from tests.txn.support.history import *; print(violations(*schedule(7, 'shots')))"`.
+To replay one, call `find_violations(*run_schedule(7, "autocommit"))` from tests/txn/support/history.py.
 """
 
 import inspect
@@ -17,63 +17,83 @@ from argosy.txn.protocol.errors import Unavailable
 from tests.txn.support.history import find_violations, run_schedule
 
 
-@pytest.mark.parametrize("focus", ["", "shots", "splits", "ends"])
+@pytest.mark.parametrize("focus", ["", "autocommit", "splits", "resolution"])
 @pytest.mark.parametrize("first", range(0, 60, 20))
-def test_every_schedule_has_a_serial_order_and_every_outcome_is_true(focus, first):
+def test_schedules_are_serializable_and_report_true_outcomes(focus, first):
     for seed in range(first, first + 20):
-        found = find_violations(*run_schedule(seed, focus))
-        assert not found, f"seed {seed} {focus}: {found}"
+        violations = find_violations(*run_schedule(seed, focus))
+        assert not violations, f"seed {seed} {focus}: {violations}"
 
 
-def without(monkeypatch: pytest.MonkeyPatch, owner: Any, name: str, line: str, instead: str) -> None:
-    """A rule is off: one expression of a method is another."""
+def disable_rule(monkeypatch: pytest.MonkeyPatch, owner: Any, name: str, line: str, replacement: str) -> None:
+    """Disable a rule by replacing a piece of a method's source."""
     source = textwrap.dedent(inspect.getsource(getattr(owner, name)))
-    assert line in source, f"{owner.__name__}.{name} does not say {line!r} any more"
+    assert line in source, f"{owner.__name__}.{name} no longer contains {line!r}"
     names = dict(inspect.getmodule(owner).__dict__)
-    exec(source.replace(line, instead), names)
+    exec(source.replace(line, replacement), names)
     monkeypatch.setattr(owner, name, names[name])
 
 
 RULES = {
-    "F5: settled before safe": (GcWorker, "collect", "self._close, self._settle, ", "self._close, "),
-    "V is kept": (KvTransaction, "_read", "self._reads.update(dict.fromkeys(keys))", "pass"),
-    "C3: C is the largest C_k": (
+    "F5: resolve intents before raising the safe point": (
+        GcWorker,
+        "collect",
+        "self._raise_min_start_ts, self._resolve_intents, ",
+        "self._raise_min_start_ts, ",
+    ),
+    "track the read set": (KvTransaction, "_read", "self._reads.update(dict.fromkeys(keys))", "pass"),
+    "C3: commit_ts is the highest key_commit_ts": (
         TxnCoordinator,
         "commit",
-        "max(attempt.commits.values())",
-        "attempt.commits[attempt.keys[0]]",
+        "max(txn.key_commit_ts.values())",
+        "txn.key_commit_ts[txn.keys[0]]",
     ),
-    "C4: implicit only where V cannot change": (TxnCoordinator, "commit", "attempt.inside or (", "True or ("),
-    "C5: V outside W is checked": (
+    "C4: commit implicitly only if the read set cannot change": (
+        TxnCoordinator,
+        "commit",
+        "txn.reads_in_write_set or (",
+        "True or (",
+    ),
+    "C5: refresh reads outside the write set": (
         TxnCoordinator,
         "_commit_explicitly",
-        "yield from self._check(attempt, commit)",
+        "yield from self._refresh(txn, commit_ts)",
         "Done()",
     ),
-    "F1: the same id": (TxnCommitter, "_write", "reply = call.reply", "reply = call.reply; name = self._names.next()"),
-    "F2: silence is not aborted": (TxnCommitter, "_write", "raise out_of_time(call, refused)", "raise Aborted('')"),
-    "9.1: a coordinator's silence": (
+    "F1: resend with the same txn_id": (
         TxnCommitter,
-        "_told",
-        "if fate is None:",
-        "if reply is None: raise Aborted('')\n    if fate is None:",
+        "_commit_one_phase",
+        "reply = result.reply",
+        "reply = result.reply; txn_id = self._txn_ids.next()",
     ),
-    "F3: giving up takes a verdict": (
+    "F2: a missing reply is not an abort": (
+        TxnCommitter,
+        "_commit_one_phase",
+        "raise write_error(result, contended)",
+        "raise Aborted('')",
+    ),
+    "an unresponsive coordinator is not an abort": (
+        TxnCommitter,
+        "_determine_outcome",
+        "if status is None:",
+        "if reply is None: raise Aborted('')\n    if status is None:",
+    ),
+    "F3: an abort needs a transaction record": (
         TxnCoordinator,
-        "_give_up",
-        "return (yield from self._settled_by(attempt, 0))",
-        "yield from ()\n    return IsAborted()",
+        "_abort",
+        "return (yield from self._finalize(txn, 0))",
+        "yield from ()\n    return TxnAborted()",
     ),
 }
 
 
 @pytest.mark.parametrize("rule", RULES)
-def test_the_schedules_notice_when_a_rule_is_off(monkeypatch, rule):
-    without(monkeypatch, *RULES[rule])
+def test_schedules_detect_each_disabled_rule(monkeypatch, rule):
+    disable_rule(monkeypatch, *RULES[rule])
     for seed in range(400):
         try:
             if find_violations(*run_schedule(seed)):
                 return
         except (AssertionError, Unavailable):
-            return  # of the project's own; or an intent that nobody can settle any more
-    pytest.fail(f"{rule}: off, and nobody noticed")
+            return  # An assertion in the source failed, or an intent can no longer be resolved.
+    pytest.fail(f"no schedule detected the disabled rule: {rule}")

@@ -1,11 +1,11 @@
-"""What a caller may be told of a commit, from what came back of which copies (C2, C3, F1 to F4, M4)."""
+"""The outcome that a commit reports, given the replies to its attempts (rules C2, C3, F1 to F4 and M4)."""
 
 import pytest
 
 from argosy.node.protocol.messages import Busy, Done, NotLeader, Refused
 from argosy.ranges.base.messages import EpochNotMatch, Intent
 from argosy.ranges.placement.protocol.messages import GetRoutes
-from argosy.txn.client import committer as module
+from argosy.txn.client import committer as committer_module
 from argosy.txn.client.committer import (
     AVOID_COORDINATOR_SECONDS,
     ONE_PHASE_KEYS_MAX,
@@ -36,160 +36,174 @@ from argosy.txn.requests.resolve import RollbackKey
 from argosy.txn.requests.write import OnePhaseCommit
 from tests.ranges.support.router_harness import RouterHarness, make_range, scripted_responder
 
-S, C = 20 << 16, 21 << 16
+START_TS, COMMIT_TS = 20 << 16, 21 << 16
 A, B, Z = b"\x10a", b"\x10b", b"\x10z"
 LEFT, RIGHT = make_range(1, end=b"\x10c", range_version=2), make_range(2, b"\x10c", range_version=2)
 LOCKED = Locked(Intent(A, bytes(16), 1, 1, 1, A, (A,), True))
 
 
-def load(*keys: bytes, reads: tuple[bytes, ...] = ()) -> CommitSet:
-    return CommitSet(S, S, reads, (), tuple((key, b"v") for key in keys))
+def commit_set(*keys: bytes, reads: tuple[bytes, ...] = ()) -> CommitSet:
+    return CommitSet(START_TS, START_TS, reads, (), tuple((key, b"v") for key in keys))
 
 
-def committed(stage: RouterHarness, what: CommitSet, seconds: float = 10.0):
-    return stage.run(TxnCommitter(stage.router, TxnIdGenerator(lambda: 0.5)).commit(what, seconds))
+def run_commit(harness: RouterHarness, to_commit: CommitSet, seconds: float = 10.0):
+    return harness.run(TxnCommitter(harness.router, TxnIdGenerator(lambda: 0.5)).commit(to_commit, seconds))
 
 
 def one_range(*replies, keys=(A, B), seconds: float = 10.0):
-    stage = RouterHarness(scripted_responder(*replies))
-    return stage, lambda: committed(stage, load(*keys), seconds)
+    harness = RouterHarness(scripted_responder(*replies))
+    return harness, lambda: run_commit(harness, commit_set(*keys), seconds)
 
 
-def ids(stage: RouterHarness) -> int:
-    return len({each.txn_id for each in stage.messages() if type(each) in (OnePhaseCommit, CommitRequest)})
+def count_txn_ids(harness: RouterHarness) -> int:
+    return len({each.txn_id for each in harness.messages() if type(each) in (OnePhaseCommit, CommitRequest)})
 
 
-# -- one range ---------------------------------------------------------------------------------------------------
+# -- One-phase commit ------------------------------------------------------------------------------------------------
 
 
-def test_one_range_is_one_write():
-    stage, commit = one_range(Committed(C))
-    assert commit() == C
-    (write,) = stage.messages()
-    assert (write.start_ts, write.priority, write.min_commit_ts, [key for key, _ in write.writes]) == (S, S, S, [A, B])
-    assert stage.router.latest_ts == C
-
-
-def test_a_large_write_is_given_time_before_it_is_sent_again():
-    stage, commit = one_range(Committed(C), keys=tuple(b"\x10%05d" % number for number in range(20_000)))
-    assert commit() == C
-    assert stage.sent[0].timeout > 2.0
-
-
-def test_what_writes_too_many_keys_for_one_step_goes_in_pieces():
-    stage, commit = one_range(
-        Committed(C), keys=tuple(b"\x10%05d" % number for number in range(ONE_PHASE_KEYS_MAX + 1))
+def test_single_range_commit_is_one_message():
+    harness, commit = one_range(Committed(COMMIT_TS))
+    assert commit() == COMMIT_TS
+    (write,) = harness.messages()
+    assert (write.start_ts, write.priority, write.min_commit_ts, [key for key, _ in write.writes]) == (
+        START_TS,
+        START_TS,
+        START_TS,
+        [A, B],
     )
-    assert commit() == C
-    assert [type(each) for each in stage.messages()] == [CommitRequest]
+    assert harness.router.latest_ts == COMMIT_TS
 
 
-def test_locks_and_pushes_are_sent_again_with_the_same_id_and_a_fresh_a():
-    stage, commit = one_range(LOCKED, TimestampPushed(), None, Committed(C))
-    assert commit() == C
-    assert ids(stage) == 1
-    assert [each.min_commit_ts for each in stage.messages(OnePhaseCommit)] == [S, S, 10 << 16, 10 << 16]
+def test_large_one_phase_commit_gets_a_longer_rpc_timeout():
+    harness, commit = one_range(Committed(COMMIT_TS), keys=tuple(b"\x10%05d" % number for number in range(20_000)))
+    assert commit() == COMMIT_TS
+    assert harness.sent[0].timeout > 2.0
 
 
-def test_what_is_barred_is_aborted_whatever_is_open():
+def test_too_many_keys_use_two_phase_commit():
+    harness, commit = one_range(
+        Committed(COMMIT_TS), keys=tuple(b"\x10%05d" % number for number in range(ONE_PHASE_KEYS_MAX + 1))
+    )
+    assert commit() == COMMIT_TS
+    assert [type(each) for each in harness.messages()] == [CommitRequest]
+
+
+def test_retries_keep_the_txn_id_and_refresh_min_commit_ts():
+    harness, commit = one_range(LOCKED, TimestampPushed(), None, Committed(COMMIT_TS))
+    assert commit() == COMMIT_TS
+    assert count_txn_ids(harness) == 1
+    assert [each.min_commit_ts for each in harness.messages(OnePhaseCommit)] == [START_TS, START_TS, 10 << 16, 10 << 16]
+
+
+def test_txn_aborted_reply_is_final_despite_ambiguous_attempts():
     _, commit = one_range(None, TxnAborted())
     with pytest.raises(Aborted):
         commit()
 
 
-def test_silence_to_the_end_is_unknown():
+def test_no_reply_by_the_deadline_raises_outcome_unknown():
     _, commit = one_range(*[None] * 20, seconds=3.0)
     with pytest.raises(OutcomeUnknown):
         commit()
 
 
-def test_refusals_to_the_end_are_unavailable():
-    stage = RouterHarness(lambda send: NotLeader(1, 0) if type(send.message) is OnePhaseCommit else None)
+def test_rejections_until_the_deadline_raise_unavailable():
+    harness = RouterHarness(lambda send: NotLeader(1, 0) if type(send.message) is OnePhaseCommit else None)
     with pytest.raises(Unavailable):
-        committed(stage, load(A), 1.0)
+        run_commit(harness, commit_set(A), 1.0)
 
 
-@pytest.mark.parametrize(("silent", "error"), [(0, Aborted), (1, OutcomeUnknown)])
-def test_locks_to_the_end_are_aborted_only_if_no_copy_is_open(silent, error):
-    stage = RouterHarness(lambda send: None)
+@pytest.mark.parametrize(("unanswered", "error"), [(0, Aborted), (1, OutcomeUnknown)])
+def test_locked_until_the_deadline_aborts_only_if_unambiguous(unanswered, error):
+    harness = RouterHarness(lambda send: None)
 
-    def answer(send):
-        stage.coroutines.now += 0.3
-        return LOCKED if type(send.message) is OnePhaseCommit and len(stage.messages(OnePhaseCommit)) > silent else None
+    def respond(send):
+        harness.coroutines.now += 0.3
+        return (
+            LOCKED
+            if type(send.message) is OnePhaseCommit and len(harness.messages(OnePhaseCommit)) > unanswered
+            else None
+        )
 
-    stage.responder = answer
+    harness.responder = respond
     with pytest.raises(error):
-        committed(stage, load(A), 3.0)
+        run_commit(harness, commit_set(A), 3.0)
 
 
 @pytest.mark.parametrize("refusal", [ReadConflict(A), StartTsTooOld(0)])
-def test_a_refusal_aborts_if_every_copy_was_answered(refusal):
-    stage, commit = one_range(refusal)
+def test_rejection_aborts_if_every_attempt_was_answered(refusal):
+    harness, commit = one_range(refusal)
     with pytest.raises(Aborted):
         commit()
-    assert not stage.messages(RollbackKey)
+    assert not harness.messages(RollbackKey)
 
 
 @pytest.mark.parametrize("refusal", [ReadConflict(A), StartTsTooOld(0)])
-def test_a_refusal_with_an_open_copy_aborts_only_behind_a_bar(refusal):
-    stage, commit = one_range(None, refusal, RolledBack())
+def test_rejection_after_ambiguous_attempt_needs_a_rollback_record(refusal):
+    harness, commit = one_range(None, refusal, RolledBack())
     with pytest.raises(Aborted):
         commit()
-    (bar,) = stage.messages(RollbackKey)
-    assert (bar.key, bar.start_ts, bar.is_primary) == (A, S, False)
-    _, commit = one_range(None, refusal, RollbackRefused(C))
-    assert commit() == C
+    (rollback,) = harness.messages(RollbackKey)
+    assert (rollback.key, rollback.start_ts, rollback.is_primary) == (A, START_TS, False)
+    _, commit = one_range(None, refusal, RollbackRefused(COMMIT_TS))
+    assert commit() == COMMIT_TS
     _, commit = one_range(None, refusal, StartTsTooOld(0))
     with pytest.raises(OutcomeUnknown):
         commit()
 
 
-def test_above_goes_on_over_ranges_with_the_same_id_if_every_copy_was_answered():
-    stage, commit = one_range(OnePhaseRejected(), Committed(C))
-    assert commit() == C
-    assert ids(stage) == 1 and type(stage.messages()[-1]) is CommitRequest
+def test_one_phase_rejected_falls_back_with_the_same_txn_id():
+    harness, commit = one_range(OnePhaseRejected(), Committed(COMMIT_TS))
+    assert commit() == COMMIT_TS
+    assert count_txn_ids(harness) == 1 and type(harness.messages()[-1]) is CommitRequest
 
 
-def test_above_with_an_open_copy_goes_on_behind_a_bar_with_another_id():
-    stage, commit = one_range(None, OnePhaseRejected(), RolledBack(), Committed(C))
-    assert commit() == C
-    assert ids(stage) == 2 and stage.messages(RollbackKey)[0].txn_id == stage.messages(OnePhaseCommit)[0].txn_id
-    stage, commit = one_range(None, OnePhaseRejected(), RollbackRefused(C))
-    assert commit() == C and not stage.messages(CommitRequest)
-
-
-# -- M4 ------------------------------------------------------------------------------------------------------------
-
-
-def test_a_write_whose_range_was_split_is_asked_for_under_a_newer_span_version():
-    stage, commit = one_range(None, EpochNotMatch((LEFT, RIGHT)), QueryIntentResponse(C, False), keys=(A, B))
-    assert commit() == C
-    asked = stage.sent[-1]
-    assert type(asked.message) is QueryIntent and asked.range_version == 2 and asked.message.key == A
-
-
-def test_a_write_that_is_not_there_goes_on_over_ranges_with_the_same_id():
-    stage, commit = one_range(
-        None, EpochNotMatch((LEFT, RIGHT)), QueryIntentResponse(0, False), Committed(C), keys=(A, B)
+def test_ambiguous_one_phase_rejected_rolls_back_and_changes_txn_id():
+    harness, commit = one_range(None, OnePhaseRejected(), RolledBack(), Committed(COMMIT_TS))
+    assert commit() == COMMIT_TS
+    assert (
+        count_txn_ids(harness) == 2
+        and harness.messages(RollbackKey)[0].txn_id == harness.messages(OnePhaseCommit)[0].txn_id
     )
-    assert commit() == C
-    assert [type(each) for each in stage.messages()][-2:] == [QueryIntent, CommitRequest] and ids(stage) == 1
+    harness, commit = one_range(None, OnePhaseRejected(), RollbackRefused(COMMIT_TS))
+    assert commit() == COMMIT_TS and not harness.messages(CommitRequest)
 
 
-def test_a_question_of_m4_waits_for_a_newer_span_version_than_every_write_had():
-    stage, commit = one_range(None, EpochNotMatch(()), QueryIntentResponse(C, False), keys=(A, B))
+# -- Range changes during a one-phase commit (rule M4) ---------------------------------------------------------------
 
-    def answer(send, scripted=stage.responder):
-        if len([each for each in stage.sent if type(each.message) is GetRoutes]) == 3:
-            stage.catalog = [LEFT, RIGHT]
+
+def test_ambiguous_commit_is_queried_after_a_split():
+    harness, commit = one_range(None, EpochNotMatch((LEFT, RIGHT)), QueryIntentResponse(COMMIT_TS, False), keys=(A, B))
+    assert commit() == COMMIT_TS
+    query = harness.sent[-1]
+    assert type(query.message) is QueryIntent and query.range_version == 2 and query.message.key == A
+
+
+def test_unapplied_commit_falls_back_to_two_phase_after_a_split():
+    harness, commit = one_range(
+        None, EpochNotMatch((LEFT, RIGHT)), QueryIntentResponse(0, False), Committed(COMMIT_TS), keys=(A, B)
+    )
+    assert commit() == COMMIT_TS
+    assert [type(each) for each in harness.messages()][-2:] == [QueryIntent, CommitRequest] and count_txn_ids(
+        harness
+    ) == 1
+
+
+def test_m4_query_waits_for_a_newer_range_version():
+    harness, commit = one_range(None, EpochNotMatch(()), QueryIntentResponse(COMMIT_TS, False), keys=(A, B))
+
+    def respond(send, scripted=harness.responder):
+        if len([each for each in harness.sent if type(each.message) is GetRoutes]) == 3:
+            harness.catalog = [LEFT, RIGHT]
         return scripted(send)
 
-    stage.responder = answer
-    assert commit() == C
-    assert stage.sent[-1].range_version == 2
+    harness.responder = respond
+    assert commit() == COMMIT_TS
+    assert harness.sent[-1].range_version == 2
 
 
-def test_a_write_that_nobody_can_tell_of_is_unknown():
+def test_failed_query_after_a_split_raises_outcome_unknown():
     _, commit = one_range(None, EpochNotMatch((LEFT, RIGHT)), *[None] * 20, keys=(A, B), seconds=5.0)
     with pytest.raises(OutcomeUnknown):
         commit()
@@ -198,229 +212,239 @@ def test_a_write_that_nobody_can_tell_of_is_unknown():
         commit()
 
 
-def test_a_write_whose_copies_were_all_refused_begins_anew_after_a_split():
-    stage, commit = one_range(EpochNotMatch((LEFT, RIGHT)), Committed(C), keys=(A, B))
-    assert commit() == C
-    assert [type(each) for each in stage.messages()] == [OnePhaseCommit, OnePhaseCommit] and stage.sent[
+def test_definitely_rejected_commit_restarts_after_a_split():
+    harness, commit = one_range(EpochNotMatch((LEFT, RIGHT)), Committed(COMMIT_TS), keys=(A, B))
+    assert commit() == COMMIT_TS
+    assert [type(each) for each in harness.messages()] == [OnePhaseCommit, OnePhaseCommit] and harness.sent[
         -1
     ].range_version == 2
-    stage, commit = one_range(EpochNotMatch((LEFT, RIGHT)), Committed(C), keys=(A, Z))
-    assert commit() == C
-    assert [type(each) for each in stage.messages()] == [OnePhaseCommit, CommitRequest] and ids(stage) == 1
+    harness, commit = one_range(EpochNotMatch((LEFT, RIGHT)), Committed(COMMIT_TS), keys=(A, Z))
+    assert commit() == COMMIT_TS
+    assert [type(each) for each in harness.messages()] == [OnePhaseCommit, CommitRequest] and count_txn_ids(
+        harness
+    ) == 1
 
 
-# -- several ranges ------------------------------------------------------------------------------------------------
+# -- Two-phase commit ------------------------------------------------------------------------------------------------
 
 
-def several(*replies, seconds: float = 10.0):
-    stage = RouterHarness(scripted_responder(*replies), LEFT, RIGHT)
-    stage.range_cache.set_leader(1, 2)
-    return stage, lambda: committed(stage, load(A, Z, reads=(B,)), seconds)
+def two_ranges(*replies, seconds: float = 10.0):
+    harness = RouterHarness(scripted_responder(*replies), LEFT, RIGHT)
+    harness.range_cache.set_leader(1, 2)
+    return harness, lambda: run_commit(harness, commit_set(A, Z, reads=(B,)), seconds)
 
 
-def test_several_ranges_are_handed_to_the_node_that_leads_the_primarys():
-    stage, commit = several(Committed(C))
-    assert commit() == C
-    (sent,) = stage.sent
-    order = sent.message
-    assert (sent.node, order.chunk_count, order.reads, [key for key, _ in order.writes]) == (2, 0, (B,), [A, Z])
-    assert 0 < order.timeout < 10.0
+def test_leader_of_the_primary_range_coordinates_the_commit():
+    harness, commit = two_ranges(Committed(COMMIT_TS))
+    assert commit() == COMMIT_TS
+    (sent,) = harness.sent
+    request = sent.message
+    assert (sent.node, request.chunk_count, request.reads, [key for key, _ in request.writes]) == (2, 0, (B,), [A, Z])
+    assert 0 < request.timeout < 10.0
 
 
 @pytest.mark.parametrize(
-    ("reply", "why"),
+    ("reply", "reason"),
     [
-        (ReadConflict(A), "was changed outside"),
-        (TxnAborted(), "not done in its time, or"),
-        (StartTsTooOld(0), "still kept"),
+        (ReadConflict(A), "was changed by another transaction"),
+        (TxnAborted(), "timed out or was blocking another transaction"),
+        (StartTsTooOld(0), "predates the retention period"),
     ],
 )
-def test_what_the_coordinator_tells_is_told(reply, why):
-    _, commit = several(reply)
-    with pytest.raises(Aborted, match=why):
+def test_abort_reason_from_the_coordinator_is_reported(reply, reason):
+    _, commit = two_ranges(reply)
+    with pytest.raises(Aborted, match=reason):
         commit()
 
 
-def test_what_was_not_begun_is_handed_out_again():
-    stage, commit = several(Busy(), Refused("no"), NotLeader(0, 0), Committed(C))
-    assert commit() == C
-    assert ids(stage) == 1
+def test_commit_that_was_not_started_is_resent():
+    harness, commit = two_ranges(Busy(), Refused("no"), NotLeader(0, 0), Committed(COMMIT_TS))
+    assert commit() == COMMIT_TS
+    assert count_txn_ids(harness) == 1
 
 
-@pytest.mark.parametrize("part_bytes", [40, module.CHUNK_BYTES_MAX])
-def test_who_takes_neither_a_commit_nor_a_part_of_it_is_not_asked_for_ever(monkeypatch, part_bytes):
-    """The node of the first voter is dead, and who only writes hears of no other leader."""
-    monkeypatch.setattr(module, "CHUNK_BYTES_MAX", part_bytes)
-    taken = {CommitChunk: Done(), CommitRequest: Committed(C)}
-    stage = RouterHarness(
-        lambda send: NotLeader(0, 0) if send.node == 1 else taken.get(type(send.message)), LEFT, RIGHT
+@pytest.mark.parametrize("chunk_bytes", [40, committer_module.CHUNK_BYTES_MAX])
+def test_unreachable_coordinator_is_replaced_for_commits_and_chunks(monkeypatch, chunk_bytes):
+    """The first voter's node is dead, and a client that only writes never learns of another leader."""
+    monkeypatch.setattr(committer_module, "CHUNK_BYTES_MAX", chunk_bytes)
+    replies = {CommitChunk: Done(), CommitRequest: Committed(COMMIT_TS)}
+    harness = RouterHarness(
+        lambda send: NotLeader(0, 0) if send.node == 1 else replies.get(type(send.message)), LEFT, RIGHT
     )
-    assert committed(stage, load(A, B, Z, b"\x10zz")) == C
-    assert len({send.node for send in stage.sent}) == 2
+    assert run_commit(harness, commit_set(A, B, Z, b"\x10zz")) == COMMIT_TS
+    assert len({send.node for send in harness.sent}) == 2
 
 
-def test_nobody_who_takes_it_is_unavailable():
-    stage = RouterHarness(lambda send: Busy() if type(send.message) is CommitRequest else None, LEFT, RIGHT)
+def test_commit_that_no_node_accepts_raises_unavailable():
+    harness = RouterHarness(lambda send: Busy() if type(send.message) is CommitRequest else None, LEFT, RIGHT)
     with pytest.raises(Unavailable):
-        committed(stage, load(A, Z), 1.0)
+        run_commit(harness, commit_set(A, Z), 1.0)
 
 
 @pytest.mark.parametrize("reply", [None, AmbiguousCommit()])
-def test_a_silent_coordinator_is_never_replaced_but_the_fate_is_asked(reply):
-    stage, commit = several(reply, TxnStatusResponse(C, None))
-    assert commit() == C
-    assert [type(each) for each in stage.messages()] == [CommitRequest, CheckTxnStatus]
-    stage, commit = several(reply, TxnStatusResponse(0, None))
+def test_ambiguous_commit_checks_txn_status_instead_of_resending(reply):
+    harness, commit = two_ranges(reply, TxnStatusResponse(COMMIT_TS, None))
+    assert commit() == COMMIT_TS
+    assert [type(each) for each in harness.messages()] == [CommitRequest, CheckTxnStatus]
+    harness, commit = two_ranges(reply, TxnStatusResponse(0, None))
     with pytest.raises(Aborted):
         commit()
-    stage, commit = several(reply, *[None] * 30)
+    harness, commit = two_ranges(reply, *[None] * 30)
     with pytest.raises(OutcomeUnknown):
         commit()
-    assert len(stage.messages(CommitRequest)) == 1
-    assert stage.coroutines.now < 12.0
+    assert len(harness.messages(CommitRequest)) == 1
+    assert harness.coroutines.now < 12.0
 
 
-def test_the_fate_is_not_asked_of_a_coordinator_that_stands_still():
-    stage = RouterHarness(lambda send: None if send.node == 2 else TxnStatusResponse(0, None), LEFT, RIGHT)
-    stage.range_cache.set_leader(1, 2)
+def test_txn_status_lookup_avoids_a_stalled_coordinator():
+    harness = RouterHarness(lambda send: None if send.node == 2 else TxnStatusResponse(0, None), LEFT, RIGHT)
+    harness.range_cache.set_leader(1, 2)
     with pytest.raises(Aborted):
-        committed(stage, load(A, Z))
-    assert stage.coroutines.now < OPERATION_TIMEOUT_SECONDS / 2, "there is time left for another try"
+        run_commit(harness, commit_set(A, Z))
+    assert harness.coroutines.now < OPERATION_TIMEOUT_SECONDS / 2, "there must be time left for a retry"
 
 
-def test_a_coordinator_is_not_disturbed_before_many_keys_can_be_written():
-    stage, commit = one_range(
-        Committed(C), keys=tuple(b"\x10%05d" % number for number in range(ONE_PHASE_KEYS_MAX + 1))
+def test_large_commit_waits_longer_before_probing_the_coordinator():
+    harness, commit = one_range(
+        Committed(COMMIT_TS), keys=tuple(b"\x10%05d" % number for number in range(ONE_PHASE_KEYS_MAX + 1))
     )
-    assert commit() == C
-    assert stage.sent[0].timeout > 5.0
+    assert commit() == COMMIT_TS
+    assert harness.sent[0].timeout > 5.0
 
 
-def test_a_coordinator_that_is_slow_but_alive_is_given_its_time():
-    def answer(send):
+def test_slow_but_live_coordinator_is_allowed_to_finish():
+    def respond(send):
         if type(send.message) is not CheckTxnStatus:
             return RolledBack() if type(send.message) is RollbackKey else None
-        stage.coroutines.now += send.message.wait_seconds
-        return TxnStatusResponse(C if stage.coroutines.now >= 8.0 else None, None)
+        harness.coroutines.now += send.message.wait_seconds
+        return TxnStatusResponse(COMMIT_TS if harness.coroutines.now >= 8.0 else None, None)
 
-    stage = RouterHarness(answer, LEFT, RIGHT)
-    stage.range_cache.set_leader(1, 2)
-    committing = TxnCommitter(stage.router, TxnIdGenerator(lambda: 0.5))
+    harness = RouterHarness(respond, LEFT, RIGHT)
+    harness.range_cache.set_leader(1, 2)
+    committer = TxnCommitter(harness.router, TxnIdGenerator(lambda: 0.5))
     for _ in range(2):
-        assert stage.run(committing.commit(load(A, Z), 10.0)) == C
-    assert {send.node for send in stage.sent if type(send.message) is CommitRequest} == {2} and not stage.messages(
+        assert harness.run(committer.commit(commit_set(A, Z), 10.0)) == COMMIT_TS
+    assert {send.node for send in harness.sent if type(send.message) is CommitRequest} == {2} and not harness.messages(
         RollbackKey
     )
 
 
-def test_who_came_to_no_end_in_time_does_not_coordinate_for_a_while():
-    def answer(send):
+def test_coordinator_that_timed_out_is_temporarily_avoided():
+    def respond(send):
         if type(send.message) is not CommitRequest:
             return None
         if send.node != 1:
-            return Committed(C)
-        stage.coroutines.now += TXN_LIVENESS_SECONDS
+            return Committed(COMMIT_TS)
+        harness.coroutines.now += TXN_LIVENESS_SECONDS
         return TxnAborted()
 
-    stage = RouterHarness(answer, LEFT, RIGHT)
-    committing = TxnCommitter(stage.router, TxnIdGenerator(lambda: 0.5))
+    harness = RouterHarness(respond, LEFT, RIGHT)
+    committer = TxnCommitter(harness.router, TxnIdGenerator(lambda: 0.5))
     for _ in range(2):
         with pytest.raises(Aborted):
-            stage.run(committing.commit(load(A, Z), 10.0))
-        assert stage.run(committing.commit(load(A, Z), 10.0)) == C
-        stage.coroutines.now += AVOID_COORDINATOR_SECONDS
+            harness.run(committer.commit(commit_set(A, Z), 10.0))
+        assert harness.run(committer.commit(commit_set(A, Z), 10.0)) == COMMIT_TS
+        harness.coroutines.now += AVOID_COORDINATOR_SECONDS
 
 
-def test_who_is_lost_does_not_coordinate_in_place_of_who_is_spared():
-    """The dead stay in a range's descriptor, and the link to them is lost at once."""
+def test_dead_node_does_not_replace_an_avoided_coordinator():
+    """A dead node stays in the range descriptor, and a connection to it fails immediately."""
     dead = 1
 
-    def answer(send):
+    def respond(send):
         if type(send.message) is not CommitRequest:
             return TxnStatusResponse(0, None)
         if send.node == dead:
-            return stage.coroutines.on_disconnect(dead)
+            return harness.coroutines.on_disconnect(dead)
         if send.node == 3:
-            return Committed(C)
-        stage.coroutines.now += TXN_LIVENESS_SECONDS
+            return Committed(COMMIT_TS)
+        harness.coroutines.now += TXN_LIVENESS_SECONDS
         return TxnAborted()
 
-    stage = RouterHarness(answer, LEFT, RIGHT)
-    stage.range_cache.set_leader(1, 2)
-    committing = TxnCommitter(stage.router, TxnIdGenerator(lambda: 0.5))
+    harness = RouterHarness(respond, LEFT, RIGHT)
+    harness.range_cache.set_leader(1, 2)
+    committer = TxnCommitter(harness.router, TxnIdGenerator(lambda: 0.5))
     for _ in range(2):
         with pytest.raises(Aborted):
-            stage.run(committing.commit(load(A, Z), 10.0))
-        stage.range_cache.set_leader(1, 2)
-    assert stage.run(committing.commit(load(A, Z), 10.0)) == C
+            harness.run(committer.commit(commit_set(A, Z), 10.0))
+        harness.range_cache.set_leader(1, 2)
+    assert harness.run(committer.commit(commit_set(A, Z), 10.0)) == COMMIT_TS
 
 
-def test_who_is_out_of_reach_is_not_asked_to_coordinate_again():
-    def answer(send):
+def test_unreachable_node_is_not_chosen_as_coordinator_again():
+    def respond(send):
         if type(send.message) is not CommitRequest:
             return None
-        return NotLeader(0, 0) if send.node == 1 else Committed(C)
+        return NotLeader(0, 0) if send.node == 1 else Committed(COMMIT_TS)
 
-    stage = RouterHarness(answer, LEFT, RIGHT)
-    committing = TxnCommitter(stage.router, TxnIdGenerator(lambda: 0.5))
+    harness = RouterHarness(respond, LEFT, RIGHT)
+    committer = TxnCommitter(harness.router, TxnIdGenerator(lambda: 0.5))
     for _ in range(2):
-        stage.range_cache.set_leader(1, 1)
-        assert stage.run(committing.commit(load(A, Z), 10.0)) == C
-    assert [each.node for each in stage.sent if type(each.message) is CommitRequest].count(1) == 1
+        harness.range_cache.set_leader(1, 1)
+        assert harness.run(committer.commit(commit_set(A, Z), 10.0)) == COMMIT_TS
+    assert [each.node for each in harness.sent if type(each.message) is CommitRequest].count(1) == 1
 
 
-def test_a_long_deadline_is_the_callers_and_not_the_coordinators():
-    stage, commit = several(Committed(C), seconds=600.0)
-    assert commit() == C
-    assert stage.messages()[0].timeout <= 10.0
+def test_coordinator_timeout_is_capped_despite_a_long_deadline():
+    harness, commit = two_ranges(Committed(COMMIT_TS), seconds=600.0)
+    assert commit() == COMMIT_TS
+    assert harness.messages()[0].timeout <= 10.0
 
 
-# -- pieces --------------------------------------------------------------------------------------------------------
+# -- Chunks ----------------------------------------------------------------------------------------------------------
 
 
-def test_a_large_load_goes_ahead_in_parts(monkeypatch):
-    monkeypatch.setattr(module, "ONE_PHASE_BYTES_MAX", 50)
-    monkeypatch.setattr(module, "CHUNK_BYTES_MAX", 60)
+def test_large_commit_is_sent_in_chunks(monkeypatch):
+    monkeypatch.setattr(committer_module, "ONE_PHASE_BYTES_MAX", 50)
+    monkeypatch.setattr(committer_module, "CHUNK_BYTES_MAX", 60)
     keys = tuple(b"\x10%02d" % number for number in range(10))
-    stage = RouterHarness(lambda send: {CommitChunk: Done(), CommitRequest: Committed(C)}.get(type(send.message)))
-    assert committed(stage, load(*keys, reads=(A, B))) == C
-    *parts, order = stage.messages()
-    assert [each.index for each in parts] == list(range(order.chunk_count)) and order.chunk_count > 2
-    assert tuple(key for each in (*parts, order) for key, _ in each.writes) == keys
-    assert tuple(key for each in (*parts, order) for key in each.reads) == (A, B)
-    assert 10.0 < order.timeout < COMMIT_SECONDS_MAX, "what is large may take longer"
+    harness = RouterHarness(
+        lambda send: {CommitChunk: Done(), CommitRequest: Committed(COMMIT_TS)}.get(type(send.message))
+    )
+    assert run_commit(harness, commit_set(*keys, reads=(A, B))) == COMMIT_TS
+    *chunks, request = harness.messages()
+    assert [each.index for each in chunks] == list(range(request.chunk_count)) and request.chunk_count > 2
+    assert tuple(key for each in (*chunks, request) for key, _ in each.writes) == keys
+    assert tuple(key for each in (*chunks, request) for key in each.reads) == (A, B)
+    assert 10.0 < request.timeout < COMMIT_SECONDS_MAX, "a large commit gets a longer timeout"
 
 
-def test_the_largest_commit_has_a_deadline_that_its_message_may_name():
+def test_timeout_of_the_largest_commit_is_within_the_protocol_limit():
     longest = (
-        OPERATION_TIMEOUT_SECONDS + module.LARGE_COMMIT_EXTRA_SECONDS + (CHUNKS_MAX + 1) * module.CHUNK_EXTRA_SECONDS
+        OPERATION_TIMEOUT_SECONDS
+        + committer_module.LARGE_COMMIT_EXTRA_SECONDS
+        + (CHUNKS_MAX + 1) * committer_module.CHUNK_EXTRA_SECONDS
     )
     assert longest <= COMMIT_SECONDS_MAX
 
 
-def test_parts_that_are_not_taken_are_sent_again(monkeypatch):
-    monkeypatch.setattr(module, "ONE_PHASE_BYTES_MAX", 50)
-    monkeypatch.setattr(module, "CHUNK_BYTES_MAX", 40)
-    stage, commit = one_range(Done(), Busy(), Done(), Done(), Committed(C), keys=(A, B, Z, b"\x10zz", b"\x10zzz"))
-    assert commit() == C
-    assert [each.index for each in stage.messages(CommitChunk)] == [0, 1, 0, 1]
-    assert len({each.node for each in stage.sent}) == 1, "whoever has too much to do is not silent"
-    assert len(stage.messages(CommitRequest)) == 1
+def test_chunks_are_resent_after_a_busy_reply(monkeypatch):
+    monkeypatch.setattr(committer_module, "ONE_PHASE_BYTES_MAX", 50)
+    monkeypatch.setattr(committer_module, "CHUNK_BYTES_MAX", 40)
+    harness, commit = one_range(
+        Done(), Busy(), Done(), Done(), Committed(COMMIT_TS), keys=(A, B, Z, b"\x10zz", b"\x10zzz")
+    )
+    assert commit() == COMMIT_TS
+    assert [each.index for each in harness.messages(CommitChunk)] == [0, 1, 0, 1]
+    assert len({each.node for each in harness.sent}) == 1, "a busy node is responsive, so it remains the coordinator"
+    assert len(harness.messages(CommitRequest)) == 1
 
 
-def test_a_single_value_is_a_piece_however_large():
-    what = CommitSet(S, S, (), (), ((A, b"x" * (CHUNK_BYTES_MAX // 2)), (B, b"x" * CHUNK_BYTES_MAX), (Z, b"")))
-    assert [len(writes) for _, _, writes in split_into_chunks(what)] == [1, 1, 1]
+def test_oversized_value_gets_its_own_chunk():
+    to_commit = CommitSet(
+        START_TS, START_TS, (), (), ((A, b"x" * (CHUNK_BYTES_MAX // 2)), (B, b"x" * CHUNK_BYTES_MAX), (Z, b""))
+    )
+    assert [len(writes) for _, _, writes in split_into_chunks(to_commit)] == [1, 1, 1]
 
 
-def test_spans_that_touch_are_one():
+def test_adjacent_and_overlapping_spans_are_coalesced():
     assert coalesce_spans([(b"c", b"d"), (b"a", b"b"), (b"b", b"bb"), (b"a", b"aa")]) == ((b"a", b"bb"), (b"c", b"d"))
     many = [(bytes([number, 1]), bytes([number, 2])) for number in range(9)]
-    joined = coalesce_spans(many, 4)
-    assert len(joined) <= 4
-    assert all(any(a <= start and end <= b for a, b in joined) for start, end in many)
+    coalesced = coalesce_spans(many, 4)
+    assert len(coalesced) <= 4
+    assert all(any(a <= start and end <= b for a, b in coalesced) for start, end in many)
 
 
-def test_names_differ():
+def test_txn_ids_are_unique():
     one, other = TxnIdGenerator(lambda: 0.1), TxnIdGenerator(lambda: 0.2)
     assert len({one.next(), one.next(), other.next()}) == 3 and len(one.next()) == 16

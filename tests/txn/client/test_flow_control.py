@@ -1,4 +1,4 @@
-"""A client's flow control and its way around a silent node."""
+"""A client's flow control, and how it bypasses an unresponsive node."""
 
 from typing import Any
 
@@ -20,32 +20,32 @@ from argosy.txn.client.flow_control import (
     WINDOW_REQUESTS_MAX,
 )
 from argosy.txn.requests.put import Put
-from tests.txn.client.test_client import QUESTION, Played, reply
+from tests.txn.client.test_client import READ, ClientHarness, reply
 
 MIB = 1 << 20
 
 
-class Caller(Played):
-    """A client with a link to node 1. `results` maps the number of a request to its reply."""
+class Caller(ClientHarness):
+    """A client that is connected to node 1. `results` maps the number of a request to its reply."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.up(1, 11)
+        self.connect(1, 11)
         self.results: dict[int, Any] = {}
-        self.flows: list[Coro[Any]] = []
+        self.tasks: list[Coro[Any]] = []
 
-    def submit(self, count: int, message: Any = QUESTION, seconds: float = 0.8) -> list[int]:
-        """Start requests to node 1, and return the copies that leave at once."""
+    def submit(self, count: int, message: Any = READ, seconds: float = 0.8) -> list[int]:
+        """Start requests to node 1, and return the ids of those that are sent immediately."""
         for _ in range(count):
-            self.flows.append(self._request(len(self.flows) + 1, message, seconds))
-            self.client.start_task(self.flows[-1])
+            self.tasks.append(self._request(len(self.tasks) + 1, message, seconds))
+            self.client.start_task(self.tasks[-1])
         return sent(self.step())
 
     def _request(self, number: int, message: Any, seconds: float) -> Coro[None]:
         self.results[number] = yield Send(1, 4, 2, message, seconds)
 
     def answer(self, served: list[int], rejected: list[int], after: float = 0.0) -> list[int]:
-        rows = [(copy, Done()) for copy in served] + [(copy, OVERLOADED) for copy in rejected]
+        rows = [(request_id, Done()) for request_id in served] + [(request_id, OVERLOADED) for request_id in rejected]
         return sent(self.step(reply(11, *rows), after=after))
 
 
@@ -59,14 +59,14 @@ def test_requests_beyond_the_window_wait_for_replies() -> None:
     assert caller.answer([1, 2], []) == [WINDOW_REQUESTS_MAX + 1, WINDOW_REQUESTS_MAX + 2]
 
 
-def test_large_requests_are_limited_by_bytes_and_travel_in_frames_of_their_own() -> None:
+def test_large_requests_are_limited_by_bytes_and_framed_separately() -> None:
     caller = Caller()
-    caller.ask(*[1] * 100, question=Put(bytes(16), 0, b"\x10k", bytes(MIB)))
+    caller.send(*[1] * 100, message=Put(bytes(16), 0, b"\x10k", bytes(MIB)))
     assert MIB > FRAME_BYTES
     assert [len(rows) for _, _, rows in caller.step().sends] == [1] * (WINDOW_BYTES_MAX // MIB)
 
 
-def test_a_burst_completes_with_few_repeats_against_a_node_that_takes_eight_at_a_time() -> None:
+def test_burst_against_a_slow_node_needs_few_retransmissions() -> None:
     caller = Caller()
     pending, transmissions = caller.submit(1000), 0
     while len(caller.results) < 1000:
@@ -76,7 +76,7 @@ def test_a_burst_completes_with_few_repeats_against_a_node_that_takes_eight_at_a
     assert transmissions < 2200
 
 
-def test_a_node_that_takes_nothing_is_asked_rarely_and_the_callers_get_a_definite_reply() -> None:
+def test_overloaded_node_is_probed_rarely_and_callers_get_overloaded() -> None:
     caller = Caller()
     pending, transmissions = caller.submit(1000), 0
     while not caller.results:
@@ -87,15 +87,15 @@ def test_a_node_that_takes_nothing_is_asked_rarely_and_the_callers_get_a_definit
     assert set(caller.results.values()) == {OVERLOADED}
 
 
-def test_the_requests_of_a_returned_frame_are_sent_again() -> None:
+def test_requests_of_a_returned_frame_are_resent() -> None:
     caller = Caller()
-    caller.ask(1, 1)
+    caller.send(1, 1)
     ((_, _, rows),) = caller.step().sends
     assert not sent(caller.step(Frame(11, FrameKind.RETURNED, encode(rows))))
-    assert sent(caller.step(after=4 * GROW_SECONDS)) == [1, 2] and not caller.told
+    assert sent(caller.step(after=4 * GROW_SECONDS)) == [1, 2] and not caller.outcomes
 
 
-def test_the_timeout_of_a_queued_request_starts_when_it_leaves_and_frees_its_slot() -> None:
+def test_timeout_starts_at_send_and_frees_the_window_slot() -> None:
     caller = Caller()
     caller.submit(WINDOW_REQUESTS_MAX + 1)
     assert sent(caller.step(after=0.8)) == [WINDOW_REQUESTS_MAX + 1]
@@ -105,51 +105,52 @@ def test_the_timeout_of_a_queued_request_starts_when_it_leaves_and_frees_its_slo
     assert caller.results[WINDOW_REQUESTS_MAX + 1] is None
 
 
-def test_a_standing_queue_serves_the_newest_request_and_skips_cancelled_ones() -> None:
+def test_standing_queue_is_lifo_and_skips_cancelled_requests() -> None:
     caller = Caller()
     caller.submit(WINDOW_REQUESTS_MAX + 10, seconds=5.0)
-    caller.flows[-1].close()
+    caller.tasks[-1].close()
     assert caller.answer([1], [], after=LIFO_AFTER_SECONDS + 0.01) == [WINDOW_REQUESTS_MAX + 9]
 
 
-def test_a_queued_request_survives_the_loss_of_its_link() -> None:
+def test_queued_request_survives_a_lost_connection() -> None:
     caller = Caller()
-    caller.up(2, 12)
+    caller.connect(2, 12)
     caller.answer([], caller.submit(1))
-    ((link, _, ((_, _, _, body),)),) = caller.step(Disconnected(11, 1), after=3 * GROW_SECONDS).sends
-    assert (link, type(decode(body)), caller.results) == (12, ProxyRequest, {})
+    ((conn_id, _, ((_, _, _, body),)),) = caller.step(Disconnected(11, 1), after=3 * GROW_SECONDS).sends
+    assert (conn_id, type(decode(body)), caller.results) == (12, ProxyRequest, {})
 
 
-def links_of_requests(effects: Effects) -> list[int]:
-    return [link for link, kind, _ in effects.sends if kind == FrameKind.REQUESTS]
+def request_conn_ids(effects: Effects) -> list[int]:
+    return [conn_id for conn_id, kind, _ in effects.sends if kind == FrameKind.REQUESTS]
 
 
-def test_a_silent_node_is_bypassed_until_it_answers_again() -> None:
+def test_suspect_node_is_bypassed_until_it_responds() -> None:
     caller = Caller()
-    caller.up(2, 12)
+    caller.connect(2, 12)
     caller.submit(1, seconds=60.0)
-    caller.step(Frame(11, FrameKind.HEARTBEAT, ALIVE))  # The request is still in flight, so the link stays watched.
+    # The request is still in flight, so the connection stays monitored.
+    caller.step(Frame(11, FrameKind.HEARTBEAT, ALIVE))
     for _ in range(SUSPECT_AFTER):
         caller.step(after=HEARTBEAT_INTERVAL_SECONDS + 1e-6)
-    caller.ask(1)
-    assert links_of_requests(caller.step()) == [12]
-    caller.ask(1)
-    assert links_of_requests(caller.step(Frame(11, FrameKind.HEARTBEAT, ALIVE))) == [11]
+    caller.send(1)
+    assert request_conn_ids(caller.step()) == [12]
+    caller.send(1)
+    assert request_conn_ids(caller.step(Frame(11, FrameKind.HEARTBEAT, ALIVE))) == [11]
     assert not caller.results, "the node may only have been paused, so its first request has not failed"
 
 
-def test_a_client_that_was_idle_for_long_suspects_nobody() -> None:
+def test_long_idle_period_does_not_make_nodes_suspect() -> None:
     caller = Caller()
-    caller.up(2, 12)
+    caller.connect(2, 12)
     caller.submit(1, seconds=0.01)
-    caller.ask(1)
-    assert links_of_requests(caller.step(after=3600.0))[-1] == 11
+    caller.send(1)
+    assert request_conn_ids(caller.step(after=3600.0))[-1] == 11
 
 
 @pytest.mark.parametrize(
     "progress", [PartialFrame(11), Frame(11, FrameKind.HEARTBEAT, RECEIVING)], ids=["reply", "request"]
 )
-def test_a_large_frame_on_a_slow_link_is_waited_for(progress: Any) -> None:
+def test_large_frame_in_progress_does_not_time_out(progress: Any) -> None:
     caller = Caller()
     caller.submit(1)
     for _ in range(30):
@@ -160,8 +161,8 @@ def test_a_large_frame_on_a_slow_link_is_waited_for(progress: Any) -> None:
 
 def test_requests_do_not_wait_for_a_dial_that_hangs() -> None:
     caller = Caller()
-    caller.ask(2)
+    caller.send(2)
     assert caller.step().dials == [(2, "two")]
     assert caller.client.wake_at == DIAL_SLOW_SECONDS
-    assert links_of_requests(caller.step(after=DIAL_SLOW_SECONDS)) == [11]
-    assert not caller.up(2, 12).sends, "the request must not be sent a second time"
+    assert request_conn_ids(caller.step(after=DIAL_SLOW_SECONDS)) == [11]
+    assert not caller.connect(2, 12).sends, "the request must not be sent a second time"

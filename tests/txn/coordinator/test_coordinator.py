@@ -1,4 +1,4 @@
-"""C3 to C6 and F1 to F3 at the coordinator: what it sends, when it tells, what it does behind the caller's back."""
+"""The coordinator's requests, replies and background cleanup (rules C3 to C6 and F1 to F3)."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Request
 from argosy.ranges.base.messages import EpochNotMatch, Intent
 from argosy.ranges.routing.batching import FIRST_BATCH_DELAY_SECONDS, KEYS_IN_FLIGHT
-from argosy.txn.coordinator import coordinator as module
+from argosy.txn.coordinator import coordinator
 from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.coordinator.intent_resolver import QUERY_INTENT_CONCURRENCY, IntentResolver
 from argosy.txn.protocol.commit_request import AmbiguousCommit, CommitRequest
@@ -29,14 +29,18 @@ from argosy.txn.requests.resolve import PutTxnRecord, ResolveIntents
 from argosy.txn.requests.write import Prewrite
 from tests.ranges.support.router_harness import RouterHarness, make_range
 
-S, C = 20 << 16, (20 << 16) + 7
+START_TS, COMMIT_TS = 20 << 16, (20 << 16) + 7
 A, B, Z = b"\x10a", b"\x10b", b"\x10z"
-NAME = b"n" * 16
-SIDES = (make_range(1, end=b"\x10m"), make_range(2, b"\x10m"))
+TXN_ID = b"n" * 16
+RANGES = (make_range(1, end=b"\x10m"), make_range(2, b"\x10m"))
 
 
-class Ranges:
-    """Answers by the class of a message and its first key; `None` for silence, a list for one reply after another."""
+class CoordinatorHarness:
+    """A coordinator with two fake ranges that reply by message class name.
+
+    A Prewrite whose first key is A or Z is looked up as PrewriteA or PrewriteZ, and a PutTxnRecord as CommitRecord or
+    AbortRecord. A reply may be None (no reply), a function of the Send, or a list of replies to use in order.
+    """
 
     leaders_known = True
 
@@ -45,21 +49,21 @@ class Ranges:
             "ResolveIntents": Done(),
             "Refresh": Done(),
             "CheckTxnStatus": TxnStatusResponse(None, None),
-            "VerdictC": TxnRecordResponse(C),
-            "Verdict0": TxnRecordResponse(0),
+            "CommitRecord": TxnRecordResponse(COMMIT_TS),
+            "AbortRecord": TxnRecordResponse(0),
             **replies,
         }
-        self.stage = RouterHarness(self.answer, *SIDES)
-        for each in SIDES if self.leaders_known else ():
-            self.stage.range_cache.set_leader(each.group_id, 1)
-        self.coordinator = TxnCoordinator(self.stage.router, IntentResolver(self.stage.router))
+        self.network = RouterHarness(self.respond, *RANGES)
+        for each in RANGES if self.leaders_known else ():
+            self.network.range_cache.set_leader(each.group_id, 1)
+        self.coordinator = TxnCoordinator(self.network.router, IntentResolver(self.network.router))
 
-    def answer(self, send):
+    def respond(self, send):
         message, name = send.message, type(send.message).__name__
         key = message.writes[0][0] if name == "Prewrite" else b""
         name += {A: "A", Z: "Z"}.get(key, "")
         if name == "PutTxnRecord":
-            name += "C" if message.commit_ts else "0"
+            name = "CommitRecord" if message.commit_ts else "AbortRecord"
         reply = self.replies.get(name)
         if isinstance(reply, list):
             reply = reply.pop(0)
@@ -68,125 +72,133 @@ class Ranges:
     def serve(self, message):
         service = self.coordinator.services()[type(message)]
         body = encode(message)
-        return self.stage.run(service(Request(1, 1, 0, 0, body, message, 0.0)))
+        return self.network.run(service(Request(1, 1, 0, 0, body, message, 0.0)))
 
-    def commit(self, reads=(), spans=(), keys=(A, Z), start: int = S, seconds: float = 8.0, name: bytes = NAME):
+    def commit(
+        self, reads=(), spans=(), keys=(A, Z), start_ts: int = START_TS, seconds: float = 8.0, txn_id: bytes = TXN_ID
+    ):
         return self.serve(
-            CommitRequest(name, start, start, seconds, 0, reads, spans, tuple((key, b"v") for key in keys))
+            CommitRequest(txn_id, start_ts, start_ts, seconds, 0, reads, spans, tuple((key, b"v") for key in keys))
         )
 
     def sent(self, kind):
-        return self.stage.messages(kind)
+        return self.network.messages(kind)
 
 
-def intents(first: int = S, second: int = C) -> dict[str, object]:
+def prewrite_replies(first: int = START_TS, second: int = COMMIT_TS) -> dict[str, object]:
     return {"PrewriteA": PrewriteResponse((first,)), "PrewriteZ": PrewriteResponse((second,))}
 
 
-@pytest.fixture(autouse=True, params=(True, False), ids=("leaders known", "leaders not known"))
+@pytest.fixture(autouse=True, params=(True, False), ids=("leaders known", "leaders unknown"))
 def leaders_known(request, monkeypatch):
-    """Where all are known, the first copies of a small attempt take a way of their own."""
-    monkeypatch.setattr(Ranges, "leaders_known", request.param)
+    """Run each test twice, because a small transaction's first prewrites take a fast path if all leaders are known."""
+    monkeypatch.setattr(CoordinatorHarness, "leaders_known", request.param)
 
 
-def test_c3_one_message_a_range_and_all_keys_on_the_primary_alone():
-    ranges = Ranges(PrewriteA=PrewriteResponse((S, S)), PrewriteZ=PrewriteResponse((C,)))
-    assert ranges.commit(reads=(B,), keys=(A, B, Z)) == Committed(C)
-    first, second = ranges.sent(Prewrite)
+def test_c3_one_prewrite_per_range_and_primary_lists_write_set():
+    harness = CoordinatorHarness(
+        PrewriteA=PrewriteResponse((START_TS, START_TS)), PrewriteZ=PrewriteResponse((COMMIT_TS,))
+    )
+    assert harness.commit(reads=(B,), keys=(A, B, Z)) == Committed(COMMIT_TS)
+    first, second = harness.sent(Prewrite)
     assert (first.write_keys, second.write_keys) == ((A, B, Z), ())
     assert (first.writes, second.writes) == (((A, b"v", False), (B, b"v", True)), ((Z, b"v", False),))
     assert first.primary == second.primary == A and first.reads_in_write_set and second.reads_in_write_set
 
 
-def test_c4_an_implicit_commit_is_told_before_it_is_settled_and_takes_no_verdict():
-    ranges = Ranges(**intents(), Settle=None)
-    assert ranges.commit() == Committed(C)
-    assert {each.write_keys for each in ranges.sent(ResolveIntents)} == {(Z,)}, (
-        "the primary is not settled before all others are"
+def test_c4_implicit_commit_replies_before_resolution_without_txn_record():
+    harness = CoordinatorHarness(**prewrite_replies(), ResolveIntents=None)
+    assert harness.commit() == Committed(COMMIT_TS)
+    assert {each.keys for each in harness.sent(ResolveIntents)} == {(Z,)}, (
+        "the primary must be resolved only after all other keys"
     )
-    ranges.replies["ResolveIntents"] = Done()
-    ranges.stage.run_until_idle()
-    assert ranges.sent(ResolveIntents)[-2:] == [
-        ResolveIntents((Z,), NAME, (C,), S),
-        ResolveIntents((A,), NAME, (C,), S),
+    harness.replies["ResolveIntents"] = Done()
+    harness.network.run_until_idle()
+    assert harness.sent(ResolveIntents)[-2:] == [
+        ResolveIntents((Z,), TXN_ID, (COMMIT_TS,), START_TS),
+        ResolveIntents((A,), TXN_ID, (COMMIT_TS,), START_TS),
     ]
-    assert not ranges.sent(PutTxnRecord)
+    assert not harness.sent(PutTxnRecord)
 
 
-def test_what_is_decided_meanwhile_is_settled_together():
-    ranges = Ranges(**intents(), Settle=None)
-    many = module.RESOLVE_WORKERS_MAX + 3
-    for place in range(many):
-        name = bytes([place]) * 16
-        assert ranges.commit(name=name) == Committed(C)
-    ranges.replies["ResolveIntents"] = Done()
-    ranges.stage.run_until_idle()
-    together = [each for each in ranges.sent(ResolveIntents) if len(each.write_keys) == 3]
-    assert [each.write_keys for each in together] == [(Z,) * 3, (A,) * 3]
-    assert together[0].txn_ids == b"".join(bytes([place]) * 16 for place in range(many - 3, many))
+def test_queued_transactions_are_resolved_in_one_batch():
+    harness = CoordinatorHarness(**prewrite_replies(), ResolveIntents=None)
+    count = coordinator.RESOLVE_WORKERS_MAX + 3
+    for index in range(count):
+        txn_id = bytes([index]) * 16
+        assert harness.commit(txn_id=txn_id) == Committed(COMMIT_TS)
+    harness.replies["ResolveIntents"] = Done()
+    harness.network.run_until_idle()
+    batched = [each for each in harness.sent(ResolveIntents) if len(each.keys) == 3]
+    assert [each.keys for each in batched] == [(Z,) * 3, (A,) * 3]
+    assert batched[0].txn_ids == b"".join(bytes([index]) * 16 for index in range(count - 3, count))
 
 
 @pytest.mark.parametrize(
     "refusal",
     [StartTsTooOld(0), EpochNotMatch((make_range(1, end=b"\x10m"), make_range(2, b"\x10m", range_version=2)))],
 )
-def test_one_that_is_refused_does_not_keep_others_from_being_settled(refusal):
-    ranges = Ranges(**intents(), Settle=None)
-    many = module.RESOLVE_WORKERS_MAX + 2
-    for place in range(many):
-        ranges.commit(name=bytes([place]) * 16, start=S - place)
-    ranges.replies["ResolveIntents"] = lambda send: refusal if len(send.message.write_keys) > 1 else Done()
-    ranges.stage.run_until_idle()
-    alone = {(each.write_keys[0], each.txn_ids) for each in ranges.sent(ResolveIntents) if len(each.write_keys) == 1}
-    assert alone == {(key, bytes([place]) * 16) for key in (A, Z) for place in range(many)}
+def test_rejected_resolution_batch_is_retried_per_transaction(refusal):
+    harness = CoordinatorHarness(**prewrite_replies(), ResolveIntents=None)
+    count = coordinator.RESOLVE_WORKERS_MAX + 2
+    for index in range(count):
+        harness.commit(txn_id=bytes([index]) * 16, start_ts=START_TS - index)
+    harness.replies["ResolveIntents"] = lambda send: refusal if len(send.message.keys) > 1 else Done()
+    harness.network.run_until_idle()
+    retried = {(each.keys[0], each.txn_ids) for each in harness.sent(ResolveIntents) if len(each.keys) == 1}
+    assert retried == {(key, bytes([index]) * 16) for key in (A, Z) for index in range(count)}
 
 
-def test_c4_at_its_start_an_attempt_is_implicit_wherever_it_read():
-    ranges = Ranges(**intents(S, S), VerdictC=TxnRecordResponse(S))
-    assert ranges.commit(reads=(B,)) == Committed(S)
-    assert not ranges.sent(Refresh)
+def test_c4_commit_at_start_ts_needs_no_refresh():
+    harness = CoordinatorHarness(**prewrite_replies(START_TS, START_TS), CommitRecord=TxnRecordResponse(START_TS))
+    assert harness.commit(reads=(B,)) == Committed(START_TS)
+    assert not harness.sent(Refresh)
 
 
-def test_c4_at_its_start_takes_a_verdict_where_a_copy_was_not_answered():
-    """Somebody may have aborted it between the two copies, and removed an intent that stood above S."""
-    ranges = Ranges(
-        PrewriteA=PrewriteResponse((S,)), PrewriteZ=[None, PrewriteResponse((S,))], VerdictC=TxnRecordResponse(0)
+def test_c4_ambiguous_prewrite_at_start_ts_needs_a_txn_record():
+    """A resolver may have aborted the transaction between the two attempts, and removed an intent above start_ts."""
+    harness = CoordinatorHarness(
+        PrewriteA=PrewriteResponse((START_TS,)),
+        PrewriteZ=[None, PrewriteResponse((START_TS,))],
+        CommitRecord=TxnRecordResponse(0),
     )
-    assert ranges.commit(reads=(B,)) == TxnAborted()
-    assert ranges.sent(PutTxnRecord) == [PutTxnRecord(A, NAME, S, S, True)]
+    assert harness.commit(reads=(B,)) == TxnAborted()
+    assert harness.sent(PutTxnRecord) == [PutTxnRecord(A, TXN_ID, START_TS, START_TS, True)]
 
 
-def test_c5_otherwise_v_outside_w_is_checked_and_the_verdict_is_the_commit():
-    ranges = Ranges(**intents())
-    assert ranges.commit(reads=(A, B), spans=((b"\x10c", b"\x10p"),)) == Committed(C)
-    assert {(each.reads, each.spans) for each in ranges.sent(Refresh)} == {
+def test_c5_reads_are_refreshed_before_the_txn_record():
+    harness = CoordinatorHarness(**prewrite_replies())
+    assert harness.commit(reads=(A, B), spans=((b"\x10c", b"\x10p"),)) == Committed(COMMIT_TS)
+    assert {(each.reads, each.spans) for each in harness.sent(Refresh)} == {
         ((B,), ()),
         ((), ((b"\x10c", b"\x10m"),)),
         ((), ((b"\x10m", b"\x10p"),)),
     }
-    assert all(each.commit_ts == C for each in ranges.sent(Refresh))
-    kinds = [type(each) for each in ranges.stage.messages()]
-    assert kinds.index(PutTxnRecord) > max(place for place, kind in enumerate(kinds) if kind is Refresh)
-    assert ranges.sent(PutTxnRecord) == [PutTxnRecord(A, NAME, S, C, True)]
+    assert all(each.commit_ts == COMMIT_TS for each in harness.sent(Refresh))
+    kinds = [type(each) for each in harness.network.messages()]
+    assert kinds.index(PutTxnRecord) > max(index for index, kind in enumerate(kinds) if kind is Refresh)
+    assert harness.sent(PutTxnRecord) == [PutTxnRecord(A, TXN_ID, START_TS, COMMIT_TS, True)]
 
 
-def test_c5_a_long_span_is_checked_a_part_at_a_time():
-    ranges = Ranges(**intents(), Check=[RefreshResume(b"\x10d"), RefreshResume(b"\x10f"), Done()])
-    assert ranges.commit(spans=((b"\x10c", b"\x10k"),)) == Committed(C)
-    assert [each.spans[0][0] for each in ranges.sent(Refresh)] == [b"\x10c", b"\x10d", b"\x10f"]
-    assert {each.spans[0][1] for each in ranges.sent(Refresh)} == {b"\x10k"}
+def test_c5_long_span_is_refreshed_in_steps():
+    harness = CoordinatorHarness(
+        **prewrite_replies(), Refresh=[RefreshResume(b"\x10d"), RefreshResume(b"\x10f"), Done()]
+    )
+    assert harness.commit(spans=((b"\x10c", b"\x10k"),)) == Committed(COMMIT_TS)
+    assert [each.spans[0][0] for each in harness.sent(Refresh)] == [b"\x10c", b"\x10d", b"\x10f"]
+    assert {each.spans[0][1] for each in harness.sent(Refresh)} == {b"\x10k"}
 
 
-def test_c5_a_span_over_a_key_of_w_puts_it_into_v_and_is_never_inside():
-    ranges = Ranges(**intents())
-    ranges.commit(spans=((A, B),))
-    assert [each.writes[0][2] for each in ranges.sent(Prewrite)] == [True, False]
-    assert not ranges.sent(Prewrite)[0].reads_in_write_set
-    assert ranges.sent(PutTxnRecord)[0].explicit
+def test_c5_scanned_span_marks_written_keys_and_forces_explicit_commit():
+    harness = CoordinatorHarness(**prewrite_replies())
+    harness.commit(spans=((A, B),))
+    assert [each.writes[0][2] for each in harness.sent(Prewrite)] == [True, False]
+    assert not harness.sent(Prewrite)[0].reads_in_write_set
+    assert harness.sent(PutTxnRecord)[0].explicit
 
 
 @pytest.mark.parametrize(
-    ("reply", "told"),
+    ("reply", "expected"),
     [
         (TxnRecordResponse(0), TxnAborted()),
         (IntentMissing(), AmbiguousCommit()),
@@ -194,178 +206,207 @@ def test_c5_a_span_over_a_key_of_w_puts_it_into_v_and_is_never_inside():
         (StartTsTooOld(0), AmbiguousCommit()),
     ],
 )
-def test_c5_what_is_told_is_what_the_verdict_says(reply, told):
-    ranges = Ranges(**intents(), VerdictC=reply)
-    assert ranges.commit(reads=(B,)) == told
+def test_c5_outcome_follows_the_txn_record(reply, expected):
+    harness = CoordinatorHarness(**prewrite_replies(), CommitRecord=reply)
+    assert harness.commit(reads=(B,)) == expected
 
 
-def test_c5_a_conflict_aborts():
-    ranges = Ranges(**intents(), Check=ReadConflict(B))
-    assert ranges.commit(reads=(B,)) == ReadConflict(B)
-    ranges.stage.run_until_idle()
-    assert ranges.sent(PutTxnRecord) == [PutTxnRecord(A, NAME, S, 0, False)]
+def test_c5_refresh_conflict_aborts():
+    harness = CoordinatorHarness(**prewrite_replies(), Refresh=ReadConflict(B))
+    assert harness.commit(reads=(B,)) == ReadConflict(B)
+    harness.network.run_until_idle()
+    assert harness.sent(PutTxnRecord) == [PutTxnRecord(A, TXN_ID, START_TS, 0, False)]
 
 
-def locked_by(age: int) -> Locked:
-    return Locked(Intent(Z, b"o" * 16, age, age, age, Z, (Z,), True))
+def locked_by(priority: int) -> Locked:
+    return Locked(Intent(Z, b"o" * 16, priority, priority, priority, Z, (Z,), True))
 
 
-def test_c5_a_check_held_up_by_an_older_attempt_gives_way():
-    ranges = Ranges(**intents(), Check=locked_by(S - 1))
-    assert ranges.commit(reads=(B,)) == TxnAborted()
-    assert ranges.sent(PutTxnRecord) == [PutTxnRecord(A, NAME, S, 0, False)]
+def test_c5_refresh_blocked_by_an_older_transaction_aborts():
+    harness = CoordinatorHarness(**prewrite_replies(), Refresh=locked_by(START_TS - 1))
+    assert harness.commit(reads=(B,)) == TxnAborted()
+    assert harness.sent(PutTxnRecord) == [PutTxnRecord(A, TXN_ID, START_TS, 0, False)]
 
 
-def test_c6_an_older_one_that_has_an_end_is_waited_for_until_it_is_settled():
-    """Else the next transaction after a large one would be aborted, though nobody else is there."""
-    ranges = Ranges(
-        PrewriteA=PrewriteResponse((C,)),
-        PrewriteZ=[*[locked_by(S - 1)] * 3, PrewriteResponse((C,))],
-        Fate=TxnStatusResponse(C, None),
+def test_c6_waits_for_an_older_transaction_that_is_decided():
+    """Otherwise the transaction that follows a large one would be aborted even without any concurrency."""
+    harness = CoordinatorHarness(
+        PrewriteA=PrewriteResponse((COMMIT_TS,)),
+        PrewriteZ=[*[locked_by(START_TS - 1)] * 3, PrewriteResponse((COMMIT_TS,))],
+        CheckTxnStatus=TxnStatusResponse(COMMIT_TS, None),
     )
-    assert ranges.commit() == Committed(C)
+    assert harness.commit() == Committed(COMMIT_TS)
 
 
-def test_c6_who_is_in_the_way_does_not_hide_a_conflict():
-    ranges = Ranges(PrewriteA=ReadConflict(A), PrewriteZ=locked_by(S - 1))
-    assert ranges.commit() == ReadConflict(A)
+def test_c6_locked_reply_does_not_hide_a_read_conflict():
+    harness = CoordinatorHarness(PrewriteA=ReadConflict(A), PrewriteZ=locked_by(START_TS - 1))
+    assert harness.commit() == ReadConflict(A)
 
 
-def test_c6_one_that_this_coordinator_has_ended_is_waited_for_without_a_question():
-    """Where ranges are far apart, settling takes longer than the grace: the next transaction would be aborted."""
-    some = [PrewriteResponse((C,)), locked_by(S), PrewriteResponse((C,))]
-    ranges = Ranges(PrewriteA=PrewriteResponse((C,)), PrewriteZ=some, Settle=None)
-    assert ranges.commit(name=b"o" * 16) == ranges.commit(start=S + 1) == Committed(C)
-    assert not ranges.sent(CheckTxnStatus)
+def test_c6_waits_for_a_locally_decided_transaction_without_status_check():
+    """With distant ranges, resolution takes longer than the grace period, which would abort the next transaction."""
+    replies = [PrewriteResponse((COMMIT_TS,)), locked_by(START_TS), PrewriteResponse((COMMIT_TS,))]
+    harness = CoordinatorHarness(PrewriteA=PrewriteResponse((COMMIT_TS,)), PrewriteZ=replies, ResolveIntents=None)
+    assert harness.commit(txn_id=b"o" * 16) == harness.commit(start_ts=START_TS + 1) == Committed(COMMIT_TS)
+    assert not harness.sent(CheckTxnStatus)
 
 
-def test_c6_one_that_could_not_be_settled_in_many_tries_is_waited_for_no_more():
-    ranges = Ranges(PrewriteA=PrewriteResponse((C,)), PrewriteZ=[PrewriteResponse((C,)), locked_by(S)], Settle=None)
-    assert ranges.commit(name=b"o" * 16) == Committed(C)
-    ranges.stage.run_until_idle()
-    assert ranges.commit(start=S + 1) == TxnAborted()
-    assert ranges.sent(CheckTxnStatus)
+def test_c6_stops_waiting_once_resolution_is_abandoned():
+    harness = CoordinatorHarness(
+        PrewriteA=PrewriteResponse((COMMIT_TS,)),
+        PrewriteZ=[PrewriteResponse((COMMIT_TS,)), locked_by(START_TS)],
+        ResolveIntents=None,
+    )
+    assert harness.commit(txn_id=b"o" * 16) == Committed(COMMIT_TS)
+    harness.network.run_until_idle()
+    assert harness.commit(start_ts=START_TS + 1) == TxnAborted()
+    assert harness.sent(CheckTxnStatus)
 
 
-def test_c4_of_a_large_attempt_the_verdict_is_written_before_it_is_settled():
-    ranges = Ranges(Prewrite=lambda send: PrewriteResponse((C,) * len(send.message.writes)))
-    ranges.commit(keys=tuple(b"\x10a%05d" % number for number in range(QUERY_INTENT_CONCURRENCY + 1)))
-    ranges.stage.run_until_idle()
-    assert [type(each) for each in ranges.stage.messages()] == [Prewrite, PutTxnRecord, ResolveIntents, ResolveIntents]
+def test_c4_large_transaction_writes_txn_record_before_resolution():
+    harness = CoordinatorHarness(Prewrite=lambda send: PrewriteResponse((COMMIT_TS,) * len(send.message.writes)))
+    harness.commit(keys=tuple(b"\x10a%05d" % number for number in range(QUERY_INTENT_CONCURRENCY + 1)))
+    harness.network.run_until_idle()
+    assert [type(each) for each in harness.network.messages()] == [
+        Prewrite,
+        PutTxnRecord,
+        ResolveIntents,
+        ResolveIntents,
+    ]
 
 
-def test_c4_where_a_range_of_w_is_away_the_verdict_is_written_for_those_who_meet_the_rest():
-    """They cannot see that all intents were there, and would wait until that range is back."""
-    ranges = Ranges(**intents(), Settle=lambda send: None if Z in send.message.write_keys else Done())
-    assert ranges.commit() == Committed(C)
-    ranges.stage.run_until_idle()
-    assert ranges.sent(PutTxnRecord) == [PutTxnRecord(A, NAME, S, C, False)]
+def test_c4_txn_record_is_written_when_resolution_fails():
+    """Without the record, resolvers could not verify all intents and would wait for the unavailable range."""
+    harness = CoordinatorHarness(
+        **prewrite_replies(), ResolveIntents=lambda send: None if Z in send.message.keys else Done()
+    )
+    assert harness.commit() == Committed(COMMIT_TS)
+    harness.network.run_until_idle()
+    assert harness.sent(PutTxnRecord) == [PutTxnRecord(A, TXN_ID, START_TS, COMMIT_TS, False)]
 
 
-def test_c6_an_older_one_in_the_way_makes_it_give_up_a_younger_one_does_not():
-    ranges = Ranges(PrewriteA=PrewriteResponse((S,)), PrewriteZ=locked_by(S - 1))
-    assert ranges.commit() == TxnAborted()
-    ranges.stage.run_until_idle()
-    assert {each.key_commit_ts for each in ranges.sent(ResolveIntents)} == {(0,)}
-    ranges = Ranges(PrewriteA=PrewriteResponse((S,)), PrewriteZ=[locked_by(S + 1), PrewriteResponse((C,))])
-    assert ranges.commit() == Committed(C)
+def test_c6_aborts_for_older_and_waits_for_younger_transaction():
+    harness = CoordinatorHarness(PrewriteA=PrewriteResponse((START_TS,)), PrewriteZ=locked_by(START_TS - 1))
+    assert harness.commit() == TxnAborted()
+    harness.network.run_until_idle()
+    assert {each.key_commit_ts for each in harness.sent(ResolveIntents)} == {(0,)}
+    harness = CoordinatorHarness(
+        PrewriteA=PrewriteResponse((START_TS,)), PrewriteZ=[locked_by(START_TS + 1), PrewriteResponse((COMMIT_TS,))]
+    )
+    assert harness.commit() == Committed(COMMIT_TS)
 
 
-def test_f1_pushed_is_sent_again_with_a_fresh_a():
-    ranges = Ranges(PrewriteA=PrewriteResponse((S,)), PrewriteZ=[TimestampPushed(), PrewriteResponse((C,))])
-    assert ranges.commit() == Committed(C)
-    assert [each.min_commit_ts for each in ranges.sent(Prewrite) if each.writes[0][0] == Z] == [S, 10 << 16]
+def test_f1_pushed_prewrite_is_resent_with_fresh_min_commit_ts():
+    harness = CoordinatorHarness(
+        PrewriteA=PrewriteResponse((START_TS,)), PrewriteZ=[TimestampPushed(), PrewriteResponse((COMMIT_TS,))]
+    )
+    assert harness.commit() == Committed(COMMIT_TS)
+    assert [each.min_commit_ts for each in harness.sent(Prewrite) if each.writes[0][0] == Z] == [START_TS, 10 << 16]
 
 
-def test_f1_where_no_tick_is_late_enough_it_is_over_in_time():
-    """A client may have left a read or a write at a time that never comes; the node has others to serve."""
+def test_f1_endlessly_pushed_prewrite_backs_off_and_aborts():
+    """A client may have read or written at a timestamp far in the future. That must not keep the node busy."""
 
     def pushed(_):
-        assert len(ranges.sent(Prewrite)) < 1_000, "it is sent again and again without a wait"
+        assert len(harness.sent(Prewrite)) < 1_000, "the prewrite is resent without a backoff"
         return TimestampPushed()
 
-    ranges = Ranges(PrewriteA=PrewriteResponse((S,)), PrewriteZ=pushed)
-    assert ranges.commit(seconds=1.0) == TxnAborted()
+    harness = CoordinatorHarness(PrewriteA=PrewriteResponse((START_TS,)), PrewriteZ=pushed)
+    assert harness.commit(seconds=1.0) == TxnAborted()
 
 
-def test_an_id_that_was_committed_before_is_left_alone():
-    """Only a client that makes up its messages uses one twice."""
-    ranges = Ranges(PrewriteA=PrewriteResponse((S,)), PrewriteZ=ReadConflict(Z), Verdict0=TxnRecordResponse(C))
-    assert ranges.commit() == ReadConflict(Z)
-    ranges.stage.run_until_idle()
-    assert not ranges.sent(ResolveIntents)
+def test_reused_id_of_a_committed_transaction_is_not_resolved():
+    """Only a client that forges its messages uses a transaction id twice."""
+    harness = CoordinatorHarness(
+        PrewriteA=PrewriteResponse((START_TS,)), PrewriteZ=ReadConflict(Z), AbortRecord=TxnRecordResponse(COMMIT_TS)
+    )
+    assert harness.commit() == ReadConflict(Z)
+    harness.network.run_until_idle()
+    assert not harness.sent(ResolveIntents)
 
 
-def test_f2_silence_is_sent_again_with_the_same_id():
-    ranges = Ranges(PrewriteA=PrewriteResponse((S,)), PrewriteZ=[None, PrewriteResponse((C,))])
-    assert ranges.commit() == Committed(C)
+def test_f2_unanswered_prewrite_is_resent():
+    harness = CoordinatorHarness(
+        PrewriteA=PrewriteResponse((START_TS,)), PrewriteZ=[None, PrewriteResponse((COMMIT_TS,))]
+    )
+    assert harness.commit() == Committed(COMMIT_TS)
 
 
-def test_f2_a_large_attempt_is_given_time_before_any_of_it_is_sent_again():
-    """Each copy is as much work as the first, which only comes later by it; and all of them may be for one range."""
-    ranges = Ranges(Prewrite=lambda send: PrewriteResponse((S,) * len(send.message.writes)))
-    ranges.commit(keys=tuple(b"\x10a%05d" % number for number in range(20_000)))
-    assert all(each.timeout > 2.0 for each in ranges.stage.sent if type(each.message) is Prewrite)
-    assert len(ranges.sent(Prewrite)) > 1
+def test_f2_large_transaction_gets_a_longer_prewrite_timeout():
+    """A resent prewrite costs as much as the first and only delays it, and all batches may go to one range."""
+    harness = CoordinatorHarness(Prewrite=lambda send: PrewriteResponse((START_TS,) * len(send.message.writes)))
+    harness.commit(keys=tuple(b"\x10a%05d" % number for number in range(20_000)))
+    assert all(each.timeout > 2.0 for each in harness.network.sent if type(each.message) is Prewrite)
+    assert len(harness.sent(Prewrite)) > 1
 
 
-def test_a_large_attempt_is_written_a_few_keys_at_a_time_in_all_of_its_ranges():
-    """A node does nothing else while it takes or applies those that have come together."""
-    under_way: list[list[int]] = []
+def test_large_transaction_limits_keys_in_flight_across_ranges():
+    """A node does nothing else while it admits or applies the keys that arrive together."""
+    in_flight: list[list[int]] = []
 
-    def answer(send):
-        under_way.append([len(each.writes) for each in (send.message, *ranges.stage.in_flight_messages())])
-        return PrewriteResponse((S,) * len(send.message.writes))
+    def respond(send):
+        in_flight.append([len(each.writes) for each in (send.message, *harness.network.in_flight_messages())])
+        return PrewriteResponse((START_TS,) * len(send.message.writes))
 
-    ranges = Ranges(Prewrite=answer, PrewriteA=answer)
-    ranges.commit(keys=tuple(b"\x10%c%05d" % (side, number) for side in b"az" for number in range(10_000)))
-    assert max(map(sum, under_way)) <= KEYS_IN_FLIGHT
-    assert len(under_way[0]) == 2
-    assert [each.group_id for each in ranges.stage.sent[:2]] == [1, 2]
-    first = [place for place, each in enumerate(ranges.sent(Prewrite)) if each.write_keys]
-    assert first[0] >= len(under_way) - 2, "others wait for as long as the intent of the primary stands"
+    harness = CoordinatorHarness(Prewrite=respond, PrewriteA=respond)
+    harness.commit(keys=tuple(b"\x10%c%05d" % (side, number) for side in b"az" for number in range(10_000)))
+    assert max(map(sum, in_flight)) <= KEYS_IN_FLIGHT
+    assert len(in_flight[0]) == 2
+    assert [each.group_id for each in harness.network.sent[:2]] == [1, 2]
+    first = [index for index, each in enumerate(harness.sent(Prewrite)) if each.write_keys]
+    assert first[0] >= len(in_flight) - 2, (
+        "the primary must be written late, because other requests wait as long as its intent exists"
+    )
 
 
-def test_the_primary_of_a_large_attempt_does_not_wait_for_long():
-    """Who meets another key would miss it, and abort the attempt in the middle of its work."""
+def test_primary_prewrite_of_a_large_transaction_has_bounded_delay():
+    """Otherwise a resolver that meets another intent would find no primary and abort the running transaction."""
 
-    def answer(send):
-        ranges.stage.coroutines.now += FIRST_BATCH_DELAY_SECONDS / 3
-        return PrewriteResponse((S,) * len(send.message.writes))
+    def respond(send):
+        harness.network.coroutines.now += FIRST_BATCH_DELAY_SECONDS / 3
+        return PrewriteResponse((START_TS,) * len(send.message.writes))
 
-    ranges = Ranges(Prewrite=answer)
-    ranges.commit(keys=tuple(b"\x10a%05d" % number for number in range(20_000)))
-    first = [bool(each.write_keys) for each in ranges.sent(Prewrite)].index(True)
-    assert 2 <= first <= 4 < len(ranges.sent(Prewrite))
+    harness = CoordinatorHarness(Prewrite=respond)
+    harness.commit(keys=tuple(b"\x10a%05d" % number for number in range(20_000)))
+    first = [bool(each.write_keys) for each in harness.sent(Prewrite)].index(True)
+    assert 2 <= first <= 4 < len(harness.sent(Prewrite))
 
 
 @pytest.mark.parametrize("refusal", [ReadConflict(Z), TxnAborted(), StartTsTooOld(0)])
-def test_f3_what_is_for_ever_is_told_at_once_and_cleared_behind(refusal):
-    ranges = Ranges(PrewriteA=PrewriteResponse((S,)), PrewriteZ=refusal, Verdict0=None)
-    assert ranges.commit() == refusal
-    ranges.replies["Verdict0"] = TxnRecordResponse(0)
-    ranges.stage.run_until_idle()
-    assert [each.write_keys for each in ranges.sent(ResolveIntents)] == [(Z,), (A,)]
+def test_f3_permanent_rejection_is_returned_before_the_cleanup(refusal):
+    harness = CoordinatorHarness(PrewriteA=PrewriteResponse((START_TS,)), PrewriteZ=refusal, AbortRecord=None)
+    assert harness.commit() == refusal
+    harness.replies["AbortRecord"] = TxnRecordResponse(0)
+    harness.network.run_until_idle()
+    assert [each.keys for each in harness.sent(ResolveIntents)] == [(Z,), (A,)]
 
 
 @pytest.mark.parametrize(
-    ("reply", "told"),
-    [(TxnRecordResponse(0), TxnAborted()), (TxnRecordResponse(C), Committed(C)), (None, AmbiguousCommit())],
+    ("reply", "expected"),
+    [
+        (TxnRecordResponse(0), TxnAborted()),
+        (TxnRecordResponse(COMMIT_TS), Committed(COMMIT_TS)),
+        (None, AmbiguousCommit()),
+    ],
 )
 @pytest.mark.parametrize("later", [None, StartTsTooOld(0)])
-def test_f3_giving_up_believes_only_the_verdict(reply, told, later):
+def test_f3_ambiguous_abort_takes_its_outcome_from_the_txn_record(reply, expected, later):
     first = iter([None])
-    ranges = Ranges(PrewriteA=PrewriteResponse((S,)), PrewriteZ=lambda _: next(first, later), Verdict0=reply)
-    assert ranges.commit(seconds=2.0) == told
+    harness = CoordinatorHarness(
+        PrewriteA=PrewriteResponse((START_TS,)), PrewriteZ=lambda _: next(first, later), AbortRecord=reply
+    )
+    assert harness.commit(seconds=2.0) == expected
 
 
-def test_a_split_on_the_way_cuts_the_message_in_two():
-    sides = (SIDES[0], make_range(2, b"\x10m", b"\x10y", range_version=2), make_range(3, b"\x10y", range_version=2))
+def test_prewrite_is_divided_after_a_split():
+    sides = (RANGES[0], make_range(2, b"\x10m", b"\x10y", range_version=2), make_range(3, b"\x10y", range_version=2))
 
-    def apart(send):
+    def respond_after_split(send):
         keys = [key for key, _, _ in send.message.writes]
-        return EpochNotMatch(sides[1:]) if len(keys) > 1 else PrewriteResponse((C,))
+        return EpochNotMatch(sides[1:]) if len(keys) > 1 else PrewriteResponse((COMMIT_TS,))
 
-    ranges = Ranges(PrewriteA=PrewriteResponse((S,)), Prewrite=apart, PrewriteZ=apart)
-    assert ranges.commit(keys=(A, b"\x10x", Z)) == Committed(C)
-    assert [len(each.writes) for each in ranges.sent(Prewrite)] == [1, 2, 1, 1]
+    harness = CoordinatorHarness(
+        PrewriteA=PrewriteResponse((START_TS,)), Prewrite=respond_after_split, PrewriteZ=respond_after_split
+    )
+    assert harness.commit(keys=(A, b"\x10x", Z)) == Committed(COMMIT_TS)
+    assert [len(each.writes) for each in harness.sent(Prewrite)] == [1, 2, 1, 1]

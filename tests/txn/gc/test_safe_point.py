@@ -1,4 +1,4 @@
-"""F5: what is old enough, by the time of day, however short a node runs and whoever leads group 0."""
+"""Choice of the GC safe point by the wall clock, across short runs and placement driver leaders (rule F5)."""
 
 import pytest
 
@@ -11,104 +11,109 @@ from argosy.txn.protocol.errors import Unavailable
 from tests.txn.support.in_memory_cluster import InMemoryCluster
 
 
-class Collected:
-    """In place of a collection: up to which ticks, where it began, how far it came, and whether that was its end."""
+class FakeGcWorker:
+    """A fake GC worker that records its safe points and start position, with scripted progress and result."""
 
     def __init__(self) -> None:
-        self.until, self.ends = [], True
-        self.begun, self.place = GC_START, GC_START
+        self.safe_points, self.finishes = [], True
+        self.resumed_from, self.position = GC_START, GC_START
 
     def collect(self, safe_point, resume_from, on_progress):
-        self.until.append(safe_point)
-        self.begun = resume_from
-        if self.place != GC_START:
+        self.safe_points.append(safe_point)
+        self.resumed_from = resume_from
+        if self.position != GC_START:
             yield Sleep(2 * CHECKPOINT_SECONDS)
-            yield from on_progress(self.place)
-        return self.ends
+            yield from on_progress(self.position)
+        return self.finishes
 
 
 @pytest.fixture
-def look():
-    """Opens a database for one look at a time of day: up to which ticks it collected, and the newest tick."""
-    world = InMemoryCluster(3)
-    person = world.add_client()
-    router, collected = person.client.router, Collected()
+def run_tracker():
+    """Return a function that runs a new tracker for one check at a given wall-clock time.
 
-    def session(day: float, ends: bool = True, cluster: bytes = b"c") -> tuple[list[int], int]:
-        collected.until, collected.ends = [], ends
-        looks = iter((True, False))
-        aging = SafePointTracker(router, collected, Retention(100.0, 10.0), lambda: day, cluster)
-        world.run_until_done(aging.run(lambda: next(looks)), person)
-        return collected.until, world.run_until_done(router.get_timestamps(), person)
+    The function returns the safe points of the passes that ran, and a fresh timestamp.
+    """
+    memory_cluster = InMemoryCluster(3)
+    client = memory_cluster.add_client()
+    router, worker = client.client.router, FakeGcWorker()
 
-    session.collected = collected
-    return session
+    def run_once(wall_time: float, finishes: bool = True, cluster: bytes = b"c") -> tuple[list[int], int]:
+        worker.safe_points, worker.finishes = [], finishes
+        keep_running = iter((True, False))
+        tracker = SafePointTracker(router, worker, Retention(100.0, 10.0), lambda: wall_time, cluster)
+        memory_cluster.run_until_done(tracker.run(lambda: next(keep_running)), client)
+        return worker.safe_points, memory_cluster.run_until_done(router.get_timestamps(), client)
 
-
-def test_what_a_former_run_sampled_is_collected_when_it_is_old_enough(look):
-    until, after = look(1_000.0)
-    assert until == []
-    assert look(1_099.0)[0] == []
-    (first,), _ = look(1_100.0)
-    assert first < after, "up to what the first run saw"
-    (second,), _ = look(1_199.0)
-    assert second > after, "up to what the second one saw"
-    assert look(1_199.5)[0] == [], "and each only once"
+    run_once.worker = worker
+    return run_once
 
 
-def test_looks_in_short_succession_take_one_sample(look):
-    for day in (1_000.0, 1_001.0, 1_002.0, 1_003.0):
-        look(day)
-    assert look(1_102.5)[0]
-    assert look(1_103.5)[0] == []
+def test_sample_from_an_earlier_run_is_collected_after_retention(run_tracker):
+    safe_points, after = run_tracker(1_000.0)
+    assert safe_points == []
+    assert run_tracker(1_099.0)[0] == []
+    (first,), _ = run_tracker(1_100.0)
+    assert first < after, "the safe point is the first run's sample"
+    (second,), _ = run_tracker(1_199.0)
+    assert second > after, "the safe point is the second run's sample"
+    assert run_tracker(1_199.5)[0] == [], "each sample is collected only once"
 
 
-def test_however_long_versions_are_kept_the_samples_are_few(look):
-    """Else they were megabytes after a month, written again every ten minutes, and each time kept for a month."""
-    ups = [bool(look(1_000.0 + 0.9 * number)[0]) for number in range(400)]
-    assert 25 < sum(ups) < 35
+def test_checks_in_quick_succession_take_one_sample(run_tracker):
+    for wall_time in (1_000.0, 1_001.0, 1_002.0, 1_003.0):
+        run_tracker(wall_time)
+    assert run_tracker(1_102.5)[0]
+    assert run_tracker(1_103.5)[0] == []
 
 
-def test_a_collection_that_did_not_end_is_tried_again(look):
-    look(1_000.0)
-    (first,), _ = look(1_100.0, ends=False)
-    assert look(1_101.0, ends=False)[0] == [first]
-    assert look(1_102.0)[0] == [first]
-    assert look(1_103.0)[0] == []
+def test_sample_count_is_bounded_for_any_retention(run_tracker):
+    """Otherwise a month of samples would take megabytes, be rewritten every ten minutes, and be retained each time."""
+    collected = [bool(run_tracker(1_000.0 + 0.9 * number)[0]) for number in range(400)]
+    assert 25 < sum(collected) < 35
 
 
-def test_the_next_one_goes_on_where_a_collection_was_if_it_is_the_same_cluster(look):
-    look(1_000.0)
-    look(1_050.0)
-    collected = look.collected
-    collected.place = 1, b"\x10k"
-    (first,), _ = look(1_100.0, ends=False)
-    assert collected.begun == GC_START
-    assert look(1_151.0, ends=False)[0] == [first], "though a newer sample is old enough"
-    assert collected.begun == (1, b"\x10k")
-    look(1_151.0, cluster=b"recovered")
-    assert collected.begun == GC_START
+def test_unfinished_pass_is_retried(run_tracker):
+    run_tracker(1_000.0)
+    (first,), _ = run_tracker(1_100.0, finishes=False)
+    assert run_tracker(1_101.0, finishes=False)[0] == [first]
+    assert run_tracker(1_102.0)[0] == [first]
+    assert run_tracker(1_103.0)[0] == []
 
 
-def test_a_collection_goes_on_though_its_place_cannot_be_written_down(look, monkeypatch):
-    """Else one election in the middle of it would cost all that is left of it, for ten minutes."""
-    look(1_000.0)
-    look.collected.place = 1, b"\x10k"
+def test_pass_resumes_from_its_checkpoint_only_in_the_same_cluster(run_tracker):
+    run_tracker(1_000.0)
+    run_tracker(1_050.0)
+    worker = run_tracker.worker
+    worker.position = 1, b"\x10k"
+    (first,), _ = run_tracker(1_100.0, finishes=False)
+    assert worker.resumed_from == GC_START
+    assert run_tracker(1_151.0, finishes=False)[0] == [first], (
+        "the pass keeps its safe point although a newer sample is old enough"
+    )
+    assert worker.resumed_from == (1, b"\x10k")
+    run_tracker(1_151.0, cluster=b"recovered")
+    assert worker.resumed_from == GC_START
+
+
+def test_pass_continues_when_its_checkpoint_cannot_be_saved(run_tracker, monkeypatch):
+    """Otherwise one election during a pass would delay the rest of it by ten minutes."""
+    run_tracker(1_000.0)
+    run_tracker.worker.position = 1, b"\x10k"
     put, errors = KvDatabase.put, [Unavailable("an election")]
 
-    def failing(*given):
+    def failing(*args):
         if errors:
             raise errors.pop()
-        yield from put(*given)
+        yield from put(*args)
 
     monkeypatch.setattr(KvDatabase, "put", failing)
-    assert look(1_100.0)[0] and not errors
-    assert look(1_101.0)[0] == [], "it came to its end"
+    assert run_tracker(1_100.0)[0] and not errors
+    assert run_tracker(1_101.0)[0] == [], "the pass finished"
 
 
-def test_samples_of_a_day_to_come_count_for_nothing(look):
-    """The time of day was wrong, and is set right: nothing is collected too early, or held for years."""
-    look(9_000_000.0)
-    _, after = look(1_000.0)
-    (first,), _ = look(1_101.0)
+def test_samples_from_the_future_are_ignored(run_tracker):
+    """After a wrong wall clock is corrected, nothing is collected too early or retained for years."""
+    run_tracker(9_000_000.0)
+    _, after = run_tracker(1_000.0)
+    (first,), _ = run_tracker(1_101.0)
     assert first < after

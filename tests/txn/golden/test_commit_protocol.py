@@ -1,4 +1,4 @@
-"""The golden scripts of the commit protocol: anomalies by their names, rules by their numbers."""
+"""Golden scripts of the commit protocol: one per isolation anomaly, and one or more per rule."""
 
 from pathlib import Path
 

@@ -1,6 +1,6 @@
-"""Reads nearby: the scripts of tests/txn/nearby/, and random schedules with a follower that lags.
+"""Follower reads: the scripts in tests/txn/golden/follower_reads/, and random schedules with a lagging follower.
 
-What a follower answers is what the leader answers for that time for ever, whatever it admits later and whoever leads.
+A follower's answer must equal the leader's answer at that timestamp, regardless of later writes and leader changes.
 """
 
 import inspect
@@ -23,87 +23,91 @@ from tests.txn.support.follower_read_harness import FollowerReadHarness
 from tests.txn.support.script_harness import parse_key
 from tests.txn.test_snapshot_reads import finish
 
-ATTEMPTS, KEYS = ["T1", "T2", "T3", "T4"], ["b", "d", "n", "p"]
+TXNS, KEYS = ["T1", "T2", "T3", "T4"], ["b", "d", "n", "p"]
 SCRIPTS = 300
 VERBS = (
-    "near", "near", "near", "shot", "shot", "past", "past", "past", "scan", "scan", "put", "put", "put", "prewrite",
-    "prewrite", "end", "end", "apply", "apply", "follow", "follow", "permit", "permit", "permit", "elect", "split",
-    "merge",
+    "get", "get", "get", "autocommit", "autocommit", "stale", "stale", "stale", "scan", "scan", "put", "put", "put",
+    "prewrite", "prewrite", "end", "end", "apply", "apply", "catch_up", "catch_up", "grant", "grant", "grant", "elect",
+    "split", "merge",
 )  # fmt: skip
 
 
-class Watched(FollowerReadHarness):
-    """A stage that writes down what reads nearby were told."""
+class RecordingHarness(FollowerReadHarness):
+    """A harness that records the values that follower reads return."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.told_values: dict[tuple[bytes, int], set[bytes | None]] = {}
+        self.values_read: dict[tuple[bytes, int], set[bytes | None]] = {}
         self.count = 0
 
-    def record_reply(self, request: Request, reply: Any) -> None:
+    def observe_follower_reply(self, request: Request, reply: Any) -> None:
         query = request.message.query
         if type(reply) is replies.ReadResponse:
-            for key, value in zip(query.write_keys, reply.values, strict=True):
-                self.told_values.setdefault((key, reply.read_ts), set()).add(value)
+            for key, value in zip(query.keys, reply.values, strict=True):
+                self.values_read.setdefault((key, reply.read_ts), set()).add(value)
         elif type(reply) is replies.ScanResponse:
-            found = dict(reply.rows)
+            rows = dict(reply.rows)
             for key in map(parse_key, KEYS):
                 if query.start <= key < (query.end if reply.resume_key is None else reply.resume_key):
-                    self.told_values.setdefault((key, reply.read_ts), set()).add(found.get(key))
+                    self.values_read.setdefault((key, reply.read_ts), set()).add(rows.get(key))
 
 
-def carry_out(stage: Watched, step: tuple[Any, ...]) -> None:
-    stage.count += 1
-    value = f"={stage.count}"
+def run_step(harness: RecordingHarness, step: tuple[Any, ...]) -> None:
+    harness.count += 1
+    value = f"={harness.count}"
     match step:
-        case (("near" | "scan"), name, *_) if stage.txns[name].writes:
+        case (("get" | "scan"), name, *_) if harness.txns[name].writes:
             pass
-        case "past", back, key:
-            list(stage.on_near(f"@{max(1, stage.last_ts - back)}.65535", key, "late"))
-        case "near", name, key:
-            list(stage.on_near(name, key, "late"))
-        case "shot", key:
-            list(stage.on_near("-", key, "late"))
+        case "stale", age, key:
+            list(harness.on_get(f"@{max(1, harness.last_ts - age)}.65535", key, "stale_route"))
+        case "get", name, key:
+            list(harness.on_get(name, key, "stale_route"))
+        case "autocommit", key:
+            list(harness.on_get("-", key, "stale_route"))
         case "put", key:
-            list(stage.on_put(f"P{stage.count}", key + value))
+            list(harness.on_put(f"P{harness.count}", key + value))
         case "prewrite", name, one, other:
-            if not stage.txns[name].writes:
-                list(stage.on_prewrite(name, *sorted({one + value, other + value})))
+            if not harness.txns[name].writes:
+                list(harness.on_prewrite(name, *sorted({one + value, other + value})))
         case "end", name, how:
-            finish(stage, stage.txns[name], how)
+            finish(harness, harness.txns[name], how)
         case ("elect",):
-            list(stage.on_apply())
-            list(stage.on_elect())
+            list(harness.on_apply())
+            list(harness.on_elect())
         case "split", key:
-            if stage.range_for(parse_key(key)).leader.start != parse_key(key):
-                list(stage.on_apply())
-                list(stage.on_split(key))
+            if harness.range_for(parse_key(key)).leader.start != parse_key(key):
+                list(harness.on_apply())
+                list(harness.on_split(key))
         case ("merge",):
-            starts = [each.leader.start for each in stage.ranges if each.leader.start != parse_key("")]
+            starts = [each.leader.start for each in harness.ranges if each.leader.start != parse_key("")]
             if starts:
-                list(stage.on_apply())
-                list(stage.on_follow())
-                list(stage.on_merge(starts[0].removeprefix(USER_SPACE).decode()))
+                list(harness.on_apply())
+                list(harness.on_catch_up())
+                list(harness.on_merge(starts[0].removeprefix(USER_SPACE).decode()))
         case verb, *words:
-            list(getattr(stage, f"on_{verb}")(*words))
+            list(getattr(harness, f"on_{verb}")(*words))
 
 
-def false_answers(script: list[tuple[Any, ...]]) -> list[Any]:
-    """What was told nearby and is not what the leaders tell in the end."""
-    stage = Watched()
-    for name in ATTEMPTS:
-        list(stage.on_begin(name))
+def wrong_reads(script: list[tuple[Any, ...]]) -> list[Any]:
+    """Run a schedule, and return the follower reads that differ from the leader's final answers."""
+    harness = RecordingHarness()
+    for name in TXNS:
+        list(harness.on_begin(name))
     for step in script:
-        carry_out(stage, step)
-    list(stage.on_apply())
-    own = {(key, attempt.start_ts) for attempt in stage.txns.values() for key in attempt.writes}
-    found = []
-    for (key, at), told in stage.told_values.items():
-        line = next(stage.on_read(f"@{at >> 16}.{at & 0xFFFF}", key.removeprefix(USER_SPACE).decode()))
-        values = {"-" if value is None else value.decode() for value in told}
-        if (key, at) not in own and "parks" not in line and values != {line.split(": ")[1].split(" at ")[0]}:
-            found.append((key, at, values, line))
-    return found
+        run_step(harness, step)
+    list(harness.on_apply())
+    own_writes = {(key, txn.start_ts) for txn in harness.txns.values() for key in txn.writes}
+    wrong = []
+    for (key, read_ts), observed in harness.values_read.items():
+        line = next(harness.on_read(f"@{read_ts >> 16}.{read_ts & 0xFFFF}", key.removeprefix(USER_SPACE).decode()))
+        values = {"-" if value is None else value.decode() for value in observed}
+        if (
+            (key, read_ts) not in own_writes
+            and "parks" not in line
+            and values != {line.split(": ")[1].split(" at ")[0]}
+        ):
+            wrong.append((key, read_ts, values, line))
+    return wrong
 
 
 @pytest.mark.parametrize("path", scripts(Path(__file__).parent / "follower_reads"), ids=lambda path: path.stem)
@@ -111,126 +115,126 @@ def test_script(path: Path, rewrite: bool) -> None:
     run_script(path, FollowerReadHarness().verbs, rewrite)
 
 
-def chosen(chance: Random) -> tuple[Any, ...]:
-    """A step of a random schedule."""
-    verb = chance.choice(VERBS)
+def random_step(rng: Random) -> tuple[Any, ...]:
+    """Return a random step of a schedule."""
+    verb = rng.choice(VERBS)
     match verb:
-        case "near":
-            return verb, chance.choice(ATTEMPTS), chance.choice(KEYS)
-        case "put" | "shot":
-            return verb, chance.choice(KEYS)
-        case "past":
-            return verb, chance.randint(0, 6), chance.choice(KEYS)
+        case "get":
+            return verb, rng.choice(TXNS), rng.choice(KEYS)
+        case "put" | "autocommit":
+            return verb, rng.choice(KEYS)
+        case "stale":
+            return verb, rng.randint(0, 6), rng.choice(KEYS)
         case "scan":
-            return verb, chance.choice(ATTEMPTS), chance.choice(["a-c", "a-f", "n-z"])
+            return verb, rng.choice(TXNS), rng.choice(["a-c", "a-f", "n-z"])
         case "prewrite":
-            return verb, chance.choice(ATTEMPTS), *chance.sample(KEYS, 2)
+            return verb, rng.choice(TXNS), *rng.sample(KEYS, 2)
         case "end":
-            return verb, chance.choice(ATTEMPTS), chance.choice(["implicit", "abort"])
-        case "apply" | "follow":
-            return verb, chance.choice(["1", "2"])
+            return verb, rng.choice(TXNS), rng.choice(["implicit", "abort"])
+        case "apply" | "catch_up":
+            return verb, rng.choice(["1", "2"])
         case "split":
-            return verb, chance.choice(["c", "o"])
+            return verb, rng.choice(["c", "o"])
     return (verb,)
 
 
 def script(number: int) -> list[tuple[Any, ...]]:
-    chance = Random(number)
-    return [chosen(chance) for _ in range(chance.randint(5, 50))]
+    rng = Random(number)
+    return [random_step(rng) for _ in range(rng.randint(5, 50))]
 
 
-def test_what_was_told_nearby_stays_true() -> None:
+def test_follower_reads_match_the_leader_in_random_schedules() -> None:
     for number in range(SCRIPTS):
-        assert not false_answers(script(number)), f"script {number}"
+        assert not wrong_reads(script(number)), f"script {number}"
 
 
 RULES = {
-    "the index is waited for": (FollowerReads, "_use", "group.raft.applied < leave.index or ", ""),
-    "R2 for the past: the low-water mark": (FollowerReadIndex, "read", "memory.raise_low(self.quiet)", "pass"),
-    "R2 for a key": (FollowerReadIndex, "read", "memory.raise_key(key, at)", "pass"),
-    "R2 for a span": (FollowerReadIndex, "read", "memory.raise_span(first, last, at)", "pass"),
+    "wait for the read index": (FollowerReads, "_try_serve_grant", "replica.raft.applied < grant.index or ", ""),
+    "R2 for stale reads": (FollowerReadIndex, "read", "leader_state.raise_low_water_mark(self.closed_ts)", "pass"),
+    "R2 for a key": (FollowerReadIndex, "read", "leader_state.record_read(key, read_ts)", "pass"),
+    "R2 for a span": (FollowerReadIndex, "read", "leader_state.record_span_read(first, last, read_ts)", "pass"),
     "R1": (FollowerReadIndex, "read", "if blocked is not None:", "if False:"),
-    "quiet is a time": (FollowerQuery, "answer", "at > machine.quiet_until", "not machine.quiet_until"),
+    "read_ts at most closed_ts": (FollowerQuery, "try_answer", "read_ts > machine.closed_ts", "not machine.closed_ts"),
 }
 
 
-def without(monkeypatch: pytest.MonkeyPatch, owner: Any, name: str, line: str, instead: str) -> None:
-    """A rule is off: one expression of a method is another."""
+def disable_rule(monkeypatch: pytest.MonkeyPatch, owner: Any, name: str, line: str, replacement: str) -> None:
+    """Disable a rule by replacing a piece of a method's source."""
     source = textwrap.dedent(inspect.getsource(getattr(owner, name)))
-    assert line in source, f"{owner.__name__}.{name} does not say {line!r} any more"
+    assert line in source, f"{owner.__name__}.{name} no longer contains {line!r}"
     names = dict(inspect.getmodule(owner).__dict__)
-    exec("from __future__ import annotations\n" + source.replace(line, instead), names)
+    exec("from __future__ import annotations\n" + source.replace(line, replacement), names)
     monkeypatch.setattr(owner, name, names[name])
 
 
 @pytest.mark.parametrize("rule", RULES)
-def test_the_schedules_notice_when_a_rule_is_off(monkeypatch, rule):
-    without(monkeypatch, *RULES[rule])
+def test_schedules_detect_each_disabled_rule(monkeypatch, rule):
+    disable_rule(monkeypatch, *RULES[rule])
     for number in range(10 * SCRIPTS):
-        if false_answers(script(number)):
+        if wrong_reads(script(number)):
             return
-    pytest.fail(f"{rule}: off, and nobody noticed")
+    pytest.fail(f"no schedule detected the disabled rule: {rule}")
 
 
-def test_nothing_is_read_while_a_snapshot_replaces_the_rows() -> None:
-    stage = FollowerReadHarness()
-    list(stage.on_put("P1", "x=1"))
-    list(stage.on_apply())
-    here = stage.ranges[0].follower_replica
-    assert list(stage.on_near("-", "x")) == ["r1' asks for x at 11"]
-    here.restoring = True
-    assert list(stage.on_near("-", "x")) == ["r1' → Read: NotLeader"]
-    assert list(stage.on_permit())[1:] == ["r1' waits, and asks who leads"]
-    assert list(stage.on_follow()) == ["r1' ⇨ 2"]
-    here.restoring = False
-    stage.following.on_ready_handled(here)
-    assert list(stage.drain_output()) == ["r1' → Read: 1 at 11"]
+def test_no_read_is_served_during_a_snapshot_restore() -> None:
+    harness = FollowerReadHarness()
+    list(harness.on_put("P1", "x=1"))
+    list(harness.on_apply())
+    replica = harness.ranges[0].follower_replica
+    assert list(harness.on_get("-", "x")) == ["r1' requests a read index for x at 11"]
+    replica.restoring = True
+    assert list(harness.on_get("-", "x")) == ["r1' → ReadRequest: NotLeader"]
+    assert list(harness.on_grant())[1:] == ["r1' waits for the read index, probes the leader"]
+    assert list(harness.on_catch_up()) == ["r1' ⇨ 2"]
+    replica.restoring = False
+    harness.follower_reads.on_ready_handled(replica)
+    assert list(harness.drain_output()) == ["r1' → ReadRequest: 1 at 11"]
 
 
-def test_a_question_stands_for_so_many_reads_and_all_are_answered() -> None:
-    stage = FollowerReadHarness()
-    list(stage.on_begin("T1"))
+def test_reads_are_batched_per_grant_and_all_answered() -> None:
+    harness = FollowerReadHarness()
+    list(harness.on_begin("T1"))
     count = READS_PER_BATCH_MAX + 5
     for number in range(count):
-        stage._follower_read(
-            ReadRequest((parse_key(f"k{number}"),), stage.txns["T1"].start_ts), parse_key("k"), False, False
+        harness._follower_read(
+            ReadRequest((parse_key(f"k{number}"),), harness.txns["T1"].start_ts), parse_key("k"), False, False
         )
-    assert len(list(stage.drain_output())) == 2
-    told = list(stage.on_permit())
-    assert told[:2] == ["r1 permits from 1 on"] * 2
-    assert told[2:] == ["r1' → Read: - at 10"] * count
-    assert not stage.following.awaiting_apply
+    assert len(list(harness.drain_output())) == 2
+    lines = list(harness.on_grant())
+    assert lines[:2] == ["r1 grants read index 1"] * 2
+    assert lines[2:] == ["r1' → ReadRequest: - at 10"] * count
+    assert not harness.follower_reads.awaiting_apply
 
 
-def test_long_reads_that_come_together_are_spread_over_steps(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Of those that one leave is for, and of those that need none: a crowd of scans would be one step here, too."""
+def test_concurrent_long_reads_are_spread_over_steps(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The scan budget of a step applies both to reads that share a grant and to reads that need no grant."""
     monkeypatch.setattr(follower_reads, "KEYS_SCANNED_PER_STEP", 1)
-    stage = FollowerReadHarness()
-    list(stage.on_begin("T1"))
+    harness = FollowerReadHarness()
+    list(harness.on_begin("T1"))
     for _ in range(3):
-        assert list(stage.on_scan("T1", "a-c")) == ["r1' asks for a-c at 10"]
-    assert list(stage.on_near("T1", "a")) == ["r1' asks for a at 10"]
-    assert list(stage.on_permit())[4:] == ["r1' → Scan: nothing at 10", "r1' → Read: - at 10"]
-    assert len(stage.postponed) == 2
-    assert list(stage.on_scan("@9", "a-c")) == [] and len(stage.postponed) == 3
+        assert list(harness.on_scan("T1", "a-c")) == ["r1' requests a read index for a-c at 10"]
+    assert list(harness.on_get("T1", "a")) == ["r1' requests a read index for a at 10"]
+    assert list(harness.on_grant())[4:] == ["r1' → ScanRequest: no rows at 10", "r1' → ReadRequest: - at 10"]
+    assert len(harness.postponed) == 2
+    assert list(harness.on_scan("@9", "a-c")) == [] and len(harness.postponed) == 3
 
 
-def test_a_replica_that_leads_by_now_answers_as_a_leader() -> None:
-    stage = FollowerReadHarness()
-    here, taken = stage.ranges[0].follower_replica, []
-    here.take = taken.append
-    here.is_follower = False
-    assert list(stage.on_near("-", "x")) == [] and len(taken) == 1
-    here.is_follower, here.raft.leader = True, 0  # nobody leads: the group wakes, and says so
-    assert list(stage.on_near("-", "x")) == [] and len(taken) == 2
+def test_read_takes_the_normal_path_on_a_leader_or_without_one() -> None:
+    harness = FollowerReadHarness()
+    replica, handled = harness.ranges[0].follower_replica, []
+    replica.handle_request = handled.append
+    replica.is_follower = False
+    assert list(harness.on_get("-", "x")) == [] and len(handled) == 1
+    replica.is_follower, replica.raft.leader = True, 0  # Without a leader, the replica must unquiesce and report that.
+    assert list(harness.on_get("-", "x")) == [] and len(handled) == 2
 
 
-def test_what_is_quiet_is_answered_though_nobody_leads() -> None:
-    stage = FollowerReadHarness()
-    list(stage.on_put("P1", "x=1"))
-    list(stage.on_apply())
-    list(stage.on_follow())
-    list(stage.on_near("@10", "x"))
-    assert list(stage.on_permit())[1:] == ["r1' → Read: 1 at 10"]
-    stage.ranges[0].follower_replica.raft.leader = 0
-    assert list(stage.on_near("@10", "x")) == ["r1' → Read: 1 at 10"]
+def test_closed_timestamp_read_is_served_without_a_leader() -> None:
+    harness = FollowerReadHarness()
+    list(harness.on_put("P1", "x=1"))
+    list(harness.on_apply())
+    list(harness.on_catch_up())
+    list(harness.on_get("@10", "x"))
+    assert list(harness.on_grant())[1:] == ["r1' → ReadRequest: 1 at 10"]
+    harness.ranges[0].follower_replica.raft.leader = 0
+    assert list(harness.on_get("@10", "x")) == ["r1' → ReadRequest: 1 at 10"]

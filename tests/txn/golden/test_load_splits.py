@@ -1,4 +1,4 @@
-"""Where a busy range is split: the scripts of tests/txn/loads/, with real reads and writes for its load."""
+"""Choice of a split key by load: the scripts in tests/txn/golden/load_splits/, driven by real reads and writes."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -10,41 +10,41 @@ from argosy.ranges.state.split import FindLoadSplitKey, SplitKeyResponse
 from tests.golden import Verb, run_script, scripts
 from tests.txn.support.script_harness import ScriptHarness, format_key
 
-VERBS = ("split", "begin", "elect", "load", "watch")
+VERBS = ("split", "begin", "elect", "load", "find_split_key")
 
 
-class Loaded(ScriptHarness):
-    """A range that is asked for much, and asked where the middle of that lies."""
+class LoadSplitHarness(ScriptHarness):
+    """A harness that generates load on a range and asks it for a split key."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.last: Any = None
+        self.last_reply: Any = None
 
     @property
     def verbs(self) -> dict[str, Verb]:
         return {name: verb for name, verb in super().verbs.items() if name in VERBS}
 
-    def record_prewrite(self, message: Any, reply: Any) -> None:
-        self.last = reply
+    def observe_reply(self, message: Any, reply: Any) -> None:
+        self.last_reply = reply
 
-    def on_load(self, count: str, how: str, *words: str) -> None:
-        """So many requests for each: `load 50 read a b`, `load 50 put a`, `load 50 scan a-z`, which T1 makes."""
+    def on_load(self, count: str, kind: str, *words: str) -> None:
+        """Send `count` requests per key or span: `load 50 read a b`, `load 50 put a`, `load 50 scan a-z` (as T1)."""
         for number in range(int(count)):
             for word in words:
-                if how == "put":
+                if kind == "put":
                     list(self.on_put(f"P{word}{number}", f"{word}=1"))
                 else:
-                    list(self.on_read("-", word) if how == "read" else self.on_scan("T1", word))
+                    list(self.on_read("-", word) if kind == "read" else self.on_scan("T1", word))
                 list(self.on_apply())
 
-    def on_watch(self, now: str) -> Iterator[str]:
-        """The driver's question to the first range, at that second: `watch 3`."""
-        said = self.ranges[0].send(FindLoadSplitKey(), float(now))
-        if type(self.last) is SplitKeyResponse:
-            said += " not known yet" if self.last.key is None else f" {format_key(self.last.key)}"
-        yield said
+    def on_find_split_key(self, now: str) -> Iterator[str]:
+        """Send the placement driver's FindLoadSplitKey to the first range at second `now`: `find_split_key 3`."""
+        line = self.ranges[0].send(FindLoadSplitKey(), float(now))
+        if type(self.last_reply) is SplitKeyResponse:
+            line += " still sampling" if self.last_reply.key is None else f" {format_key(self.last_reply.key)}"
+        yield line
 
 
 @pytest.mark.parametrize("path", scripts(Path(__file__).parent / "load_splits"), ids=lambda path: path.stem)
 def test_script(path: Path, rewrite: bool) -> None:
-    run_script(path, Loaded().verbs, rewrite)
+    run_script(path, LoadSplitHarness().verbs, rewrite)

@@ -1,4 +1,4 @@
-"""M3 and M4 with real transactions: the scripts of tests/txn/merges/, what crosses a merge, and what does not slip."""
+"""Merges with real transactions (rules M3 and M4): the scripts in tests/txn/golden/merges/, and further cases."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -10,15 +10,18 @@ from argosy.ranges.state.merge import AbortMerge, CommitMerge, PrepareMerge, Pre
 from tests.golden import Verb, run_script, scripts
 from tests.txn.support.script_harness import ScriptHarness, parse_key
 
-VERBS = ("split", "begin", "read", "write", "again", "apply", "elect", "rows", "freeze", "absorb", "forgo", "thaw")
+VERBS = (
+    "split", "begin", "read", "write", "resend", "apply", "elect", "rows",
+    "prepare_merge", "commit_merge", "abort_merge", "rollback_merge",
+)  # fmt: skip
 
 
-class Joining(ScriptHarness):
-    """Two ranges that meet at m, and merges of them, each by its id."""
+class MergeHarness(ScriptHarness):
+    """A harness with two ranges that meet at m. The merge verbs take a merge id."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.last: Any = None
+        self.last_reply: Any = None
         self.frozen: Any = None
         self.do("split m")
         self.left, self.right = self.ranges
@@ -27,110 +30,113 @@ class Joining(ScriptHarness):
     def verbs(self) -> dict[str, Verb]:
         return {name: verb for name, verb in super().verbs.items() if name in VERBS}
 
-    def record_prewrite(self, message: Any, reply: Any) -> None:
-        self.last = reply
+    def observe_reply(self, message: Any, reply: Any) -> None:
+        self.last_reply = reply
         if type(reply) is PrepareMergeResponse:
             self.frozen = reply
-        super().record_prewrite(message, reply)
+        super().observe_reply(message, reply)
 
     def do(self, *lines: str) -> list[str]:
-        said: list[str] = []
+        output: list[str] = []
         for line in lines:
             verb, *words = line.split()
-            said += getattr(self, f"on_{verb}")(*words)
-        return said
+            output += getattr(self, f"on_{verb}")(*words)
+        return output
 
     def merge(self) -> None:
-        self.do("freeze 1", "apply", "absorb 1", "apply")
-        assert len(self.ranges) == 1, self.last
+        self.do("prepare_merge 1", "apply", "commit_merge 1", "apply")
+        assert len(self.ranges) == 1, self.last_reply
 
-    def on_freeze(self, merge: str) -> Iterator[str]:
-        """To the right side."""
+    def on_prepare_merge(self, merge: str) -> Iterator[str]:
+        """Send PrepareMerge to the right range, which freezes it."""
         yield self.right.send(PrepareMerge(int(merge), self.left.group_id))
 
-    def on_absorb(self, merge: str) -> Iterator[str]:
-        """To the left side, with what the last `Frozen` said."""
+    def on_commit_merge(self, merge: str) -> Iterator[str]:
+        """Send CommitMerge to the left range, with the state from the last PrepareMergeResponse."""
         frozen = self.frozen
         yield self.left.send(
             CommitMerge(int(merge), frozen.right, frozen.min_start_ts, frozen.safe_point, frozen.size, 0)
         )
 
-    def on_forgo(self, merge: str) -> Iterator[str]:
-        """To the left side."""
+    def on_abort_merge(self, merge: str) -> Iterator[str]:
+        """Send AbortMerge to the left range."""
         yield self.left.send(AbortMerge(int(merge)))
 
-    def on_thaw(self, merge: str) -> Iterator[str]:
-        """To the right side."""
+    def on_rollback_merge(self, merge: str) -> Iterator[str]:
+        """Send RollbackMerge to the right range, which unfreezes it."""
         yield self.right.send(RollbackMerge(int(merge)))
 
 
 @pytest.mark.parametrize("path", scripts(Path(__file__).parent / "merges"), ids=lambda path: path.stem)
 def test_script(path: Path, rewrite: bool) -> None:
-    run_script(path, Joining().verbs, rewrite)
+    run_script(path, MergeHarness().verbs, rewrite)
 
 
-def test_no_write_slips_below_a_read_that_the_right_served():
-    """The read's floor was in the memory of the right's leader, which is no more (traps 13)."""
-    stage = Joining()
-    stage.do("begin T1", "begin T2", "read T2 z")
-    stage.merge()
-    stage.do("begin T3")
-    (said, applied) = stage.do("write T1 z=1", "apply")
-    commit = stage.last.commit_ts
-    assert commit > stage.txns["T2"].start_ts, (said, applied)
-    assert commit < stage.txns["T3"].start_ts
-    assert stage.do("read T2 z") == ["r1 → Read: - at 12"]
-    assert stage.do("read T3 z") == ["r1 → Read: 1 at 14"]
+def test_no_write_commits_below_a_read_served_before_the_merge():
+    """The read was recorded only in the timestamp cache of the right range's leader, which the merge discards."""
+    harness = MergeHarness()
+    harness.do("begin T1", "begin T2", "read T2 z")
+    harness.merge()
+    harness.do("begin T3")
+    (output, applied) = harness.do("write T1 z=1", "apply")
+    commit_ts = harness.last_reply.commit_ts
+    assert commit_ts > harness.txns["T2"].start_ts, (output, applied)
+    assert commit_ts < harness.txns["T3"].start_ts
+    assert harness.do("read T2 z") == ["r1 → ReadRequest: - at 12"]
+    assert harness.do("read T3 z") == ["r1 → ReadRequest: 1 at 14"]
 
 
-def test_what_lay_on_either_side_is_found_after_a_merge():
-    stage = Joining()
-    stage.do("put P1 a=1", "put P2 z=2", "apply", "begin T1", "prewrite T1 b=3 y=4", "apply")
-    stage.do("begin T2", "end T2 bar x", "apply")
-    rows = stage.do("rows")
-    stage.merge()
-    assert stage.do("rows") == rows
-    assert stage.do("ask T1 y")[0].startswith("r1 → Attempt T1: intent at ")
-    stage.do("end T1 implicit", "apply", "end T1 settle", "apply", "begin T3")
-    assert [line.split()[3] for line in stage.do("read T3 a b y z")] == ["1", "3", "4", "2"]
-    assert "Aborted" in stage.do("write T2 x=5", "apply")[-1], "a bar goes with its key"
+def test_rows_of_both_sides_survive_a_merge():
+    harness = MergeHarness()
+    harness.do("put P1 a=1", "put P2 z=2", "apply", "begin T1", "prewrite T1 b=3 y=4", "apply")
+    harness.do("begin T2", "end T2 rollback x", "apply")
+    rows = harness.do("rows")
+    harness.merge()
+    assert harness.do("rows") == rows
+    assert harness.do("query T1 y")[0].startswith("r1 → QueryIntent T1: intent at ")
+    harness.do("end T1 implicit", "apply", "end T1 resolve", "apply", "begin T3")
+    assert [line.split()[3] for line in harness.do("read T3 a b y z")] == ["1", "3", "4", "2"]
+    assert "TxnAborted" in harness.do("write T2 x=5", "apply")[-1], "a rollback record moves with its key"
 
 
-def test_a_write_that_was_sent_before_the_freeze_is_never_applied():
-    """M4: asked under the merged range's span version, its absence is final."""
-    stage = Joining()
-    stage.do("begin T1", "write T1 z=1")
-    right = stage.range_for(parse_key("z"))
+def test_write_applied_after_the_freeze_is_rejected():
+    """A version that is missing under the merged range's version can never appear later (rule M4)."""
+    harness = MergeHarness()
+    harness.do("begin T1", "write T1 z=1")
+    right = harness.range_for(parse_key("z"))
     late, right.log = right.log, []
-    stage.do("freeze 1", "apply")
+    harness.do("prepare_merge 1", "apply")
     right.log = late
-    assert "EpochNotMatch" in stage.do("apply")[0]
-    assert "EpochNotMatch" in stage.do("again T1 routed")[0]
-    stage.do("absorb 1", "apply")
-    assert stage.do("ask T1 z") == ["r1 → Attempt T1: missing"]
-    assert "EpochNotMatch" in stage.do("again T1 routed")[0]
+    assert "EpochNotMatch" in harness.do("apply")[0]
+    assert "EpochNotMatch" in harness.do("resend T1 stale_route")[0]
+    harness.do("commit_merge 1", "apply")
+    assert harness.do("query T1 z") == ["r1 → QueryIntent T1: missing"]
+    assert "EpochNotMatch" in harness.do("resend T1 stale_route")[0]
 
 
-def test_a_write_that_was_applied_before_the_freeze_is_found_after_the_merge():
-    stage = Joining()
-    stage.do("begin T1", "write T1 z=1", "apply")
-    stage.merge()
-    assert stage.do("ask T1 z")[0].startswith("r1 → Attempt T1: version at ")
+def test_write_applied_before_the_freeze_is_found_after_the_merge():
+    harness = MergeHarness()
+    harness.do("begin T1", "write T1 z=1", "apply")
+    harness.merge()
+    assert harness.do("query T1 z")[0].startswith("r1 → QueryIntent T1: version at ")
 
 
-def test_a_frozen_range_answers_nobody():
-    stage = Joining()
-    stage.do("begin T1 T2", "freeze 1", "apply")
-    assert stage.do("read T1 z", "write T2 z=1") == ["r2 → Read: NotYet", "r2 → Write T2: NotYet"]
+def test_frozen_range_rejects_reads_and_writes():
+    harness = MergeHarness()
+    harness.do("begin T1 T2", "prepare_merge 1", "apply")
+    assert harness.do("read T1 z", "write T2 z=1") == [
+        "r2 → ReadRequest: RangeNotReady",
+        "r2 → OnePhaseCommit T2: RangeNotReady",
+    ]
 
 
-def test_an_attempt_that_one_side_had_closed_out_writes_on_neither():
-    """F5: a merged range keeps the larger of both."""
-    stage = Joining()
-    stage.do("begin T1", "begin T2")
-    right = stage.range_for(parse_key("z"))
+def test_merged_range_keeps_the_higher_min_start_ts():
+    """A transaction that one side had already rejected as too old cannot write on either side (rule F5)."""
+    harness = MergeHarness()
+    harness.do("begin T1", "begin T2")
+    right = harness.range_for(parse_key("z"))
     for each in (right.leader, right.follower):
-        each.raise_min_start_ts(stage.txns["T1"].start_ts)
-    stage.merge()
-    assert "StartTsTooOld" in stage.do("write T1 a=1", "apply")[-1]
-    assert "Committed" in stage.do("write T2 z=1", "apply")[-1]
+        each.raise_min_start_ts(harness.txns["T1"].start_ts)
+    harness.merge()
+    assert "StartTsTooOld" in harness.do("write T1 a=1", "apply")[-1]
+    assert "Committed" in harness.do("write T2 z=1", "apply")[-1]

@@ -1,4 +1,4 @@
-"""What the scripts cannot show of commands: hand-made timestamps, limits, bytes from outside, one walk for a put."""
+"""Command behavior that golden scripts cannot show: crafted timestamps, limits, malformed input and lookup counts."""
 
 from collections.abc import Callable
 from typing import Any
@@ -35,21 +35,21 @@ from tests.txn.support.range_leader import (
 )
 
 
-def write(name: bytes = TXN_1, start: int = NOW_TS, **fields: Any) -> OnePhaseCommit:
-    whole: dict[str, Any] = {"reads": (), "spans": (), "writes": ((KEY, b"v"),)} | fields
-    return OnePhaseCommit(name, start, start, start, **whole)
+def write(txn_id: bytes = TXN_1, start_ts: int = NOW_TS, **fields: Any) -> OnePhaseCommit:
+    all_fields: dict[str, Any] = {"reads": (), "spans": (), "writes": ((KEY, b"v"),)} | fields
+    return OnePhaseCommit(txn_id, start_ts, start_ts, start_ts, **all_fields)
 
 
-def prewrite(name: bytes = TXN_1, start: int = NOW_TS, read: bool = False) -> Prewrite:
-    return Prewrite(name, start, start, start, ((KEY, b"v", read),), KEY, (KEY,), True)
+def prewrite(txn_id: bytes = TXN_1, start_ts: int = NOW_TS, read: bool = False) -> Prewrite:
+    return Prewrite(txn_id, start_ts, start_ts, start_ts, ((KEY, b"v", read),), KEY, (KEY,), True)
 
 
-# -- Pushed --------------------------------------------------------------------------------------------------------
+# -- TimestampPushed -------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("message", [Put(TXN_1, 1, KEY, b"v"), write(), prewrite()])
-def test_a_version_at_or_above_the_timestamp_is_pushed_at_application(message: Any) -> None:
-    """No leader proposes such an entry, unless it did not know: the state machine decides alone (C2, C3)."""
+def test_version_at_or_above_commit_ts_pushes_at_apply(message: Any) -> None:
+    """A leader that knew of the version would not propose this entry, but apply must decide alone (rules C2, C3)."""
     for newest, expected in ((NOW_TS, True), (NOW_TS + 1, True), (NOW_TS - 1, False)):
         machine = make_leader()
         machine.mvcc.put_version(encode_key(KEY), newest, TXN_2, b"other")
@@ -58,7 +58,7 @@ def test_a_version_at_or_above_the_timestamp_is_pushed_at_application(message: A
 
 
 @pytest.mark.parametrize("message", [Put(TXN_1, 1, KEY, b"v"), write(), prewrite()])
-def test_where_the_substeps_are_used_up_the_answer_is_pushed(message: Any) -> None:
+def test_exhausted_logical_timestamps_push_at_admission(message: Any) -> None:
     machine = make_leader()
     machine.active_leader_state.record_read(KEY, NOW_TS + LOGICAL_MAX)
     assert admit(machine, message) == Answer(replies.TimestampPushed())
@@ -66,38 +66,41 @@ def test_where_the_substeps_are_used_up_the_answer_is_pushed(message: Any) -> No
 
 
 @pytest.mark.parametrize("message", [Put(TXN_1, NOW_TS, KEY, b"v"), write(reads=(KEY,)), prewrite(read=True)])
-def test_every_check_comes_before_the_next_one(message: Any) -> None:
-    """C2, C2a, C3: its own version, a bar, a lock, a conflict, pushed. Taken away one by one, the next one shows."""
+def test_apply_checks_run_in_the_specified_order(message: Any) -> None:
+    """The order is own version, rollback record, foreign intent, read conflict, push (rules C2, C2a, C3).
+
+    Removing each cause in turn reveals the next.
+    """
     machine = make_leader()
-    rows, commit = machine.mvcc, NOW_TS + 5
+    mvcc, commit_ts = machine.mvcc, NOW_TS + 5
     intent = Intent(KEY, TXN_2, NOW_TS, NOW_TS, NOW_TS + 1, KEY, (KEY,), True)
-    rows.put_version(encode_key(KEY), commit, TXN_2, b"")
-    rows.put_intent(intent, b"")
-    rows.put_rollback_record(KEY, TXN_1, NOW_TS)
-    rows.put_version(encode_key(KEY), NOW_TS, TXN_1, b"")
+    mvcc.put_version(encode_key(KEY), commit_ts, TXN_2, b"")
+    mvcc.put_intent(intent, b"")
+    mvcc.put_rollback_record(KEY, TXN_1, NOW_TS)
+    mvcc.put_version(encode_key(KEY), NOW_TS, TXN_1, b"")
     read = type(message) is not Put
     seen = []
-    for take_away in (
-        lambda: rows.view.delete(encode_key(KEY), b"\3" + (2**64 - 1 - NOW_TS).to_bytes(8, "big")),
-        lambda: rows.view.delete(encode_key(KEY), b"\2\2" + TXN_1),
-        lambda: rows.resolve_intent(KEY, TXN_2, 0),
+    for remove_cause in (
+        lambda: mvcc.view.delete(encode_key(KEY), b"\3" + (2**64 - 1 - NOW_TS).to_bytes(8, "big")),
+        lambda: mvcc.view.delete(encode_key(KEY), b"\2\2" + TXN_1),
+        lambda: mvcc.resolve_intent(KEY, TXN_2, 0),
         lambda: None,
     ):
-        seen.append(type(apply_directly(machine, message, commit)))
-        take_away()
+        seen.append(type(apply_directly(machine, message, commit_ts)))
+        remove_cause()
     own = replies.PrewriteResponse if type(message) is Prewrite else replies.Committed
     last = replies.ReadConflict if read else replies.TimestampPushed
     assert seen == [own, replies.TxnAborted, replies.Locked, last]
 
 
-def test_a_fresh_tick_goes_on_after_pushed() -> None:
+def test_fresh_min_commit_ts_succeeds_after_a_push() -> None:
     machine = make_leader()
     machine.active_leader_state.record_read(KEY, NOW_TS + LOGICAL_MAX)
-    again = OnePhaseCommit(TXN_1, NOW_TS, NOW_TS, NOW_TS + TIMESTAMP_STEP, (), (), ((KEY, b"v"),))
-    assert execute(machine, again) == replies.Committed(NOW_TS + TIMESTAMP_STEP)
+    retry = OnePhaseCommit(TXN_1, NOW_TS, NOW_TS, NOW_TS + TIMESTAMP_STEP, (), (), ((KEY, b"v"),))
+    assert execute(machine, retry) == replies.Committed(NOW_TS + TIMESTAMP_STEP)
 
 
-def test_a_conflict_is_told_before_pushed() -> None:
+def test_read_conflict_takes_precedence_over_a_push() -> None:
     machine = make_leader()
     machine.mvcc.put_version(encode_key(KEY), NOW_TS + 5, TXN_2, b"")
     message = write(reads=(KEY,))
@@ -105,11 +108,11 @@ def test_a_conflict_is_told_before_pushed() -> None:
     assert prewrite(read=True).apply(machine, NOW_TS + 5, 0, (NOW_TS + 5,)).reply == replies.ReadConflict(KEY)
 
 
-# -- V -------------------------------------------------------------------------------------------------------------
+# -- Read set --------------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("read", [KEY, OTHER_KEY])
-def test_the_largest_timestamp_over_w_is_that_of_all(read: bytes) -> None:
+def test_all_keys_commit_at_the_highest_key_commit_ts(read: bytes) -> None:
     machine = make_leader()
     machine.active_leader_state.record_read(read, NOW_TS + 7)
     assert execute(machine, write(writes=((KEY, b"v"), (OTHER_KEY, None)))) == replies.Committed(NOW_TS + 8)
@@ -117,66 +120,68 @@ def test_the_largest_timestamp_over_w_is_that_of_all(read: bytes) -> None:
 
 
 @pytest.mark.parametrize("fields", [{"reads": (OTHER_KEY,)}, {"spans": ((OTHER_KEY, OTHER_KEY + b"x"),)}])
-def test_a_write_above_s_raises_the_floors_of_what_it_read(fields: Any) -> None:
+def test_commit_above_start_ts_records_its_reads_in_timestamp_cache(fields: Any) -> None:
     machine = make_leader()
     machine.active_leader_state.record_read(KEY, NOW_TS + 7)
     admit(machine, write(**fields))
     assert machine.active_leader_state.max_read_ts(OTHER_KEY) == NOW_TS + 8
-    assert machine.active_leader_state.max_read_ts(KEY) == NOW_TS + 7, "what it writes is pending, not read"
+    assert machine.active_leader_state.max_read_ts(KEY) == NOW_TS + 7, (
+        "a written key is registered as in flight, not as read"
+    )
 
 
 @pytest.mark.parametrize("fields", [{"reads": (OTHER_KEY,)}, {"spans": ((USER_SPACE + b"a", USER_SPACE + b"z"),)}])
 @pytest.mark.parametrize(
-    ("at", "conflicts"), [(NOW_TS, False), (NOW_TS + 1, True), (NOW_TS + 8, True), (NOW_TS + 9, False)]
+    ("ts", "conflicts"), [(NOW_TS, False), (NOW_TS + 1, True), (NOW_TS + 8, True), (NOW_TS + 9, False)]
 )
-def test_only_versions_between_s_and_c_are_conflicts(fields: Any, at: int, conflicts: bool) -> None:
+def test_only_versions_between_start_ts_and_commit_ts_conflict(fields: Any, ts: int, conflicts: bool) -> None:
     machine = make_leader()
-    machine.mvcc.put_version(encode_key(OTHER_KEY), at, TXN_2, b"")
+    machine.mvcc.put_version(encode_key(OTHER_KEY), ts, TXN_2, b"")
     reply = write(**fields).apply(machine, NOW_TS + 8, 0, ()).reply
     assert reply == (replies.ReadConflict(OTHER_KEY) if conflicts else replies.Committed(NOW_TS + 8))
 
 
 @pytest.mark.parametrize("fields", [{"reads": (OTHER_KEY,)}, {"spans": ((USER_SPACE + b"a", USER_SPACE + b"z"),)}])
-@pytest.mark.parametrize(("at", "locks"), [(NOW_TS + 8, True), (NOW_TS + 9, False)])
-def test_only_intents_up_to_c_lock_what_was_read(fields: Any, at: int, locks: bool) -> None:
+@pytest.mark.parametrize(("ts", "locks"), [(NOW_TS + 8, True), (NOW_TS + 9, False)])
+def test_only_intents_up_to_commit_ts_lock_the_read_set(fields: Any, ts: int, locks: bool) -> None:
     machine = make_leader()
-    intent = Intent(OTHER_KEY, TXN_2, NOW_TS, NOW_TS, at, OTHER_KEY, (OTHER_KEY,), True)
+    intent = Intent(OTHER_KEY, TXN_2, NOW_TS, NOW_TS, ts, OTHER_KEY, (OTHER_KEY,), True)
     machine.mvcc.put_intent(intent, b"")
     reply = write(**fields).apply(machine, NOW_TS + 8, 0, ()).reply
     assert reply == (replies.Locked(intent) if locks else replies.Committed(NOW_TS + 8))
 
 
 @pytest.mark.parametrize("fields", [{"reads": (b"\x01",)}, {"spans": ((OTHER_KEY, b"\xff\xff"),)}])
-def test_a_write_above_s_with_reads_elsewhere_is_never_proposed(fields: Any) -> None:
+def test_applying_a_pushed_commit_with_remote_reads_fails_an_assertion(fields: Any) -> None:
     machine = standalone_range(USER_SPACE)
-    with pytest.raises(AssertionError, match="the answer is Above"):
+    with pytest.raises(AssertionError, match="must be rejected at admission"):
         write(**fields).apply(machine, NOW_TS + 1, 0, ())
     assert write(**fields).apply(machine, NOW_TS, 0, ()).reply == replies.Committed(NOW_TS)
 
 
-def test_at_exactly_s_nothing_of_v_is_looked_at() -> None:
-    """C1."""
+def test_commit_at_start_ts_skips_the_read_set() -> None:
+    """If commit_ts equals start_ts, the read set needs no check (rule C1)."""
     machine = make_leader()
     view = machine.mvcc.view
     assert type(view) is FakeView
     machine.mvcc.put_version(encode_key(OTHER_KEY), NOW_TS - 1, TXN_2, b"")
     message = write(reads=(OTHER_KEY,), spans=((OTHER_KEY, OTHER_KEY + b"x"),))
     assert message.apply(machine, NOW_TS, 0, ()).reply == replies.Committed(NOW_TS)
-    assert view.row_iterations == 1, "the first key of W"
+    assert view.row_iterations == 1, "only the first key of the write set is looked up"
 
 
-@pytest.mark.parametrize("place", [KEY, OTHER_KEY])
-def test_an_intent_on_any_key_of_w_locks_all_of_it_at_both_doors(place: bytes) -> None:
+@pytest.mark.parametrize("key", [KEY, OTHER_KEY])
+def test_intent_on_any_written_key_blocks_admission_and_apply(key: bytes) -> None:
     machine = make_leader()
-    intent = Intent(place, TXN_2, NOW_TS, NOW_TS, NOW_TS + 9, place, (place,), True)
+    intent = Intent(key, TXN_2, NOW_TS, NOW_TS, NOW_TS + 9, key, (key,), True)
     machine.mvcc.put_intent(intent, b"")
     message = write(writes=((KEY, b"v"), (OTHER_KEY, b"v")))
-    assert admit(machine, message).token == ("intent", place, TXN_2)
+    assert admit(machine, message).token == ("intent", key, TXN_2)
     assert message.apply(machine, NOW_TS, 0, ()).reply == replies.Locked(intent)
     assert len(machine.mvcc.view.values) == 1
 
 
-def test_a_conflict_in_v_is_told_after_a_lock_in_v() -> None:
+def test_intent_in_the_read_set_takes_precedence_over_a_conflict() -> None:
     machine = make_leader()
     machine.mvcc.put_version(encode_key(KEY), NOW_TS + 1, TXN_2, b"")
     intent = Intent(OTHER_KEY, TXN_2, NOW_TS, NOW_TS, NOW_TS + 2, OTHER_KEY, (OTHER_KEY,), True)
@@ -187,16 +192,16 @@ def test_a_conflict_in_v_is_told_after_a_lock_in_v() -> None:
         assert message.apply(machine, NOW_TS + 8, 0, ()).reply == replies.Locked(intent)
 
 
-# -- the hot path --------------------------------------------------------------------------------------------------
+# -- Hot path --------------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("keys", [[], [3, 2, 1]])
-def test_a_put_walks_over_its_key_once_at_each_door(keys: list[int]) -> None:
+def test_put_iterates_its_key_once_at_admission_and_at_apply(keys: list[int]) -> None:
     machine = make_leader()
     view = machine.mvcc.view
     assert type(view) is FakeView
-    for at in keys:
-        machine.mvcc.put_version(encode_key(KEY), at, TXN_2, b"")
+    for ts in keys:
+        machine.mvcc.put_version(encode_key(KEY), ts, TXN_2, b"")
     request = make_request(machine, Put(TXN_1, TIMESTAMP_STEP, KEY, b"v"))
     proposal = machine.admit(request, 0.0)
     assert view.row_iterations == 1
@@ -204,7 +209,7 @@ def test_a_put_walks_over_its_key_once_at_each_door(keys: list[int]) -> None:
     assert view.row_iterations == 2
 
 
-def test_nothing_is_closed_before_the_first_collection_for_whoever_knows_no_tick() -> None:
+def test_created_ts_zero_is_accepted_until_the_first_gc_pass() -> None:
     machine = make_leader()
     assert execute(machine, Put(TXN_1, 0, KEY, b"v")) == replies.Committed(NOW_TS)
     machine.raise_min_start_ts(1)
@@ -212,7 +217,7 @@ def test_nothing_is_closed_before_the_first_collection_for_whoever_knows_no_tick
     assert apply_directly(machine, Put(TXN_2, 0, KEY, b"v"), NOW_TS + 1) == replies.StartTsTooOld(NOW_TS)
 
 
-def test_a_follower_gives_no_wait_with_locked() -> None:
+def test_follower_returns_locked_without_a_wait() -> None:
     machine = make_leader()
     intent = Intent(KEY, TXN_2, NOW_TS, NOW_TS, NOW_TS, KEY, (KEY,), True)
     machine.mvcc.put_intent(intent, b"")
@@ -222,16 +227,14 @@ def test_a_follower_gives_no_wait_with_locked() -> None:
 
 
 @pytest.mark.parametrize(
-    ("age", "name", "older"), [(NOW_TS - 1, TXN_2, True), (NOW_TS, TXN_1, True), (NOW_TS, b"3" * 16, False)]
+    ("priority", "txn_id", "older"), [(NOW_TS - 1, TXN_2, True), (NOW_TS, TXN_1, True), (NOW_TS, b"3" * 16, False)]
 )
-def test_a_prewrite_waits_long_for_a_younger_and_a_grace_for_an_older_attempt(
-    age: int, name: bytes, older: bool
-) -> None:
-    """C6; of one age, the id decides. The grace is counted from the arrival of the copy."""
+def test_older_prewrite_waits_and_younger_gets_a_grace_period(priority: int, txn_id: bytes, older: bool) -> None:
+    """The id breaks ties in priority, and the grace period starts when the attempt arrives (rule C6)."""
     machine = make_leader()
-    intent = Intent(KEY, TXN_2 if name != TXN_2 else b"9" * 16, NOW_TS, NOW_TS, NOW_TS, KEY, (KEY,), True)
+    intent = Intent(KEY, TXN_2 if txn_id != TXN_2 else b"9" * 16, NOW_TS, NOW_TS, NOW_TS, KEY, (KEY,), True)
     machine.mvcc.put_intent(intent, b"")
-    message = Prewrite(name, NOW_TS, age, NOW_TS, ((KEY, b"v", False),), KEY, (KEY,), True)
+    message = Prewrite(txn_id, NOW_TS, priority, NOW_TS, ((KEY, b"v", False),), KEY, (KEY,), True)
     request = Request(0, 1, 1, 1, encode(message), message, 5.0, 0)
     wait = machine.admit(request, 5.01)
     assert wait.timeout == (INTENT_WAIT_SECONDS if older else pytest.approx(WAIT_DIE_GRACE_SECONDS - 0.01))
@@ -243,14 +246,14 @@ def test_a_prewrite_waits_long_for_a_younger_and_a_grace_for_an_older_attempt(
     )
 
 
-# -- collection ----------------------------------------------------------------------------------------------------
+# -- Garbage collection ----------------------------------------------------------------------------------------------
 
 
-def test_a_collection_goes_on_where_its_limit_ended_it() -> None:
+def test_gc_resumes_where_its_limit_stopped_it() -> None:
     machine = make_leader()
     for text in (b"a", b"b", b"c"):
-        for at in range(1, 6):
-            machine.mvcc.put_version(encode_key(USER_SPACE + text), at, TXN_2, b"")
+        for ts in range(1, 6):
+            machine.mvcc.put_version(encode_key(USER_SPACE + text), ts, TXN_2, b"")
     machine.raise_safe_point(4)
     start: bytes | None = b""
     steps = []
@@ -259,22 +262,22 @@ def test_a_collection_goes_on_where_its_limit_ended_it() -> None:
         start = reply.resume_key
         steps.append((reply.removed, start))
     assert [removed for removed, _ in steps] == [2, 2, 2, 2, 1]
-    assert len(machine.mvcc.view.values) == 6, "of each key the newest at or below 4, and the one above"
+    assert len(machine.mvcc.view.values) == 6, "each key keeps its newest version at or below 4, and the version above"
 
 
-def test_a_collection_of_keys_with_nothing_to_remove_moves_on() -> None:
+def test_gc_advances_over_keys_without_garbage() -> None:
     machine = make_leader()
     for number in range(5):
         machine.mvcc.put_version(encode_key(USER_SPACE + bytes([65 + number])), NOW_TS, TXN_2, b"")
     assert execute(machine, CollectGarbage(b"", 2)) == replies.GcResponse(USER_SPACE + b"C", 0)
     assert execute(machine, CollectGarbage(USER_SPACE + b"C", 2)) == replies.GcResponse(USER_SPACE + b"E", 0)
     assert execute(machine, CollectGarbage(USER_SPACE + b"E", 2)) == replies.GcResponse(None, 0)
-    assert not machine.mvcc.view.walks, "that a key is a single value is seen in passing"
+    assert not machine.mvcc.view.row_iterations, "the scan alone shows that a key has a single version"
 
 
-# -- bytes from outside --------------------------------------------------------------------------------------------
+# -- Encoding and validation -----------------------------------------------------------------------------------------
 
-GOOD: list[Any] = [
+VALID: list[Any] = [
     Put(TXN_1, 1, KEY, None),
     Put(TXN_1, 1, KEY, b"v"),
     OnePhaseCommit(TXN_1, 1, 2, 3, (KEY,), ((KEY, OTHER_KEY),), ((KEY, b"v"), (OTHER_KEY, None))),
@@ -303,12 +306,12 @@ GOOD: list[Any] = [
 ]
 
 
-@pytest.mark.parametrize("message", GOOD, ids=lambda message: type(message).__name__)
-def test_messages_survive_the_wire(message: Any) -> None:
+@pytest.mark.parametrize("message", VALID, ids=lambda message: type(message).__name__)
+def test_messages_round_trip_through_the_codec(message: Any) -> None:
     assert decode(encode(message)) == message
 
 
-BAD: list[tuple[Callable[..., Any], tuple[Any, ...]]] = [
+INVALID: list[tuple[Callable[..., Any], tuple[Any, ...]]] = [
     (Put, (b"short", 1, KEY, None)),
     (Put, (TXN_1, -1, KEY, None)),
     (Put, (TXN_1, "1", KEY, None)),
@@ -345,14 +348,14 @@ BAD: list[tuple[Callable[..., Any], tuple[Any, ...]]] = [
 ]
 
 
-@pytest.mark.parametrize(("make", "fields"), BAD)
-def test_what_nobody_should_send_is_malformed(make: Any, fields: tuple[Any, ...]) -> None:
+@pytest.mark.parametrize(("message_class", "fields"), INVALID)
+def test_invalid_commands_are_malformed(message_class: Any, fields: tuple[Any, ...]) -> None:
     with pytest.raises(Malformed):
-        decode(encode((class_tag(make), *fields)))
+        decode(encode((class_tag(message_class), *fields)))
 
 
-def test_a_message_beyond_a_limit_is_refused() -> None:
-    with pytest.raises(ValueError, match="a key and value within their limits"):
+def test_oversized_value_fails_validation() -> None:
+    with pytest.raises(ValueError, match="a key and value within the size limits"):
         Put(TXN_1, 1, KEY, b"v" * (VALUE_BYTES_MAX + 1)).check()
-    with pytest.raises(ValueError, match="keys and values within the limits"):
+    with pytest.raises(ValueError, match="writes that are within the size limits"):
         write(writes=((KEY, b"v" * (VALUE_BYTES_MAX + 1)),)).check()

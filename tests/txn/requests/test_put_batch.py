@@ -1,4 +1,4 @@
-"""Puts that share a log entry: each by itself, in order, with its own reply."""
+"""Puts that share a log entry are applied independently and in order, and each gets its own reply."""
 
 from typing import Any
 
@@ -25,96 +25,103 @@ from tests.txn.support.range_leader import (
 
 
 def admitted(machine: RangeStateMachine, *puts: Put) -> list[Any]:
-    requests = [make_request(machine, put, NOW_TS + TIMESTAMP_STEP * place) for place, put in enumerate(puts)]
+    requests = [make_request(machine, put, NOW_TS + TIMESTAMP_STEP * index) for index, put in enumerate(puts)]
     return [(machine.admit(request, 0.0), request) for request in requests]
 
 
-def test_puts_of_one_step_share_an_entry_and_nothing_else() -> None:
+def test_batched_puts_are_applied_independently() -> None:
     machine = make_leader()
-    rows = machine.mvcc
-    standing = Intent(OTHER_KEY, TXN_3, NOW_TS, NOW_TS, NOW_TS + 1, OTHER_KEY, (OTHER_KEY,), True)
+    mvcc = machine.mvcc
+    intent = Intent(OTHER_KEY, TXN_3, NOW_TS, NOW_TS, NOW_TS + 1, OTHER_KEY, (OTHER_KEY,), True)
     puts = [
         Put(TXN_1, 1, KEY, b"a"),
         Put(TXN_2, 1, OTHER_KEY, b"b"),
         Put(TXN_3, 1, KEY, None),
         Put(TXN_4, NOW_TS + 1, KEY, b"d"),
     ]
-    made = admitted(machine, *puts)
-    assert len(build_entries(made)) == 1
+    proposals = admitted(machine, *puts)
+    assert len(build_entries(proposals)) == 1
     assert sorted(machine.active_leader_state.in_flight) == sorted({KEY, OTHER_KEY})
-    rows.put_intent(standing, b"")
-    outcome = apply_admitted(machine, made)
-    assert [one.reply for one in outcome] == [
+    mvcc.put_intent(intent, b"")
+    results = apply_admitted(machine, proposals)
+    assert [each.reply for each in results] == [
         replies.Committed(NOW_TS),
-        replies.Locked(standing),
+        replies.Locked(intent),
         replies.Committed(NOW_TS + 2 * TIMESTAMP_STEP),
         replies.Committed(NOW_TS + 3 * TIMESTAMP_STEP),
     ]
-    assert [one.wait is not None for one in outcome] == [False, True, False, False]
-    assert rows.get(encode_key(KEY), NOW_TS + TIMESTAMP_STEP) == (None, b"a")
-    assert rows.get(encode_key(KEY), NOW_TS + 2 * TIMESTAMP_STEP) == (None, None)
-    assert not machine.active_leader_state.in_flight, "each is released at its own C"
+    assert [each.wait is not None for each in results] == [False, True, False, False]
+    assert mvcc.get(encode_key(KEY), NOW_TS + TIMESTAMP_STEP) == (None, b"a")
+    assert mvcc.get(encode_key(KEY), NOW_TS + 2 * TIMESTAMP_STEP) == (None, None)
+    assert not machine.active_leader_state.in_flight, "each in-flight write is released at its own commit_ts"
 
 
-def test_a_copy_within_the_same_entry_is_carried_out_once() -> None:
+def test_duplicate_put_in_a_batch_is_applied_once() -> None:
     machine = make_leader()
-    outcome = apply_admitted(machine, admitted(machine, Put(TXN_1, 1, KEY, b"a"), Put(TXN_1, 1, KEY, b"a")))
-    assert [one.reply for one in outcome] == [replies.Committed(NOW_TS)] * 2
+    results = apply_admitted(machine, admitted(machine, Put(TXN_1, 1, KEY, b"a"), Put(TXN_1, 1, KEY, b"a")))
+    assert [each.reply for each in results] == [replies.Committed(NOW_TS)] * 2
     assert len(machine.mvcc.view.values) == 1
 
 
-def test_a_copy_is_known_again_beside_a_put_that_was_made_later() -> None:
-    """Each was made at its own time, and what came after that is looked at for all of them."""
+def test_retried_put_is_recognized_when_batched_with_a_newer_put() -> None:
+    """The shared lookup of the key's versions must start at the lowest created_ts in the batch."""
     machine = make_leader()
     apply_admitted(machine, admitted(machine, Put(TXN_1, 1, KEY, b"a")))
-    outcome = apply_admitted(
+    results = apply_admitted(
         machine, admitted(machine, Put(TXN_2, NOW_TS + TIMESTAMP_STEP, KEY, b"b"), Put(TXN_1, 1, KEY, b"a"))
     )
-    assert outcome[1].reply == replies.Committed(NOW_TS)
+    assert results[1].reply == replies.Committed(NOW_TS)
     assert len(machine.mvcc.view.values) == 2
 
 
-def test_all_puts_of_a_key_in_one_entry_look_through_its_versions_once() -> None:
-    """Of many clients that put one key each has seen nothing of the others' puts since its own last one."""
+def test_batched_puts_to_one_key_iterate_its_versions_once() -> None:
+    """With many clients on one key, the created_ts of each put predates many recent versions."""
     machine, count = make_leader(), 50
     puts = [Put(b"%16d" % number, 1, KEY, b"") for number in range(2 * count)]
-    made = admitted(machine, *puts, puts[7])
-    apply_admitted(machine, made[:count])
+    proposals = admitted(machine, *puts, puts[7])
+    apply_admitted(machine, proposals[:count])
     view = machine.mvcc.view
-    view.stepped = 0
-    outcome = apply_admitted(machine, made[count:])
-    assert view.stepped < 5 * count
+    view.rows_iterated = 0
+    results = apply_admitted(machine, proposals[count:])
+    assert view.rows_iterated < 5 * count
     commits = [NOW_TS + TIMESTAMP_STEP * number for number in (*range(count, 2 * count), 7)]
-    assert [one.reply for one in outcome] == [replies.Committed(commit) for commit in commits]
+    assert [each.reply for each in results] == [replies.Committed(commit) for commit in commits]
 
 
-def test_puts_that_were_admitted_before_a_split_are_all_refused_after_it() -> None:
+def test_batch_admitted_before_a_split_is_rejected_after_it() -> None:
     machine = make_leader()
-    made = admitted(machine, Put(TXN_1, 1, KEY, b"a"), Put(TXN_2, 1, OTHER_KEY, b"b"))
+    proposals = admitted(machine, Put(TXN_1, 1, KEY, b"a"), Put(TXN_2, 1, OTHER_KEY, b"b"))
     machine.split(OTHER_KEY, 9)
-    assert [type(one.reply) for one in apply_admitted(machine, made)] == [EpochNotMatch, EpochNotMatch]
+    assert [type(each.reply) for each in apply_admitted(machine, proposals)] == [EpochNotMatch, EpochNotMatch]
     assert not machine.active_leader_state.in_flight
 
 
-def row(put: Put, span: int = 1, joins: Any = batch_puts) -> tuple[Proposal, Request]:
+def proposed(put: Put, range_version: int = 1, build_batch: Any = batch_puts) -> tuple[Proposal, Request]:
     request = make_request(make_leader(), put)
-    request.range_version = span
-    return Proposal(NOW_TS.to_bytes(8, "big"), joins), request
+    request.range_version = range_version
+    return Proposal(NOW_TS.to_bytes(8, "big"), build_batch), request
 
 
-def test_an_entry_is_shared_by_neighbours_of_one_span_version_in_their_order() -> None:
+def test_only_consecutive_puts_with_one_range_version_are_batched() -> None:
     put = Put(TXN_1, 1, KEY, b"a")
-    rows = [row(put), row(put), row(put, joins=None), row(put), row(put, 2), row(put, 2)]
-    made = build_entries(rows)
-    assert [len(request.batch) for _, request in made] == [2, 0, 0, 2]
-    flat = [each for _, request in made for each in request.batch or (request,)]
+    rows = [
+        proposed(put),
+        proposed(put),
+        proposed(put, build_batch=None),
+        proposed(put),
+        proposed(put, 2),
+        proposed(put, 2),
+    ]
+    entries = build_entries(rows)
+    assert [len(request.batch) for _, request in entries] == [2, 0, 0, 2]
+    flat = [each for _, request in entries for each in request.batch or (request,)]
     assert flat == [request for _, request in rows]
 
 
-def test_a_shared_entry_has_limits() -> None:
+def test_batch_is_limited_by_count_and_bytes() -> None:
     small, large = Put(TXN_1, 1, KEY, b"a"), Put(TXN_1, 1, KEY, b"a" * (BATCH_BYTES_MAX // 2))
-    assert [len(request.batch) for _, request in build_entries([row(small)] * (BATCH_REQUESTS_MAX + 1))] == [
+    assert [len(request.batch) for _, request in build_entries([proposed(small)] * (BATCH_REQUESTS_MAX + 1))] == [
         BATCH_REQUESTS_MAX,
         0,
     ]
-    assert [len(request.batch) for _, request in build_entries([row(large)] * 3)] == [0, 0, 0]
+    assert [len(request.batch) for _, request in build_entries([proposed(large)] * 3)] == [0, 0, 0]

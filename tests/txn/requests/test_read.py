@@ -1,4 +1,4 @@
-"""What scripts cannot show of queries: limits of scans, clipping to a range, patience, bytes from outside."""
+"""Query behavior that golden scripts cannot show: scan limits, clipping to a range, timeouts and malformed input."""
 
 from typing import Any
 
@@ -13,7 +13,7 @@ from argosy.ranges.base.keys import USER_SPACE, encode_key
 from argosy.ranges.base.messages import EpochNotMatch, Intent
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.state.state_machine import RangeStateMachine
-from argosy.txn.evaluation import read as sights
+from argosy.txn.evaluation import read as read_evaluation
 from argosy.txn.protocol import replies
 from argosy.txn.protocol.replies import RefreshResume
 from argosy.txn.requests import read
@@ -38,7 +38,7 @@ def key(text: str) -> bytes:
 
 
 def leader(texts: str = "", start: str = "a", end: str = "z") -> RangeStateMachine:
-    """A range with a version of each letter, whose value is the letter."""
+    """Return a range leader with one key per letter of `texts`, whose value is that letter."""
     machine = standalone_range(key(start), key(end))
     machine.on_become_leader(1)
     for text in texts:
@@ -46,47 +46,49 @@ def leader(texts: str = "", start: str = "a", end: str = "z") -> RangeStateMachi
     return machine
 
 
-def ask(machine: RangeStateMachine, message: Any, now: float = 0.0, tick: int = NOW) -> Any:
-    outcome = machine.read(Request(0, 1, 1, machine.range_version, encode(message), message, 0.0, tick), now)
+def query(machine: RangeStateMachine, message: Any, now: float = 0.0, request_ts: int = NOW) -> Any:
+    outcome = machine.read(Request(0, 1, 1, machine.range_version, encode(message), message, 0.0, request_ts), now)
     return outcome.reply if type(outcome) is Answer else outcome
 
 
 def scan(machine: RangeStateMachine, start: str, end: str, limit: int = 0, size: int = 0, reverse: bool = False) -> Any:
-    reply = ask(machine, ScanRequest(key(start), key(end), NOW, limit, size, reverse))
+    reply = query(machine, ScanRequest(key(start), key(end), NOW, limit, size, reverse))
     if type(reply) is not replies.ScanResponse:
         return reply
-    more = None if reply.resume_key is None else reply.resume_key[1:].decode()
-    return "".join(value.decode() for _, value in reply.rows), more
+    resume_key = None if reply.resume_key is None else reply.resume_key[1:].decode()
+    return "".join(value.decode() for _, value in reply.rows), resume_key
 
 
-# -- reads ---------------------------------------------------------------------------------------------------------
+# -- Point reads -----------------------------------------------------------------------------------------------------
 
 
-def test_a_one_shot_get_reads_at_the_tick_of_its_copy() -> None:
+def test_autocommit_get_reads_at_the_request_timestamp() -> None:
     machine = leader("b")
     message = ReadRequest((key("b"), key("c")), 0)
     assert message.needs_timestamp and not ReadRequest((key("b"),), 5).needs_timestamp
-    assert ask(machine, message) == replies.ReadResponse(NOW, (b"b", None))
+    assert query(machine, message) == replies.ReadResponse(NOW, (b"b", None))
     assert machine.active_leader_state.max_read_ts(key("b")) == machine.active_leader_state.max_read_ts(key("c")) == NOW
 
 
-def test_values_too_large_for_one_reply_end_a_read(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_read_stops_at_the_reply_size_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     machine = leader("bcd")
-    monkeypatch.setattr(sights, "READ_BYTES_MAX", 2)
+    monkeypatch.setattr(read_evaluation, "READ_BYTES_MAX", 2)
     message = ReadRequest((key("a"), key("b"), key("c"), key("d")), NOW)
-    nearby = message.read_applied(machine, Request(0, 1, 1, 1, b"", message, 0.0))
-    assert ask(machine, message) == nearby == replies.ReadResponse(NOW, (None, b"b", b"c"))
-    assert machine.active_leader_state.max_read_ts(key("d")) < NOW, "nobody was told what it holds"
+    follower_reply = message.read_applied(machine, Request(0, 1, 1, 1, b"", message, 0.0))
+    assert query(machine, message) == follower_reply == replies.ReadResponse(NOW, (None, b"b", b"c"))
+    assert machine.active_leader_state.max_read_ts(key("d")) < NOW, (
+        "a key that was not returned must not enter the timestamp cache"
+    )
 
 
-def test_a_read_of_keys_elsewhere_is_answered_with_the_descriptor() -> None:
-    assert type(ask(leader("b"), ReadRequest((key("b"), key("zz")), NOW))) is EpochNotMatch
+def test_read_outside_the_range_gets_epoch_not_match() -> None:
+    assert type(query(leader("b"), ReadRequest((key("b"), key("zz")), NOW))) is EpochNotMatch
 
 
-# -- scans ---------------------------------------------------------------------------------------------------------
+# -- Scans -----------------------------------------------------------------------------------------------------------
 
 
-def test_limits_end_a_scan_at_a_key() -> None:
+def test_scan_limits_return_a_resume_key() -> None:
     machine = leader("bcdef")
     assert scan(machine, "a", "z") == ("bcdef", None)
     assert scan(machine, "c", "f") == ("cde", None)
@@ -97,7 +99,7 @@ def test_limits_end_a_scan_at_a_key() -> None:
     assert scan(machine, "a", "e", limit=5, reverse=True) == ("dcb", None)
 
 
-def test_only_the_covered_part_is_read() -> None:
+def test_scan_records_only_the_covered_span() -> None:
     machine = leader("bcdef")
     scan(machine, "a", "z", limit=2)
     assert [machine.active_leader_state.max_read_ts(key(text)) for text in "abcd"] == [NOW, NOW, NOW, 0]
@@ -105,7 +107,7 @@ def test_only_the_covered_part_is_read() -> None:
     assert [machine.active_leader_state.max_read_ts(key(text)) for text in "defgz"] == [0, 0, NOW, NOW, 0]
 
 
-def test_a_scan_sees_deletions_and_skips_what_is_newer() -> None:
+def test_scan_honors_tombstones_and_skips_newer_versions() -> None:
     machine = leader("bcd")
     machine.mvcc.put_version(encode_key(key("c")), 2 * TIMESTAMP_STEP, TXN_2, None)
     machine.mvcc.put_version(encode_key(key("d")), NOW + 1, TXN_2, b"D")
@@ -115,20 +117,20 @@ def test_a_scan_sees_deletions_and_skips_what_is_newer() -> None:
 
 
 @pytest.mark.parametrize("reverse", [False, True])
-def test_a_key_of_many_versions_does_not_hold_up_a_scan(reverse: bool) -> None:
+def test_scan_seeks_past_a_key_with_many_versions(reverse: bool) -> None:
     machine = leader("bd")
     view = machine.mvcc.view
     assert type(view) is FakeView
-    for at in range(1000):
-        machine.mvcc.put_version(encode_key(key("c")), 2 * TIMESTAMP_STEP + at, TXN_2, b"c")
+    for offset in range(1000):
+        machine.mvcc.put_version(encode_key(key("c")), 2 * TIMESTAMP_STEP + offset, TXN_2, b"c")
     assert scan(machine, "a", "z", reverse=reverse) == ("dcb" if reverse else "bcd", None)
     assert view.rows_scanned < 20
-    old = ask(machine, ScanRequest(key("a"), key("z"), 2 * TIMESTAMP_STEP + 5, 0, 0, reverse))
+    old = query(machine, ScanRequest(key("a"), key("z"), 2 * TIMESTAMP_STEP + 5, 0, 0, reverse))
     assert len(old.rows) == 3 and view.rows_scanned < 40
 
 
-def test_rows_that_show_nothing_are_work_too(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sights, "SCAN_KEYS_VISITED_MAX", 3)
+def test_deleted_keys_count_toward_the_scan_budget(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(read_evaluation, "SCAN_KEYS_VISITED_MAX", 3)
     machine = leader()
     for text in "bcdefg":
         machine.mvcc.put_version(encode_key(key(text)), TIMESTAMP_STEP, TXN_2, None)
@@ -137,7 +139,7 @@ def test_rows_that_show_nothing_are_work_too(monkeypatch: pytest.MonkeyPatch) ->
     assert scan(machine, "a", "z", reverse=True) == ("", "e")
 
 
-def test_a_scan_is_clipped_to_its_range_and_says_where_the_next_one_begins() -> None:
+def test_scan_is_clipped_to_its_range_and_returns_resume_key() -> None:
     machine = leader("def", start="d", end="m")
     assert scan(machine, "d", "z") == ("def", "m")
     assert scan(machine, "d", "m") == ("def", None)
@@ -148,7 +150,7 @@ def test_a_scan_is_clipped_to_its_range_and_says_where_the_next_one_begins() -> 
 
 
 @pytest.mark.parametrize("reverse", [False, True])
-def test_a_pending_write_beyond_the_covered_part_does_not_hold_a_scan(reverse: bool) -> None:
+def test_in_flight_write_beyond_the_covered_span_does_not_block(reverse: bool) -> None:
     machine = leader("bcd")
     machine.active_leader_state.register_write(key("bb" if reverse else "cc"), NOW)
     assert scan(machine, "a", "z", limit=1, reverse=reverse) == (("d", "d") if reverse else ("b", "c"))
@@ -156,7 +158,7 @@ def test_a_pending_write_beyond_the_covered_part_does_not_hold_a_scan(reverse: b
 
 
 @pytest.mark.parametrize("reverse", [False, True])
-def test_an_intent_holds_a_scan_which_has_read_up_to_it(reverse: bool) -> None:
+def test_intent_blocks_a_scan_that_records_reads_up_to_it(reverse: bool) -> None:
     machine = leader("bd")
     machine.mvcc.put_intent(Intent(key("c"), TXN_1, 5, 5, NOW, key("c"), (), True), b"")
     wait = scan(machine, "a", "z", reverse=reverse)
@@ -165,41 +167,41 @@ def test_an_intent_holds_a_scan_which_has_read_up_to_it(reverse: bool) -> None:
     assert [text for text in "bcd" if machine.active_leader_state.max_read_ts(key(text)) == NOW] == list(covered)
 
 
-def test_an_intent_above_the_time_does_not_hold_a_scan() -> None:
+def test_intent_above_read_ts_does_not_block_a_scan() -> None:
     machine = leader("bcd")
     machine.mvcc.put_intent(Intent(key("c"), TXN_1, 5, 5, NOW + 1, key("c"), (), True), b"")
     assert scan(machine, "a", "z") == ("bcd", None)
 
 
-def test_a_scan_below_the_safe_point_is_refused() -> None:
+def test_scan_below_the_safe_point_is_rejected() -> None:
     machine = leader("b")
     machine.raise_safe_point(NOW + 1)
     assert scan(machine, "a", "z") == replies.BelowSafePoint(NOW + 1)
 
 
-# -- attempts ------------------------------------------------------------------------------------------------------
+# -- Refreshes and transaction status --------------------------------------------------------------------------------
 
 
-def test_a_check_waits_for_pending_writes_and_raises_floors() -> None:
+def test_refresh_waits_for_in_flight_writes_and_records_reads() -> None:
     machine = leader()
     message = Refresh(TXN_1, 5, 5, NOW, (key("b"),), ((key("d"), key("f")),))
     machine.active_leader_state.register_write(key("b"), NOW)
-    assert ask(machine, message).token == ("key", key("b"))
+    assert query(machine, message).token == ("key", key("b"))
     machine.active_leader_state.release_write(key("b"), NOW)
     machine.active_leader_state.register_write(key("e"), NOW)
-    assert ask(machine, message).token == ("key", key("e"))
+    assert query(machine, message).token == ("key", key("e"))
     machine.active_leader_state.release_write(key("e"), NOW)
-    assert ask(machine, message) == Done()
+    assert query(machine, message) == Done()
     assert [machine.active_leader_state.max_read_ts(key(text)) for text in "bcde"] == [NOW, 0, NOW, NOW]
 
 
-def test_a_check_of_a_long_span_says_how_far_it_holds(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_refresh_of_a_long_span_returns_a_resume_key(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(read, "REFRESH_SPAN_KEYS_MAX", 2)
     machine = leader("bcdef")
     starts = ["a"]
     while (
         type(
-            reply := ask(
+            reply := query(
                 machine, Refresh(TXN_1, TIMESTAMP_STEP, TIMESTAMP_STEP, NOW, (), ((key(starts[-1]), key("z")),))
             )
         )
@@ -207,70 +209,70 @@ def test_a_check_of_a_long_span_says_how_far_it_holds(monkeypatch: pytest.Monkey
     ):
         starts.append(reply.resume_key[1:].decode())
     assert (starts, reply) == (["a", "d", "f"], Done())
-    for start, looks in (("a", 2), ("f", 1)):
+    for start, keys_scanned in (("a", 2), ("f", 1)):
         request = make_request(
             machine, Refresh(TXN_1, TIMESTAMP_STEP, TIMESTAMP_STEP, NOW, (), ((key(start), key("z")),))
         )
         machine.read(request, 0.0)
-        assert request.keys_scanned == looks, "a step does not do many of them"
+        assert request.keys_scanned == keys_scanned, "the keys must count toward the step's scan budget"
     machine.mvcc.put_version(encode_key(key("e")), NOW, TXN_2, b"")
-    assert ask(
+    assert query(
         machine, Refresh(TXN_1, TIMESTAMP_STEP, TIMESTAMP_STEP, NOW, (), ((key("d"), key("z")),))
     ) == replies.ReadConflict(key("e"))
 
 
-def test_a_check_skips_its_own_intents() -> None:
+def test_refresh_ignores_its_own_intents() -> None:
     machine = leader()
     machine.mvcc.put_intent(Intent(key("e"), TXN_1, 5, 5, 6, key("e"), (), True), b"")
-    assert ask(machine, Refresh(TXN_1, 5, 5, NOW, (), ((key("d"), key("f")),))) == Done()
-    assert type(ask(machine, Refresh(TXN_2, 5, 5, NOW, (), ((key("d"), key("f")),)))) is Wait
+    assert query(machine, Refresh(TXN_1, 5, 5, NOW, (), ((key("d"), key("f")),))) == Done()
+    assert type(query(machine, Refresh(TXN_2, 5, 5, NOW, (), ((key("d"), key("f")),)))) is Wait
 
 
-def test_a_check_of_a_span_that_is_not_whole_here_is_refused() -> None:
-    assert type(ask(leader(), Refresh(TXN_1, 5, 5, NOW, (), ((key("d"), key("zz")),)))) is EpochNotMatch
+def test_refresh_beyond_the_range_gets_epoch_not_match() -> None:
+    assert type(query(leader(), Refresh(TXN_1, 5, 5, NOW, (), ((key("d"), key("zz")),)))) is EpochNotMatch
 
 
-def test_a_fate_waits_for_a_verdict_as_long_as_it_has_patience() -> None:
+def test_check_txn_status_waits_for_a_record_until_its_timeout() -> None:
     machine = leader()
     intent = Intent(key("e"), TXN_1, 5, 5, 6, key("e"), (key("e"),), True)
     machine.mvcc.put_intent(intent, b"")
     message = CheckTxnStatus(key("e"), TXN_1, 5, 3.0)
-    wait = ask(machine, message, now=1.0)
+    wait = query(machine, message, now=1.0)
     assert type(wait) is Wait and (wait.token, wait.timeout, wait.coroutine) == (("verdict", TXN_1), 2.0, None)
-    assert ask(machine, message, now=3.0) == replies.TxnStatusResponse(None, intent)
+    assert query(machine, message, now=3.0) == replies.TxnStatusResponse(None, intent)
     machine.mvcc.put_txn_record(key("e"), TXN_1, 5, 7)
-    assert ask(machine, message) == replies.TxnStatusResponse(7, intent)
-    assert ask(machine, CheckTxnStatus(key("e"), TXN_2, 5, 0)) == replies.TxnStatusResponse(None, None)
+    assert query(machine, message) == replies.TxnStatusResponse(7, intent)
+    assert query(machine, CheckTxnStatus(key("e"), TXN_2, 5, 0)) == replies.TxnStatusResponse(None, None)
 
 
-def test_an_attempt_is_known_by_its_intent_or_its_version() -> None:
+def test_query_intent_finds_an_intent_or_a_version() -> None:
     machine = leader("b")
-    assert ask(machine, QueryIntent(key("b"), TXN_2, 5)) == replies.QueryIntentResponse(TIMESTAMP_STEP, False)
-    assert ask(machine, QueryIntent(key("b"), TXN_1, 5)) == replies.QueryIntentResponse(0, False)
+    assert query(machine, QueryIntent(key("b"), TXN_2, 5)) == replies.QueryIntentResponse(TIMESTAMP_STEP, False)
+    assert query(machine, QueryIntent(key("b"), TXN_1, 5)) == replies.QueryIntentResponse(0, False)
     machine.mvcc.put_intent(Intent(key("b"), TXN_1, 5, 5, 6, key("b"), (), True), b"")
-    assert ask(machine, QueryIntent(key("b"), TXN_1, 5)) == replies.QueryIntentResponse(6, True)
+    assert query(machine, QueryIntent(key("b"), TXN_1, 5)) == replies.QueryIntentResponse(6, True)
 
 
-def test_intents_are_listed_in_steps(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_scan_intents_is_paginated(monkeypatch: pytest.MonkeyPatch) -> None:
     machine = leader("bcdef")
-    stand = [
+    intents = [
         Intent(key(text), TXN_1, start, 5, 6, key("b"), (), False) for text, start in (("c", 5), ("e", 5), ("f", 9))
     ]
-    for intent in stand:
+    for intent in intents:
         machine.mvcc.put_intent(intent, b"")
-    assert ask(machine, ScanIntents(b"", 100, 8)) == replies.ScanIntentsResponse(tuple(stand[:2]), None)
-    assert ask(machine, ScanIntents(b"", 1, 8)) == replies.ScanIntentsResponse(tuple(stand[:1]), key("d"))
-    assert ask(machine, ScanIntents(key("d"), 1, 9)) == replies.ScanIntentsResponse(tuple(stand[1:2]), key("f"))
-    with monkeypatch.context() as fewer:
-        fewer.setattr(read, "SCAN_BYTES_MAX", 1)
-        assert ask(machine, ScanIntents(b"", 100, 8)) == replies.ScanIntentsResponse(tuple(stand[:1]), key("d"))
+    assert query(machine, ScanIntents(b"", 100, 8)) == replies.ScanIntentsResponse(tuple(intents[:2]), None)
+    assert query(machine, ScanIntents(b"", 1, 8)) == replies.ScanIntentsResponse(tuple(intents[:1]), key("d"))
+    assert query(machine, ScanIntents(key("d"), 1, 9)) == replies.ScanIntentsResponse(tuple(intents[1:2]), key("f"))
+    with monkeypatch.context() as patch:
+        patch.setattr(read, "SCAN_BYTES_MAX", 1)
+        assert query(machine, ScanIntents(b"", 100, 8)) == replies.ScanIntentsResponse(tuple(intents[:1]), key("d"))
     monkeypatch.setattr(read, "INTENT_SCAN_KEYS_MAX", 3)
-    assert ask(machine, ScanIntents(b"", 100, 9)) == replies.ScanIntentsResponse(tuple(stand[:1]), key("e"))
+    assert query(machine, ScanIntents(b"", 100, 9)) == replies.ScanIntentsResponse(tuple(intents[:1]), key("e"))
 
 
-# -- bytes from outside --------------------------------------------------------------------------------------------
+# -- Encoding and validation -----------------------------------------------------------------------------------------
 
-GOOD: list[Any] = [
+VALID: list[Any] = [
     ReadRequest((key("a"), key("b")), 5),
     ScanRequest(key("a"), key("b"), 0, 5, 6, True),
     Refresh(TXN_1, 1, 2, 3, (key("a"),), ((key("b"), key("c")),)),
@@ -286,13 +288,13 @@ GOOD: list[Any] = [
 ]
 
 
-@pytest.mark.parametrize("message", GOOD, ids=lambda message: type(message).__name__)
-def test_messages_survive_the_wire(message: Any) -> None:
+@pytest.mark.parametrize("message", VALID, ids=lambda message: type(message).__name__)
+def test_messages_round_trip_through_the_codec(message: Any) -> None:
     assert decode(encode(message)) == message
 
 
 @pytest.mark.parametrize(
-    ("make", "fields"),
+    ("message_class", "fields"),
     [
         (ReadRequest, ((), -1)),
         (ReadRequest, ((), 1)),
@@ -315,16 +317,16 @@ def test_messages_survive_the_wire(message: Any) -> None:
         (ScanIntents, (5, 1, 5)),
     ],
 )
-def test_what_nobody_should_send_is_malformed(make: Any, fields: tuple[Any, ...]) -> None:
+def test_invalid_queries_are_malformed(message_class: Any, fields: tuple[Any, ...]) -> None:
     with pytest.raises(Malformed):
-        decode(encode((class_tag(make), *fields)))
+        decode(encode((class_tag(message_class), *fields)))
 
 
-# -- long ones -----------------------------------------------------------------------------------------------------
+# -- Long queries ----------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
-    ("message", "looks"),
+    ("message", "keys_scanned"),
     [
         (ScanRequest(key("a"), key("z"), NOW, 0, 0, False), 4),
         (ScanRequest(key("a"), key("z"), NOW, 2, 0, True), 3),
@@ -346,15 +348,15 @@ def test_what_nobody_should_send_is_malformed(make: Any, fields: tuple[Any, ...]
         ),
     ],
 )
-def test_a_long_query_says_at_how_many_keys_it_has_looked(message: Any, looks: int) -> None:
+def test_long_query_reports_keys_scanned(message: Any, keys_scanned: int) -> None:
     machine = leader("bcde")
     request = Request(0, 1, 1, machine.range_version, b"", message, 0.0)
     machine.read(request, 0.0)
     assert message.is_long and FollowerQuery(ScanRequest(key("a"), key("z"), NOW, 0, 0, False), False).is_long
-    assert request.keys_scanned == looks
+    assert request.keys_scanned == keys_scanned
 
 
-def test_what_looks_at_few_keys_is_not_long() -> None:
+def test_query_of_few_keys_is_not_long() -> None:
     assert not ReadRequest((key("b"),), NOW).is_long
     assert not Refresh(TXN_1, TIMESTAMP_STEP, TIMESTAMP_STEP, NOW, (key("b"),), ()).is_long
     assert Refresh(TXN_1, TIMESTAMP_STEP, TIMESTAMP_STEP, NOW, (), ((key("b"), key("x")),)).is_long

@@ -1,7 +1,4 @@
-"""Who acts in the world of tests/txn/support/in_memory_cluster.py: nodes that run flows, and people with a client.
-
-Owns what each does with what reaches it. Does not own messages under way. Read next: tests/txn/support/in_memory_cluster.py.
-"""
+"""The nodes and clients of the in-memory cluster (tests/txn/support/in_memory_cluster.py)."""
 
 from typing import Any
 
@@ -20,7 +17,7 @@ NODES = (1, 2, 3)
 
 
 class InMemoryNode:
-    """A process: its flows, and whom they ask. A crash takes all of that."""
+    """A node's in-memory state: its coroutines, router, resolver and coordinator. A crash discards all of it."""
 
     def __init__(self, cluster: Any, node_id: int) -> None:
         self.cluster, self.node_id = cluster, node_id
@@ -41,15 +38,15 @@ class InMemoryNode:
         target, body, coroutines = instruction.node or self.node_id, encode(instruction.message), self.coroutines
         request = Request(0, request_id, instruction.group_id, instruction.range_version, body, decode(body), 0.0)
 
-        def answered(reply: Any) -> None:
+        def on_reply(reply: Any) -> None:
             if self.coroutines is coroutines:
                 coroutines.on_reply(request_id, reply)
 
-        self.cluster.transmit(lambda: self.cluster.deliver(target, request, answered))
+        self.cluster.transmit(lambda: self.cluster.deliver(target, request, on_reply))
 
 
 class InMemoryClient:
-    """A client's process: the world is its driver. One link to each node, lost when the node crashes."""
+    """A real client, driven by the cluster. It has one connection per node, which is lost when the node crashes."""
 
     def __init__(self, cluster: Any, client_id: int) -> None:
         self.cluster, self.client_id, self.events = cluster, client_id, []
@@ -62,7 +59,7 @@ class InMemoryClient:
             return
         events, self.events = self.events, []
         effects = self.client.step(self.cluster.now, events)
-        assert not effects.disconnects, "a client found a frame malformed"
+        assert not effects.disconnects, "a client received a malformed frame"
         for node, _ in effects.dials:
             self.cluster.after(0.001, lambda node=node: self.on_dialed(node or self.cluster.rng.choice(NODES), node))
         for conn_id, kind, rows in effects.sends:
@@ -90,11 +87,11 @@ class InMemoryClient:
         request_id, group_id, range_version, body = row
         request = Request(conn_id, request_id, group_id, range_version, body, decode(body), 0.0)
 
-        def answered(reply: Any) -> None:
+        def on_reply(reply: Any) -> None:
             if conn_id in self.connections:
                 self.events.append(Frame(conn_id, FrameKind.REPLIES, ((request_id, encode(reply)),)))
 
-        self.cluster.transmit(lambda: self.cluster.deliver(node, request, answered))
+        self.cluster.transmit(lambda: self.cluster.deliver(node, request, on_reply))
 
     def disconnect(self, node: int) -> None:
         for conn_id in [each for each, end in self.connections.items() if end == node]:

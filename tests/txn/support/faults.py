@@ -1,7 +1,4 @@
-"""What goes wrong in the world of tests/txn/support/in_memory_cluster.py: elections, crashes, splits, collections, each at its own rate.
-
-Owns when and whom they strike. Does not own what becomes of it. Read next: tests/txn/support/in_memory_cluster.py.
-"""
+"""Faults of the in-memory cluster: elections, crashes, splits and GC passes, each at its own rate."""
 
 from typing import Any
 
@@ -13,7 +10,7 @@ from tests.txn.support.actors import NODES
 
 
 class FaultInjector:
-    """The part of a world that breaks things; the rest of the world is its other half."""
+    """The mixin of InMemoryCluster that schedules and injects faults."""
 
     faults: Any
     rng: Any
@@ -43,7 +40,7 @@ class FaultInjector:
         self.elect(self.groups[self.rng.choice(sorted(self.groups))], self.rng.choice(NODES))
 
     def inject_crashes(self) -> None:
-        """A node loses all that it had in memory, and is back at once; others lead its ranges."""
+        """Restart a node immediately with empty memory, and move its leaders to other nodes."""
         node_id = self.rng.choice(NODES)
         self.nodes[node_id].boot()
         for client in self.clients:
@@ -55,10 +52,10 @@ class FaultInjector:
     def inject_splits(self) -> None:
         group = self.groups[self.rng.choice(sorted(self.groups))]
         keys = sorted(self.split_keys())
-        inside = [key for key in keys if group.machine.start < key < group.machine.end]
-        if inside and group.serving:
-            self.last_group_id += 1  # never used twice, whatever becomes of the order
-            command = Split(self.rng.choice(inside), self.last_group_id)
+        candidates = [key for key in keys if group.machine.start < key < group.machine.end]
+        if candidates and group.serving:
+            self.last_group_id += 1  # An id is never reused, even if the split fails.
+            command = Split(self.rng.choice(candidates), self.last_group_id)
             self.sequence += 1
             request = Request(
                 self.sequence, 0, group.group_id, group.machine.range_version, encode(command), command, self.now
@@ -69,11 +66,11 @@ class FaultInjector:
                 self.propose(group, outcome, request)
 
     def inject_collections(self) -> None:
-        """F5, up to this moment, by any node: whatever is under way is too old from then on."""
-        node, until = self.nodes[self.rng.choice(NODES)], self.allocate_ts()
+        """Start a GC pass up to now on a random node, which makes all running transactions too old (rule F5)."""
+        node, safe_point = self.nodes[self.rng.choice(NODES)], self.allocate_ts()
         node.coroutines.now = self.now
         node.coroutines.start(
-            GcWorker(node.router, node.resolver).collect(until), lambda result, error: self.reraise(error)
+            GcWorker(node.router, node.resolver).collect(safe_point), lambda result, error: self.reraise(error)
         )
 
     def reraise(self, error: BaseException | None) -> None:

@@ -1,7 +1,7 @@
-"""The stage of the scripts about reads nearby: ranges with a follower that lags, and what waits on the follower's node.
+"""The harness for the scripts in tests/txn/golden/follower_reads/: ranges with a lagging follower.
 
-Owns what tests/txn/nearby/*.txt say beside the verbs of tests/txn/support/script_harness.py, of which it takes those that are needed.
-The waiting is the real one of node/replica/follower_reads.py, over a host that only writes down. Read next: tests/txn/support/script_harness.py.
+It adds its own verbs to some of ScriptHarness. It runs the real FollowerReads (node/replica/follower_reads.py),
+and acts as a fake store that records the output. In the output, r1 is the leader of range 1 and r1' is its follower.
 """
 
 from collections.abc import Iterator
@@ -34,13 +34,13 @@ from tests.txn.support.script_harness import (
 )
 
 VERBS = (
-    "split", "merge", "begin", "read", "near", "scan", "put", "prewrite", "end", "permit", "apply", "follow", "elect",
-    "collect", "wait",
+    "split", "merge", "begin", "read", "get", "scan", "put", "prewrite", "end", "grant", "apply", "catch_up", "elect",
+    "gc", "wait",
 )  # fmt: skip
 
 
 class FakeFollower:
-    """The follower's replica, as its node sees it."""
+    """A fake of the follower's Replica."""
 
     restoring, is_follower = False, True
 
@@ -56,7 +56,7 @@ class FakeFollower:
 
 
 class LaggingRange(ReplicaPair):
-    """One range: what its leader has applied, and what of it the follower has not."""
+    """A range whose follower applies the leader's entries only on demand."""
 
     applied = 1
 
@@ -64,7 +64,7 @@ class LaggingRange(ReplicaPair):
         super().__init__(harness, *rest)
         self.follower_replica = FakeFollower(self)
         self.unapplied: list[tuple[bytes, Any]] = []
-        self.present = True  # on the follower's node
+        self.present = True  # whether the replica exists on the follower's node
 
     def apply(self) -> str:
         body, request = self.log.pop(0)
@@ -81,11 +81,11 @@ class LaggingRange(ReplicaPair):
                 right.elect()
         wakes = "".join(f", wakes {format_token(token)}" for token in applied.wake_tokens)
         ((request, applied),) = split_outcomes(request, applied)
-        self.harness.record_prewrite(request.message, applied.reply)
+        self.harness.observe_reply(request.message, applied.reply)
         return f"r{self.group_id} ⇨ {format_request(request.message)}: {format_reply(applied.reply)}{wakes}"
 
     def apply_on_follower(self) -> Iterator[str]:
-        """The follower applies one entry, and answers what waited for it."""
+        """Apply one entry on the follower, and serve the reads that waited for it."""
         body, reply = self.unapplied.pop(0)
         applied = self.follower.apply(body, None)
         assert applied.reply == reply
@@ -94,14 +94,14 @@ class LaggingRange(ReplicaPair):
                 next(each for each in self.harness.ranges if each.group_id == effect.group_id).present = True
         self.follower_replica.raft.applied += 1
         yield f"r{self.group_id}' ⇨ {self.follower_replica.raft.applied}"
-        self.harness.following.on_ready_handled(self.follower_replica)
+        self.harness.follower_reads.on_ready_handled(self.follower_replica)
         yield from self.harness.drain_output()
         if not self.unapplied:
             assert self.leader.encode_state() == self.follower.encode_state()
 
 
 class FollowerReadHarness(ScriptHarness):
-    """As the stage, with a node that only follows."""
+    """A ScriptHarness with a second node that holds only followers."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -112,9 +112,9 @@ class FollowerReadHarness(ScriptHarness):
         self.now, self.keys_scanned = 0.0, 0
         self.postponed: list[Request] = []
         self.reply_budget = ReplyBudget()
-        self.flows = CoroutineRunner(self._send)
+        self.coroutines = CoroutineRunner(self._send)
         self.replicas = SimpleNamespace(contains=lambda group: group.range.present)
-        self.following: Any = FollowerReads(self)  # type: ignore[arg-type]
+        self.follower_reads: Any = FollowerReads(self)  # type: ignore[arg-type]
         self.starting: list[Coro[Any]] = []
         self.merges = 0
 
@@ -122,18 +122,18 @@ class FollowerReadHarness(ScriptHarness):
     def verbs(self) -> dict[str, Verb]:
         return {name: self._verb(getattr(self, f"on_{name}")) for name in VERBS}
 
-    # -- the follower's host ---------------------------------------------------------------------------------------
+    # -- The follower's store ----------------------------------------------------------------------------------------
 
     def start_task(self, coroutine: Coro[Any]) -> None:
         self.starting.append(coroutine)
 
     def reply(self, request: Request, reply: Any) -> None:
         reply = decode(encode(reply))
-        self.record_reply(request, reply)
+        self.observe_follower_reply(request, reply)
         self.lines.append(f"r{request.group_id}' → {format_request(request.message.query)}: {format_reply(reply)}")
 
-    def record_reply(self, request: Request, reply: Any) -> None:
-        """For whoever watches."""
+    def observe_follower_reply(self, request: Request, reply: Any) -> None:
+        """Observe a reply of the follower. Subclasses override this."""
 
     def try_defer(self, request: Request) -> bool:
         if request.message.is_long:
@@ -142,47 +142,52 @@ class FollowerReadHarness(ScriptHarness):
 
     def send_raft(self, replica: FakeFollower, target: int, message: Any) -> None:
         assert (target, message) == (1, ProbeLeader(1))
-        self.lines.append(f"r{replica.group_id}' waits, and asks who leads")
+        self.lines.append(f"r{replica.group_id}' waits for the read index, probes the leader")
 
     def _send(self, request_id: int, instruction: Send) -> None:
         self.read_index_requests.append((request_id, instruction))
-        asked: FollowerReadIndex = decode(encode(instruction.message))
-        words = [f"{format_key(key)} at {format_ts(read_ts)}" for key, read_ts in asked.keys]
+        message: FollowerReadIndex = decode(encode(instruction.message))
+        words = [f"{format_key(key)} at {format_ts(read_ts)}" for key, read_ts in message.keys]
         words += [
-            f"{format_key(start)}-{format_key(end)} at {format_ts(read_ts)}" for start, end, read_ts in asked.spans
+            f"{format_key(start)}-{format_key(end)} at {format_ts(read_ts)}" for start, end, read_ts in message.spans
         ]
-        words += [f"quiet at {format_ts(asked.closed_ts)}"] if asked.closed_ts else []
-        self.lines.append(f"r{instruction.group_id}' asks for {', '.join(words)}")
+        words += [f"closed timestamp {format_ts(message.closed_ts)}"] if message.closed_ts else []
+        self.lines.append(f"r{instruction.group_id}' requests a read index for {', '.join(words)}")
 
     def drain_output(self) -> Iterator[str]:
-        """What the follower's node has done since; the flows of a step run when all that came has been taken."""
+        """Start the queued tasks, as a store does at the end of a step, and yield the follower's new output."""
         while self.starting:
-            self.flows.start(self.starting.pop(0))
+            self.coroutines.start(self.starting.pop(0))
         lines, self.lines = self.lines, []
         yield from lines
 
-    # -- verbs -----------------------------------------------------------------------------------------------------
+    # -- Verbs -------------------------------------------------------------------------------------------------------
 
     def _follower_read(self, query: Any, key: bytes, stale_read: bool, stale_route: bool) -> None:
-        where = self.range_for(key)
-        if stale_route:  # routed as the follower would, if it still has a range there
+        pair = self.range_for(key)
+        if stale_route:  # Route by the follower's descriptors, if one of them still covers the key.
             spans = ((each, each.follower.start, each.follower.end) for each in self.ranges)
-            where = next((each for each, start, end in spans if start <= key < end), where)
+            pair = next((each for each, start, end in spans if start <= key < end), pair)
         request_ts = 0 if query.read_ts else self.next_ts()
-        span = (where.follower if stale_route else where.leader).range_version
-        request = Request(0, 1, where.group_id, span, b"", FollowerQuery(query, stale_read), self.now, request_ts)
-        self.following.handle_read(where.follower_replica, request)
+        range_version = (pair.follower if stale_route else pair.leader).range_version
+        request = Request(
+            0, 1, pair.group_id, range_version, b"", FollowerQuery(query, stale_read), self.now, request_ts
+        )
+        self.follower_reads.handle_read(pair.follower_replica, request)
 
-    def on_near(self, name: str, *words: str) -> Iterator[str]:
-        """`near T1 x` at its S, `near - x` a one-shot, `near @12 x` in the past; `late` by an older route."""
-        stale_route, keys = "late" in words, [parse_key(word) for word in words if word != "late"]
+    def on_get(self, name: str, *words: str) -> Iterator[str]:
+        """Read on the follower: `get T1 x` at start_ts, `get - x` as an autocommit get, `get @12 x` as a stale read.
+
+        With `stale_route`, the request carries the follower's range version instead of the leader's.
+        """
+        stale_route, keys = "stale_route" in words, [parse_key(word) for word in words if word != "stale_route"]
         read_ts = 0 if name == "-" else parse_ts(name[1:]) if name[0] == "@" else self.txns[name].start_ts
         for key in keys:
             self._follower_read(ReadRequest((key,), read_ts), key, name[0] == "@", stale_route)
         yield from self.drain_output()
 
     def on_scan(self, name: str, span: str, *options: str) -> Iterator[str]:
-        """`scan T1 a-f limit=2 reverse`, nearby."""
+        """Scan on the follower: `scan T1 a-f limit=2 reverse`."""
         start, end = map(parse_key, span.split("-"))
         limit = next((int(word[6:]) for word in options if word.startswith("limit=")), 0)
         read_ts = parse_ts(name[1:]) if name[0] == "@" else self.txns[name].start_ts
@@ -191,56 +196,56 @@ class FollowerReadHarness(ScriptHarness):
         )
         yield from self.drain_output()
 
-    def on_permit(self) -> Iterator[str]:
-        """Every question comes to its leader; one that has to wait stays."""
+    def on_grant(self) -> Iterator[str]:
+        """Deliver all read index requests to their leaders. A request that must wait stays queued."""
         requests, self.read_index_requests = self.read_index_requests, []
         for request_id, instruction in requests:
-            where = next((each for each in self.ranges if each.group_id == instruction.group_id), None)
-            if where is None:
-                yield f"r{instruction.group_id} is no more"
+            pair = next((each for each in self.ranges if each.group_id == instruction.group_id), None)
+            if pair is None:
+                yield f"r{instruction.group_id} no longer exists"
                 continue
             request = Request(0, 1, instruction.group_id, instruction.range_version, b"", instruction.message, self.now)
-            outcome = where.leader.read(request, self.now)
+            outcome = pair.leader.read(request, self.now)
             if type(outcome) is GrantReadIndex:
-                yield f"r{instruction.group_id} permits from {where.applied} on"
-                self.flows.on_reply(request_id, ReadIndexGrant(where.applied))
+                yield f"r{instruction.group_id} grants read index {pair.applied}"
+                self.coroutines.on_reply(request_id, ReadIndexGrant(pair.applied))
             elif type(outcome) is Wait:
-                yield f"r{instruction.group_id} parks it on {format_token(outcome.token)}"
+                yield f"r{instruction.group_id} parks the read index request on {format_token(outcome.token)}"
                 self.read_index_requests.append((request_id, instruction))
             else:
                 assert type(outcome) is Answer
                 yield f"r{instruction.group_id} answers {format_reply(outcome.reply)}"
-                self.flows.on_reply(request_id, outcome.reply)
+                self.coroutines.on_reply(request_id, outcome.reply)
         yield from self.drain_output()
 
-    def on_follow(self, *counts: str) -> Iterator[str]:
-        """The follower applies all that its leader has applied, or so many entries of each range."""
+    def on_catch_up(self, *counts: str) -> Iterator[str]:
+        """Let each follower apply all entries that its leader has applied, or only the given number."""
         for each in list(self.ranges):
-            if each.present:  # a right side comes with the follower's own split
+            if each.present:  # The right side of a split exists only once the follower has applied the split.
                 for _ in range(min(int(counts[0]), len(each.unapplied)) if counts else len(each.unapplied)):
                     yield from each.apply_on_follower()
 
     def on_merge(self, key: str) -> Iterator[str]:
-        """The range that begins at the key freezes, the follower has it whole, and its left neighbour absorbs it."""
+        """Freeze the range that starts at `key`, let the followers catch up, and merge it into its left neighbor."""
         right = self.range_for(parse_key(key))
         left = next(each for each in self.ranges if each.leader.end == right.leader.start)
         self.merges += 1
         yield right.send(PrepareMerge(self.merges, left.group_id))
         frozen = self.prepare_merge_response(right)
         yield right.apply()
-        yield from self.on_follow()
+        yield from self.on_catch_up()
         configuration = left.leader.configuration.version
-        bounds = frozen.closed, frozen.safe, frozen.size
+        bounds = frozen.min_start_ts, frozen.safe_point, frozen.size
         yield left.send(CommitMerge(self.merges, right.leader.descriptor, *bounds, configuration))
         yield left.apply()
 
-    def prepare_merge_response(self, where: ReplicaPair) -> Any:
-        """`Frozen`, of the range as it will be."""
-        machine = where.leader
-        return SimpleNamespace(closed=machine.min_start_ts, safe=machine.safe_point, size=machine.size)
+    def prepare_merge_response(self, pair: ReplicaPair) -> Any:
+        """Return the fields of the PrepareMergeResponse that the range will send."""
+        machine = pair.leader
+        return SimpleNamespace(min_start_ts=machine.min_start_ts, safe_point=machine.safe_point, size=machine.size)
 
     def on_wait(self) -> Iterator[str]:
-        """Longer than a replica waits for its leader."""
+        """Advance the time until the follower stops waiting for its leader."""
         self.now += READ_INDEX_TIMEOUT_SECONDS
-        self.flows.step(self.now)
+        self.coroutines.step(self.now)
         yield from self.drain_output()

@@ -1,7 +1,7 @@
-"""Random transactions over the world, what their callers saw, and whether one serial order explains it.
+"""Random transactions on the in-memory cluster, and a checker that their history is strictly serializable.
 
-A writer's value is its own name, so that what a reader saw names the writer. The order is by C (readers at their S),
-the state is what the ranges hold when all is settled. Read next: tests/txn/test_random_schedules.py.
+Each writer writes its own name as the value, so a read identifies the writer. The serial order is by commit_ts, with
+readers at their start_ts. The final state is the content of the ranges after all intents are resolved.
 """
 
 from dataclasses import dataclass, field
@@ -22,7 +22,7 @@ FOREVER = float("inf")
 
 @dataclass(eq=False)
 class Operation:
-    """What one caller does, and what he was told. `seen` is key -> the name of the writer, or "-"."""
+    """One client operation and its outcome. `observed` maps each key read to its writer's name, or to "-"."""
 
     name: str
     reads: tuple[bytes, ...] = ()
@@ -45,7 +45,7 @@ class Operation:
         self.snapshot_changed |= self.observed.setdefault(key, name) != name
 
     def run(self, cluster: InMemoryCluster, database: KvDatabase) -> Coro[None]:
-        """Do it, and write down what was told."""
+        """Execute the operation and record its outcome."""
         self.begin = cluster.now
         try:
             yield from (
@@ -94,57 +94,60 @@ class Operation:
 
 
 def random_operation(cluster: InMemoryCluster, name: str, focus: str = "") -> Operation:
-    """Skews, read-modify-writes, phantoms, blind writes, snapshots, one-shots; of few sorts if there is a focus."""
+    """Return a random write skew, read-modify-write, phantom, blind write, snapshot read or autocommit operation.
+
+    A `focus` restricts the choice to a few kinds.
+    """
     rng = cluster.rng
     kind = rng.randrange(10)
-    if focus == "shots" and rng.random() < 0.85:
+    if focus == "autocommit" and rng.random() < 0.85:
         kind = 9
-    elif focus == "ends":
+    elif focus == "resolution":
         kind = rng.choice((1, 5, 5, 6, 8, 8))
     elif focus == "splits":
         kind = rng.choice((1, 3, 5, 5, 9))
 
-    def some(min_count: int, max_count: int) -> tuple[bytes, ...]:
+    def random_keys(min_count: int, max_count: int) -> tuple[bytes, ...]:
         return tuple(sorted(rng.sample(KEYS[:4], rng.randint(min_count, max_count))))
 
     deletes = rng.random() < 0.15
     match kind:
         case 0:
-            keys = some(1, 1)
+            keys = random_keys(1, 1)
             return Operation(name, reads=keys, writes=keys, deletes=deletes)
         case 1 | 2:
             read, write = rng.sample(KEYS[:4], 2)
             return Operation(name, reads=(read,), writes=(write,), deletes=deletes)
         case 3:
-            keys = some(2, 3)
+            keys = random_keys(2, 3)
             return Operation(name, reads=keys, writes=(rng.choice(keys),), deletes=deletes)
         case 4:
-            return Operation(name, reads=some(1, 2), spans=((b"a", b"e"),))
+            return Operation(name, reads=random_keys(1, 2), spans=((b"a", b"e"),))
         case 5:
-            return Operation(name, writes=some(1, 4), deletes=deletes)
+            return Operation(name, writes=random_keys(1, 4), deletes=deletes)
         case 6:
-            keys = some(2, 3)
+            keys = random_keys(2, 3)
             return Operation(name, reads=keys, writes=keys)
         case 7:
-            return Operation(name, spans=((b"a", b"c"),), writes=some(1, 2), deletes=deletes)
+            return Operation(name, spans=((b"a", b"c"),), writes=random_keys(1, 2), deletes=deletes)
         case 8:
             read = rng.choice(KEYS[:4])
             return Operation(name, reads=(read,), writes=tuple(key for key in KEYS[:4] if key != read))
         case _:
-            keys = some(1, 1)
+            keys = random_keys(1, 1)
             if rng.random() < 0.4:
                 return Operation(name, reads=keys, autocommit=True)
             return Operation(name, writes=keys, deletes=deletes, autocommit=True)
 
 
 def random_faults(cluster: InMemoryCluster, focus: str = "") -> FaultRates:
-    """Swarm testing: every schedule has rates of its own."""
+    """Return random fault rates, so that every schedule has its own (swarm testing)."""
     pick = cluster.rng.choice
     return FaultRates(
         lost=pick((0.1, 0.2) if focus else (0.0, 0.02, 0.1, 0.2)),
         late=pick((0.1, 0.3) if focus else (0.0, 0.02, 0.1, 0.2)),
         elections=pick((0.0, 0.5, 2.0, 8.0)),
-        crashes=pick((1.0, 8.0) if focus == "ends" else (0.0, 0.2, 1.0)),
+        crashes=pick((1.0, 8.0) if focus == "resolution" else (0.0, 0.2, 1.0)),
         splits=pick((2.0, 8.0) if focus == "splits" else (0.0, 0.5, 2.0)),
         collections=pick((0.0, 0.0, 0.5, 2.0)),
         latency=pick((0.001, 0.01, 0.05)),
@@ -155,16 +158,16 @@ LAYOUTS = ((), (b"\x10c",), (b"\x10b", b"\x10d"), (b"\x10b", b"\x10c", b"\x10d")
 
 
 def run_schedule(seed: int, focus: str = "", operations: int = 8) -> tuple[InMemoryCluster, list[Operation]]:
-    """Run one schedule to its end: faults, then calm, until every operation has ended and every intent is settled."""
+    """Run one schedule with faults, and then without until all operations have ended and all intents are resolved."""
     cluster = InMemoryCluster(seed)
     liveness_timeout = cluster.rng.choice((0.02, 0.3, 3.0))
     cluster = InMemoryCluster(seed, cluster.rng.choice(LAYOUTS), liveness_timeout=liveness_timeout)
     cluster.faults = random_faults(cluster, focus)
     cluster.schedule_faults()
     clients = [cluster.add_client() for _ in range(3)]
-    done = [random_operation(cluster, f"T{number}", focus) for number in range(operations)]
+    scheduled = [random_operation(cluster, f"T{number}", focus) for number in range(operations)]
     spread = cluster.rng.choice((0.05, 0.5, 3.0))
-    for each in done:
+    for each in scheduled:
         start_operation(cluster, cluster.rng.choice(clients), each, cluster.rng.uniform(0.0, spread))
     if cluster.rng.random() < 0.3:
         victim = cluster.rng.choice(clients)
@@ -175,16 +178,17 @@ def run_schedule(seed: int, focus: str = "", operations: int = 8) -> tuple[InMem
     reader = cluster.add_client()
     cluster.run_until_done(KvDatabase(reader.client.router).scan(), reader)
     cluster.run(30.0)
-    return cluster, done
+    return cluster, scheduled
 
 
 def start_operation(cluster: InMemoryCluster, client: InMemoryClient, operation: Operation, delay: float) -> None:
     shared = client.client.router
-    router = Router(shared.range_cache, shared.rng, shared.now)  # its own, so that `told` is what this caller was told
+    # A separate router, so that `latest_ts` reflects only this operation's replies.
+    router = Router(shared.range_cache, shared.rng, shared.now)
     database = KvDatabase(router, timeout=4.0)
-    names = TxnIdGenerator(cluster.rng.random)
-    database._txn_ids = database._committer._txn_ids = names
-    operation.txn_id_prefix = names.next()[:10]
+    txn_ids = TxnIdGenerator(cluster.rng.random)
+    database._txn_ids = database._committer._txn_ids = txn_ids
+    operation.txn_id_prefix = txn_ids.next()[:10]
 
     def run() -> Coro[None]:
         yield Sleep(delay)
@@ -193,38 +197,38 @@ def start_operation(cluster: InMemoryCluster, client: InMemoryClient, operation:
     client.client.start_task(run())
 
 
-# -- the checker -----------------------------------------------------------------------------------------------------
+# -- Checker ---------------------------------------------------------------------------------------------------------
 
 
 def all_versions(view: HistoryView) -> list[tuple[bytes, int, bytes, bool]]:
-    """(key, C, attempt, deleted) of every version, in no order that means anything."""
+    """Return (key, commit_ts, txn_id, deleted) for every version ever written, in arbitrary order."""
     rows = []
-    for (head, tail), row in view.all_versions.items():
-        if tail[0] == VERSION_KIND:
-            rows.append((decode_key(head)[1:], version_commit_ts(tail), row[VERSION_TXN_ID], bool(row[0])))
+    for (prefix, suffix), row in view.all_versions.items():
+        if suffix[0] == VERSION_KIND:
+            rows.append((decode_key(prefix)[1:], version_commit_ts(suffix), row[VERSION_TXN_ID], bool(row[0])))
     return rows
 
 
 def find_violations(cluster: InMemoryCluster, operations: list[Operation]) -> list[str]:
-    """What is wrong with a history; empty if nothing is."""
+    """Return descriptions of the history's violations, or an empty list."""
     errors: list[str] = []
     rows = all_versions(cluster.view)
     included: list[tuple[int, int, float, float, Operation]] = []
-    if any(tail == b"\x01" for _, tail in cluster.view.values):
-        errors.append("an intent was never settled")
+    if any(suffix == b"\x01" for _, suffix in cluster.view.values):
+        errors.append("an intent was never resolved")
     for each in operations:
-        mine = [(key, commit_ts) for key, commit_ts, attempt, _ in rows if attempt[:10] == each.txn_id_prefix]
-        keys, commits = {key for key, _ in mine}, {commit_ts for _, commit_ts in mine}
+        own_versions = [(key, commit_ts) for key, commit_ts, txn_id, _ in rows if txn_id[:10] == each.txn_id_prefix]
+        keys, commits = {key for key, _ in own_versions}, {commit_ts for _, commit_ts in own_versions}
         if keys and keys != set(each.writes):
-            errors.append(f"{each.name} is visible in part: {keys} of {each.writes}")
+            errors.append(f"{each.name} is partially visible: {keys} of {each.writes}")
         if len(commits) > 1:
-            errors.append(f"{each.name} has several C: {commits}")
+            errors.append(f"{each.name} has several commit timestamps: {commits}")
         if each.outcome in ("aborted", "unavailable") and keys:
-            errors.append(f"{each.name} was told {each.outcome} and is visible")
+            errors.append(f"{each.name} was reported as {each.outcome} but is visible")
         if each.outcome == "committed" and each.writes and commits != {each.commit_ts}:
-            errors.append(f"{each.name} was told C={each.commit_ts} and stands at {commits}")
+            errors.append(f"{each.name} was reported as committed at {each.commit_ts} but has versions at {commits}")
         if each.snapshot_changed:
-            errors.append(f"{each.name} read a snapshot that moved")
+            errors.append(f"{each.name} had a non-repeatable read")
         if keys:
             end = each.end if each.outcome == "committed" else FOREVER
             included.append((max(commits), 1, each.begin, end, each))
@@ -234,21 +238,21 @@ def find_violations(cluster: InMemoryCluster, operations: list[Operation]) -> li
 
 
 def check_serial_order(included: list[tuple[int, int, float, float, Operation]], rows: list[Any]) -> list[str]:
-    """Is the order by C a serial order that real time, all reads and the last state agree with?"""
+    """Check that the order by commit_ts agrees with real time, with all reads and with the final state."""
     included.sort(key=lambda row: row[:2])
     state: dict[bytes, str] = {}
-    for place, (_, kind, begin, _, each) in enumerate(included):
-        for _, _, _, end, later in included[place + 1 :]:
+    for index, (_, kind, begin, _, each) in enumerate(included):
+        for _, _, _, end, later in included[index + 1 :]:
             if end < begin:
-                return [f"{later.name} ended before {each.name} began, and comes after it"]
+                return [f"{later.name} ended before {each.name} began, but is serialized after it"]
         for key, name in each.observed.items():
             if state.get(key, "-") != name:
-                return [f"{each.name} saw {key!r}={name}, and {state.get(key, '-')} was there"]
+                return [f"{each.name} read {key!r}={name}, but the value was {state.get(key, '-')}"]
         if kind:
             state.update(dict.fromkeys(each.writes, "-" if each.deletes else each.name))
-    newest = {key: (commit_ts, attempt, gone) for key, commit_ts, attempt, gone in sorted(rows)}
+    newest = {key: (commit_ts, txn_id, deleted) for key, commit_ts, txn_id, deleted in sorted(rows)}
     names = {each.txn_id_prefix: each.name for *_, each in included}
-    for key, (_, attempt, gone) in newest.items():
-        if state.get(key, "-") != ("-" if gone else names[attempt[:10]]):
-            return [f"{key!r} holds what {names[attempt[:10]]} wrote, and not {state.get(key)}"]
+    for key, (_, txn_id, deleted) in newest.items():
+        if state.get(key, "-") != ("-" if deleted else names[txn_id[:10]]):
+            return [f"{key!r} was last written by {names[txn_id[:10]]}, but should hold {state.get(key)}"]
     return []

@@ -1,8 +1,8 @@
-"""A cluster in memory for tests of what coordinates: real range machines, clients, coordinators and settlers.
+"""An in-memory cluster in virtual time, with real range state machines, clients, coordinators and resolvers.
 
-One seed decides everything: delay and loss of every message, changes of leader, crashes, splits. A range is one applied
-state and a log of what is proposed; a change of leader keeps a prefix of that log (Raft is taken as given), and the new
-leader serves when it has applied it (L1). Time is virtual. Read next: tests/txn/support/history.py.
+One seed determines the delay and loss of every message, and all leader changes, crashes and splits. Raft is assumed to
+be correct: a range is one applied state and a log of proposals. A leader change keeps a prefix of that log, and the new
+leader serves requests once it has applied the prefix (rule L1).
 """
 
 import heapq
@@ -32,20 +32,20 @@ from tests.txn.support.faults import FaultInjector
 
 @dataclass
 class FaultRates:
-    """Rates of what goes wrong, from 0 to 1; a calm world by default."""
+    """Fault rates, all zero by default. `lost` and `late` are probabilities per message."""
 
     lost: float = 0.0
     late: float = 0.0
-    elections: float = 0.0  # a second, of all ranges together
-    crashes: float = 0.0  # a second, of all nodes together
-    splits: float = 0.0  # a second
-    collections: float = 0.0  # a second
-    latency: float = 0.002  # mean seconds of a message's way
+    elections: float = 0.0  # per second, over all ranges
+    crashes: float = 0.0  # per second, over all nodes
+    splits: float = 0.0  # per second
+    collections: float = 0.0  # GC passes per second
+    latency: float = 0.002  # the mean one-way delay of a message, in seconds
 
 
 @dataclass
 class FakeRange:
-    """One range: its machine, and what is proposed and not yet applied."""
+    """One range: its state machine, and the entries that are proposed but not yet applied."""
 
     group_id: int
     machine: RangeStateMachine
@@ -59,7 +59,7 @@ class FakeRange:
 
 
 class HistoryView(FakeView):
-    """`ever` keeps every version that was written, also when it has been collected."""
+    """A view whose `all_versions` keeps every version ever written, even after garbage collection."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -72,7 +72,7 @@ class HistoryView(FakeView):
 
 
 class InMemoryCluster(FaultInjector):
-    """Nodes, ranges, people, and what happens to them."""
+    """The nodes, ranges and clients, and the event queue that drives them."""
 
     def __init__(
         self,
@@ -101,14 +101,14 @@ class InMemoryCluster(FaultInjector):
         self.catalog = [group.machine.descriptor for group in self.groups.values()]
         self.schedule_faults()
 
-    # -- time --------------------------------------------------------------------------------------------------------
+    # -- Time --------------------------------------------------------------------------------------------------------
 
     def after(self, seconds: float, action: Callable[[], None]) -> None:
         self.sequence += 1
         heapq.heappush(self.events, (self.now + seconds, self.sequence, action))
 
     def transmit(self, action: Callable[[], None]) -> None:
-        """One message on its way: it comes once or never, maybe late."""
+        """Deliver a message at most once, and possibly late, by running `action`."""
         faults, rng = self.faults, self.rng
         if rng.random() < faults.lost:
             return
@@ -116,7 +116,7 @@ class InMemoryCluster(FaultInjector):
         self.after(rng.expovariate(1 / faults.latency) if not late else rng.uniform(0.1, 8.0), action)
 
     def step(self) -> bool:
-        """The next thing that happens; False if nothing ever will."""
+        """Run the next event. Returns False if there will never be another."""
         actors = [*self.nodes.values(), *self.clients]
         wakes = [self.wake_at(each) for each in actors]
         first = self.events[0][0] if self.events else float("inf")
@@ -155,17 +155,17 @@ class InMemoryCluster(FaultInjector):
         return self.clients[-1]
 
     def run_until_done(self, coroutine: Coro[Any], client: InMemoryClient | None = None) -> Any:
-        """Run the world until a flow of this person has ended; its result, or its error raised."""
+        """Run the cluster until the client's coroutine ends, and return its result or raise its error."""
         ended: list[tuple[Any, BaseException | None]] = []
         (client or self.add_client()).client.start_task(coroutine, lambda result, error: ended.append((result, error)))
         while not ended:
-            assert self.step(), "nothing happens any more, and the flow has not ended"
+            assert self.step(), "the coroutine has not ended, but no events remain"
         result, error = ended[0]
         if error is not None:
             raise error
         return result
 
-    # -- what nodes are asked ------------------------------------------------------------------------------------------
+    # -- Request handling --------------------------------------------------------------------------------------------
 
     def new_range_cache(self) -> RangeCache:
         range_cache = RangeCache()
@@ -173,11 +173,11 @@ class InMemoryCluster(FaultInjector):
         return range_cache
 
     def deliver(self, node: int, request: Request, on_reply: Callable[[Any], None]) -> None:
-        """A request has come to a node; its reply travels back by the same kind of way."""
-        life = self.nodes[node].coroutines
+        """Hand a request to a node. The reply is subject to the same delay and loss."""
+        incarnation = self.nodes[node].coroutines
 
         def answer(reply: Any) -> None:
-            if self.nodes[node].coroutines is life:
+            if self.nodes[node].coroutines is incarnation:
                 self.transmit(lambda: on_reply(decode(encode(reply))))
 
         request.arrived_at = self.now
@@ -189,11 +189,12 @@ class InMemoryCluster(FaultInjector):
         self.reply_callbacks.pop(request.conn_id)(reply)
 
     def dispatch(self, node: int, request: Request) -> None:
-        message, here = request.message, self.nodes[node]
-        here.coroutines.now = self.now
+        message, target = request.message, self.nodes[node]
+        target.coroutines.now = self.now
         if message.kind == "service":
-            here.coroutines.start(
-                here.services[type(message)](request), lambda reply, error: self.on_service_done(request, reply, error)
+            target.coroutines.start(
+                target.services[type(message)](request),
+                lambda reply, error: self.on_service_done(request, reply, error),
             )
         elif request.group_id == 0:
             self.handle_pd_request(node, request)
@@ -230,7 +231,7 @@ class InMemoryCluster(FaultInjector):
             self.reply(request, RoutesResponse(rows, tuple((each, f"n{each}") for each in NODES)))
 
     def handle(self, node: int, request: Request) -> None:
-        """What a node's group does with a request, from admission to its reply (node/replica/replica.py in life)."""
+        """Admit or evaluate a request, in place of node/replica/replica.py."""
         group = self.groups.get(request.group_id)
         if group is None:
             self.reply(request, GroupNotFound(request.group_id))
@@ -249,7 +250,7 @@ class InMemoryCluster(FaultInjector):
             self.park(group, request, outcome, None)
 
     def park(self, group: FakeRange, request: Request, wait: Wait, reply: Any) -> None:
-        """Until the token is woken; then it begins again, or is answered with the reply that it already has."""
+        """Park a request until its token is woken. It is then retried, or answered with `reply` if that is set."""
         token, term = wait.token, group.term
         row = (request, reply, term)
         group.parked.setdefault(token, []).append(row)
@@ -265,7 +266,7 @@ class InMemoryCluster(FaultInjector):
 
             coroutines.now = self.now
             coroutines.start(wait.coroutine, ended)
-        # Never less than a clock can tell: what is left of a wait may be too small to move it.
+        # The remaining timeout may be too small to advance the floating-point clock, so enforce a minimum.
         self.after(max(wait.timeout, 1e-3), lambda: self.wake(group, token, row))
 
     def wake(self, group: FakeRange, token: Hashable, only: Any = None) -> None:
@@ -280,16 +281,16 @@ class InMemoryCluster(FaultInjector):
             else:
                 self.handle(group.leader, request)
 
-    # -- ranges --------------------------------------------------------------------------------------------------------
+    # -- Ranges ------------------------------------------------------------------------------------------------------
 
     def create_range(self, group_id: int, machine_state: bytes) -> FakeRange:
-        def settle(intent: Any) -> Coro[None]:
+        def resolve(intent: Any) -> Coro[None]:
             return self.nodes[group.leader].resolver.resolve(intent)
 
-        def ticks() -> Coro[int | None]:
+        def get_timestamp() -> Coro[int | None]:
             return self.nodes[group.leader].router.get_timestamps()
 
-        machine = RangeStateMachine(group_id, self.view, machine_state, settle, ticks)
+        machine = RangeStateMachine(group_id, self.view, machine_state, resolve, get_timestamp)
         machine.configuration = self.configuration
         group = self.groups[group_id] = FakeRange(group_id, machine, 0)
         return group
@@ -300,13 +301,13 @@ class InMemoryCluster(FaultInjector):
         self.after(self.rng.expovariate(1 / self.faults.latency), lambda: self.apply(group))
 
     def apply(self, group: FakeRange) -> None:
-        """The oldest entry is committed and applied."""
+        """Commit and apply the oldest entry."""
         if not group.log:
             return
         body, request, term = group.log.pop(0)
-        ours = request if term == group.term else None
-        applied = group.machine.apply(body, ours)
-        for each, outcome in split_outcomes(ours, applied) if ours is not None else ():
+        own_request = request if term == group.term else None
+        applied = group.machine.apply(body, own_request)
+        for each, outcome in split_outcomes(own_request, applied) if own_request is not None else ():
             if outcome.wait is not None and group.serving:
                 self.park(group, each, outcome.wait, outcome.reply)
             else:
@@ -320,16 +321,16 @@ class InMemoryCluster(FaultInjector):
         self.maybe_serve(group)
 
     def start_split_sibling(self, effect: StartGroup, leader: int) -> None:
-        """A split's right side elects its leader a little later."""
+        """Create the right side of a split, which elects its leader after a short delay."""
         right = self.create_range(effect.group_id, effect.machine_state)
         self.after(self.rng.uniform(0.0, 0.3), lambda: self.elect(right, leader))
 
     def update_catalog(self) -> None:
-        """The catalog hears of splits a little later."""
+        """Update the placement driver's catalog with the current descriptors."""
         self.catalog = sorted((each.machine.descriptor for each in self.groups.values()), key=lambda each: each.start)
 
     def elect(self, group: FakeRange, node: int) -> None:
-        """A new leader: it keeps some prefix of what was proposed, and serves when that is applied."""
+        """Make `node` the leader. It keeps a random prefix of the proposals, and serves once those are applied."""
         group.machine.on_step_down()
         del group.log[self.rng.randint(0, len(group.log)) :]
         group.leader, group.term, group.serving = node, group.term + 1, False
@@ -343,10 +344,10 @@ class InMemoryCluster(FaultInjector):
         group.machine.on_become_leader(group.term)
         coroutines = self.nodes[group.leader].coroutines
         coroutines.now = self.now
-        for duty in group.machine.background_tasks(self.now):
-            coroutines.start(duty)
+        for task in group.machine.background_tasks(self.now):
+            coroutines.start(task)
 
     def stop_faults(self) -> None:
-        """Nothing goes wrong any more."""
+        """Stop injecting faults and bring the catalog up to date."""
         self.faults = FaultRates()
         self.update_catalog()

@@ -1,4 +1,4 @@
-"""A range's machine that leads, and what it makes of commands, one entry at a time."""
+"""Helpers that admit and apply commands on a standalone range leader."""
 
 from typing import Any
 
@@ -40,13 +40,13 @@ def execute(machine: RangeStateMachine, message: Any, request_ts: int = NOW_TS) 
 
 
 def apply_admitted(machine: RangeStateMachine, admitted: list[Any]) -> list[ApplyResult]:
-    """The outcomes of what was admitted, applied as by a replica that decodes each entry."""
-    made = build_entries(admitted)
-    return [one for body, request in made for _, one in split_outcomes(request, machine.apply(body, None))]
+    """Apply admitted proposals like a replica that decodes each entry, and return the result of each request."""
+    entries = build_entries(admitted)
+    return [each for body, request in entries for _, each in split_outcomes(request, machine.apply(body, None))]
 
 
 def apply_directly(machine: RangeStateMachine, message: Any, commit_ts: int) -> Any:
-    """The reply of the state machine alone to an entry that no leader may have proposed."""
+    """Apply a message without admission, so that it can be an entry that no leader would propose. Returns the reply."""
     if type(message) is not Put:
         return message.apply(machine, commit_ts, NOW_TS, (commit_ts,)).reply
     request = make_request(machine, message)
@@ -56,5 +56,5 @@ def apply_directly(machine: RangeStateMachine, message: Any, commit_ts: int) -> 
 
 
 def class_tag(message_class: Any) -> int:
-    """The class tag, from the table of tags."""
+    """Return the codec tag of a message class."""
     return next(tag for tag, name in message_tags().items() if name == message_class.__qualname__)

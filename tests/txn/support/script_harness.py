@@ -1,7 +1,8 @@
-"""The stage of the transaction scripts: ranges of two replicas each, an oracle, and attempts driven by hand.
+"""The harness for the scripts in tests/txn/golden/: ranges with two replicas, an oracle, and scripted transactions.
 
-Owns the verbs of tests/txn/*.txt (one method each) and how outcomes are written. Every entry is applied on the leader
-and on a follower that knows no request; their replies, rows and marks must agree. Read next: tests/golden.py.
+Each `on_` method implements one verb. Every entry is applied on the leader and on a follower that has no request
+object, and their replies, rows and replica states must agree. In the output, ← marks a proposal, ⇨ an applied entry and
+→ an immediate reply. The script format is described in tests/golden.py.
 """
 
 from collections.abc import Callable, Iterator
@@ -52,17 +53,17 @@ def format_key(key: bytes) -> str:
 
 
 def format_ts(timestamp: int) -> str:
-    tick, substep = timestamp >> LOGICAL_BITS, timestamp & LOGICAL_MAX
-    return f"{tick}.{substep}" if substep else str(tick)
+    physical, logical = timestamp >> LOGICAL_BITS, timestamp & LOGICAL_MAX
+    return f"{physical}.{logical}" if logical else str(physical)
 
 
 def parse_ts(text: str) -> int:
-    tick, _, substep = text.partition(".")
-    return (int(tick) << LOGICAL_BITS) + int(substep or 0)
+    physical, _, logical = text.partition(".")
+    return (int(physical) << LOGICAL_BITS) + int(logical or 0)
 
 
 class ScriptTxn:
-    """One attempt: its S, what it read, what it writes, and the timestamps that its Prewrites gave."""
+    """A transaction: its start_ts, its read and write sets, and the timestamps that its prewrites returned."""
 
     def __init__(self, name: str, start_ts: int) -> None:
         self.name, self.txn_id, self.start_ts, self.min_commit_ts = name, parse_txn_id(name), start_ts, start_ts
@@ -86,7 +87,7 @@ class ScriptTxn:
 
 
 class ReplicaPair:
-    """One range: the leader's machine, a follower's, and the entries that are proposed and not yet applied."""
+    """One range: the state machines of a leader and a follower, and the entries that are proposed but not applied."""
 
     def __init__(
         self, harness: "ScriptHarness", group_id: int, machine_state: bytes, views: tuple[FakeView, FakeView]
@@ -98,20 +99,20 @@ class ReplicaPair:
         self.log: list[tuple[bytes, Request]] = []
 
     def become_leader(self) -> None:
-        """Lead without the tick of L2, as nothing was read before."""
+        """Become the leader without an initial low-water mark (rule L2), because nothing has been read yet."""
         self.leader.on_become_leader(1)
         self.leader.active_leader_state.writes_enabled = True
 
     def elect(self) -> None:
         self.leader.on_step_down()
         self.leader.on_become_leader(1)
-        for duty in self.leader.background_tasks(0.0):
-            assert list(duty) == [], "the oracle answers at once"
+        for task in self.leader.background_tasks(0.0):
+            assert list(task) == [], "the oracle must answer immediately"
 
     def send(self, message: Any, now: float = 0.0, range_version: int | None = None) -> str:
-        tick = self.harness.next_ts() if message.needs_timestamp else 0
+        request_ts = self.harness.next_ts() if message.needs_timestamp else 0
         version = self.leader.range_version if range_version is None else range_version
-        request = Request(0, 1, self.group_id, version, encode(message), message, 0.0, tick)
+        request = Request(0, 1, self.group_id, version, encode(message), message, 0.0, request_ts)
         outcome = (self.leader.admit if message.kind == "command" else self.leader.read)(request, now)
         if type(outcome) is Proposal:
             self.log += build_entries([(outcome, request)])
@@ -119,21 +120,21 @@ class ReplicaPair:
         if type(outcome) is Wait:
             return f"r{self.group_id} parks {format_request(message)} on {format_token(outcome.token)}"
         assert type(outcome) is Answer, outcome
-        self.harness.record_prewrite(message, outcome.reply)
+        self.harness.observe_reply(message, outcome.reply)
         return f"r{self.group_id} → {format_request(message)}: {format_reply(outcome.reply)}"
 
     def apply(self) -> str:
         body, request = self.log.pop(0)
         with assert_state_versioned(self.leader):
-            applied, elsewhere = self.leader.apply(body, request), self.follower.apply(body, None)
-        assert applied.reply == elsewhere.reply and applied.effects == elsewhere.effects
+            applied, follower_applied = self.leader.apply(body, request), self.follower.apply(body, None)
+        assert applied.reply == follower_applied.reply and applied.effects == follower_applied.effects
         assert (self.leader.encode_state(), self.views[0].values) == (
             self.follower.encode_state(),
             self.views[1].values,
         )
         effects, wakes = applied.effects, applied.wake_tokens
         ((request, applied),) = split_outcomes(request, applied)
-        self.harness.record_prewrite(request.message, applied.reply)
+        self.harness.observe_reply(request.message, applied.reply)
         for effect in effects:
             if isinstance(effect, StopGroup):
                 self.harness.ranges = [each for each in self.harness.ranges if each.group_id != effect.group_id]
@@ -155,14 +156,14 @@ def format_commit_ts(body: bytes, request: Request) -> str:
     commits = Struct(f">{count}Q").unpack_from(body, ENTRY_HEADER.size) if count else (commit_ts,)
     if request.batch:
         commits = request.message.key_commit_ts
-    return "" if not any(commits) else f" C={' '.join(map(format_ts, commits))}"
+    return "" if not any(commits) else f" commit_ts={' '.join(map(format_ts, commits))}"
 
 
 def format_token(token: Any) -> str:
-    kind, what, *rest = token
+    kind, subject, *rest = token
     if kind == "verdict":
-        return f"the verdict of {format_txn_id(what)}"
-    return f"{kind} {format_key(what)}" + (f" of {format_txn_id(rest[0])}" if rest else "")
+        return f"txn record of {format_txn_id(subject)}"
+    return f"{kind} {format_key(subject)}" + (f" of {format_txn_id(rest[0])}" if rest else "")
 
 
 def format_value(value: bytes | None) -> str:
@@ -180,28 +181,34 @@ def format_span(descriptor: RangeDescriptor) -> str:
 
 def format_reply(reply: Any) -> str:
     match reply:
-        case replies.ReadResponse(at, values):
-            return f"{' '.join(map(format_value, values))} at {format_ts(at)}"
-        case replies.ScanResponse(at, rows, more):
-            found = " ".join(f"{format_key(key)}={format_value(value)}" for key, value in rows) or "nothing"
-            return f"{found} at {format_ts(at)}" + ("" if more is None else f", more from {format_key(more)}")
+        case replies.ReadResponse(read_ts, values):
+            return f"{' '.join(map(format_value, values))} at {format_ts(read_ts)}"
+        case replies.ScanResponse(read_ts, rows, resume_key):
+            pairs = " ".join(f"{format_key(key)}={format_value(value)}" for key, value in rows) or "no rows"
+            return f"{pairs} at {format_ts(read_ts)}" + (
+                "" if resume_key is None else f", more from {format_key(resume_key)}"
+            )
         case replies.Locked(intent):
             return f"Locked by {format_intent(intent)}"
         case replies.ReadConflict(key):
             return f"ReadConflict {format_key(key)}"
         case replies.Committed(commit_ts) | replies.RollbackRefused(commit_ts):
             return f"{type(reply).__name__} {format_ts(commit_ts)}"
-        case replies.StartTsTooOld(tick):
-            return "StartTsTooOld" + (f" {format_ts(tick)}" if tick else "")
-        case replies.BelowSafePoint(safe):
-            return f"BelowSafePoint {format_ts(safe)}"
+        case replies.StartTsTooOld(request_ts):
+            return "StartTsTooOld" + (f" {format_ts(request_ts)}" if request_ts else "")
+        case replies.BelowSafePoint(safe_point):
+            return f"BelowSafePoint {format_ts(safe_point)}"
         case replies.TxnRecordResponse(commit_ts):
             return f"committed {format_ts(commit_ts)}" if commit_ts else "aborted"
         case replies.TxnStatusResponse(commit_ts, intent):
-            verdict = (
-                "no verdict" if commit_ts is None else f"committed {format_ts(commit_ts)}" if commit_ts else "aborted"
+            status = (
+                "no txn record"
+                if commit_ts is None
+                else f"committed {format_ts(commit_ts)}"
+                if commit_ts
+                else "aborted"
             )
-            return f"{verdict}, {format_intent(intent)}"
+            return f"{status}, {format_intent(intent)}"
         case replies.QueryIntentResponse(commit_ts, intent):
             return f"{'intent' if intent else 'version'} at {format_ts(commit_ts)}" if commit_ts else "missing"
         case replies.PrewriteResponse(commits):
@@ -209,18 +216,18 @@ def format_reply(reply: Any) -> str:
         case replies.ScanIntentsResponse(intents, _):
             return ", ".join(map(format_intent, intents)) or "no intents"
         case EpochNotMatch(descriptors):
-            return f"StaleSpan, {', '.join(map(format_span, descriptors))}"
+            return f"EpochNotMatch, {', '.join(map(format_span, descriptors))}"
         case SplitResponse(left, right):
             return f"SplitResponse {format_span(left)}, {format_span(right)}"
         case replies.GcResponse(_, removed):
             return f"GcResponse {removed}"
-        case Refused(why):
-            return f"Refused, {why}"
+        case Refused(reason):
+            return f"Refused, {reason}"
     return type(reply).__name__
 
 
 class ScriptHarness:
-    """Runs a script's commands, one a line; `do` gives the lines that came of it."""
+    """The interpreter of a script's commands. Each verb yields its output lines."""
 
     def __init__(self) -> None:
         self.last_ts = FIRST_TIMESTAMP - 1
@@ -236,7 +243,7 @@ class ScriptHarness:
     def _verb(self, method: Callable[..., Iterator[str]]) -> Verb:
         return lambda command: method(*command.words, *map("=".join, command.options.items()))
 
-    # -- what the world supplies -----------------------------------------------------------------------------------
+    # -- Environment -------------------------------------------------------------------------------------------------
 
     def next_ts(self) -> int:
         self.last_ts += 1
@@ -246,7 +253,7 @@ class ScriptHarness:
         return self.next_ts()
         yield
 
-    def record_prewrite(self, message: Any, reply: Any) -> None:
+    def observe_reply(self, message: Any, reply: Any) -> None:
         if type(reply) is replies.PrewriteResponse:
             keys = (key for key, _, _ in message.writes)
             self.txns[format_txn_id(message.txn_id)].key_commit_ts.update(zip(keys, reply.key_commit_ts, strict=True))
@@ -266,10 +273,10 @@ class ScriptHarness:
         pairs = [word.split("=") for word in words]
         txn.writes.update({parse_key(key): None if value == "-" else value.encode() for key, value in pairs})
 
-    # -- verbs -----------------------------------------------------------------------------------------------------
+    # -- Verbs -------------------------------------------------------------------------------------------------------
 
     def on_split(self, *keys: str) -> Iterator[str]:
-        """Ranges begin at these keys: `split m`; `only=propose` leaves the entry to be applied."""
+        """Split at the given keys: `split m`. With `only=propose`, the entry is not applied yet."""
         for key in keys:
             if key != "only=propose":
                 yield self.range_for(parse_key(key)).send(Split(parse_key(key), len(self.ranges) + 1))
@@ -277,21 +284,21 @@ class ScriptHarness:
             yield from self.on_apply()
 
     def on_begin(self, *names: str) -> Iterator[str]:
-        """Attempts begin: each takes its S."""
+        """Begin the named transactions, each with a fresh start_ts."""
         for name in names:
             self.txns[name] = ScriptTxn(name, self.next_ts())
-            yield f"{name} S={format_ts(self.txns[name].start_ts)}"
+            yield f"{name} start_ts={format_ts(self.txns[name].start_ts)}"
 
     def on_read(self, name: str, *keys: str) -> Iterator[str]:
-        """`read T1 x y`; `read @12.3 x` reads a stated time, `read - x` is a one-shot get."""
-        at = 0 if name == "-" else parse_ts(name[1:]) if name[0] == "@" else self.txns[name].start_ts
+        """Read keys: `read T1 x y` at start_ts, `read @12.3 x` at that timestamp, `read - x` as an autocommit get."""
+        read_ts = 0 if name == "-" else parse_ts(name[1:]) if name[0] == "@" else self.txns[name].start_ts
         for key in map(parse_key, keys):
             if name in self.txns:
                 self.txns[name].reads.append(key)
-            yield self.range_for(key).send(ReadRequest((key,), at))
+            yield self.range_for(key).send(ReadRequest((key,), read_ts))
 
     def on_scan(self, name: str, span: str, *options: str) -> Iterator[str]:
-        """`scan T1 a-f limit=2 reverse`."""
+        """Scan a span: `scan T1 a-f limit=2 reverse`."""
         start, end = map(parse_key, span.split("-"))
         limit = next((int(word[6:]) for word in options if word.startswith("limit=")), 0)
         txn = self.txns[name]
@@ -299,16 +306,16 @@ class ScriptHarness:
         pair = self.range_for(start)
         yield pair.send(ScanRequest(start, end, txn.start_ts, limit, 0, "reverse" in options))
 
-    def on_put(self, name: str, word: str, born: str = "born=1") -> Iterator[str]:
-        """A one-shot put or (`x=-`) delete: `put P1 x=1 born=12`."""
+    def on_put(self, name: str, word: str, created_ts: str = "created_ts=1") -> Iterator[str]:
+        """Send an autocommit put, `put P1 x=1 created_ts=12`, or delete, `put P1 x=-`."""
         txn = self.get_txn(name)
         self.add_writes(txn, (word,))
         ((key, value),) = txn.writes.items()
-        txn.start_ts = parse_ts(born[5:])
+        txn.start_ts = parse_ts(created_ts.removeprefix("created_ts="))
         yield self.send(txn, key, Put(txn.txn_id, txn.start_ts, key, value))
 
     def on_write(self, name: str, *words: str) -> Iterator[str]:
-        """C2 with V as read so far: `write T1 x=1 y=-`; `fresh` among the words takes a fresh A first."""
+        """Send a one-phase commit with the reads so far: `write T1 x=1 y=-`. `fresh` takes a new min_commit_ts."""
         txn = self.txns[name]
         if "fresh" in words:
             txn.min_commit_ts = self.next_ts()
@@ -318,7 +325,7 @@ class ScriptHarness:
         yield self.send(txn, txn.primary, message)
 
     def on_prewrite(self, name: str, *words: str) -> Iterator[str]:
-        """C3, one message a range: `prewrite T1 x=1 y=2`; `only=x` sends the part of x's range alone."""
+        """Send one prewrite per range: `prewrite T1 x=1 y=2`. `only=x` sends only the one for the range of x."""
         txn = self.txns[name]
         if "fresh" in words:
             txn.min_commit_ts = self.next_ts()
@@ -328,7 +335,7 @@ class ScriptHarness:
             keys = [key for key in sorted(txn.writes) if self.range_for(key) is pair]
             if keys and only in (None, pair):
                 writes = tuple((key, txn.writes[key], key in txn.reads) for key in keys)
-                whole = tuple(sorted(txn.writes)) if txn.primary in keys else ()
+                write_keys = tuple(sorted(txn.writes)) if txn.primary in keys else ()
                 message = Prewrite(
                     txn.txn_id,
                     txn.start_ts,
@@ -336,13 +343,13 @@ class ScriptHarness:
                     txn.min_commit_ts,
                     writes,
                     txn.primary,
-                    whole,
+                    write_keys,
                     txn.reads_in_write_set,
                 )
                 yield self.send(txn, keys[0], message)
 
-    def on_check(self, name: str, *options: str) -> Iterator[str]:
-        """C5's check of V outside W, at the largest C_k; `late` after C6's grace."""
+    def on_refresh(self, name: str, *options: str) -> Iterator[str]:
+        """Refresh the reads outside the write set at commit_ts. `late` sends it after the wait-die grace period."""
         txn = self.txns[name]
         now = 1.0 if "late" in options else 0.0
         for pair in self.ranges:
@@ -352,24 +359,31 @@ class ScriptHarness:
                 yield pair.send(Refresh(txn.txn_id, txn.start_ts, txn.start_ts, txn.commit_ts, reads, spans), now)
 
     def on_end(self, name: str, how: str, key: str = "") -> Iterator[str]:
-        """`end T1 commit|implicit|abort` for a verdict, `end T1 bar x`, `end T1 settle|remove [x]`."""
+        """Send a request that ends a transaction.
+
+        - `end T1 commit|implicit|abort` writes the transaction record.
+        - `end T1 rollback x` writes a rollback record on x.
+        - `end T1 resolve|remove [x]` commits or removes all intents, or only the one on x.
+        """
         txn = self.txns[name]
-        if how == "bar":
-            at = parse_key(key)
+        if how == "rollback":
+            target = parse_key(key)
             yield self.send(
-                txn, at, RollbackKey(at, txn.txn_id, txn.start_ts, len(txn.writes) > 1 and at == txn.primary)
+                txn,
+                target,
+                RollbackKey(target, txn.txn_id, txn.start_ts, len(txn.writes) > 1 and target == txn.primary),
             )
-        elif how in ("settle", "remove"):
+        elif how in ("resolve", "remove"):
             for each in [parse_key(key)] if key else sorted(txn.writes, reverse=True):
-                commit_ts = txn.commit_ts if how == "settle" else 0
+                commit_ts = txn.commit_ts if how == "resolve" else 0
                 yield self.send(txn, each, ResolveIntents((each,), txn.txn_id, (commit_ts,), txn.start_ts))
         else:
             commit_ts = 0 if how == "abort" else txn.commit_ts
             message = PutTxnRecord(txn.primary, txn.txn_id, txn.start_ts, commit_ts, how == "commit")
             yield self.send(txn, txn.primary, message)
 
-    def on_ask(self, name: str, *keys: str) -> Iterator[str]:
-        """`ask T1` for its fate, `ask T1 x` for its mark on a key, `ask intents 12`."""
+    def on_query(self, name: str, *keys: str) -> Iterator[str]:
+        """Send CheckTxnStatus (`query T1`), QueryIntent (`query T1 x`) or ScanIntents (`query intents 12`)."""
         if name == "intents":
             yield from (each.send(ScanIntents(b"", 100, parse_ts(keys[0]))) for each in self.ranges)
             return
@@ -379,41 +393,47 @@ class ScriptHarness:
         for key in map(parse_key, keys):
             yield self.range_for(key).send(QueryIntent(key, txn.txn_id, txn.start_ts))
 
-    def on_again(self, name: str, *options: str) -> Iterator[str]:
-        """Another copy of the attempt's last message; `routed` as it was routed then, `late` after C6's grace."""
-        key, message, span = self.txns[name].sent[-1]
+    def on_resend(self, name: str, *options: str) -> Iterator[str]:
+        """Resend the transaction's last message.
+
+        `stale_route` keeps the original range version, and `late` sends it after the wait-die grace period.
+        """
+        key, message, range_version = self.txns[name].sent[-1]
         yield self.range_for(key).send(
-            message, 1.0 if "late" in options else 0.0, span if "routed" in options else None
+            message, 1.0 if "late" in options else 0.0, range_version if "stale_route" in options else None
         )
 
     def on_apply(self, *counts: str) -> Iterator[str]:
-        """Apply all that is proposed, or so many entries of each range."""
+        """Apply all proposed entries of each range, or only the given number."""
         for each in self.ranges:
             for _ in range(min(int(counts[0]), len(each.log)) if counts else len(each.log)):
                 yield each.apply()
 
     def on_elect(self) -> Iterator[str]:
-        """Another leader for each range, when the old one's entries are applied (L1), with its tick (L2)."""
+        """Elect a new leader for each range, with a fresh low-water mark (rule L2). The logs must be applied."""
         for each in self.ranges:
-            assert not each.log, "apply first: L1"
+            assert not each.log, "apply all entries before an election (rule L1)"
             each.elect()
-            yield f"r{each.group_id} leads above {format_ts(self.last_ts * TIMESTAMP_STEP)}"
+            yield f"r{each.group_id} elected with low-water mark {format_ts(self.last_ts * TIMESTAMP_STEP)}"
 
-    def on_collect(self, how: str, until: str = "0") -> Iterator[str]:
-        """F5: `collect close 12`, `collect safe 12`, `collect rows`."""
+    def on_gc(self, how: str, until: str = "0") -> Iterator[str]:
+        """Run a step of a GC pass on every range: `gc min_start_ts 12`, `gc safe_point 12` or `gc collect`."""
+        ts = parse_ts(until)
+        commands = {
+            "min_start_ts": RaiseMinStartTs(ts),
+            "safe_point": RaiseSafePoint(ts),
+            "collect": CollectGarbage(b"", 100),
+        }
         for each in self.ranges:
-            at = parse_ts(until)
-            yield each.send(
-                {"close": RaiseMinStartTs(at), "safe": RaiseSafePoint(at), "rows": CollectGarbage(b"", 100)}[how]
-            )
+            yield each.send(commands[how])
 
     def on_rows(self) -> Iterator[str]:
-        """All rows of all ranges."""
-        for head, tail, row in self.views[0].scan(b"", b"\xff"):
-            key = format_key(decode_key(head))
-            if tail[0] == VERSION_KIND:
+        """Print all rows of all ranges."""
+        for prefix, suffix, row in self.views[0].scan(b"", b"\xff"):
+            key = format_key(decode_key(prefix))
+            if suffix[0] == VERSION_KIND:
                 value = "-" if row[0] else row[VERSION_VALUE].decode()
-                yield f"{key}@{format_ts(version_commit_ts(tail))}={value} by {format_txn_id(row[VERSION_TXN_ID])}"
+                yield f"{key}@{format_ts(version_commit_ts(suffix))}={value} by {format_txn_id(row[VERSION_TXN_ID])}"
             else:
-                kind = {b"\x01": "intent", b"\x02\x01": "verdict", b"\x02\x02": "bar"}[tail[:2]]
-                yield f"{key} {kind} {format_txn_id(row[:16] if kind == 'intent' else tail[2:])}"
+                kind = {b"\x01": "intent", b"\x02\x01": "txn record", b"\x02\x02": "rollback record"}[suffix[:2]]
+                yield f"{key} {kind} {format_txn_id(row[:16] if kind == 'intent' else suffix[2:])}"
